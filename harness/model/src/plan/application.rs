@@ -1,4 +1,4 @@
-//! What a plan says about the user's application.
+//! Finds the objects and pods of the user's application in a plan.
 
 use super::Plan;
 use crate::{
@@ -12,11 +12,11 @@ use crate::{
     suite::SetupStep,
 };
 
-/// The largest cluster on which the workload gets a pod for each worker.
+/// The maximum number of replicas when canary pods are spread over all workers.
 const SPREAD_WORKERS: u32 = 20;
 
 impl Plan {
-    /// The start of its set-up, which the experiments of a session share.
+    /// The leading setup steps, which all experiments of a session share.
     pub fn shared_setup(&self) -> &[SetupStep] {
         self.app.as_ref().and_then(|app| self.setup.get(..app.setup)).unwrap_or_default()
     }
@@ -39,7 +39,7 @@ impl Plan {
         Scope { pods: pods.collect(), ..Scope::default() }
     }
 
-    /// Gives the workload a pod on each worker if a fault must hit both it and [`Plan::app`].
+    /// Raises the number of canary pods to one per worker if a fault must affect both them and [`Plan::app`].
     pub fn spread_workload(&mut self, workers: usize) {
         let is_aimed = |step: &Step| matches!(step.on(), Some(Target::WorkloadNode | Target::WorkloadZone));
         if self.app.is_some() && self.steps.iter().any(is_aimed) {
@@ -48,7 +48,8 @@ impl Plan {
         }
     }
 
-    /// What its set-up applies, and what its streams and steps name. Its manifests must have been read.
+    /// The objects that the setup applies, and those that streams and steps refer to. The plan's manifests
+    /// must already be loaded.
     pub fn application(&self) -> Scope {
         let mut scope = Scope::default();
         for step in &self.setup {
@@ -83,7 +84,8 @@ fn add_step(scope: &mut Scope, step: &Step) {
                 named.map(|(namespace, name)| ObjectRef::namespaced(namespace, "Deployment.apps", name)),
             );
         }
-        // What an `apply` step creates is the fault. The others act on nodes, or on recoup's own pods.
+        // The objects of an `apply` step are the fault, not the application. The remaining steps act on nodes
+        // or on canary pods.
         _ => {}
     }
 }

@@ -1,6 +1,6 @@
-//! Holds the durations, counts, rates and lists of a suite to their [limits](crate::limits).
+//! Checks the durations, counts, rates and lists of a suite against their [limits](crate::limits).
 //!
-//! It goes by the form of each value, so that the fields of a new step are covered without a line here.
+//! Values are recognized by their format, so the fields of a new step type are covered automatically.
 
 use std::time::Duration;
 
@@ -13,27 +13,30 @@ use crate::{
     time::Span,
 };
 
-/// Fields with texts that may look like a duration or a rate.
+/// Free-text fields, whose values may look like a duration or a rate.
 const NAMES: [&str; 9] =
     ["name", "hypothesis", "flags", "labels", "annotations", "namespace", "node", "between", "cpu"];
 /// Fields with manifests and patches.
 const CONTENTS: [&str; 4] = ["objects", "with", "create", "fields"];
-/// Fields with a number of things that recoup creates or does.
+/// Fields that count objects or repetitions.
 const COUNTS: [&str; 6] = ["count", "times", "parts", "endpoints", "connections", "steps"];
 
-/// Finds everything that is beyond a limit. Other checks compute with these values, so this one comes first.
+/// Reports every value that exceeds a limit. Run this first, because other checks do arithmetic on these
+/// values.
 pub(super) fn check(read: &ExperimentFile, found: &mut Findings<'_>) {
     value(&serde_json::to_value(&read.spec).unwrap_or_default(), "spec", "spec", found);
     for (probe, given) in read.spec.probes.all() {
         let short = given.period.is_some_and(|period| !period.0.is_zero() && period < limits::PERIOD);
-        let message = format!("is below the limit of {}", limits::PERIOD);
+        let message = format!("is below the minimum of {}", limits::PERIOD);
         found.refuse(short, format!("spec.probes.{}.period", probe.key), message);
     }
     for (v, variant) in read.spec.variants.iter().enumerate() {
         let pauses = variant.steps.iter().map(|step| step.fault().delays_next().0);
         let long = pauses.fold(Duration::ZERO, Duration::saturating_add) > limits::DURATION.0;
-        let message =
-            format!("their pauses add up to more than the limit of {}", limits::days(limits::DURATION));
+        let message = format!(
+            "the pauses in these steps add up to more than the limit of {}",
+            limits::days(limits::DURATION)
+        );
         found.refuse(long, format!("spec.variants[{v}].steps"), message);
     }
 }
@@ -41,7 +44,7 @@ pub(super) fn check(read: &ExperimentFile, found: &mut Findings<'_>) {
 /// Checks the value of the field `key`, which is at the path `at`.
 pub(super) fn value(given: &Value, key: &str, at: &str, found: &mut Findings<'_>) {
     let exceeded = match given {
-        // The content of objects is the API server's to check.
+        // The API server validates the content of objects.
         _ if CONTENTS.contains(&key) => None,
         Value::Object(fields) => {
             for (name, field) in fields {
@@ -77,7 +80,7 @@ pub(super) fn value(given: &Value, key: &str, at: &str, found: &mut Findings<'_>
     }
 }
 
-/// The limit that the text of that field exceeds.
+/// The limit that the string value of the field `key` exceeds, if any.
 fn quantity(text: &str, key: &str) -> Option<String> {
     if text.len() as u64 > limits::TEXT_BYTES {
         Some(figure::bytes(limits::TEXT_BYTES))

@@ -5,15 +5,15 @@ pub use recoup_suites::SUITES;
 use super::{Plan, from_suite::load};
 use crate::suite::yaml::{Problem, SuiteError};
 
-/// The name of the variants that repeat an incident, and are meant to fail.
+/// The id suffix of variants that reproduce an incident and are expected to fail.
 const UNSAFE: &str = "/unsafe";
 
-/// The plans of all built-in suites that a sound cluster passes, in their order.
+/// The built-in plans that a healthy cluster passes, in order.
 pub fn builtin() -> Result<Vec<Plan>, SuiteError> {
     with_unsafe().map(|all| all.into_iter().filter(|plan| !is_unsafe(plan)).collect())
 }
 
-/// True for a built-in plan that runs only if its whole id is named.
+/// Whether a built-in plan is expected to fail, and therefore runs only if it is selected by its full id.
 pub fn is_unsafe(plan: &Plan) -> bool {
     plan.id.ends_with(UNSAFE)
 }
@@ -23,7 +23,7 @@ pub fn scenarios() -> Result<Vec<Plan>, SuiteError> {
     load("suites/gameday/scenarios.yaml", recoup_suites::SCENARIOS)
 }
 
-/// The same with the unsafe variants.
+/// All built-in plans, including the unsafe variants.
 pub fn with_unsafe() -> Result<Vec<Plan>, SuiteError> {
     let mut plans = Vec::new();
     let mut problems: Vec<Problem> = Vec::new();

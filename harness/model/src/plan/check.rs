@@ -1,4 +1,4 @@
-//! Checks of a suite file beyond its schema.
+//! Validation of suite files beyond what the schema can express.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ const ZERO: &str = "must be longer than 0 s";
 
 pub(crate) use crate::suite::names::name;
 
-/// Rates are above zero, and the baseline is long enough.
+/// Checks that probe durations are positive, and that the baseline is long enough.
 pub(crate) fn probes(spec: &ExperimentSpec, found: &mut Findings<'_>) {
     let probes = spec.probes.all();
     for (probe, given) in &probes {
@@ -35,12 +35,18 @@ pub(crate) fn probes(spec: &ExperimentSpec, found: &mut Findings<'_>) {
     }
     let periods = probes.iter().filter_map(|(probe, given)| Some(probe.rate_with(*given)?.period));
     for (name, stream) in &spec.streams {
-        let message = format!("is too long for a baseline of {}: it needs three attempts", spec.baseline);
+        let message = format!(
+            "is too long for a baseline of {}: the baseline must last at least three periods",
+            spec.baseline
+        );
         let is_long = stream.period.is_some_and(|period| period.0 * 3 > spec.baseline.0);
         found.refuse(is_long, format!("spec.streams.{name}.period"), message);
     }
     let Some(fastest) = periods.chain(spec.streams.values().map(|stream| stream.rate().period)).min() else {
-        return found.add("spec.probes", "all probes are off, so nothing can be measured");
+        return found.add(
+            "spec.probes",
+            "all probes are disabled, so nothing can be measured: enable a probe or add a stream",
+        );
     };
     let baseline = spec.baseline;
     let needed = Span(fastest.0 * 30);
@@ -48,11 +54,15 @@ pub(crate) fn probes(spec: &ExperimentSpec, found: &mut Findings<'_>) {
     found.refuse(baseline < needed, "spec.baseline", message);
 }
 
-/// Names and values of flags need no quotes in a manifest.
+/// Checks that flag names and values can be written into a manifest without quoting.
 pub(crate) fn flags(flags: &Flags, at: &str, found: &mut Findings<'_>) {
     for (pod, args) in flags {
         let at = format!("{at}.{}", pod.process());
-        found.refuse(args.is_empty(), &at, "has no flags: write them as in leader-elect-lease-duration: 30s");
+        found.refuse(
+            args.is_empty(),
+            &at,
+            "has no flags: add one, for example leader-elect-lease-duration: 30s",
+        );
         for (flag, value) in args {
             let at = format!("{at}.{flag}");
             let message = format!("{flag:?}: use letters, digits and -, without leading dashes");
@@ -65,7 +75,7 @@ pub(crate) fn flags(flags: &Flags, at: &str, found: &mut Findings<'_>) {
     }
 }
 
-/// The set-up of an experiment or of a variant.
+/// Checks the setup of an experiment or a variant.
 pub(crate) fn setup(steps: &[SetupStep], at: &str, found: &mut Findings<'_>) {
     for (n, step) in steps.iter().enumerate() {
         step.check(&mut |condition, field, message| {
@@ -76,12 +86,12 @@ pub(crate) fn setup(steps: &[SetupStep], at: &str, found: &mut Findings<'_>) {
         found.refuse(
             is_second,
             format!("{at}.setup[{n}].process"),
-            "may come only once, because there is one client `local`",
+            "only one `process` is allowed, because there is only one `local` client",
         );
     }
 }
 
-/// The milestone that the step with this index waits for exists, and can be reached by then.
+/// Checks that the milestone of the `waitFor` step at `index` exists, and is measured from an earlier step.
 fn awaited(
     wait: &WaitFor,
     index: usize,
@@ -105,16 +115,20 @@ fn awaited(
     found.refuse(
         !is_earlier,
         &field,
-        format!("{name:?} must count from an earlier step: write `since: {{step: N}}`"),
+        format!("{name:?} must be measured from an earlier step: write `since: {{step: N}}`"),
     );
     if let Some(Within::Span(budget)) = milestone.within {
         let message = format!("{} is shorter than the milestone's budget, {budget}", wait.within);
         found.refuse(wait.within < budget, format!("{at}.within"), message);
     }
-    found.refuse(spec.until_reached, at, "cannot be used with `untilReached`, which ends all faults at once");
+    found.refuse(
+        spec.until_reached,
+        at,
+        "cannot be used with `untilReached`, which undoes all faults at once",
+    );
 }
 
-/// Steps, milestones and assertions of a variant.
+/// Checks the steps, milestones and assertions of a variant.
 pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut Findings<'_>) {
     // A variant with only `wait`, `exercise` and `change` steps observes the undisturbed cluster.
     let observes = spec.milestones.is_empty()
@@ -129,7 +143,7 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
             .iter()
             .filter(|key| !["change", "deletePods", "exercise", "wait", "waitFor"].contains(key));
         let keys = keys.copied().collect::<Vec<_>>().join(", ");
-        found.add(format!("{at}.steps"), format!("a variant needs one of {keys}"));
+        found.add(format!("{at}.steps"), format!("a variant needs at least one of these steps: {keys}"));
     }
     for (n, one) in variant.steps.iter().enumerate() {
         step(one, &variant.steps[..n], &format!("{at}.steps[{n}]"), found);
@@ -138,8 +152,9 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
             let is_lease = Lock::parse(lease).is_some_and(|lock| {
                 lease.matches('/').count() == 1 || (!lock.is_lease() && matches!(one, Step::Requests(_)))
             });
-            let message =
-                format!("holderOf: {lease:?} is neither a `lease` stream nor a Lease as NAMESPACE/NAME");
+            let message = format!(
+                "holderOf: {lease:?} is neither a `lease` stream nor a Lease in the form NAMESPACE/NAME"
+            );
             found.refuse(!is_stream && !is_lease, format!("{at}.steps[{n}].{}", one.key()), message);
         });
         if let Step::Requests(rule) = one {
@@ -161,7 +176,7 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
     let without = variant.workload.unwrap_or(spec.workload).ingress.is_none();
     let uses = spec.probes.ingress().is_some()
         || variant.steps.iter().any(|step| matches!(step, Step::SlowRequests(_)));
-    let message = "is needed for requests through the ingress controller, as in `ingress: reload`";
+    let message = "is required for requests through the ingress controller, for example `ingress: reload`";
     found.refuse(uses && without, format!("{at}.workload.ingress"), message);
     let milestones = [(&spec.milestones, "spec"), (&variant.milestones, at)];
     let assertions = [(&spec.assertions, "spec"), (&variant.assertions, at)];
@@ -170,7 +185,7 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
     let nothing =
         nothing && !variant.steps.iter().any(|step| matches!(step, Step::Exercise(_) | Step::Change(_)));
     let nothing = nothing && !super::state::merged(spec, variant).is_enforced();
-    found.refuse(nothing, at, "has no milestone and no assertion: at least one is needed");
+    found.refuse(nothing, at, "has no milestone and no assertion: add at least one");
     for (list, at) in milestones {
         for (n, one) in list.iter().enumerate() {
             let at = format!("{at}.milestones[{n}]");
@@ -203,7 +218,7 @@ fn step(step: &Step, earlier: &[Step], at: &str, found: &mut Findings<'_>) {
     match fault.on() {
         Some(Target::SameAs(number)) => {
             let same = (*number as usize).checked_sub(1).and_then(|index| earlier.get(index));
-            let message = format!("step {number} is no earlier fault (steps are counted from 1)");
+            let message = format!("step {number} is not an earlier fault (steps are counted from 1)");
             found.refuse(!same.is_some_and(Step::is_fault), format!("{at}.on.sameAs"), message);
         }
         Some(Target::NodeOf(pods)) => pods.check(".on.nodeOf", &mut |condition, field, message| {
@@ -223,7 +238,8 @@ fn milestone(one: &Milestone, spec: &ExperimentSpec, variant: &Variant, at: &str
     if let Since::Step(number) = one.since {
         let step = (number as usize).checked_sub(1).and_then(|index| variant.steps.get(index));
         let name = &variant.name;
-        let message = format!("step {number} of the variant {name:?} is no fault (steps are counted from 1)");
+        let message =
+            format!("step {number} of the variant {name:?} is not a fault (steps are counted from 1)");
         let acts = |step: &Step| step.is_fault() || matches!(step, Step::DeletePods(_));
         found.refuse(!step.is_some_and(acts), format!("{at}.since.step"), message);
         let message = "cannot be used with `untilReached`, which may undo the faults before this step";
@@ -231,10 +247,12 @@ fn milestone(one: &Milestone, spec: &ExperimentSpec, variant: &Variant, at: &str
     }
     let at = format!("{at}.when");
     let deletes = variant.steps.iter().any(|step| matches!(step, Step::DeletePods(_) | Step::Drain(_)));
-    let message = format!("the variant {:?} has no step `deletePods` or `drain`", variant.name);
+    let message = format!("the variant {:?} has no `deletePods` or `drain` step", variant.name);
     found.refuse(one.when == When::Deleted && !deletes, &at, message);
-    let message =
-        format!("the variant {:?} has no step `drain`, nor `killPods` with a grace period", variant.name);
+    let message = format!(
+        "the variant {:?} has no `drain` step, and no `killPods` step with a grace period",
+        variant.name
+    );
     found.refuse(
         one.when == When::Gone && !variant.steps.iter().any(Step::ends_pods_gracefully),
         &at,
@@ -269,7 +287,7 @@ pub(super) fn assertion(
         Assertion::Slowdown(settings) => {
             let given = [("p50", settings.p50), ("p90", settings.p90), ("p99", settings.p99)];
             let none = given.iter().all(|(_, factor)| factor.is_none());
-            found.refuse(none, &at, "needs at least one of p50, p90 and p99, as in `p90: 3x`");
+            found.refuse(none, &at, "needs at least one of p50, p90 and p99, for example `p90: 3x`");
             let before = settings.during == Window::Before;
             found.refuse(before, format!("{at}.during"), "must be `during` or `after`");
             for (key, factor) in given {
@@ -291,8 +309,7 @@ pub(super) fn assertion(
             return declared_lease(lease, spec, &at, found);
         }
         Assertion::Gap(gap) => {
-            let message =
-                "needs a `max` above 0s: one stream's failed attempt may fall between the others' attempts";
+            let message = "needs a `max` above 0s, because one stream may fail between two attempts of the other streams";
             found.refuse(gap.together && gap.max.0.is_zero(), format!("{at}.together"), message);
             let is_shorter = gap.restart.is_some_and(|restart| restart < gap.max);
             found.refuse(is_shorter, format!("{at}.restart"), "must not be shorter than `max`");
@@ -304,21 +321,25 @@ pub(super) fn assertion(
         }
         Assertion::ComesBack(settings) => {
             let ends = |step: &Step| step.has(|effect| matches!(effect, Effect::Ends { .. }));
-            let message = format!("the variant {:?} ends no process by KILL or TERM", variant.name);
+            let message = format!("the variant {:?} does not send KILL or TERM to any process", variant.name);
             found.refuse(!variant.steps.iter().any(ends), &at, message);
             found.refuse(settings.within.0.is_zero(), format!("{at}.within"), ZERO);
         }
         Assertion::HoldsUpTo(settings) => holds_up_to(settings, variant, &at, found),
         Assertion::Growth(_) => {
             let creates = variant.steps.iter().any(|step| matches!(step, Step::Services(_)));
-            found.refuse(!creates, &at, format!("the variant {:?} has no step `services`", variant.name));
+            found.refuse(!creates, &at, format!("the variant {:?} has no `services` step", variant.name));
         }
         Assertion::NoRetries(_) => {
             let sends = variant.steps.iter().any(|step| matches!(step, Step::SlowRequests(_)));
-            found.refuse(!sends, &at, format!("the variant {:?} has no step `slowRequests`", variant.name));
+            found.refuse(!sends, &at, format!("the variant {:?} has no `slowRequests` step", variant.name));
         }
         Assertion::Unchanged(settings) => {
-            found.refuse(settings.of.is_empty(), format!("{at}.of"), "needs a kind, as in [shop/secrets]");
+            found.refuse(
+                settings.of.is_empty(),
+                format!("{at}.of"),
+                "needs at least one kind, for example [shop/secrets]",
+            );
         }
         Assertion::WatchesReturn(_)
         | Assertion::Resumes(_)
@@ -330,30 +351,31 @@ pub(super) fn assertion(
         }
         Assertion::Drained(settings) => {
             let other = !settings.of.0.starts_with("workload/service/");
-            found.refuse(other, format!("{at}.of"), "must select streams of workload/service");
+            found.refuse(other, format!("{at}.of"), "must select workload/service streams");
             let leaves = |step: &Step| matches!(step, Step::Unready(_) | Step::DeletePods(_));
             let message = format!("the variant {:?} has neither `unready` nor `deletePods`", variant.name);
             found.refuse(!variant.steps.iter().any(leaves), &at, message);
         }
         Assertion::Balance(streams) => {
             let other = !streams.0.starts_with("workload/service/");
-            found.refuse(other, &at, "must select streams of workload/service");
+            found.refuse(other, &at, "must select workload/service streams");
             let workload = variant.workload.unwrap_or(spec.workload);
-            found.refuse(workload.replicas < 2, &at, "needs a workload with at least 2 replicas");
+            found.refuse(workload.replicas < 2, &at, "needs at least 2 replicas in `workload.replicas`");
         }
         _ => {}
     }
     for pattern in one.patterns() {
         let name = pattern.0.split('/').next().unwrap_or_default();
         let message = format!(
-            "{name} has `failsAtFirst`, so only a milestone can judge it, as in `when: {{succeeds: {name}}}`"
+            "{name} has `failsAtFirst`, so assertions cannot use it: use a milestone, for example \
+             `when: {{succeeds: {name}}}`"
         );
         found.refuse(spec.streams.get(name).is_some_and(|stream| stream.fails_at_first), &at, message);
         matches_something(&pattern, spec, &at, found);
     }
 }
 
-/// The variant's load reaches the rate, and nothing else is broken.
+/// Checks that the variant's load reaches the asserted rate, and that the variant has no other fault.
 fn holds_up_to(settings: &HoldsUpTo, variant: &Variant, at: &str, found: &mut Findings<'_>) {
     let name = &variant.name;
     let loads = variant.steps.iter().filter_map(|step| match step {
@@ -361,13 +383,14 @@ fn holds_up_to(settings: &HoldsUpTo, variant: &Variant, at: &str, found: &mut Fi
         _ => None,
     });
     match loads.filter_map(LoadStep::top).max() {
-        None => found.add(at, format!("the variant {name:?} has no step `load`")),
+        None => found.add(at, format!("the variant {name:?} has no `load` step")),
         Some(top) => {
             let message = format!("{} is more than the load of the variant {name:?}, {top}", settings.rate);
             found.refuse(top < settings.rate, format!("{at}.rate"), message);
         }
     }
-    let message = format!("the variant {name:?} has another fault, which could be the cause of failures");
+    let message =
+        format!("the variant {name:?} has another fault, so failures cannot be attributed to the load");
     found.refuse(variant.steps.iter().any(Step::breaks), at, message);
     found.refuse(settings.convergence.0.is_zero(), format!("{at}.convergence"), ZERO);
 }
@@ -407,7 +430,7 @@ fn matches_something(pattern: &Pattern, spec: &ExperimentSpec, at: &str, found: 
     }
     let every = spec.probes.all_on().streams(&nodes, &[]);
     if every.iter().any(matched) {
-        let message = format!("the probe of {:?} is off: switch it on under spec.probes", pattern.0);
+        let message = format!("the probe for {:?} is disabled: enable it under spec.probes", pattern.0);
         return found.add(at, message);
     }
     // Suggest the names with `*` in place of the node.

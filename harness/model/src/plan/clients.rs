@@ -1,4 +1,4 @@
-//! The clients that a plan puts behind the proxy.
+//! The API clients whose requests a plan routes through the proxy.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::{
 };
 
 impl Plan {
-    /// Its `clients`, and those of its `requests` steps.
+    /// The clients listed in `clients` or targeted by a `requests` step.
     pub fn proxied(&self) -> BTreeSet<&Client> {
         let of_steps = self.steps.iter().filter_map(|step| match step {
             Step::Requests(rule) => Some(&rule.of),
@@ -26,24 +26,28 @@ pub(super) fn check(spec: &ExperimentSpec, found: &mut Findings<'_>) {
         let at = format!("spec.clients[{n}]");
         client.check(&at, &mut |condition, field, message| found.refuse(condition, field, message));
         let names_holder = matches!(client, Client::Pods(pods) if pods.holder_of.is_some());
-        found.refuse(names_holder, format!("{at}.holderOf"), "is for a step: select all replicas here");
+        found.refuse(
+            names_holder,
+            format!("{at}.holderOf"),
+            "is only allowed in a step: select all replicas here",
+        );
     }
 }
 
-/// Checks that the exercise among the `later` steps has the action with which a rule begins.
+/// Checks that the first exercise in `later` has the action that the rule's `fromAction` refers to.
 pub(super) fn check_action(rule: &RequestsStep, later: &[Step], at: &str, found: &mut Findings<'_>) {
     let Some(action) = rule.matching.from_action else { return };
     let exists = has_action(later, action);
-    let message = "must be the number of an action of the next step `exercise`, counted from 1";
+    let message = "must be the number of an action in the next `exercise` step, counted from 1";
     found.refuse(!exists, format!("{at}.match.fromAction"), message);
     found.refuse(
         rule.within.is_some(),
         format!("{at}.within"),
-        "is not for a rule that ends with an exercise",
+        "cannot be used with `match.fromAction`, because the rule stops when the exercise finishes",
     );
 }
 
-/// Checks that recoup has started the local client that a rule kills.
+/// Checks that a rule kills the local client only if recoup starts that client.
 pub(super) fn check_kill(
     rule: &RequestsStep,
     spec: &ExperimentSpec,
@@ -52,8 +56,8 @@ pub(super) fn check_kill(
     found: &mut Findings<'_>,
 ) {
     let has_process = spec.setup.iter().chain(&variant.setup).any(|step| step.process().is_some());
-    let message =
-        "is not for `local` without a `process` in the set-up: use `answer: lost`, and end it yourself";
+    let message = "cannot kill the `local` client unless `setup` starts it as a `process`: use `answer: lost`, and stop \
+         the client yourself";
     found.refuse(
         rule.of == Client::LOCAL && rule.kill.is_some() && !has_process,
         format!("{at}.kill"),
@@ -70,7 +74,7 @@ fn has_action(steps: &[Step], number: u32) -> bool {
     (1..=actions.unwrap_or_default()).contains(&(number as usize))
 }
 
-const ONLY_FOR_RULES: &str = "is only for a step `requests`";
+const ONLY_FOR_RULES: &str = "is only allowed in a `requests` step";
 
 /// Checks an assertion on requests.
 pub(super) fn check_assertion(
@@ -82,7 +86,8 @@ pub(super) fn check_assertion(
 ) {
     let has_client =
         !spec.clients.is_empty() || variant.steps.iter().any(|one| matches!(one, Step::Requests(_)));
-    let message = "needs a client behind the proxy: add a step `requests`, or name one in `spec.clients`";
+    let message =
+        "needs a client behind the proxy: add a `requests` step, or list a client in `spec.clients`";
     found.refuse(!has_client, at, message);
     let mut refuse =
         |condition, field: &str, message: &str| found.refuse(condition, format!("{at}{field}"), message);
@@ -92,8 +97,16 @@ pub(super) fn check_assertion(
             refuse(settings.matching.from_action.is_some(), ".match.fromAction", ONLY_FOR_RULES);
             let is_mixed = settings.is_of_watches()
                 && settings.matching.verb.as_ref().is_none_or(|verbs| verbs.words().len() > 1);
-            refuse(is_mixed, ".match", "needs a `verb`: either `watch`, or those of other requests");
-            refuse(settings.on_demand && !settings.is_of_watches(), ".onDemand", "is only for watches");
+            refuse(
+                is_mixed,
+                ".match",
+                "needs a `verb`: either only `watch`, or only verbs other than `watch`",
+            );
+            refuse(
+                settings.on_demand && !settings.is_of_watches(),
+                ".onDemand",
+                "is only allowed for watches",
+            );
             refuse(settings.count == 0, ".count", "must be at least 1");
             refuse(settings.within.0.is_zero(), ".within", "must be longer than 0 s");
         }
@@ -104,7 +117,7 @@ pub(super) fn check_assertion(
             refuse(
                 is_unknown,
                 ".inAction",
-                "must be the number of an action of the first step `exercise`, counted from 1",
+                "must be the number of an action in the first `exercise` step, counted from 1",
             );
         }
         Assertion::WatchesReturn(settings) => {
@@ -118,7 +131,7 @@ pub(super) fn check_assertion(
             let is_known = LEASES.contains(&lease.as_str())
                 || spec.streams.get(lease).is_some_and(|stream| stream.lease.is_some())
                 || Lock::parse(lease).is_some();
-            let message = "must be a Lease as NAMESPACE/NAME, a `lease` stream, kube-controller-manager or kube-scheduler";
+            let message = "must be a Lease (NAMESPACE/NAME), a `lease` stream, kube-controller-manager or kube-scheduler";
             refuse(!is_known, "", message);
         }
         _ => {}

@@ -11,10 +11,10 @@ use crate::{
 };
 
 impl Plan {
-    /// If the set-up has a `process`, removes each conversion webhook whose Service the set-up does not create. The CRD
-    /// then serves only its storage version. The CRDs of prerequisites and of charts are not changed.
+    /// If the setup has a `process`, removes each conversion webhook whose Service the setup does not create.
+    /// The CRD then serves only its storage version. The CRDs of prerequisites and of charts are not changed.
     ///
-    /// The manifests must have been read.
+    /// The plan's manifests must already be loaded.
     pub fn remove_unserved_conversions(&mut self) {
         if !self.setup.iter().any(|step| step.process().is_some()) {
             return;

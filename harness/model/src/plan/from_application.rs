@@ -1,4 +1,4 @@
-//! Reads the file of an application, and puts the application under experiments.
+//! Loads Application files and adds their contents to plans.
 
 use super::{
     App, Plan, bounds, check,
@@ -16,7 +16,8 @@ use crate::{
 };
 
 impl ApplicationFile {
-    /// Reads a file, or finds all of its problems. Its paths become relative to the folder from which it was named.
+    /// Parses an Application file, or returns all its problems. Relative paths in the file are resolved
+    /// against the directory of `file`.
     pub fn load(file: &str, text: &str) -> Result<ApplicationFile, SuiteError> {
         let mut document = yaml::only_document(file, text)?;
         document.expect_kind("Application")?;
@@ -43,10 +44,10 @@ impl ApplicationFile {
         Ok(read)
     }
 
-    /// Adds its set-up, streams and assertions to a plan.
+    /// Adds the application's setup, streams and assertions to `plan`.
     ///
     /// # Errors
-    /// A sentence, if both have a stream of the same name.
+    /// Fails if the application and the plan declare a stream with the same name.
     pub fn put_under(&self, plan: &mut Plan) -> Result<(), String> {
         let ApplicationSpec { setup, streams, assertions, .. } = self.spec.clone();
         if let Some(name) = streams.keys().find(|name| plan.declared.contains_key(*name)) {
@@ -71,7 +72,7 @@ impl ApplicationFile {
             if let Assertion::Gap(gap) = &assertion {
                 plan.observe = plan.observe.max(Span(gap.restart.unwrap_or(gap.max).0 + plan.stable.0));
             }
-            // A client on the lost node is lost with it, which says nothing about the application.
+            // Ignore requests sent from the failed node. They fail regardless of the application's health.
             if let Assertion::Gap(Gap { of, .. })
             | Assertion::Succeeds(Share { of, .. })
             | Assertion::Slowdown(Slowdown { of, .. }) = &mut assertion
@@ -92,7 +93,7 @@ impl ApplicationFile {
 
 fn check_spec(spec: &ApplicationSpec, found: &mut Findings<'_>) {
     let applies = spec.setup.iter().any(|step| matches!(step, SetupStep::Apply(_)));
-    let message = "has nothing that could fail: add `setup` with an `apply`, or `streams` with `assertions`";
+    let message = "has nothing to test: add `setup` with an `apply`, or `streams` with `assertions`";
     found.refuse(!applies && spec.assertions.is_empty(), "spec", message);
     check::setup(&spec.setup, "spec", found);
     streams::check(&spec.streams, "spec.streams.", found);
@@ -103,14 +104,14 @@ fn check_spec(spec: &ApplicationSpec, found: &mut Findings<'_>) {
         refuse(
             pods.holder_of.is_some(),
             &format!("spec.pods[{n}].holderOf"),
-            "is for a step: select all replicas here",
+            "is only allowed in a step: select all replicas here",
         );
     }
     for (n, name) in spec.accepted.iter().enumerate() {
         check::name(name, &format!("spec.accepted[{n}]"), found);
     }
     for (name, stream) in &spec.streams {
-        let message = "is for an experiment's stream: an application has no steps";
+        let message = "is only allowed in an Experiment, because an Application has no steps";
         found.refuse(stream.fails_at_first, format!("spec.streams.{name}.failsAtFirst"), message);
     }
     let experiment = ExperimentSpec { streams: spec.streams.clone(), ..ExperimentSpec::default() };
@@ -127,8 +128,8 @@ fn check_spec(spec: &ApplicationSpec, found: &mut Findings<'_>) {
         if holds_always && one.patterns().iter().all(|of| is_declared(&of.0) && !of.0.starts_with('*')) {
             check::assertion(one, &experiment, &Variant::default(), &at, found);
         } else {
-            let message = "belongs into an experiment: an application asserts `gap`, `succeeds`, `slowdown`, `sameHolder` \
-                           or `oldHolderStaysOut` of its own streams";
+            let message = "is only allowed in an Experiment: an Application can only assert `gap`, `succeeds`, \
+                           `slowdown`, `sameHolder` or `oldHolderStaysOut` on its own streams";
             found.add(format!("{at}.{}", variant_key(one)), message);
         }
     }

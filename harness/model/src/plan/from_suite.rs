@@ -16,7 +16,7 @@ use crate::{
     time::Span,
 };
 
-/// Reads a suite file, which may have several experiments as documents, or finds all of its problems.
+/// Parses a suite file, or returns all its problems. Each YAML document in the file is one experiment.
 pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
     let mut plans = Vec::<Plan>::new();
     let mut problems = Vec::new();
@@ -31,7 +31,7 @@ pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
             Ok(more) => {
                 let twice = more.iter().find(|new| plans.iter().any(|old| old.id == new.id));
                 let message =
-                    |twice: &Plan| format!("an earlier document has the experiment {} too", twice.id);
+                    |twice: &Plan| format!("an earlier document already defines the experiment {}", twice.id);
                 problems.extend(twice.map(|twice| document.problem("metadata.name", message(twice))));
                 plans.extend(more.into_iter().map(|plan| resolved(plan, file)));
             }
@@ -45,8 +45,8 @@ pub fn load(file: &str, text: &str) -> Result<Vec<Plan>, SuiteError> {
     Ok(plans)
 }
 
-/// Makes the paths in a plan relative to the folder from which its file was named, and names Leases in place of their
-/// streams.
+/// Resolves the plan's relative paths against the directory of `file`, and replaces the names of `lease`
+/// streams with the Leases that they read.
 pub(super) fn resolved(mut plan: Plan, file: &str) -> Plan {
     streams::resolve_paths(&mut plan.declared, file);
     if suite::is_kind_config(&plan.profile) {
@@ -63,7 +63,7 @@ pub(super) fn resolved(mut plan: Plan, file: &str) -> Plan {
     plan
 }
 
-/// Reads an experiment, or finds all fields that cannot be read.
+/// Deserializes an experiment, or returns a problem for every invalid field.
 fn read(document: &mut Document<'_>) -> Result<ExperimentFile, SuiteError> {
     document.expect_kind("Experiment")?;
     document.allow_bare_words(&["steps", "assertions", "expects"])?;
@@ -110,7 +110,7 @@ fn plans_of(read: &ExperimentFile, document: &Document<'_>) -> Result<Vec<Plan>,
     Ok(spec.variants.iter().map(|variant| plan(read, variant)).collect())
 }
 
-/// Reads each part by itself, because the library stops at the first error.
+/// Deserializes each section separately to find all problems, because serde stops at the first error.
 pub(super) fn check_parts(document: &Document<'_>, problems: &mut Vec<Problem>) {
     fn list<T: serde::de::DeserializeOwned>(
         document: &Document<'_>,
@@ -142,7 +142,7 @@ pub(super) fn check_parts(document: &Document<'_>, problems: &mut Vec<Problem>) 
     }
 }
 
-/// Checks everything above the variants.
+/// Checks the fields that all variants share.
 fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
     found.check_header(&read.api_version, &read.kind, "Experiment");
     match read.metadata.name.split_once('/') {
@@ -150,7 +150,9 @@ fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
             check::name(area, "metadata.name", found);
             check::name(experiment, "metadata.name", found);
         }
-        None => found.add("metadata.name", "must have the form AREA/EXPERIMENT, as in etcd/leader-loss"),
+        None => {
+            found.add("metadata.name", "must have the form AREA/EXPERIMENT, for example etcd/leader-loss")
+        }
     }
     let spec = &read.spec;
     let empty = spec.hypothesis.trim().is_empty();
@@ -169,7 +171,7 @@ fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
     super::state::check_names(&spec.canaries, "spec.canaries", found);
     check::probes(spec, found);
     streams::check(&spec.streams, "spec.streams.", found);
-    found.refuse(spec.variants.is_empty(), "spec.variants", "at least one variant is needed");
+    found.refuse(spec.variants.is_empty(), "spec.variants", "at least one variant is required");
 }
 
 /// Checks that there is a formula for every `within: predicted`.
@@ -183,10 +185,14 @@ fn check_predicted(read: &ExperimentFile, variant: &Variant, at: &str, found: &m
     for (at, milestone) in common.chain(own) {
         let missing = milestone.within == Some(Within::Predicted) && !predict::has_formula(&plan, milestone);
         let name = &variant.name;
-        let later =
-            if plan.counts_from_later_step(milestone) { ", as it counts from a later fault" } else { "" };
+        let later = if plan.counts_from_later_step(milestone) {
+            ", because it is measured from a later fault"
+        } else {
+            ""
+        };
         let message = format!(
-            "no formula for this milestone in the variant {name:?}{later}: write a duration, or none"
+            "recoup has no formula to predict this milestone in the variant {name:?}{later}: set `within` to a \
+             duration or to `none`"
         );
         found.refuse(missing, format!("{at}.within"), message);
     }
@@ -209,7 +215,7 @@ fn with_budgets(mut plan: Plan) -> Plan {
     plan
 }
 
-/// The plan of a variant, with what is common to all variants.
+/// Builds the plan of a variant, merged with the fields that all variants share.
 fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
     let spec = &read.spec;
     let id = match (spec.variants.len(), variant.name.as_str()) {
@@ -243,7 +249,7 @@ fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
     })
 }
 
-/// The common milestones, each replaced by the variant's own one with the same name, then the variant's others.
+/// Merges milestones. A variant's milestone replaces the common milestone with the same name, or is appended.
 fn merged_milestones(common: &[Milestone], own: &[Milestone]) -> Vec<Milestone> {
     let named =
         |list: &[Milestone], name: &str| list.iter().find(|milestone| milestone.name == name).cloned();

@@ -1,4 +1,4 @@
-//! The images of the set-up: their use in manifests, and the nodes on which pods can use them.
+//! Rewrites the image references in a plan's setup, and decides which nodes need each image.
 
 use serde_json::{Value, json};
 
@@ -12,20 +12,20 @@ use crate::{
     suite::SetupStep,
 };
 
-/// With one of these words, a step may open a control plane to pods.
+/// A step that contains one of these words may let pods run on control plane nodes.
 const OPENING_WORDS: [&str; 3] = ["tolerations", "nodeName", "taints"];
 
-/// The nodes that get an image.
+/// The nodes onto which recoup loads an image.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ImageNodes {
     /// Every node.
     All,
-    /// Those without the taint of a control plane.
+    /// The nodes without the control plane taint.
     Untainted,
 }
 
 impl Plan {
-    /// Carries out the steps `replaceImage` in the manifests that were read.
+    /// Applies the `replaceImage` steps to the loaded manifests.
     pub fn replace_images(&mut self) {
         let mut replacements = Vec::new();
         for step in &self.setup {
@@ -42,7 +42,8 @@ impl Plan {
         });
     }
 
-    /// Keeps the kubelets from pulling the images that the set-up loads.
+    /// Sets `imagePullPolicy: IfNotPresent` where a kubelet would otherwise pull an image that the setup
+    /// loads.
     pub fn prefer_loaded_images(&mut self) {
         let mut loaded = Vec::new();
         for step in &self.setup {
@@ -57,7 +58,7 @@ impl Plan {
         });
     }
 
-    /// Only in the set-up: the pull of a step's pod may be what is tested.
+    /// Visits the images in the setup. Steps are excluded, because they may be testing an image pull.
     fn visit_images(&mut self, visit: &mut dyn FnMut(ImageUse<'_>)) {
         for apply in self.setup.iter_mut().filter_map(SetupStep::applied_mut) {
             for manifest in apply.loaded.iter_mut().flatten().chain(&mut apply.objects) {
@@ -65,7 +66,8 @@ impl Plan {
             }
         }
     }
-    /// All nodes, unless the manifests show every use of the image, and none of these can be on a control plane.
+    /// The nodes that need `image`. Control plane nodes are excluded only if the manifests show every use of
+    /// the image, and none of those pods can run there.
     pub fn nodes_for_image(&self, image: &str) -> ImageNodes {
         if self.steps.iter().any(may_open_control_planes) {
             return ImageNodes::All;
@@ -77,7 +79,7 @@ impl Plan {
             }
             manifests.extend(apply.manifests());
         }
-        // A manifest may name it with or without its registry.
+        // A manifest may refer to the image with or without its registry.
         let name = image.rsplit('/').next().unwrap_or(image);
         let users: Vec<&Value> =
             manifests.iter().copied().filter(|manifest| mentions(manifest, name) > 0).collect();
@@ -96,7 +98,8 @@ fn may_open_control_planes(step: &Step) -> bool {
     matches!(step, Step::Apply(_)) || OPENING_WORDS.iter().any(|word| mentions(&json!(step), word) > 0)
 }
 
-/// False if the manifest names the image anywhere else than as that of a container, as it does to tell an operator of it.
+/// Whether the manifest's pods stay off control plane nodes. Returns false if the image appears anywhere
+/// other than in a container's `image`, for example in an operator's argument.
 fn runs_only_on_untainted_nodes(manifest: &Value, image: &str) -> bool {
     let pod =
         if manifest["kind"] == "Pod" { &manifest["spec"] } else { &manifest["spec"]["template"]["spec"] };
@@ -108,7 +111,8 @@ fn runs_only_on_untainted_nodes(manifest: &Value, image: &str) -> bool {
         && !tolerated.any(|key| key.is_empty() || key.starts_with("node-role.kubernetes.io/"))
 }
 
-/// An operator may run its own image on every node.
+/// Whether the manifest grants access to DaemonSets, with which an operator could run its image on every
+/// node.
 fn allows_daemon_sets(manifest: &Value) -> bool {
     let mut resources = items(&manifest["rules"]).flat_map(|rule| items(&rule["resources"]));
     resources.any(|resource| resource == "daemonsets" || resource == "*")

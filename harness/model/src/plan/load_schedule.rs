@@ -1,4 +1,4 @@
-//! The schedule of a load: when each request is due. The step and the seed determine it.
+//! Computes when each request of a load is due. The schedule depends only on the step and the seed.
 
 use std::time::Duration;
 
@@ -11,39 +11,39 @@ use crate::{
 /// Length of a slice.
 const SLICE: Duration = Duration::from_secs(1);
 
-/// A part of a load with a constant rate: a step of a ramp, or a whole load without a ramp.
+/// A period with a constant request rate: one step of a ramp, or the entire load if it has no ramp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stage {
-    /// Its start, since the load's start.
+    /// The start, relative to the start of the load.
     pub from: Duration,
-    /// Its end, since the load's start.
+    /// The end, relative to the start of the load.
     pub to: Duration,
-    /// Its rate.
+    /// The request rate.
     pub rate: Frequency,
 }
 
 impl Stage {
-    /// The number of its requests.
+    /// The number of requests in the stage.
     fn count(&self) -> u64 {
         let nanos = (self.to - self.from).as_nanos() * u128::from(self.rate.0);
         u64::try_from(nanos.div_ceil(1_000_000_000_000)).unwrap_or(u64::MAX)
     }
 
-    /// When its request number `number`, from 0, is due.
+    /// When the stage's request with the zero-based index `number` is due.
     fn due(&self, number: u64) -> Duration {
         let nanos = u128::from(number) * 1_000_000_000_000 / u128::from(self.rate.0.max(1));
         self.from + Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
     }
 }
 
-/// A request.
+/// A scheduled request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Due {
-    /// When it is due, since the load's start.
+    /// When the request is due, relative to the start of the load.
     pub at: Duration,
-    /// The index of its slice in [`Schedule::slices`].
+    /// The index of the request's slice in [`Schedule::slices`].
     pub slice: usize,
-    /// Its kind.
+    /// The request's verb.
     pub verb: LoadVerb,
 }
 
@@ -57,7 +57,7 @@ pub struct Schedule {
 }
 
 impl Schedule {
-    /// The schedule of a step. The kinds of its requests follow from the seed.
+    /// Builds the schedule of a `load` step. `seed` determines the verb of each request.
     pub fn new(load: &LoadStep, seed: u64) -> Schedule {
         let stages = stages(load);
         let mut slices = Vec::new();
@@ -78,26 +78,26 @@ impl Schedule {
         self.stages.iter().map(Stage::count).sum()
     }
 
-    /// The number of requests in one of the [`Schedule::slices`]. It does not go through them: the load's clock is
-    /// already running, and that would make its first requests late.
+    /// The number of requests in one of the [`Schedule::slices`]. This takes constant time, because the
+    /// load's clock is already running and iterating would delay the first requests.
     pub fn count_in(&self, slice: usize) -> u64 {
         let Some((stage, part)) = self.slices.get(slice) else { return 0 };
         let due_before = |to: Duration| Stage { to, ..self.stages[*stage] }.count();
         due_before(part.to) - due_before(part.from)
     }
 
-    /// The parts that are recorded separately, with the index of their stage. Each is a second long, except the last one of
-    /// a stage.
+    /// The intervals that are recorded separately, each with the index of its stage. A slice lasts one
+    /// second, but the last slice of a stage may be shorter.
     pub fn slices(&self) -> &[(usize, Stage)] {
         &self.slices
     }
 
-    /// The parts with constant rates.
+    /// The periods with a constant rate.
     pub fn stages(&self) -> &[Stage] {
         &self.stages
     }
 
-    /// The request with that number, from 0.
+    /// The request with the zero-based index `number`.
     pub fn due(&self, number: u64) -> Option<Due> {
         let mut left = number;
         for (index, stage) in self.stages.iter().enumerate() {
@@ -124,7 +124,7 @@ impl Schedule {
     }
 }
 
-/// The rate at that part (0 to 1) of a ramp with equal multiples, rounded to whole requests per second from 10/s on.
+/// The rate at position `part` (0 to 1) of a geometric ramp. Rates of 10/s and above are rounded to integers.
 fn multiple(from: Frequency, to: Frequency, part: f64) -> Frequency {
     let rate = f64::from(from.0) * (f64::from(to.0) / f64::from(from.0.max(1))).powf(part);
     let unit = if rate < 10_000.0 { 1.0 } else { 1000.0 };

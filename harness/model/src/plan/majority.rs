@@ -1,4 +1,4 @@
-//! Finds plans whose result depends on a majority of the etcd members.
+//! Finds plans whose result depends on etcd's quorum.
 
 use super::Plan;
 use crate::{
@@ -12,12 +12,13 @@ use crate::{
     suite::When,
 };
 
-/// True if the plan can run on a cluster with these members: there are no findings, or it does not depend on a majority.
+/// Whether the plan can run with this member list: either the list matches the nodes, or the plan does not
+/// depend on quorum.
 pub fn fits(membership: &Membership, plan: &Plan, nodes: &[Node]) -> bool {
     findings(membership, nodes).is_empty() || !depends_on_majority(plan, nodes)
 }
 
-/// True if the plan hits etcd members or measures what they decide together.
+/// Whether the plan disrupts or reconfigures etcd members, or measures their elections or replication.
 pub fn depends_on_majority(plan: &Plan, nodes: &[Node]) -> bool {
     let waits = |when: &When| matches!(when, When::NewLeader | When::NoLeader | When::CaughtUp);
     plan.flags.contains_key(&StaticPod::Etcd)
@@ -25,7 +26,7 @@ pub fn depends_on_majority(plan: &Plan, nodes: &[Node]) -> bool {
         || plan.milestones.iter().any(|milestone| waits(&milestone.when))
 }
 
-/// True if the step with that index hits etcd members.
+/// Whether the step at `index` disrupts etcd members.
 fn hits_members(plan: &Plan, index: usize, nodes: &[Node]) -> bool {
     let etcds = |ports: &[u16]| {
         ports.is_empty() || ports.contains(&ETCD_CLIENT_PORT) || ports.contains(&ETCD_PEER_PORT)

@@ -1,4 +1,4 @@
-//! What a plan says about its milestones: from when they count, and why they have no budget.
+//! Describes when a plan's milestones start, and warns about missing budgets.
 
 use super::Plan;
 use crate::{
@@ -7,7 +7,7 @@ use crate::{
 };
 
 impl Plan {
-    /// The numbers of the steps from which times may be counted.
+    /// The numbers of the steps from which a milestone can be measured.
     fn faults(&self) -> Vec<u32> {
         (1..).zip(&self.steps).filter(|(_, step)| counts(&self.steps, step)).map(|(n, _)| n).collect()
     }
@@ -26,13 +26,14 @@ impl Plan {
         }
     }
 
-    /// True if the milestone counts from another step than the first fault. No formula knows the state in which the
-    /// earlier faults have left the cluster.
+    /// Whether the milestone is measured from a step other than the first fault. Such a milestone cannot be
+    /// predicted, because the cluster's state after the earlier faults is unknown.
     pub(super) fn counts_from_later_step(&self, milestone: &Milestone) -> bool {
         matches!(milestone.since, Since::Step(number) if self.faults().first() != Some(&number))
     }
 
-    /// A warning if it has milestones and none of them can fail the experiment, unless assertions judge its only fault.
+    /// Returns a warning if none of the plan's milestones can fail the experiment. There is no warning for a
+    /// plan without milestones, or with assertions and at most one fault.
     pub fn budget_warning(&self) -> Option<String> {
         let several = self.faults().len() > 1;
         let is_judged = self.milestones.iter().any(|one| self.depends_on(one))
@@ -43,13 +44,14 @@ impl Plan {
         let names: Vec<String> = self.milestones.iter().map(|one| format!("{:?}", one.name)).collect();
         let is_predictable = self.milestones.iter().any(|one| super::predict::has_formula(self, one));
         let why = match (is_predictable, several) {
-            (true, _) => "none is given or predicted",
-            (false, true) => "recoup does not predict times of several faults together",
-            (false, false) => "recoup has no formula for them",
+            (true, _) => "no budget is set or predicted",
+            (false, true) => "recoup cannot predict recovery times for combined faults",
+            (false, false) => "recoup has no formula for these milestones",
         };
-        let since = if several { ", and `since: {step: N}` to count from a later fault" } else { "" };
+        let since = if several { ", and `since: {step: N}` to measure from a later fault" } else { "" };
         Some(format!(
-            "no milestone has a budget ({}), because {why}; they are measured but cannot fail. Write `within`{since}",
+            "no milestone has a budget ({}), because {why}; the milestones are measured but cannot fail. \
+             Set `within`{since}",
             names.join(", ")
         ))
     }

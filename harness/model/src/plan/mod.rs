@@ -1,4 +1,5 @@
-//! Plans: validated experiments. A plan is only input, and [`ResolvedPlan`] has what a run adds to it.
+//! Plans: validated experiments. A [`Plan`] contains only input. [`ResolvedPlan`] adds the values that are
+//! determined at run time.
 
 mod application;
 mod bounds;
@@ -46,19 +47,19 @@ use crate::{
 /// A variant of an experiment, ready to run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-#[expect(missing_docs, reason = "as in `ExperimentSpec` and `Variant`")]
+#[expect(missing_docs, reason = "documented on `ExperimentSpec` and `Variant`")]
 pub struct Plan {
     /// `area/experiment`, or `area/experiment/variant` if there are several variants.
     pub id: String,
     pub hypothesis: String,
-    /// Number of the trial, from 1.
+    /// The number of the repetition, from 1.
     #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
     pub trial: u32,
     pub smoke: bool,
     pub profile: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<SetupStep>,
-    /// The application that was put under this experiment.
+    /// The application that was added to this experiment with `--app`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub app: Option<App>,
     pub workload: WorkloadSpec,
@@ -90,16 +91,17 @@ pub struct Plan {
     /// Set for a trial of `recoup check` that measures only the application.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub screening: Option<Screening>,
-    /// From a baseline file.
+    /// The limits from a baseline file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regression: Option<RegressionCheck>,
-    /// None in older records, where bystanders do not affect the verdict.
+    /// The expected side effects. `None` in older records, where side effects do not affect the verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expects: Option<Vec<Expected>>,
 }
 
 impl Plan {
-    /// The plan for a cluster with this number of control planes: each `count: majority` becomes a number.
+    /// The plan for a cluster with this number of control plane nodes: each `count: majority` becomes a
+    /// number.
     pub fn for_control_planes(&self, number: usize) -> Plan {
         let mut plan = self.clone();
         for step in &mut plan.steps {
@@ -110,7 +112,7 @@ impl Plan {
         plan
     }
 
-    /// Every `apply` of its set-up and its steps.
+    /// Every `apply` in the plan's setup and steps.
     pub fn applies_mut(&mut self) -> impl Iterator<Item = &mut Apply> {
         let setup = self.setup.iter_mut().filter_map(SetupStep::applied_mut);
         setup.chain(self.steps.iter_mut().filter_map(|step| match step {
@@ -119,7 +121,7 @@ impl Plan {
         }))
     }
 
-    /// Its assertions `resumes`.
+    /// The plan's `resumes` assertions.
     pub fn resumptions(&self) -> impl Iterator<Item = &Resumes> {
         self.assertions.iter().filter_map(|assertion| match assertion {
             Assertion::Resumes(settings) => Some(settings),
@@ -127,7 +129,7 @@ impl Plan {
         })
     }
 
-    /// Its assertions `unchanged`.
+    /// The plan's `unchanged` assertions.
     pub fn unchanged(&self) -> impl Iterator<Item = &Unchanged> {
         self.assertions.iter().filter_map(|assertion| match assertion {
             Assertion::Unchanged(settings) => Some(settings),
@@ -135,7 +137,7 @@ impl Plan {
         })
     }
 
-    /// The settings of the step with this number, if it is a step `requests`.
+    /// The settings of the step with this number, if it is a `requests` step.
     pub fn rule(&self, step: u32) -> Option<&RequestsStep> {
         match self.steps.get((step as usize).checked_sub(1)?)? {
             Step::Requests(rule) => Some(rule),
@@ -143,8 +145,8 @@ impl Plan {
         }
     }
 
-    /// Drops the manifests that were read for its set-up, once that is in place. A CRD may have megabytes, and a plan is often
-    /// copied.
+    /// Frees the setup's manifests after they have been applied. A CRD can be several megabytes, and plans
+    /// are cloned often.
     pub fn unload_setup(&mut self) {
         for step in &mut self.setup {
             if let Some(apply) = step.applied_mut() {
@@ -154,48 +156,51 @@ impl Plan {
         }
     }
 
-    /// Hides the values that it gives to Helm, which may be passwords, and the secrets of its process.
+    /// Redacts Helm values, which may be passwords, and the secrets of the local process.
     pub fn hide_values(&mut self) {
         self.applies_mut().filter_map(|apply| apply.helm.as_mut()).for_each(Helm::hide_values);
         self.setup.iter_mut().filter_map(SetupStep::process_mut).for_each(LocalProcess::hide_secrets);
     }
 
-    /// True if the verdict depends on this milestone. Those of a game day need no budget for that.
+    /// Whether the verdict depends on `milestone`. In a game day, this includes milestones without a budget.
     pub fn depends_on(&self, milestone: &Milestone) -> bool {
         milestone.decides() || self.gameday.is_some()
     }
 
-    /// True for a declared stream that fails until a step creates what it asks for.
+    /// Whether `observation` belongs to a declared stream that is expected to fail until a step creates its
+    /// target.
     pub fn fails_at_first(&self, observation: &Observation) -> bool {
         let Observation::Declared { name, .. } = observation else { return false };
         self.declared.get(name).is_some_and(|stream| stream.fails_at_first)
     }
 
-    /// The number of earlier tries that were slower than its baseline.
+    /// The number of earlier attempts that exceeded the limits in the baseline file.
     pub fn suspects(&self) -> usize {
         self.regression.as_ref().map_or(0, |check| check.suspects.len())
     }
 
-    /// What becomes of the cluster, if a step changes it for good.
+    /// How a step permanently changes the cluster, if any step does.
     pub fn rebuilds(&self) -> Option<Rebuild> {
         self.steps.iter().filter_map(|step| step.fault().rebuilds()).max()
     }
 
-    /// True if it has an `upgrade` that has not got its target.
+    /// Whether the plan has an `upgrade` step whose target version is not set yet.
     pub fn lacks_release(&self) -> bool {
         self.steps.iter().any(|step| matches!(step, Step::Upgrade(Upgrade { to: None, .. })))
     }
 }
 
-/// The settings of an experiment that has no probes of the cluster, and no checks of it before and afterwards.
+/// The settings for the first pass of a `recoup check` trial. A first pass does not probe the cluster, and
+/// skips the health checks before and after the experiment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Screening {
-    /// recoup may free the Lease of a client that it has killed, and replace its pod to spare it the kubelet's back-off.
+    /// Whether recoup may speed up the restart of a killed client, by releasing its Lease and by replacing
+    /// its pod to avoid the kubelet's back-off.
     pub shortcuts: bool,
-    /// An action without `expect` is over when no object has changed for this long.
+    /// An action without `expect` is complete when no object has changed for this long.
     pub quiet: Span,
-    /// The expected objects must last for some seconds, to show that they are no passing state.
+    /// Whether the expected objects must persist for a few seconds, to rule out a transient state.
     #[serde(default)]
     pub lingers: bool,
     /// After a failed write or late events, wait for a further reconciliation, which could create a duplicate.
@@ -207,18 +212,18 @@ pub struct Screening {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct App {
-    /// Its name.
+    /// The application's name.
     pub name: String,
-    /// So many steps at the start of the plan's set-up are shared by the experiments of a session.
+    /// The number of leading setup steps that all experiments of a session share.
     pub setup: usize,
-    /// The names of its declared streams.
+    /// The names of the application's streams.
     pub streams: Vec<String>,
-    /// Its assertions among the plan's.
+    /// The indices of the application's assertions in the plan.
     pub assertions: Range<usize>,
 }
 
 impl App {
-    /// True for the name or the pattern of its streams.
+    /// Whether a stream name or pattern refers to the application's streams.
     pub fn declares(&self, streams: &str) -> bool {
         self.streams.iter().any(|name| streams.split('/').next() == Some(name))
     }

@@ -1,4 +1,4 @@
-//! What a baseline file adds to a plan: limits that earlier trials have set, and the tries that exceeded them.
+//! Regression checks: the limits from a baseline file, and the attempts that exceeded them.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -11,29 +11,31 @@ use crate::{
     time::Span,
 };
 
-/// A milestone has regressed if it exceeds its limit in this many tries in a row. A limit is no shorter than the slowest
-/// of five trials, and whatever their distribution, five more of them all exceed that once in 252 times.
+/// The number of consecutive attempts in which a milestone must exceed its limit to count as a regression.
+///
+/// A limit is at least the slowest of five repetitions. For any distribution, the probability that five more
+/// all exceed it by chance is at most 1 in 252.
 pub const CONFIRMING_TRIES: usize = 5;
 
-/// What a cluster and its machine must have in common with those of a baseline. Versions and settings are not part of it:
-/// they are what is tested.
+/// The properties that a cluster and its host must share with the baseline's cluster. Versions and settings
+/// are excluded, because they are what is being tested.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Layout {
     /// The provider.
     pub provider: ProviderKind,
-    /// The number of control planes that the API shows.
+    /// The number of control plane nodes that the API shows.
     pub control_planes: usize,
-    /// The number of workers; none for a cluster that is known by its kubeconfig, which may scale by itself.
+    /// The number of workers. `None` for an existing cluster, which may autoscale.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workers: Option<usize>,
-    /// The processors that the nodes share; none unless they are containers on one machine.
+    /// The number of CPUs that the nodes share. `None` unless the nodes are containers on one host.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub processors: Option<u32>,
 }
 
 impl Layout {
-    /// That of a cluster.
+    /// The layout of `cluster`.
     pub fn of(cluster: &Fingerprint) -> Layout {
         let provider = cluster.provider;
         Layout {
@@ -46,11 +48,11 @@ impl Layout {
     }
 }
 
-/// As in `kind, 3 control planes, 2 workers, 4 processors`.
+/// Formats the layout, for example `kind, 3 control plane nodes, 2 workers, 4 CPUs`.
 impl fmt::Display for Layout {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}, {}", self.provider, count(self.control_planes, "control plane"))?;
-        let sizes = [(self.workers, "worker"), (self.processors.map(|number| number as usize), "processor")];
+        write!(f, "{}, {}", self.provider, count(self.control_planes, "control plane node"))?;
+        let sizes = [(self.workers, "worker"), (self.processors.map(|number| number as usize), "CPU")];
         sizes
             .iter()
             .filter_map(|(number, what)| Some(count((*number)?, what)))
@@ -62,11 +64,11 @@ impl fmt::Display for Layout {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Limit {
-    /// A longer time is a suspect.
+    /// A longer time is a possible regression, which further attempts must confirm.
     pub limit: Span,
-    /// The median of the trials behind it.
+    /// The median of the repetitions from which the limit was derived.
     pub median: Span,
-    /// The number of these trials.
+    /// The number of these repetitions.
     pub trials: usize,
 }
 
@@ -74,22 +76,23 @@ pub struct Limit {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Limits {
-    /// The Kubernetes version of the trials; for people.
+    /// The Kubernetes version of the repetitions, for information only.
     pub kubernetes: String,
-    /// The cluster and the machine of the trials.
+    /// The cluster and the host of the repetitions.
     pub cluster: Layout,
-    /// How long a write took before the fault, as a measure of the machine's speed.
+    /// How long a write took before the fault, as a measure of the host's speed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write: Option<Span>,
-    /// By the names of the milestones.
+    /// The limits, by milestone name.
     pub milestones: BTreeMap<String, Limit>,
 }
 
-/// A try in which milestones exceeded their limits, as they did in every earlier one.
+/// An unconfirmed regression: milestones exceeded their baseline limits in this attempt at the experiment,
+/// and in every earlier attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Suspect {
-    /// The times of these milestones.
+    /// The measured times of the milestones that exceeded their limits.
     pub milestones: BTreeMap<String, Span>,
     /// How long a write took before the fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -100,9 +103,9 @@ pub struct Suspect {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RegressionCheck {
-    /// From the baseline file.
+    /// The limits from the baseline file.
     pub limits: Limits,
-    /// The earlier tries of this trial that were too slow.
+    /// The earlier attempts of this repetition that exceeded the limits.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub suspects: Vec<Suspect>,
 }

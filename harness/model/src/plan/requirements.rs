@@ -1,4 +1,5 @@
-//! What an experiment needs from a cluster. It is compared with the profile before a cluster is created.
+//! What an experiment requires of a cluster. recoup checks the requirements against the profile before it
+//! creates a cluster.
 
 use super::Plan;
 use crate::{
@@ -14,39 +15,45 @@ use crate::{
 pub struct Requirements {
     /// What the provider must be able to do.
     pub capabilities: Vec<Capability>,
-    /// Number of control planes.
+    /// The minimum number of control plane nodes.
     pub control_planes: usize,
-    /// Number of workers.
+    /// The minimum number of workers.
     pub workers: usize,
     /// Zones in which there must be a node.
     pub zones: Vec<String>,
-    /// Kubernetes' minor version, at least.
+    /// The minimum Kubernetes minor version.
     pub minor: u32,
-    /// Whether it needs recoup's own pods.
+    /// Whether the plan needs canary pods.
     pub workload: bool,
-    /// What it acts on that only a real cluster has, if anything.
+    /// A feature that the plan needs and the simulation lacks, if any.
     pub real: Option<&'static str>,
 }
 
 impl Requirements {
-    /// What is missing in a cluster whose nodes have these roles and zones, as sentences.
+    /// Describes each node or zone requirement that `nodes`, given as roles and zones, do not meet.
     pub fn lacking(&self, nodes: &[(NodeRole, Option<&String>)]) -> Vec<String> {
         let count = |role| nodes.iter().filter(|(other, _)| *other == role).count();
         let roles = [
-            (self.control_planes, "control plane", count(NodeRole::ControlPlane)),
+            (self.control_planes, "control plane node", count(NodeRole::ControlPlane)),
             (self.workers, "worker", count(NodeRole::Worker)),
         ];
         let lacking = roles.into_iter().filter(|(wanted, _, have)| have < wanted);
         let lacking = lacking.map(|(wanted, name, have)| {
             let wanted = figure::count(wanted, name);
             if nodes.is_empty() {
-                format!("it needs {wanted}, and the API shows no nodes")
+                format!("the experiment needs {wanted}, but the API lists no nodes")
             } else {
-                format!("it needs {wanted} and has {have}")
+                format!("the experiment needs {wanted}, but the cluster has {have}")
             }
         });
         let empty = self.zones.iter().filter(|wanted| nodes.iter().all(|(_, zone)| *zone != Some(wanted)));
-        lacking.chain(empty.map(|zone| format!("it needs nodes in the zone {zone} and has none"))).collect()
+        lacking
+            .chain(
+                empty.map(|zone| {
+                    format!("the experiment needs nodes in zone {zone}, but the cluster has none")
+                }),
+            )
+            .collect()
     }
 }
 
@@ -69,7 +76,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
         if let Some(Target::Zones(zones)) = fault.on() {
             needs.zones.extend(zones.clone());
         }
-        // The others must be a majority without it.
+        // The remaining members must have quorum while one is replaced.
         if matches!(step, Step::ReplaceMember(_)) {
             needs.control_planes = needs.control_planes.max(3);
         }
@@ -94,10 +101,11 @@ pub fn requirements(plan: &Plan) -> Requirements {
         needs.real = Some("the requests of API clients");
     }
     if !plan.setup.is_empty() {
-        needs.real = Some("images and objects of a set-up");
+        needs.real = Some("the images and objects in `setup`");
     }
     if plan.workload.routing == Routing::Local {
-        // `internalTrafficPolicy` is on by default from this version on.
+        // `internalTrafficPolicy` is enabled by default since 1.22:
+        // <https://github.com/kubernetes/website/blob/main/content/en/docs/reference/command-line-tools-reference/feature-gates/ServiceInternalTrafficPolicy.md>.
         needs.minor = 22;
     }
     if !plan.state.canaries.is_empty() {
@@ -120,12 +128,13 @@ pub fn requirements(plan: &Plan) -> Requirements {
     }
     if plan.kube_proxy_mode.is_some() {
         needs.capabilities.push(Capability::ProxyMode);
-        // nftables mode is generally available from this version on.
+        // nftables mode is generally available since 1.33. See `NFTablesProxyMode` in
+        // <https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/features/kube_features.go>.
         needs.minor = 33;
     }
     for milestone in &plan.milestones {
         match &milestone.when {
-            // Its holders are the user's pods.
+            // The user's pods hold this Lease, so no extra control plane node is needed.
             When::NewHolder(lease) if plan.lease_named(lease).is_some() => {}
             // With two members, the loss of one leaves no majority.
             When::NewLeader => needs.control_planes = needs.control_planes.max(3),
@@ -254,12 +263,18 @@ mod tests {
     fn a_small_profile_lacks_nodes_and_zones() {
         let zone = "zone-a".to_owned();
         let single = [(NodeRole::ControlPlane, Some(&zone)), (NodeRole::Worker, None)];
-        let both = ["it needs 3 control planes and has 1", "it needs 2 workers and has 1"];
+        let both = [
+            "the experiment needs 3 control plane nodes, but the cluster has 1",
+            "the experiment needs 2 workers, but the cluster has 1",
+        ];
         assert_eq!(of("etcd/quorum-loss").lacking(&single), both);
         assert!(of("kubelet/crash-patterns/one").lacking(&single).is_empty());
         let unlisted = of("workload/kill/one").lacking(&[]);
-        assert_eq!(unlisted, ["it needs 1 worker, and the API shows no nodes"]);
+        assert_eq!(unlisted, ["the experiment needs 1 worker, but the API lists no nodes"]);
         let lacking = of("node/zone-partition/short").lacking(&single);
-        assert_eq!(lacking.last().unwrap(), "it needs nodes in the zone zone-b and has none");
+        assert_eq!(
+            lacking.last().unwrap(),
+            "the experiment needs nodes in zone zone-b, but the cluster has none"
+        );
     }
 }

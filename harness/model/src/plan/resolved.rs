@@ -1,4 +1,4 @@
-//! A plan together with what was resolved for one try of it.
+//! A plan together with the values that were resolved for one attempt to run it.
 
 use std::{
     collections::BTreeMap,
@@ -20,15 +20,15 @@ use crate::{
     time::{Offset, Span},
 };
 
-/// A plan, and beside it what its cluster and its earlier tries add. It is part of the record, so that a try can be judged
-/// by itself.
+/// A plan plus the data from its cluster and its earlier attempts. It is stored in the record, so that each
+/// attempt can be judged on its own.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ResolvedPlan {
-    /// What was asked for.
+    /// The plan as the user specified it.
     #[serde(flatten)]
     pub input: Plan,
-    /// Earlier tries that were inconclusive because of recoup or its machine.
+    /// Earlier attempts that were inconclusive because of recoup or its host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<EarlierTry>,
     /// Predictions by milestone.
@@ -81,12 +81,13 @@ impl ResolvedPlan {
         plan
     }
 
-    /// Maximum observation after the last undo: `observe`, or longer if a prediction or an assertion needs it.
+    /// How long to observe at most after the last undo: `observe`, or longer if a prediction or an assertion
+    /// needs more time.
     pub fn observed(&self) -> Span {
         let predicted = self.milestones.iter().filter(|m| m.within == Some(Within::Predicted));
         let watches = self.assertions.iter().filter_map(|one| match one {
             Assertion::WatchesReturn(settings) => Some(settings.within),
-            // A busy machine may double it.
+            // The allowance for CPU contention can double the limit.
             Assertion::Resumes(settings) => Some(Span(settings.within.0 * 2)),
             _ => None,
         });
@@ -96,16 +97,17 @@ impl ResolvedPlan {
     }
 }
 
-/// A try that was inconclusive because of recoup or its machine, so that the experiment was retried.
+/// An earlier attempt at an experiment. It was inconclusive because of recoup or its host, so recoup retried
+/// the experiment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(rename = "EarlierAttempt")]
 pub struct EarlierTry {
-    /// When it began.
+    /// When the attempt started.
     pub started: Offset,
-    /// Why it was inconclusive; each a sentence.
+    /// The reasons why the attempt was inconclusive.
     pub reasons: Vec<String>,
-    /// Violations that the try observed nevertheless ([`crate::result::ExperimentResult::seen`]).
+    /// Violations that the attempt observed nevertheless ([`crate::result::ExperimentResult::seen`]).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seen: Vec<String>,
 }

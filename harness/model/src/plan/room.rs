@@ -1,4 +1,4 @@
-//! Whether the workers that take pods are enough for what an experiment expects of the workload.
+//! Checks that enough workers are schedulable for an experiment's canary pods.
 
 use super::{Plan, requirements::requirements};
 use crate::{
@@ -8,11 +8,11 @@ use crate::{
     suite::When,
 };
 
-/// The largest number of closed workers that are named.
+/// The maximum number of unschedulable workers that a message lists.
 const NAMED: usize = 3;
 
-/// Why the experiment would fail on a cluster that works; none if it can run. `closed` are the workers that take no
-/// further pod, each with the reason.
+/// Explains why too few workers are schedulable for the experiment, or returns `None` if it can run. `closed`
+/// lists the workers that cannot accept new pods, each with the reason.
 pub fn lack_of_room(plan: &Plan, nodes: &[Node], closed: &[(String, String)]) -> Option<String> {
     if closed.is_empty() {
         return None;
@@ -25,7 +25,8 @@ pub fn lack_of_room(plan: &Plan, nodes: &[Node], closed: &[(String, String)]) ->
     let mut has_zone = true;
     for fault in plan.steps.iter().filter(|_| replaces).map(|step| step.fault()) {
         match fault.on() {
-            // The requirements have a worker for the replacement if the fault takes its node away.
+            // If the fault takes a node down, the requirements already include a worker for the replacement
+            // pod.
             Some(Target::Worker | Target::WorkloadNode) if wanted > 1 => {
                 wanted = wanted.max(fault.count() as usize + 1);
             }
@@ -36,12 +37,12 @@ pub fn lack_of_room(plan: &Plan, nodes: &[Node], closed: &[(String, String)]) ->
     }
     let needs = match (open.len() >= wanted, has_zone) {
         (true, true) => return None,
-        (false, _) => format!("room for pods on {}", figure::count(wanted, "worker")),
-        (true, false) => "room for pods outside of the zone that is lost".to_owned(),
+        (false, _) => figure::count(wanted, "schedulable worker"),
+        (true, false) => "a schedulable worker outside of the zone that it disrupts".to_owned(),
     };
     let named: Vec<String> =
-        closed.iter().take(NAMED).map(|(node, why)| format!("{node} has none ({why})")).collect();
-    Some(format!("it needs {needs}, and {}", named.join(", ")))
+        closed.iter().take(NAMED).map(|(node, why)| format!("{node} cannot accept pods ({why})")).collect();
+    Some(format!("the experiment needs {needs}, but {}", named.join(", ")))
 }
 
 #[cfg(test)]
@@ -65,7 +66,8 @@ mod tests {
 
     #[test]
     fn a_replacement_needs_an_open_worker_that_the_fault_spares() {
-        let expected = "it needs room for pods on 2 workers, and w1 has none (it is cordoned)";
+        let expected =
+            "the experiment needs 2 schedulable workers, but w1 cannot accept pods (it is cordoned)";
         assert_eq!(lacks("kubelet/down", &["a", "b"]).as_deref(), Some(expected));
         assert_eq!(lacks("kubelet/down", &["a", "b", "b"]), None);
         assert!(lacks("node/zone-loss", &["a", "b", "b"]).unwrap().contains("outside of the zone"));

@@ -1,20 +1,20 @@
-//! Shards: parts of a selection of experiments, which run on separate machines.
+//! Splits the selected experiments into shards that run on separate hosts.
 
 use std::{cmp::Reverse, fmt, str::FromStr, time::Duration};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The most shards; GitHub runs no more jobs in one matrix.
+/// The maximum number of shards, which is the job limit of a GitHub Actions matrix.
 const MOST: u32 = 256;
 
 /// One of several shards, written as `2/6`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Shard {
-    /// Its number, from 1.
+    /// The shard's number, from 1.
     pub number: u32,
-    /// The number of all shards.
+    /// The total number of shards.
     pub of: u32,
 }
 
@@ -26,7 +26,7 @@ impl FromStr for Shard {
             .split_once('/')
             .and_then(|(number, of)| Some(Shard { number: number.parse().ok()?, of: of.parse().ok()? }));
         let shard = shard.filter(|shard| (1..=shard.of).contains(&shard.number) && shard.of <= MOST);
-        shard.ok_or_else(|| format!("expected K/N with K from 1 to N and N up to {MOST}, as in 2/6"))
+        shard.ok_or_else(|| format!("expected K/N with K from 1 to N and N up to {MOST}, for example 2/6"))
     }
 }
 
@@ -37,13 +37,13 @@ impl fmt::Display for Shard {
 }
 
 impl Shard {
-    /// This one and all others, in order.
+    /// All shards of the same split, in order.
     pub fn all(self) -> impl Iterator<Item = Shard> {
         (1..=self.of.min(MOST)).map(move |number| Shard { number, ..self })
     }
 
-    /// The ids that belong to this shard, from all ids with their durations. Each goes to the shard with the least work,
-    /// the longest first. The order in which they are given does not matter.
+    /// Returns the ids of the experiments in this shard. Starting with the longest, each experiment is
+    /// assigned to the shard with the least work so far. The input order does not matter.
     pub fn take<'a>(self, experiments: impl Iterator<Item = (&'a str, Duration)>) -> Vec<&'a str> {
         let mut experiments: Vec<_> = experiments.collect();
         experiments.sort_by_key(|(id, duration)| (Reverse(*duration), *id));

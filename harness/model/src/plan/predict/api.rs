@@ -1,4 +1,4 @@
-//! API servers and the load balancer in front of them.
+//! Predictions for API servers and their load balancer.
 
 use super::{
     allowance::{
@@ -20,7 +20,7 @@ fn streams(when: &When) -> Option<(&str, &str)> {
     }
 }
 
-/// The prediction for streams of the API.
+/// Predicts milestones that wait for `api/*` streams.
 pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     let (endpoint, conn) = streams(&context.milestone.when).ok_or(Missing::Formula)?;
     let server = context.only(Process::KubeApiserver).filter(|impact| impact.times == 1 && impact.count == 1);
@@ -57,12 +57,12 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     }
 }
 
-const NO_SERVER: &str = "the load balancer closes a connection without a server";
+const NO_SERVER: &str = "the load balancer times out connecting to the failed API server";
 
-/// Until the load balancer no longer uses a failed server for new connections.
+/// The time until the load balancer stops sending new connections to a failed API server.
 ///
-/// A check begins an interval after the end of the one before. There is no lower bound, because only some connections are
-/// given to the failed server.
+/// Each health check starts one interval after the previous check finished. There is no lower bound, because
+/// only some connections go to the failed server.
 fn taken_out(
     context: &PredictionContext<'_>,
     balancer: &Balancer,
@@ -79,7 +79,7 @@ fn taken_out(
         _ => Sum::new(),
     };
     let interval = &balancer.interval;
-    let checks = format!("{fall} health checks of the load balancer (number: {})", balancer.fall.source);
+    let checks = format!("{fall} health checks by the load balancer (count: {})", balancer.fall.source);
     let sum = sum.high(interval.most().0 * fall, &checks, &interval.source);
     let timeout = &balancer.timeout;
     Ok(match refused {
@@ -90,21 +90,22 @@ fn taken_out(
     })
 }
 
-/// Until a keep-alive connection through the load balancer has a working server again.
+/// The time until a keep-alive connection through the load balancer has a working server again.
 fn kept(
     context: &PredictionContext<'_>,
     balancer: &Balancer,
     impact: &FaultImpact<'_>,
 ) -> Result<Sum, Missing> {
     match impact.how {
-        // The load balancer keeps connections to a frozen server. They work again after the thaw, or their client closes them.
+        // The load balancer keeps connections to a frozen server open. They recover when the server resumes
+        // or when the client reconnects.
         How::Stop(duration) if duration < PING.value => {
             Ok(context.undone(duration).any_time().allow(&RESUME))
         }
         How::Stop(_) if context.counts_from_undo() => Ok(Sum::new().allow(&RESUME)),
         How::Stop(_) => Ok(Sum::new()
             .allow(&PING)
-            .high_setting(&balancer.connect, "a new connection may be given to the frozen server")),
+            .high_setting(&balancer.connect, "a new connection may be routed to the frozen API server")),
         _ => {
             let sum = taken_out(context, balancer, impact, true)?;
             Ok(if balancer.program == "haproxy" {
@@ -116,17 +117,18 @@ fn kept(
     }
 }
 
-/// Until a keep-alive connection through the load balancer works again after its API server has lost its etcd member.
+/// The time until a keep-alive connection through the load balancer works again after its API server has lost
+/// its etcd member.
 ///
-/// Such a server still responds to HTTP/2 pings, so nobody closes the connection; health checks affect only new connections.
-/// It works again when the server has reconnected to etcd, or when the server is restarted because its liveness probe includes
-/// etcd.
+/// The API server still responds to HTTP/2 pings, so the connection stays open. Health checks affect only new
+/// connections. Requests succeed again when the server reconnects to etcd, or when the kubelet restarts it
+/// because its liveness probe fails.
 fn kept_without_etcd(
     context: &PredictionContext<'_>,
     balancer: &Balancer,
     impact: &FaultImpact<'_>,
 ) -> Result<Sum, Missing> {
-    // The connection may be with another server.
+    // There is no lower bound, because the connection may go to another API server.
     let back = member_back(context, impact)?.any_time();
     if context.counts_from_undo() || raft::loses_quorum(context, impact) {
         return Ok(back);
@@ -136,7 +138,7 @@ fn kept_without_etcd(
     Ok(if ended.so_far() < back.so_far() { ended } else { back })
 }
 
-/// Until API servers work again after their etcd members were hit: the members are back, and the servers have reconnected.
+/// The time until the disrupted etcd members have recovered and their API servers have reconnected.
 fn member_back(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Result<Sum, Missing> {
     let back = raft::member_back(context, impact)?;
     match impact.how {
@@ -149,7 +151,7 @@ fn member_back(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Res
     }
 }
 
-/// Until writes through every API server work again after a loss of quorum.
+/// The time until writes through every API server work again after a loss of quorum.
 pub(super) fn writes_back(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     let impact =
         context.only(Process::Etcd).filter(|impact| impact.times == 1 && raft::loses_quorum(context, impact));

@@ -12,7 +12,7 @@ use crate::{
     time::Span,
 };
 
-/// A fault of a process, with its duration.
+/// How a fault disrupts a process, and for how long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum How {
     /// SIGKILL.
@@ -21,9 +21,9 @@ pub(super) enum How {
     Term,
     /// SIGSTOP.
     Stop(Duration),
-    /// It is ended and not started again, or its unit is stopped.
+    /// The process is terminated and prevented from restarting, or its systemd unit is stopped.
     Held(Duration),
-    /// Its manifest is moved aside.
+    /// The static pod's manifest is moved out of the manifest directory.
     Removed(Duration),
 }
 
@@ -32,7 +32,7 @@ pub(super) enum How {
 pub(super) struct FaultImpact<'a> {
     pub(super) how: How,
     pub(super) on: &'a Target,
-    /// Number of signals, and the pause after each return of the process.
+    /// The number of signals. `every` is the pause after each restart of the process.
     pub(super) times: u32,
     pub(super) every: Duration,
     /// Number of nodes.
@@ -40,7 +40,7 @@ pub(super) struct FaultImpact<'a> {
 }
 
 impl FaultImpact<'_> {
-    /// Its duration, if it needs an undo.
+    /// The fault's duration, or `None` for a fault that needs no undo.
     pub(super) fn duration(&self) -> Option<Duration> {
         match self.how {
             How::Stop(duration) | How::Held(duration) | How::Removed(duration) => Some(duration),
@@ -58,8 +58,8 @@ pub(super) struct PredictionContext<'a> {
 }
 
 impl<'a> PredictionContext<'a> {
-    /// The effect on that process if it is the experiment's only fault. Killed containers of the workload and request load do
-    /// not count, because they do not disturb the control plane.
+    /// The impact on `process`, if the experiment's only fault targets it. Killed canary containers and
+    /// request load are ignored, because they do not disturb the control plane.
     pub(super) fn only(&self, process: Process) -> Option<FaultImpact<'a>> {
         let container = |step: &Step| step.has(|effect| *effect == Effect::ContainerEnds);
         let mut faults = self.plan.steps.iter().filter(|step| step.breaks() && !container(step));
@@ -91,16 +91,16 @@ impl<'a> PredictionContext<'a> {
         self.milestone.since == Since::Undo
     }
 
-    /// The time until the undo: zero for a milestone that is counted from it.
+    /// The time until the fault is undone. Zero for a milestone that is measured from the undo.
     pub(super) fn undone(&self, duration: Duration) -> Sum {
         match self.counts_from_undo() {
             true => Sum::new(),
-            false => Sum::new().each(duration, "the fault lasts", "`for` of the step").allow(&ACT),
+            false => Sum::new().each(duration, "duration of the fault", "`for` of the step").allow(&ACT),
         }
     }
 }
 
-/// The process that a step hits.
+/// The process that a step disrupts, and the impact on it.
 fn impact(step: &Step) -> Option<(Process, FaultImpact<'_>)> {
     let fault = step.fault();
     let duration = fault.duration().unwrap_or_default().0;
@@ -158,17 +158,19 @@ impl Missing {
     /// The reason, as a clause.
     pub(super) fn describe(&self) -> String {
         match self {
-            Missing::Formula => "there is no formula for it".into(),
+            Missing::Formula => "recoup has no formula for this milestone".into(),
             Missing::Short { duration, needed } => {
                 let duration = Span(*duration);
                 let needed = Span(*needed);
-                format!("the fault lasts {duration}, but with this cluster's settings it may take {needed}")
+                format!(
+                    "the fault lasts {duration}, but with this cluster's settings the milestone may take {needed}"
+                )
             }
         }
     }
 }
 
-/// The sum, if the fault lasts at least that long.
+/// Returns `sum`, or [`Missing::Short`] if the fault may end before the upper bound.
 pub(super) fn lasting(sum: Sum, duration: Option<Duration>) -> Result<Sum, Missing> {
     match duration {
         Some(duration) if duration < sum.so_far() => Err(Missing::Short { duration, needed: sum.so_far() }),

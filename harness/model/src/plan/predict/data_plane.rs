@@ -1,4 +1,4 @@
-//! Deletion and replacement of pods, and kube-proxy's routes to them.
+//! Predictions for deleting and replacing pods, and for kube-proxy's routes to them.
 
 use std::time::Duration;
 
@@ -36,7 +36,8 @@ fn until(context: &PredictionContext<'_>, step: fn(&Step) -> bool) -> Option<Sum
     ))
 }
 
-/// True if a fault hits more than containers, pods and kube-proxy, so that it may delay the replacement of pods.
+/// Whether a fault affects anything besides containers, pods and kube-proxy, and so may delay replacement
+/// pods.
 fn delays_replacement(context: &PredictionContext<'_>) -> bool {
     let spares = |effect: &Effect| {
         matches!(effect, Effect::ContainerEnds | Effect::PodsEnd)
@@ -45,7 +46,7 @@ fn delays_replacement(context: &PredictionContext<'_>) -> bool {
     context.plan.steps.iter().any(|step| step.is_fault() && !step.has(spares))
 }
 
-/// Until a `deletePods` step, with a working control plane.
+/// The time until a `deletePods` step starts, provided that the control plane is healthy.
 fn asked(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     if context.counts_from_undo() || delays_replacement(context) {
         return Err(Missing::Formula);
@@ -90,7 +91,7 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     }
 }
 
-/// How long kube-proxy does not learn that pods are deleted, and the time that it then needs.
+/// How long kube-proxy misses pod deletions, and the allowances for catching up afterwards.
 fn stale_proxy(context: &PredictionContext<'_>) -> Result<(Duration, &'static [Allowance]), Missing> {
     let steps = &context.plan.steps;
     let mut faults = steps.iter().filter(|step| step.breaks());
@@ -108,8 +109,8 @@ fn stale_proxy(context: &PredictionContext<'_>) -> Result<(Duration, &'static [A
     }
 }
 
-/// After a loss of quorum, a deleted pod is replaced when writes work again and controller-manager and scheduler have new lease
-/// holders. They wait for their Leases at the same time, and then work one after the other.
+/// The time until a deleted pod is replaced after a loss of quorum. Writes must work again, and both
+/// kube-controller-manager and kube-scheduler must elect a leader. The two elections run in parallel.
 fn after_quorum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     let sum = api::writes_back(context)?;
     let lost = crate::cluster::observation::LEASES.map(|lease| context.config.election(lease));
@@ -118,8 +119,12 @@ fn after_quorum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     };
     let retry = &slowest.retry_period;
     Ok(sum
-        .high_setting(&slowest.lease_duration, "lease duration, because nobody could renew")
-        .high(retry.most().0.mul_f64(JITTER), "a candidate tries every 1 to 2.2 retry periods", &retry.source)
+        .high_setting(&slowest.lease_duration, "lease duration, because the holder could not renew its Lease")
+        .high(
+            retry.most().0.mul_f64(JITTER),
+            "a candidate polls the Lease every 1 to 2.2 retry periods",
+            &retry.source,
+        )
         .allow(&CONTROLLERS_START)
         .allow(&CONTROLLER)
         .allow(&POD_START)

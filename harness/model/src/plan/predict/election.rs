@@ -1,4 +1,4 @@
-//! Leader election by Lease (client-go, leaderelection.go).
+//! Predictions for client-go's Lease-based leader election.
 
 use std::time::Duration;
 
@@ -9,19 +9,21 @@ use super::{
 };
 use crate::{action::Process, cluster::configuration::Election, faults::Target, suite::When};
 
-/// The component of a Lease.
+/// The component that uses `lease`.
 fn process(lease: &str) -> Option<Process> {
     [Process::KubeControllerManager, Process::KubeScheduler].into_iter().find(|one| one.program() == lease)
 }
 
-/// From the loss of a lease holder to the next one.
+/// The time from the loss of the Lease holder until a candidate acquires the Lease.
 ///
-/// The holder renews every retry period. A candidate reads the Lease every 1 to 2.2 retry periods, counts the lease duration
-/// from when it first saw the last renewal, and takes over at its first attempt after that.
+/// The holder renews the Lease every retry period. A candidate reads it every 1 to 2.2 retry periods, counts
+/// the lease duration from when it first saw the last renewal, and takes over at its next attempt. See
+/// `tryAcquireOrRenew` in
+/// <https://github.com/kubernetes/client-go/blob/v0.36.2/tools/leaderelection/leaderelection.go>.
 pub(super) fn takeover(election: &Election, lease: &str, term: bool) -> Sum {
     let retry = &election.retry_period;
     let stretched = Duration::mul_f64(retry.most().0, JITTER);
-    let pause = "a candidate tries every 1 to 2.2 retry periods";
+    let pause = "a candidate polls the Lease every 1 to 2.2 retry periods";
     let release = &election.release;
     if term && release.value == Some(true) {
         let source = format!("{lease} of {} releases its lease on exit", release.source);
@@ -36,7 +38,7 @@ pub(super) fn takeover(election: &Election, lease: &str, term: bool) -> Sum {
         .high(stretched, &format!("{pause}: until it has seen the last renewal"), &retry.source)
         .high(stretched, &format!("{pause}: until it takes the expired lease"), &retry.source);
     match (term, release.value) {
-        // Both are possible if the behaviour of this version is not known.
+        // This version may or may not release the Lease, so there is no lower bound.
         (true, None) => sum.any_time(),
         _ => sum,
     }

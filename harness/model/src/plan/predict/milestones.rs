@@ -28,7 +28,8 @@ pub struct Prediction {
     pub low: Span,
     /// Upper bound.
     pub high: Span,
-    /// The sums of both bounds, a line for each addend: `low` or `high`, the value, its description, and its source in brackets.
+    /// The calculation of both bounds, one term per line: `low` or `high`, the value, a description, and the
+    /// source in parentheses.
     pub arithmetic: Vec<String>,
 }
 
@@ -64,7 +65,7 @@ pub fn has_formula(plan: &Plan, milestone: &Milestone) -> bool {
     predict_one(plan, milestone, &config).err() != Some(Missing::Formula)
 }
 
-/// The minor version whose defaults are used without a cluster: the one that recoup installs.
+/// The Kubernetes minor version that recoup installs. Its defaults are used when there is no cluster to read.
 pub const DEFAULT_MINOR: u32 = 36;
 
 fn predict_one(plan: &Plan, milestone: &Milestone, config: &Configuration) -> Result<Prediction, Missing> {
@@ -89,7 +90,7 @@ fn predict_one(plan: &Plan, milestone: &Milestone, config: &Configuration) -> Re
     Err(missing)
 }
 
-/// The prediction for the first failure in streams of the hit component: they fail at once.
+/// Predicts the first failure in the streams of the targeted component, which fail immediately.
 fn noticed(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     let When::Fails(pattern) = &context.milestone.when else { return Err(Missing::Formula) };
     let (process, seen_when_killed) = match pattern.0.split('/').collect::<Vec<_>>()[..] {
@@ -101,18 +102,19 @@ fn noticed(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     };
     let impact = context.only(process).filter(|_| !context.counts_from_undo()).ok_or(Missing::Formula)?;
     match impact.how {
-        // A kubelet may return between two attempts, a container does not.
+        // A killed kubelet may restart between two attempts and go unnoticed. A container takes longer.
         How::Kill if seen_when_killed => {}
         How::Stop(_) | How::Held(_) | How::Removed(_) => {}
         How::Kill | How::Term => return Err(Missing::Formula),
     }
-    Ok(Sum::new().high(Duration::ZERO, "the hit component no longer responds", "the fault's evidence"))
+    Ok(Sum::new().high(Duration::ZERO, "the targeted component stops responding", "the fault's evidence"))
 }
 
-/// Delay of the milestone's probe: its next attempt and the response.
+/// How long the probe may take to detect the milestone (the next attempt plus its response), and the source
+/// of that value.
 fn detection(plan: &Plan, milestone: &Milestone) -> (Duration, String) {
     let Some(pattern) = milestone.pattern() else {
-        return (Duration::from_secs(4), "step `deletePods`: every 2s, 2s each".into());
+        return (Duration::from_secs(4), "`deletePods` step: an attempt every 2s, with a 2s timeout".into());
     };
     let (probe, rate) = plan.probes.find(&pattern.0);
     let rate = rate.unwrap_or_default();

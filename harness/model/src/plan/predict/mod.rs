@@ -1,7 +1,7 @@
 //! Predicts when milestones are reached, from the cluster's settings.
 //!
-//! Every formula is a sum whose addends have a source: a setting of the cluster, a constant of a component, a number of the
-//! experiment, or an allowance. Some milestones have no formula.
+//! Every formula is a sum, and each term has a source: a cluster setting, a constant in a component, a value
+//! from the experiment, or an allowance. Some milestones have no formula.
 
 mod allowance;
 mod api;

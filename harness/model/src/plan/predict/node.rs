@@ -1,4 +1,5 @@
-//! Nodes whose kubelets no longer renew their Leases: conditions, taints, eviction, and their return.
+//! Predictions for nodes whose kubelets stop renewing their Leases: the Ready condition, taints, pod eviction
+//! and recovery.
 
 use std::time::Duration;
 
@@ -22,14 +23,15 @@ use crate::{
     time::Span,
 };
 
-/// A fault that keeps a node from renewing its Lease. It disturbs the node controller only if it hits a zone.
+/// A fault that keeps a node from renewing its Lease. It disturbs the node controller only if it targets an
+/// entire zone.
 struct Silence {
     duration: Duration,
     /// Time until the kubelet works again after the undo.
     back: &'static Allowance,
 }
 
-/// True if a step may hit a worker.
+/// True if a step may target a worker.
 pub(super) fn hits_workers(step: &Step) -> bool {
     use Target::{Node, SameAs, Worker, WorkloadNode, WorkloadZone, Zones};
     matches!(step.on(), Some(Worker | WorkloadNode | WorkloadZone | Zones(_) | Node(_) | SameAs(_)))
@@ -79,10 +81,14 @@ fn hits_zone(context: &PredictionContext<'_>) -> bool {
     context.plan.steps.iter().any(|step| step.on() == Some(&Target::WorkloadZone))
 }
 
-/// Until the API shows the node as not ready.
+/// The time until the API shows the node as not ready.
 ///
-/// The node controller reads the node's Lease every monitor period, and counts the grace period from when it first saw the last
-/// renewal. If it was in the zone that is lost, this begins with the next lease holder.
+/// The node lifecycle controller checks the node's Lease every monitor period, and counts the grace period
+/// from when it first saw the last renewal. See `tryUpdateNodeHealth` in
+/// <https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/nodelifecycle/node_lifecycle_controller.go>.
+///
+/// If the leading kube-controller-manager was in the lost zone, the grace period starts after the next
+/// election.
 fn not_ready(context: &PredictionContext<'_>) -> Sum {
     let grace = context.config.setting(names::NODE_GRACE);
     let monitor = context.config.setting(names::NODE_MONITOR);
@@ -90,31 +96,33 @@ fn not_ready(context: &PredictionContext<'_>) -> Sum {
     let controller = Process::KubeControllerManager.program();
     let next_holder = || takeover(&context.config.election(controller), controller, false).any_time();
     let sum = if hits_zone(context) { next_holder().allow(&CONTROLLERS_START) } else { Sum::new() };
-    sum.both(&grace, "grace period")
+    sum.both(&grace, "node monitor grace period")
         .low_less(
             renewal.most().0.mul_f64(NODE_LEASE_JITTER),
-            "the last renewal of its lease was up to one interval earlier, with the kubelet's jitter of 0.04",
+            "the node Lease was last renewed up to one interval earlier, with the kubelet's jitter of 0.04",
             &renewal.source,
         )
         .high_setting(&monitor, "monitor period: until the node controller has seen the last renewal")
-        .high_setting(&monitor, "monitor period: until it finds the grace period exceeded")
+        .high_setting(&monitor, "monitor period: until the node controller finds the grace period exceeded")
 }
 
 fn tainted(context: &PredictionContext<'_>) -> Sum {
     let monitor = context.config.setting(names::NODE_MONITOR);
-    not_ready(context).high_setting(&monitor, "monitor period: until it adds the taint")
+    not_ready(context).high_setting(&monitor, "monitor period: until the node controller adds the taint")
 }
 
 fn evicted(context: &PredictionContext<'_>) -> Sum {
     let toleration = match context.plan.workload.toleration_seconds {
-        Some(seconds) => Setting::new(Span::seconds(seconds.into()).0, "tolerationSeconds of the workload"),
+        Some(seconds) => {
+            Setting::new(Span::seconds(seconds.into()).0, "tolerationSeconds of the canary pods")
+        }
         None => context.config.setting(names::TOLERATION),
     };
     let sum = tainted(context).both(&toleration, "the pods tolerate the taint").allow(&CONTROLLER);
     if hits_zone(context) { sum.allow(&ZONE_TAINT) } else { sum }
 }
 
-/// The prediction for the loss and return of a worker.
+/// The prediction for the loss and recovery of a worker.
 pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     let silence = silence(context).ok_or(Missing::Formula)?;
     match (&context.milestone.when, context.counts_from_undo()) {
@@ -129,14 +137,14 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
             lasting(not_ready(context), Some(silence.duration))?;
             let status = context.config.setting(names::NODE_STATUS);
             Ok(returned(context, &silence)
-                .high_setting(&status, "its first status may still be not ready: until the next one"))
+                .high_setting(&status, "the next node status update, because the first may report NotReady"))
         }
         (When::StaleGone, _) => {
             lasting(evicted(context), Some(silence.duration))?;
             Ok(returned(context, &silence).allow(&GRACE).allow(&POD_STOP))
         }
-        // The daemon of the pod network starts before the pods, because it adds their routes. Until then, the Service leads
-        // to their old addresses.
+        // The CNI daemon starts before the pods, because it adds their routes. Until then, the Service routes
+        // to the pods' old addresses.
         (When::Stable(pattern), true)
             if ["podmesh/@others/@target", "workload/service/@others"].contains(&pattern.0.as_str()) =>
         {

@@ -1,4 +1,4 @@
-//! etcd: elections, and the return of members.
+//! Predictions for etcd's leader elections and for the recovery of members.
 
 use std::time::Duration;
 
@@ -15,12 +15,16 @@ use crate::{
     suite::When,
 };
 
-/// From this minor version of Kubernetes on, etcd compares its data with the other members' when it starts (kubeadm sets
-/// `InitialCorruptCheck`).
+/// The first Kubernetes minor version in which etcd compares its data with its peers at startup. See
+/// `InitialCorruptCheck` in `getEtcdCommand`:
+/// <https://github.com/kubernetes/kubernetes/blob/v1.36.2/cmd/kubeadm/app/phases/etcd/local.go>.
 const CORRUPT_CHECK: u32 = 24;
 
-/// From the loss of the leader to the next one. Followers wait for a random time between one and two election timeouts after
-/// the last heartbeat. A split vote needs another round.
+/// The time from the loss of the leader until a new leader is elected.
+///
+/// Followers wait for a random time between one and two election timeouts after the last heartbeat. A split
+/// vote needs another round. See `resetRandomizedElectionTimeout` in
+/// <https://github.com/etcd-io/raft/blob/v3.6.0/raft.go>.
 pub(super) fn election(config: &Configuration, impact: &FaultImpact<'_>) -> Sum {
     let election = config.setting(names::ETCD_ELECTION);
     let beat = config.setting(names::ETCD_HEARTBEAT);
@@ -29,7 +33,7 @@ pub(super) fn election(config: &Configuration, impact: &FaultImpact<'_>) -> Sum 
         .low_less(beat.most().0, "the last heartbeat was up to one interval earlier", &beat.source)
         .low_less(
             beat.most().0,
-            "time is counted in heartbeat intervals, the first of which has begun",
+            "raft counts time in heartbeat ticks, and the first tick may be partial",
             &beat.source,
         );
     match impact.how {
@@ -47,7 +51,7 @@ fn vote(sum: Sum, config: &Configuration) -> Sum {
         .allow(&VOTES)
 }
 
-/// Until a target member works again.
+/// The time until a target member works again.
 pub(super) fn member_back(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Result<Sum, Missing> {
     if impact.times > 1 {
         return Err(Missing::Formula);
@@ -57,8 +61,8 @@ pub(super) fn member_back(context: &PredictionContext<'_>, impact: &FaultImpact<
     Ok(vote(back, context.config))
 }
 
-/// Members that start at the same time: each one requests the others' hashes before it responds to anybody, and waits for those
-/// that do not respond yet.
+/// Adds the delay for members that start together. Each member requests its peers' hashes before it serves
+/// requests, so the members wait for each other.
 fn hashes(sum: Sum, config: &Configuration) -> Sum {
     let election = config.setting(names::ETCD_ELECTION);
     if config.minor < CORRUPT_CHECK {
@@ -104,7 +108,9 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     }
 }
 
-/// Once per election timeout, a leader checks whether a majority has responded since its last check.
+/// The time until a leader without quorum steps down. Once per election timeout, the leader checks whether a
+/// majority has responded since its last check. See `tickHeartbeat` in
+/// <https://github.com/etcd-io/raft/blob/v3.6.0/raft.go>.
 fn no_leader(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Sum {
     let election = context.config.setting(names::ETCD_ELECTION);
     let beat = context.config.setting(names::ETCD_HEARTBEAT);
@@ -114,7 +120,7 @@ fn no_leader(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Sum {
         .low_less(beat.most().0, "the last response was up to one heartbeat earlier", &beat.source)
         .high(
             election.most().0 * 2,
-            "it checks once per election timeout for responses since the last check",
+            "the leader checks its quorum only once per election timeout",
             &election.source,
         )
         .high(acts, "the members are stopped one after the other", ACT.source)

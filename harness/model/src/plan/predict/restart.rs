@@ -1,4 +1,4 @@
-//! Restarts: of containers and static pods by kubelets, and of units by systemd.
+//! Predictions for restarts of containers and static pods by the kubelet, and of units by systemd.
 
 use super::{
     allowance::{ACT, Allowance, BACK_OFF, CONTAINER_START, KUBELET_START, MIRROR_POD, NOTICE, RESUME},
@@ -12,16 +12,17 @@ use crate::{
     suite::When,
 };
 
-/// From this minor version of Kubernetes on, the kubelet of a control plane uses the node's own API server (kubeadm).
+/// The first Kubernetes minor version in which kubeadm points the kubelet of a control plane node at the
+/// local API server.
 const LOCAL_KUBELETS: u32 = 33;
 
-/// A kubelet restarts a container, for the first time and so without back-off.
+/// Adds the time for a container's first restart, which has no back-off.
 fn container(sum: Sum) -> Sum {
     sum.allow(&NOTICE).allow(&CONTAINER_START)
 }
 
-/// A kubelet starts a static pod after the return of its manifest. If it uses the node's own API server, which does not work
-/// without this pod, it first has to delete the mirror pod through it.
+/// Adds the time to start a static pod after its manifest is restored. A kubelet that uses the local API
+/// server first tries to delete the mirror pod through that server, which is down until the static pod runs.
 fn manifest(sum: Sum, config: &Configuration) -> Sum {
     let check = config.setting(names::FILE_CHECK);
     let sum = sum
@@ -31,8 +32,8 @@ fn manifest(sum: Sum, config: &Configuration) -> Sum {
     if config.minor < LOCAL_KUBELETS { sum } else { sum.allow(&MIRROR_POD) }
 }
 
-/// Until an API server or etcd member works again after a fault of its process. `ends` is for its reaction to SIGTERM,
-/// `starts` for its start.
+/// The time until an API server or etcd member recovers from a process fault. `ends` is the allowance for
+/// graceful shutdown, and `starts` for startup.
 pub(super) fn static_pod(
     context: &PredictionContext<'_>,
     impact: &FaultImpact<'_>,
@@ -48,7 +49,7 @@ pub(super) fn static_pod(
     }
 }
 
-/// The prediction for the kubelet's unit and for a killed container of the workload.
+/// The prediction for the kubelet's unit and for a killed canary container.
 pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
     let (When::Stable(pattern) | When::Succeeds(pattern)) = &context.milestone.when else {
         return Err(Missing::Formula);

@@ -1,4 +1,4 @@
-//! Adds up a prediction. Every addend has a description and a source.
+//! Adds up a prediction. Every term has a description and a source.
 
 use std::time::Duration;
 
@@ -60,7 +60,7 @@ impl Sum {
         self.low(setting.value.0, what, &setting.source).high_setting(setting, what)
     }
 
-    /// Adds the same to both bounds.
+    /// Adds the same value to both bounds.
     pub(super) fn each(self, value: Duration, what: &str, source: &str) -> Sum {
         if value.is_zero() {
             return self;
@@ -80,9 +80,13 @@ impl Sum {
         self
     }
 
-    /// Adds the delay of the probe and of a busy machine.
+    /// Completes the prediction by adding the probe's detection delay and the allowance for CPU contention.
     pub(super) fn done(self, detection: Duration, detected_by: &str) -> Prediction {
-        let seen = self.high(detection, "until a probe has seen it: its period and its timeout", detected_by);
+        let seen = self.high(
+            detection,
+            "until a probe detects the change: the probe's period and timeout",
+            detected_by,
+        );
         let delays = busy_machine(seen.high);
         let mut seen = seen.allow(&delays);
         if seen.low < 0 {
