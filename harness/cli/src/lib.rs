@@ -1,10 +1,10 @@
 //! Chaos experiments on a Kubernetes cluster, as tests of your own crate. docs/guides/library.md is the guide.
 //!
-//! - [`test_suites`] makes a test of each experiment in a folder of suite files.
-//! - [`test_app`] puts your application under built-in experiments.
+//! - [`test_suites`] runs each experiment in a directory of suite files as a test.
+//! - [`test_app`] runs built-in experiments against your application.
 //! - [`Cluster`] is for tests with assertions of their own: it has a [`kube::Client`], and injects the faults of an
 //!   [`Experiment`].
-//! - [`Proxied`] is a way to the API whose requests such an experiment can fail, for an operator in the test itself.
+//! - [`Proxied`] is an API proxy that injects request faults, for an operator that runs in the test process.
 //!
 //! Environment variables choose the cluster. By default, it is a kind cluster that recoup creates and keeps.
 // All output goes through `output`, which filters it.

@@ -1,4 +1,4 @@
-//! What suites and kind configurations, which may come from others, are allowed to do on this machine.
+//! What untrusted suites and kind configurations may do on this host.
 
 use std::path::{Path, PathBuf};
 
@@ -8,23 +8,23 @@ use recoup_model::{faults::Step, plan::Plan};
 
 use crate::error::RunnerError;
 
-/// What the user allows. By default, that is nothing.
+/// The permissions that the user granted. By default, nothing is allowed.
 #[derive(Clone, Default)]
 pub struct Consent {
-    /// The driver of the operations that name none.
+    /// The driver for operations that do not specify one.
     pub driver: Option<PathBuf>,
-    /// The drivers that the suites name may run.
+    /// Suites may run the drivers that they specify.
     pub named_drivers: bool,
-    /// `helm`, `kubectl`, the `process` of a set-up and the commands of `exec` streams may run.
+    /// `helm`, `kubectl`, the `process` of a setup and the commands of `exec` streams may run.
     pub programs: bool,
-    /// The kind configurations that suites name may reach into this machine.
+    /// The kind configurations of suites may access this host, for example through mounts.
     pub host_access: bool,
-    /// Gets the drivers that the fields above allow, as plans are prepared.
+    /// The allowed drivers. Filled from the fields above while plans are prepared.
     pub drivers: Drivers,
 }
 
 impl Consent {
-    /// Refuses the kind configuration of a plan if it reaches into this machine, unless that is allowed.
+    /// Rejects a plan whose kind configuration accesses this host without permission.
     pub(crate) fn check_host_access(&self, Plan { id, profile, .. }: &Plan) -> Result<(), RunnerError> {
         let access = Profile::load(profile)?.kind_config.map(|config| config.host_access().join(" and "));
         let Some(access) = access.filter(|access| !access.is_empty() && !self.host_access) else {
@@ -35,8 +35,8 @@ impl Consent {
         )))
     }
 
-    /// Gives every operation its driver: the one that its suite names, or else the given one if that knows the operation.
-    /// If one is refused, no program has run.
+    /// Assigns a driver to every operation: the driver in its suite, or else `self.driver` if that supports
+    /// the operation. All drivers are checked before any of them is executed.
     pub(crate) fn assign_drivers(&self, plans: &mut [Plan]) -> Result<(), RunnerError> {
         let allow = |path: &Path| {
             self.drivers
@@ -72,7 +72,7 @@ impl Consent {
         Ok(())
     }
 
-    /// Why a plan cannot run, if one of its operations has got no driver.
+    /// Why a plan cannot run, if one of its operations has no driver.
     pub(crate) fn missing_driver(&self, plan: &Plan) -> Option<String> {
         plan.steps.iter().find_map(|step| match step {
             Step::Operation(operation) if operation.driver.is_none() => Some(match self.driver {

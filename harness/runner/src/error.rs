@@ -1,4 +1,4 @@
-//! Why a run is refused, or cannot go on.
+//! The errors of the runner.
 
 use std::io;
 
@@ -7,37 +7,38 @@ use recoup_engine::EngineError;
 use recoup_model::remedy::quoted;
 use recoup_report::ReportError;
 
-/// Why a run is refused, or cannot go on. The caller adds the advice, which names its own options.
+/// Why a run was rejected or cannot continue. The caller adds advice that refers to its own options.
 #[derive(Debug, thiserror::Error)]
 pub enum RunnerError {
-    /// Both the cluster of this context and the simulation are asked for.
+    /// The options select both this kubeconfig context and the simulation.
     #[error(
-        "--disrupt breaks the real cluster of {0}, and --cluster sim or RECOUP_CLUSTER=sim asks for the simulation"
+        "--disrupt selects the real cluster of {0}, but --cluster sim or RECOUP_CLUSTER=sim selects the \
+         simulation"
     )]
     RealAndSimulated(String),
     /// An experiment names a driver that is not allowed.
     #[error(
-        "{id} would run the program {} on this machine, which the command line does not allow",
+        "{id} would run the executable {} on this host, which the command line does not allow",
         quoted(path)
     )]
     Driver {
-        /// The experiment.
+        /// The ID of the experiment.
         id: String,
-        /// The driver.
+        /// The path of the driver.
         path: String,
     },
-    /// A kind configuration reaches into this machine, as described, and that is not allowed.
+    /// A kind configuration accesses this host without permission. The text describes the access.
     #[error("{0}; the command line does not allow that")]
     HostAccess(String),
     /// Experiments need different clusters under one name.
-    #[error("{named_by} names one cluster, and these experiments need two: {profiles}")]
+    #[error("{named_by} selects one cluster, but these experiments need two: {profiles}")]
     TwoClusters {
-        /// The option or the field that gives the name.
+        /// The option or field that sets the cluster's name.
         named_by: String,
         /// The experiments, each with its profile.
         profiles: String,
     },
-    /// An experiment does not go with its cluster or with the application.
+    /// An experiment is incompatible with its cluster or with the application.
     #[error("{0}")]
     Unfit(String),
     /// The driver does not list its operations.
@@ -50,21 +51,21 @@ pub enum RunnerError {
     #[error("{0}")]
     Profile(#[from] ProfileError),
     /// There is no node image for the release.
-    #[error("the release to upgrade to: {0}")]
+    #[error("cannot find the release to upgrade to: {0}")]
     Release(#[source] ClusterError),
     /// No provider can supply the cluster.
     #[error("{0}")]
     NoCluster(#[source] ClusterError),
-    /// The run has ended early, or faults are left.
+    /// The run stopped early, or some faults could not be undone.
     #[error("{0}")]
     Engine(#[from] EngineError),
     /// The reports cannot be written.
     #[error("{0}")]
     Report(#[from] ReportError),
-    /// The operating system refuses what is named.
+    /// A system call failed. The text describes its purpose.
     #[error("{0}: {1}")]
     System(String, #[source] io::Error),
-    /// The operating system gives no threads.
+    /// The Tokio runtime could not be created.
     #[error("{0}")]
     Runtime(#[from] io::Error),
 }

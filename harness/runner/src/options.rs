@@ -1,4 +1,4 @@
-//! What a command line or the variables of a test ask for.
+//! The options of a run, from the command line or from a test's environment variables.
 
 use std::{
     path::PathBuf,
@@ -14,29 +14,29 @@ use crate::{consent::Consent, error::RunnerError, providers::Existing};
 /// Where and how experiments run.
 #[derive(Clone, Default)]
 pub struct Options {
-    /// The directory, the cluster's name and version, the tries and the reaper.
+    /// The engine's settings, such as the runs directory, the cluster's name and version, and retries.
     pub settings: Settings,
     /// The provider, unless `existing` names a context.
     pub cluster: ClusterOption,
-    /// A cluster that is known by its kubeconfig.
+    /// An existing cluster, selected by its kubeconfig context.
     pub existing: Existing,
-    /// What files from others may do.
+    /// What untrusted files may do on this host.
     pub consent: Consent,
-    /// A built-in profile that replaces that of every experiment.
+    /// A built-in profile that overrides the profile of every experiment.
     pub profile: Option<String>,
-    /// The release for upgrades.
+    /// The Kubernetes version or node image that upgrade experiments upgrade to.
     pub upgrade_to: Option<String>,
-    /// Manifests that come first in every set-up.
+    /// Manifests to apply before every experiment's setup.
     pub setup: Vec<PathBuf>,
-    /// The application that is put under every experiment.
+    /// The application to test in every experiment.
     pub app: Option<ApplicationFile>,
-    /// A user's kind configuration gets the nodes that the experiments need.
+    /// Add the nodes that the experiments need to the user's kind configuration.
     pub add_nodes: bool,
     /// Every violation of a rule fails its experiment, even a known issue.
     pub strict: bool,
     /// The user's known issues, in addition to the built-in ones.
     pub known_issues: Vec<KnownIssue>,
-    /// The number of trials of each experiment in [`Options::schedule`]; one by default.
+    /// The number of repetitions of each experiment in [`Options::schedule`]; one by default.
     pub repeat: Option<u32>,
     /// [`Run::all`](crate::Run::all) stops after the first experiment that does not pass.
     pub fail_fast: bool,
@@ -48,7 +48,7 @@ impl Options {
         Settings { nodes_for: if self.add_nodes { plans } else { &[] }.into(), ..self.settings.clone() }
     }
 
-    /// Refuses to disturb a real cluster if the simulation is asked for.
+    /// Rejects options that select both a real cluster and the simulation.
     pub fn check(&self) -> Result<(), RunnerError> {
         match self.existing.context() {
             Some(context) if self.cluster == ClusterOption::Sim => {
@@ -59,7 +59,7 @@ impl Options {
     }
 }
 
-/// A seed for a run that is given none. It is short, so that it is easy to type again.
+/// Generates a seed for a run without `--seed`. The seed is short, so that it is easy to retype.
 pub fn new_seed() -> u64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     u64::from(now.subsec_micros()) ^ (now.as_secs() % 1_000_000)

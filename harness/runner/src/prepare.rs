@@ -18,7 +18,7 @@ use recoup_model::{
 
 use crate::{error::RunnerError, options::Options};
 
-/// A plan that has passed every check of consent, and whose files are read. It cannot be changed.
+/// An immutable plan that passed all consent checks, and whose files have been loaded.
 #[derive(Clone, Debug)]
 pub struct Prepared(Plan);
 
@@ -31,14 +31,14 @@ impl Deref for Prepared {
 }
 
 impl Prepared {
-    /// Copies of the plans. They run only if they are prepared again.
+    /// Returns mutable copies of the plans, which must be prepared again before they can run.
     pub fn plans(all: &[Prepared]) -> Vec<Plan> {
         all.iter().map(|plan| plan.0.clone()).collect()
     }
 }
 
 impl Options {
-    /// Puts into the plans what the options add or replace.
+    /// Applies the options, such as `--profile`, `--setup` and `--app`, to the plans.
     fn adapt(&self, plans: &mut [Plan]) -> Result<(), RunnerError> {
         let profile =
             self.settings.kind_config.as_deref().map(profile_of_file).or_else(|| self.profile.clone());
@@ -48,10 +48,11 @@ impl Options {
         read_manifests(&mut given, false)?;
         let mut app = self.app.clone();
         if let Some(app) = &mut app {
-            // The application may need them, so they stay as long as it does.
+            // The application may depend on the `--setup` manifests, so they stay installed as long as it
+            // does.
             given[0].setup.append(&mut app.spec.setup);
             if self.consent.programs {
-                // Only once: a chart may render differently each time.
+                // Render only once, because a chart may render differently each time.
                 given[0].id.clone_from(&app.metadata.name);
                 read_manifests(&mut given, true)?;
             }
@@ -71,12 +72,13 @@ impl Options {
         Ok(())
     }
 
-    /// Applies the options to the plans, checks consent, and reads what they name. They keep their order.
+    /// Applies the options to the plans, checks consent, and loads the files that the plans refer to.
+    /// Preserves their order.
     pub fn prepare(&self, mut plans: Vec<Plan>) -> Result<Vec<Prepared>, RunnerError> {
         self.check()?;
         self.adapt(&mut plans)?;
         let creates = !self.settings.adopt && self.cluster != ClusterOption::Sim;
-        // To name a kind configuration is to trust it.
+        // A kind configuration that the user passed explicitly is trusted.
         if creates && self.settings.kind_config.is_none() {
             let mut profiles = plans.chunk_by(|a, b| a.profile == b.profile);
             profiles.try_for_each(|same| self.consent.check_host_access(&same[0]))?;
@@ -94,9 +96,10 @@ impl Options {
         Ok(plans.into_iter().map(Prepared).collect())
     }
 
-    /// Prepares the plans of a whole run, and orders them. Each profile finishes first, because switching clusters takes
-    /// minutes. Trials come in rounds, so that drift in the machine's performance does not look like a difference between
-    /// experiments.
+    /// Prepares and orders all plans of a run.
+    ///
+    /// Plans are grouped by profile, because switching clusters takes minutes. Repetitions run in rounds (A
+    /// B, A B), so that drift in the host's performance does not look like a difference between experiments.
     pub fn schedule(&self, plans: Vec<Plan>) -> Result<Vec<Prepared>, RunnerError> {
         let mut plans = self.prepare(plans)?;
         let order: Vec<String> = plans.iter().map(|plan| plan.profile.clone()).collect();
@@ -112,7 +115,7 @@ impl Options {
         Ok(scheduled)
     }
 
-    /// Refuses experiments that need different clusters under one name.
+    /// Rejects experiments that need different clusters under one name.
     fn check_names<'a>(&self, plans: impl Iterator<Item = &'a Plan>) -> Result<(), RunnerError> {
         let mut earlier: Vec<(&Plan, ClusterRequest)> = Vec::new();
         for plan in plans {
@@ -139,8 +142,8 @@ impl Options {
         Ok(())
     }
 
-    /// The plans as a run would have them, only to be shown. Their files are checked; what needs consent is left out
-    /// instead of refused.
+    /// Returns the plans as a run would use them, for display only. Their files are validated. Steps that
+    /// need consent are not validated, instead of being rejected.
     pub fn dry_run(&self, mut plans: Vec<Plan>) -> Result<Vec<Plan>, RunnerError> {
         self.adapt(&mut plans)?;
         if let Some(release) = &self.upgrade_to
@@ -165,7 +168,8 @@ impl Options {
     }
 }
 
-/// Refuses a suite whose own kind configuration has too few nodes. That is a mistake, and no reason to skip it.
+/// Rejects a suite whose own kind configuration has too few nodes. This is an error in the suite, so the
+/// experiment is not merely skipped.
 fn check_nodes(plan @ Plan { id, profile, .. }: &Plan) -> Result<(), RunnerError> {
     match &profile_lacks(plan, &Profile::load(profile)?)[..] {
         [] => Ok(()),
@@ -188,7 +192,8 @@ fn read_manifests(plans: &mut [Plan], allow_programs: bool) -> Result<(), Runner
     Ok(())
 }
 
-/// Finds the node image of the release to upgrade to, if a plan needs it. Plans that get none are skipped.
+/// Finds the node image to upgrade to, if a plan needs one. Without a release, upgrade plans are skipped when
+/// they run.
 pub fn assign_release(plans: &mut [Plan], wanted: Option<&str>) -> Result<(), RunnerError> {
     if let Some(wanted) = wanted.filter(|wanted| !wanted.is_empty() && plans.iter().any(Plan::lacks_release))
     {

@@ -1,4 +1,4 @@
-//! The providers of a run, and of those who undo its faults.
+//! Creates cluster providers for runs, for the reaper and for `recoup heal`.
 
 use std::{
     io::{Write, stdin},
@@ -18,10 +18,10 @@ use recoup_model::cluster::topology::ProviderKind;
 
 use crate::error::RunnerError;
 
-/// A cluster that is known by its kubeconfig.
+/// An existing cluster, selected by its kubeconfig context.
 #[derive(Clone, Default)]
 pub struct Existing {
-    /// Without a context, there is no such cluster.
+    /// The kubeconfig file and context. Without a context, no existing cluster is selected.
     pub kubeconfig: KubeconfigOptions,
     /// The image of recoup's own pods.
     pub image: Option<String>,
@@ -30,13 +30,14 @@ pub struct Existing {
 }
 
 impl Existing {
-    /// Its context, if one is named.
+    /// The kubeconfig context, if one was selected.
     pub fn context(&self) -> Option<&str> {
         self.kubeconfig.context.as_deref()
     }
 }
 
-/// Creates a provider. Connections belong to a runtime, so call this in the one that uses it.
+/// Creates a provider. Call this in the runtime that will use the provider, because connections belong to a
+/// runtime.
 pub fn provider(kind: ProviderKind, existing: &Existing, drivers: &Drivers) -> Arc<dyn Provider> {
     let Existing { kubeconfig, image, node_agent } = existing.clone();
     match kind {
@@ -48,8 +49,8 @@ pub fn provider(kind: ProviderKind, existing: &Existing, drivers: &Drivers) -> A
     }
 }
 
-/// Is the [`reaper`] of the run in `dir` until stdin is closed. Says to `ready` when it has begun. False if something
-/// could not be undone.
+/// Acts as the [`reaper`] of the run in `dir` until stdin is closed. Writes to `ready` once it is watching.
+/// Returns false if a fault could not be undone.
 pub fn reap(
     dir: &Path,
     kubeconfig: KubeconfigOptions,
@@ -59,7 +60,7 @@ pub fn reap(
     let existing = Existing { kubeconfig, ..Existing::default() };
     let drivers = Drivers::default();
     for path in allowed {
-        // The other undos do not depend on a driver that is gone.
+        // A missing driver must not prevent the other undos.
         if let Err(error) = drivers.allow(path) {
             tracing::error!(%error, "the driver {} cannot be used", path.display());
         }

@@ -1,4 +1,4 @@
-//! A run: its experiments, its reports and its clean-up.
+//! A run: its experiments, its reports and its cleanup.
 
 use std::{
     future::pending,
@@ -28,17 +28,17 @@ pub struct Run {
 }
 
 impl Run {
-    /// Its directory.
+    /// The run directory.
     pub fn dir(&self) -> &Path {
         self.session.dir()
     }
 
-    /// Its recorder, for events that come from outside.
+    /// The run's recorder, for events from outside the engine.
     pub fn recorder(&self) -> Recorder {
         self.session.recorder()
     }
 
-    /// Has the next experiment install the application again, for this reason.
+    /// Makes the next experiment reinstall the application. `why` is shown to the user.
     pub fn reinstall(&self, why: &str) {
         self.session.reinstall(why);
     }
@@ -53,12 +53,12 @@ impl Run {
         self.session.remove_shared().await;
     }
 
-    /// The provider of its clusters.
+    /// The provider of the run's clusters.
     pub fn provider(&self) -> &dyn Provider {
         &*self.provider
     }
 
-    /// The cluster of a plan: locked, healed, and created if there is none.
+    /// Locks and heals the plan's cluster, and creates the cluster if it does not exist.
     pub async fn cluster(&mut self, plan: &Prepared) -> Result<Arc<dyn Cluster>, EngineError> {
         self.session.cluster(&plan.profile).await
     }
@@ -68,7 +68,7 @@ impl Run {
         self.session.delete_cluster().await
     }
 
-    /// Runs one experiment, or skips it and returns what is missing. An error is also recorded.
+    /// Runs one experiment, or skips it if a requirement is not met. Errors are also written to the record.
     pub async fn experiment(
         &mut self,
         plan: &Prepared,
@@ -98,7 +98,7 @@ impl Run {
         Ok(())
     }
 
-    /// Completes the record and writes the reports, whatever has happened.
+    /// Completes the record and writes the reports, even after an error.
     pub async fn finish(self) -> Finished {
         let dir = self.dir().to_owned();
         let simulated = self.provider.kind().simulated();
@@ -118,7 +118,7 @@ impl Run {
 pub struct Finished {
     /// Everything that was recorded, even if the run has failed.
     pub recorded: Option<RunResult>,
-    /// The reports.
+    /// The paths of the reports.
     pub written: Result<Vec<PathBuf>, ReportError>,
     results: Result<RunResult, EngineError>,
     teardown: Teardown,
@@ -132,10 +132,12 @@ impl Finished {
         Finished { teardown: self.teardown.keeping_objects(), ..self }
     }
 
-    /// Cleans up, unless a signal calls that off. Tells `created` what has become of each real cluster that the run made.
+    /// Cleans up, unless a signal cancels the cleanup. Calls `created` for each real cluster that the run
+    /// created, with whether it was kept or deleted.
     ///
     /// # Errors
-    /// The first of these: the record is incomplete or faults are left, the clean-up has failed, a report is missing.
+    /// In order of precedence: the record is incomplete or faults remain, the cleanup failed, or a report
+    /// could not be written.
     pub async fn tear_down(
         self,
         say: fn(&str),

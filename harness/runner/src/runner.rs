@@ -20,7 +20,7 @@ use crate::{error::RunnerError, options::Options, prepare::Prepared, providers::
 /// How long to wait at the end for threads that are writing to a disk.
 const THREADS_LIMIT: Duration = Duration::from_secs(2);
 
-/// Options with a provider that can follow them.
+/// Starts runs with a set of options, on the provider that was selected for them.
 #[derive(Clone)]
 pub struct Runner {
     options: Options,
@@ -41,23 +41,27 @@ impl Runner {
             };
             let kind = ProviderKind::Existing;
             provider(kind, &options.existing, &options.consent.drivers).usable(&wanted).await?;
-            Ok(SelectedProvider { kind, why: format!("the context {context} is named"), fell_back: false })
+            Ok(SelectedProvider {
+                kind,
+                why: format!("the context {context} was selected"),
+                fell_back: false,
+            })
         };
         let selected = runtime::real_time()?.block_on(selecting).map_err(RunnerError::NoCluster)?;
         Ok(Runner { options, selected, simulation: Arc::default() })
     }
 
-    /// Its options, which prepare further plans.
+    /// The runner's options, which can prepare more plans.
     pub fn options(&self) -> &Options {
         &self.options
     }
 
-    /// Which provider it has, and why.
+    /// The selected provider, and the reason for the choice.
     pub fn selected(&self) -> &SelectedProvider {
         &self.selected
     }
 
-    /// The same with another seed.
+    /// Returns a copy of the runner with another seed.
     #[must_use]
     pub fn with_seed(&self, seed: u64) -> Runner {
         let mut other = self.clone();
@@ -65,7 +69,7 @@ impl Runner {
         other
     }
 
-    /// The same as one of several jobs, on the cluster of that name.
+    /// Returns a copy of the runner for one of several parallel jobs, which uses the cluster named `cluster`.
     #[must_use]
     pub fn for_job(&self, job: Job, cluster: Option<String>) -> Runner {
         let mut other = self.clone();
@@ -74,20 +78,21 @@ impl Runner {
         other
     }
 
-    /// A provider, for the current runtime. A real one is new each time, because it remembers what it could not find.
-    /// The simulation's is kept, because it holds the clusters.
+    /// Returns a provider for the current runtime. Real providers are created on every call, because they
+    /// cache failed lookups. The simulated provider is reused, because it holds the simulated clusters.
     pub fn provider(&self) -> Arc<dyn Provider> {
         let new = || provider(self.selected.kind, &self.options.existing, &self.options.consent.drivers);
         if self.selected.kind.simulated() { Arc::clone(self.simulation.get_or_init(new)) } else { new() }
     }
 
-    /// From now on, Ctrl-C cancels its runs instead of ending the process. Call this within their runtime.
+    /// Makes Ctrl-C cancel the runs instead of terminating the process. Call this within the runtime of the
+    /// runs.
     pub fn listen(&self, say: fn(&str)) -> Result<Signals, RunnerError> {
         signals::listen(self.options.settings.cancel.clone(), say)
-            .map_err(|error| RunnerError::System("signals cannot be received".to_owned(), error))
+            .map_err(|error| RunnerError::System("cannot install signal handlers".to_owned(), error))
     }
 
-    /// Does `work` in a runtime that suits the provider, and [listens](Runner::listen) meanwhile.
+    /// Runs `work` in the runtime that the provider needs, with [signal handlers](Runner::listen) installed.
     pub fn block_on<T>(&self, say: fn(&str), work: impl AsyncFnOnce(Signals) -> T) -> Result<T, RunnerError> {
         let runtime = runtime::of(self.selected.kind)?;
         let done = runtime.block_on(async { Ok(work(self.listen(say)?).await) });
@@ -95,7 +100,8 @@ impl Runner {
         done
     }
 
-    /// Begins a run, within its runtime. Its record announces the `expected` plans; it may also carry out others.
+    /// Starts a run. Call this within the run's runtime. The record lists the `expected` plans, but the run
+    /// may also execute others.
     pub fn start(
         &self,
         expected: &[Prepared],

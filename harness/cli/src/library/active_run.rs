@@ -17,7 +17,7 @@ use tokio::runtime::Runtime;
 use super::{environment::reworded, error::describe};
 use crate::output::terminal::{say, terminal};
 
-/// Time between two looks at whether the other tests have finished.
+/// How often to poll whether the other tests have finished.
 const TURN_PERIOD: Duration = Duration::from_millis(100);
 
 /// The runner for a profile, or why there is none and what to do.
@@ -41,12 +41,13 @@ pub struct ActiveRun {
     // Dropped before the runtime that its tasks live in.
     pub run: Run,
     pub runtime: Runtime,
-    /// See [`wait_for_turn`].
+    /// The lock from [`wait_for_turn`].
     _turn: Option<File>,
 }
 
 impl ActiveRun {
-    /// Starts a run once no other test uses a real cluster. If it `listens`, Ctrl-C cancels it instead of ending the process.
+    /// Starts a run once no other test uses a real cluster. With `listens`, Ctrl-C cancels the run instead of
+    /// terminating the process.
     pub fn start(
         runner: &Runner,
         plans: &[Prepared],

@@ -17,7 +17,8 @@ use super::{
 };
 use crate::output::tell;
 
-/// A healthy cluster that this test has to itself. Its experiments are one run, with one record and one report.
+/// A healthy cluster that one test uses exclusively. Its experiments form one run, with one record and one
+/// report.
 ///
 /// ```no_run
 /// use recoup::{Cluster, Experiment};
@@ -49,19 +50,21 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    /// The cluster of a profile, which is `ha`, `single` or the path of a kind configuration; it is created if it does
-    /// not exist. Environment variables choose another, as for [`test_suites`](crate::test_suites).
+    /// Connects to the cluster of `profile`, and creates the cluster if it does not exist. The profile is
+    /// `ha`, `single` or the path of a kind configuration. Environment variables can select another cluster,
+    /// as for [`test_suites`](crate::test_suites).
     ///
     /// # Errors
     /// If there is no usable cluster.
     ///
     /// # Caveats
-    /// It waits until no other test of the crate has a cluster, so a test that asks for two at once waits for ever.
+    /// This function waits until no other test of the crate holds a cluster. A test that requests two
+    /// clusters at once deadlocks.
     pub async fn get(profile: &str, reaper: Reaper) -> Result<Cluster, Error> {
         let options = environment::options(&Defaults::of_users(), move |run| reaper.command(run));
         let mut options = options.map_err(|error| Error::of_run(&error))?;
         options.settings.tries = 1;
-        // The test itself names the kind configuration, and no suite does.
+        // The kind configuration comes from the test's own code, so it is trusted.
         options.consent.host_access = true;
         let cancel = options.settings.cancel.clone();
         let ((tell_ready, ready), (jobs, queue)) = (oneshot::channel(), mpsc::channel());
@@ -75,7 +78,7 @@ impl Cluster {
         });
         let thread = Some(thread.map_err(|error| Error::of_run(&error.into()))?);
         let worker = Worker { jobs: Some(jobs), abort: cancel.child_token(), undone, ended, thread };
-        // If this future is dropped, the worker must not wait for a cluster that nobody wants.
+        // If this future is dropped, stop the worker from waiting for the cluster.
         let unwanted = cancel.drop_guard();
         let ready = ready.await;
         unwanted.disarm();
@@ -104,7 +107,7 @@ impl Cluster {
         kube::Client::try_from(config).map_err(|error| Error::of_run(&error.into()))
     }
 
-    /// The way to the API for the client `local` of `requests` steps. The first call starts the proxy.
+    /// The API proxy that `requests: {of: local}` steps act on. The first call starts the proxy.
     ///
     /// ```no_run
     /// # async fn test(cluster: &mut recoup::Cluster) -> Result<(), recoup::Error> {
@@ -116,7 +119,7 @@ impl Cluster {
     /// ```
     ///
     /// # Errors
-    /// If the cluster is simulated, or the proxy cannot listen on this machine.
+    /// If the cluster is simulated, or the proxy cannot listen on this host.
     pub fn proxied(&mut self) -> Result<&Proxied, Error> {
         let proxied = match self.proxied.take() {
             Some(proxied) => proxied,
@@ -129,9 +132,11 @@ impl Cluster {
         Ok(self.proxied.insert(proxied))
     }
 
-    /// Prepares an experiment, measures its baseline and begins its steps. Returns when the last one has begun, with
-    /// evidence that the faults have taken effect. A `requests` step has begun when its rule is in the proxy. An
-    /// experiment is never retried.
+    /// Prepares an experiment, measures its baseline and starts its steps. Returns when the last step has
+    /// started and recoup has evidence that the faults took effect.
+    ///
+    /// A `requests` step counts as started when its rule is installed in the proxy. The experiment is never
+    /// retried.
     ///
     /// # Errors
     /// [`Error::Invalid`], [`Error::Skipped`], [`Error::NotInjected`] or [`Error::Run`].
@@ -153,8 +158,8 @@ impl Cluster {
         Fault::inject(plan, jobs.as_ref().ok_or_else(Error::ended)?, remote, undone).await
     }
 
-    /// Ends the run: writes the reports, and lets the next test have the cluster. Dropping does the same, but blocks
-    /// the thread, and panics instead of returning an error.
+    /// Finishes the run: writes the reports, and releases the cluster for the next test. Dropping the cluster
+    /// does the same, but blocks the thread, and panics instead of returning an error.
     ///
     /// # Errors
     /// If reports cannot be written, faults are left, or a cluster cannot be deleted.
@@ -166,7 +171,7 @@ impl Cluster {
     }
 }
 
-/// The test's end of [`work`].
+/// The test's handle to the thread that runs [`work`].
 struct Worker {
     jobs: Option<mpsc::Sender<Job>>,
     /// Aborts every experiment.

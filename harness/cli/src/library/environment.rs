@@ -1,4 +1,4 @@
-//! The environment variables that take the place of the command's options in tests.
+//! The environment variables that configure tests, in place of command-line options.
 
 use std::{
     env,
@@ -17,20 +17,20 @@ use recoup_runner::{Consent, Existing, Options, RunnerError, new_seed};
 
 use crate::input::user_file;
 
-/// What applies where no variable says otherwise.
+/// The settings that apply unless an environment variable overrides them.
 #[derive(Clone, Debug)]
 pub struct Defaults {
     /// The directory of all runs.
     pub runs: PathBuf,
-    /// The experiments are recoup's own. Then the quick set runs by default, an experiment may be skipped, the
-    /// simulation stands in for a missing cluster, and a new cluster is deleted at the end.
+    /// Whether these are recoup's own tests. If so, only the quick set runs by default, experiments may be
+    /// skipped, the simulation replaces a missing cluster, and new clusters are deleted afterwards.
     pub built_in: bool,
-    /// The file of the application.
+    /// The Application file.
     pub app: Option<PathBuf>,
 }
 
 impl Defaults {
-    /// For the tests of a user's crate, which cargo runs in its directory.
+    /// The defaults for a user's crate. cargo runs tests in the crate's directory.
     pub(super) fn of_users() -> Defaults {
         Defaults { runs: "recoup-runs".into(), built_in: false, app: None }
     }
@@ -51,12 +51,13 @@ pub fn baseline() -> Option<PathBuf> {
     read("RECOUP_BASELINE").map(PathBuf::from)
 }
 
-/// Whether this process runs one test of many.
+/// Whether the tests run under nextest, which starts a process for each test.
 pub fn is_nextest() -> bool {
     read("NEXTEST_RUN_ID").is_some()
 }
 
-/// RECOUP_BUSY=ignore: a test does not fail if every try was inconclusive because the machine was busy.
+/// Whether `RECOUP_BUSY=ignore` is set. A test then does not fail if CPU contention made every attempt
+/// inconclusive.
 pub fn ignores_busy() -> Result<bool> {
     match read("RECOUP_BUSY").as_deref() {
         None | Some("fail") => Ok(false),
@@ -65,7 +66,7 @@ pub fn ignores_busy() -> Result<bool> {
     }
 }
 
-/// What the variables ask of the runner.
+/// Reads the runner options from environment variables.
 ///
 /// # Errors
 /// If a variable has an invalid value, or contradicts another.
@@ -74,13 +75,17 @@ pub fn options(
     reaper: impl Fn(&Path) -> Command + Send + Sync + 'static,
 ) -> Result<Options> {
     let cluster = match parse("RECOUP_CLUSTER")?.unwrap_or_default() {
-        // A simulation knows nothing of the user's application.
+        // The simulation cannot run the user's application.
         ClusterOption::Auto if !defaults.built_in => ClusterOption::Kind,
         given => given,
     };
     let names = ["RECOUP_DISRUPT", "RECOUP_ADOPT"];
     let [disrupt, adopt] = names.map(read);
-    ensure!(disrupt.is_none() || adopt.is_none(), "{} name two clusters: set only one", names.join(" and "));
+    ensure!(
+        disrupt.is_none() || adopt.is_none(),
+        "{} select different clusters: set only one",
+        names.join(" and ")
+    );
     let image = read("RECOUP_WORKLOAD_IMAGE");
     let node_agent = switch("RECOUP_NODE_AGENT")? == Some(true);
     ensure!(
@@ -104,7 +109,7 @@ pub fn options(
         keep_failed,
         tries: match parse::<u32>("RECOUP_RETRIES")? {
             Some(retries) => retries.saturating_add(1),
-            // The former variable counts the first try too.
+            // The former variable counts the first attempt too.
             None => parse("RECOUP_TRIES")?.map_or(TRIES, NonZeroU32::get),
         },
         reaper: Some(Arc::new(reaper)),
@@ -136,14 +141,14 @@ pub fn options(
     })
 }
 
-/// An error of the runner, with advice that names variables instead of options.
+/// Rewrites a runner error so that its advice refers to environment variables instead of flags.
 pub fn reworded(error: RunnerError) -> anyhow::Error {
     match error {
         RunnerError::RealAndSimulated(_) => anyhow!(
-            "RECOUP_DISRUPT breaks a real cluster, and RECOUP_CLUSTER=sim asks for the simulation: set only one"
+            "RECOUP_DISRUPT selects a real cluster, but RECOUP_CLUSTER=sim selects the simulation: set only one"
         ),
         RunnerError::Driver { id, path: named } => {
-            anyhow!("{id} would run the program {named:?}: if you trust it, name it in RECOUP_DRIVER")
+            anyhow!("{id} would run the executable {named:?}: if you trust it, set RECOUP_DRIVER to its path")
         }
         RunnerError::HostAccess(access) => {
             anyhow!("{access}: if you trust that file, set RECOUP_ALLOW_HOST_ACCESS=1")

@@ -7,14 +7,15 @@ use recoup_model::result::{Measure, Verdict};
 use super::Outcome;
 use crate::output::with_program;
 
-/// Why a test cannot go on. Its `Debug` is its message, because that is what a failed test prints.
+/// Why a test cannot continue. `Debug` prints the message, because a failed test shows its error with
+/// `Debug`.
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The experiment has mistakes; the text has all of them. Nothing was injected.
+    /// The experiment is invalid. The message lists all problems. Nothing was injected.
     #[error("{0}")]
     Invalid(String),
-    /// There is no usable cluster, or recoup itself could not go on; the text says what to do.
+    /// There is no usable cluster, or recoup itself failed. The message suggests a fix.
     #[error("{0}")]
     Run(String),
     /// The cluster lacks something that the experiment needs.
@@ -23,18 +24,18 @@ pub enum Error {
     /// The cluster was not in a steady state, a fault had no effect, or a `waitFor` has expired. Everything is undone.
     #[error("the faults did not take effect\n{0}")]
     NotInjected(Outcome),
-    /// The fault had ended by itself before [`Fault::undo`](crate::Fault::undo) was called.
-    #[error("the fault had ended before the test undid it: give it a longer `for`\n{0}")]
+    /// The fault expired before [`Fault::undo`](crate::Fault::undo) was called.
+    #[error("the fault expired before the test undid it: increase its `for`\n{0}")]
     Expired(Outcome),
     /// See [`Outcome::passed`].
     #[error("{0}")]
     NotPassed(Outcome),
     /// See [`Outcome::milestone`].
-    #[error("the milestone {name:?} has no time: {why}")]
+    #[error("the milestone {name:?} was not measured: {why}")]
     NotMeasured {
-        /// The milestone.
+        /// The name of the milestone.
         name: String,
-        /// What is known instead.
+        /// Why the milestone has no measured time.
         why: String,
     },
 }
@@ -44,14 +45,16 @@ impl Error {
         Error::Run(describe(error))
     }
 
-    /// The thread of the cluster does not answer.
+    /// The error for a worker thread that terminated unexpectedly.
     pub(super) fn ended() -> Error {
-        Error::Run("recoup's thread has panicked; the run's reaper undoes its faults".to_owned())
+        Error::Run(
+            "recoup's worker thread panicked; the reaper process will undo the run's faults".to_owned(),
+        )
     }
 }
 
 impl Outcome {
-    /// Returns itself if the verdict is Pass.
+    /// Returns the outcome if its verdict is Pass.
     ///
     /// # Errors
     /// [`Error::NotPassed`] otherwise.
@@ -59,7 +62,7 @@ impl Outcome {
         if self.verdict() == Verdict::Pass { Ok(self) } else { Err(Error::NotPassed(self)) }
     }
 
-    /// The time until the milestone of that name. [`Outcome::result`] has its bounds.
+    /// The measured time to the milestone `name`. [`Outcome::result`] has the bounds of the measurement.
     ///
     /// # Errors
     /// [`Error::NotMeasured`] if there is no such milestone, if it was not reached or not seen, or if the experiment or
@@ -87,7 +90,7 @@ impl fmt::Debug for Error {
     }
 }
 
-/// An error with its causes. The command's advice is left out: it names options that tests do not have.
+/// Formats an error with its causes. Omits the CLI's advice, which refers to flags that tests do not have.
 pub fn describe(error: &anyhow::Error) -> String {
     let text = crate::exit::explain(error);
     let text = text.strip_prefix("error: ").unwrap_or(&text);

@@ -1,4 +1,4 @@
-//! An experiment that a test puts together. It becomes the text of a suite, and is checked like any other.
+//! A builder for experiments. It generates a suite, which is validated like a suite file.
 
 use recoup_model::{
     faults::{self, released::Step},
@@ -12,8 +12,9 @@ use super::Error;
 /// The name of the suite in messages. Paths in it are relative to the current directory.
 const FILE: &str = "experiment";
 
-/// Steps, and what is measured during them. Each part is YAML, as in a suite file; [`Cluster::inject`](crate::Cluster::inject)
-/// reports their mistakes. A text or a [`Step`] converts into an experiment with that one step.
+/// The steps of an experiment, and its measurements. Each part is YAML in the format of a suite file, and
+/// [`Cluster::inject`](crate::Cluster::inject) validates it. A string or a [`Step`] converts into an
+/// experiment with one step.
 ///
 /// ```
 /// let outage = recoup::Experiment::new()
@@ -36,7 +37,7 @@ impl Experiment {
         Experiment::default()
     }
 
-    /// Adds a step. Its `for` is the longest that the fault may last.
+    /// Adds a step. The step's `for` is the maximum duration of the fault.
     pub fn step(mut self, yaml: &str) -> Experiment {
         self.steps.push(yaml.to_owned());
         self
@@ -66,7 +67,7 @@ impl Experiment {
         self
     }
 
-    /// Its plan, with that id.
+    /// Generates and loads the experiment's plan.
     pub(super) fn plan(&self, id: &str, hypothesis: &str, profile: &str) -> Result<Plan, Error> {
         let hypothesis = json!(hypothesis);
         let profile = json!(profile);
@@ -87,7 +88,9 @@ impl Experiment {
         }
         let plans = load(FILE, &text).map_err(|error| Error::Invalid(error.to_string()))?;
         let plan = plans.into_iter().next().filter(|plan| plan.steps.iter().any(faults::Step::is_fault));
-        plan.ok_or_else(|| Error::Invalid("the experiment has no fault: add a step that is one".to_owned()))
+        plan.ok_or_else(|| {
+            Error::Invalid("the experiment has no fault: add a step that injects one".to_owned())
+        })
     }
 }
 
@@ -103,7 +106,7 @@ impl From<Step> for Experiment {
     }
 }
 
-/// The lines of a text, moved so that the leftmost one begins after that many spaces.
+/// Re-indents `text` so that its least indented line starts with `spaces` spaces.
 fn indented(text: &str, spaces: usize) -> String {
     let lines = text.lines().filter(|line| !line.trim().is_empty());
     let least = lines.map(|line| line.len() - line.trim_start_matches(' ').len()).min().unwrap_or_default();

@@ -12,10 +12,10 @@ use super::{
     worker::{Job, UndoneSteps},
 };
 
-/// The faults of an experiment, in effect until they are undone or their `for` is over.
+/// The faults of an experiment, in effect until they are undone or their `for` has elapsed.
 ///
-/// Dropping it, as a panic does, undoes them and blocks the thread until that is done. The experiment then has no
-/// verdict. This needs no runtime.
+/// Dropping this value, for example during a panic, undoes the faults and blocks the thread until they are
+/// undone. The experiment then has no verdict. Dropping does not need a Tokio runtime.
 #[must_use = "dropping it undoes the faults at once"]
 pub struct Fault<'a> {
     remote: RemoteControl,
@@ -28,7 +28,7 @@ pub struct Fault<'a> {
 }
 
 impl<'a> Fault<'a> {
-    /// Has the worker run a plan, and waits until its faults are in effect.
+    /// Sends a plan to the worker, and waits until its faults are in effect.
     pub(super) async fn inject(
         plan: Plan,
         jobs: &mpsc::Sender<Job>,
@@ -71,7 +71,7 @@ impl<'a> Fault<'a> {
         if is_expired { Err(Error::Expired(outcome)) } else { Ok(outcome) }
     }
 
-    /// Lets the faults last for their whole `for`, observes the recovery, and judges the experiment.
+    /// Waits until each fault's `for` has elapsed, observes the recovery, and judges the experiment.
     ///
     /// # Errors
     /// [`Error::Run`].

@@ -1,4 +1,4 @@
-//! The session that the tests of one program share, on the cluster that environment variables select.
+//! The session that the tests of one binary share, on the cluster that environment variables select.
 
 use std::sync::Arc;
 
@@ -20,11 +20,11 @@ use crate::output::terminal::terminal;
 /// The outcome of an experiment as a test result.
 #[derive(Debug)]
 pub enum Ended {
-    /// It passed.
+    /// The experiment passed.
     Passed,
-    /// It cannot run on this cluster.
+    /// The experiment cannot run on this cluster, for the given reason.
     Skipped(String),
-    /// It did not pass; the text says why.
+    /// The experiment did not pass, for the given reason.
     Failed(String),
 }
 
@@ -41,10 +41,11 @@ pub struct Live {
 }
 
 impl Live {
-    /// Reads the variables, and finds out which provider there is for the first plan. Changes nothing.
+    /// Reads the environment variables, and selects the provider for the first plan. Does not touch a
+    /// cluster.
     ///
     /// # Errors
-    /// If a variable has an invalid value, or an experiment names a program that is not allowed.
+    /// If a variable has an invalid value, or an experiment needs a command that is not allowed.
     pub fn from_env(plans: &[Plan], defaults: &Defaults) -> Result<Live> {
         let options = environment::options(defaults, this_program)?;
         let ignore_busy = environment::ignores_busy()?;
@@ -65,7 +66,7 @@ impl Live {
     /// The provider that was chosen, or why there is none.
     ///
     /// # Errors
-    /// What is missing.
+    /// If no provider can supply the cluster.
     pub fn chosen(&self) -> Result<&SelectedProvider, &String> {
         self.chosen.as_ref().map(Runner::selected)
     }
@@ -87,7 +88,7 @@ impl Live {
             Ok(runner) => runner,
             Err(missing) => return Ok(Ended::Failed(missing.clone())),
         };
-        let plan = self.plans.iter().find(|plan| plan.id == id).context("it was not selected")?;
+        let plan = self.plans.iter().find(|plan| plan.id == id).context("the experiment was not selected")?;
         let active_run = match self.active_run.take() {
             Some(active_run) => active_run,
             None => ActiveRun::start(runner, &self.plans, Arc::new(|_| ()), true)?,
@@ -98,7 +99,7 @@ impl Live {
         let result = match ran? {
             Conducted::Ran(result) => *result,
             Conducted::Skipped { why: reason } if self.built_in => return Ok(Ended::Skipped(reason)),
-            // As with `recoup run DIR`: what the user has written must be measured.
+            // As with `recoup run DIR`, skipping a user's own experiment must not count as a pass.
             Conducted::Skipped { why: reason } => {
                 return Ok(Ended::Failed(format!("SKIPPED, so nothing was measured: {reason}")));
             }
@@ -108,13 +109,13 @@ impl Live {
             Verdict::Pass => Ended::Passed,
             _ if busy && self.ignore_busy => {
                 terminal().say(&explain(&result, dir));
-                Ended::Skipped("the machine was too busy in every try".to_owned())
+                Ended::Skipped("the host was too busy in every attempt".to_owned())
             }
             _ => Ended::Failed(explain(&result, dir)),
         })
     }
 
-    /// Ends the run: writes the reports, and deletes a cluster that it created unless it is to be kept.
+    /// Finishes the run: writes the reports, and deletes newly created clusters unless they should be kept.
     ///
     /// # Errors
     /// If reports cannot be written, faults are left, a cluster cannot be deleted, or every experiment was skipped.

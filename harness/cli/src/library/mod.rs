@@ -1,4 +1,4 @@
-//! recoup in the tests of a crate.
+//! The library API, for running experiments in a crate's tests.
 
 mod active_run;
 mod cluster;

@@ -1,4 +1,4 @@
-//! What an experiment has measured.
+//! The result of an experiment that a test ran.
 
 use std::{
     fmt,
@@ -10,14 +10,14 @@ use recoup_report::printable;
 
 /// The verdict and the measurements of an experiment. Its `Display` shows all of them.
 #[derive(Clone, Debug)]
-#[must_use = "an experiment that has failed fails no test by itself: call `passed`, or look at the verdict"]
+#[must_use = "a failed experiment does not fail the test by itself: call `passed`, or check the verdict"]
 pub struct Outcome {
     pub(super) result: Box<ExperimentResult>,
     pub(super) dir: PathBuf,
 }
 
 impl Outcome {
-    /// The verdict on the budgets, assertions, invariants and bystanders.
+    /// The verdict on the budgets, assertions, invariants and side effects.
     pub fn verdict(&self) -> Verdict {
         self.result.verdict
     }
@@ -39,7 +39,7 @@ impl fmt::Display for Outcome {
     }
 }
 
-/// The verdict of an experiment with its reasons, all figures, and the location of the record.
+/// The verdict of an experiment with its reasons, all measurements, and the location of the record.
 #[must_use]
 pub fn explain(result: &ExperimentResult, dir: &Path) -> String {
     let mut text = format!("{}: {}\n", result.verdict, result.hypothesis);
@@ -47,8 +47,8 @@ pub fn explain(result: &ExperimentResult, dir: &Path) -> String {
         text += "SIMULATED: this says nothing about any real cluster\n";
     }
     for (number, earlier) in (1..).zip(&result.earlier) {
-        text += &format!("try {number} was inconclusive: {}\n", earlier.reasons.join("; "));
-        text.extend(earlier.seen.iter().map(|seen| format!("  observed in that try: {seen}\n")));
+        text += &format!("attempt {number} was inconclusive: {}\n", earlier.reasons.join("; "));
+        text.extend(earlier.seen.iter().map(|seen| format!("  observed in that attempt: {seen}\n")));
     }
     for reason in &result.reasons {
         text += &format!("- {reason}\n");

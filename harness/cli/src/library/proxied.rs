@@ -1,4 +1,4 @@
-//! The test's way to the API through recoup's proxy.
+//! API access for a test through recoup's fault-injecting proxy.
 
 use std::path::Path;
 
@@ -9,15 +9,16 @@ use tokio::runtime::Handle;
 
 use super::Error;
 
-/// A way to the API on which the steps `requests: {of: local}` act. It has the rights of the cluster's kubeconfig, and
-/// ends with its [`Cluster`](crate::Cluster).
+/// An API proxy that `requests: {of: local}` steps act on. The proxy has the RBAC permissions of the
+/// cluster's kubeconfig, and stops when its [`Cluster`](crate::Cluster) is closed.
 pub struct Proxied {
     server: LocalProxy,
     namespace: String,
 }
 
 impl Proxied {
-    /// The proxy runs on the `runtime` of the experiments, whatever the test does to its own.
+    /// Starts the proxy on the experiments' `runtime`, so that it keeps running if the test blocks its own
+    /// runtime.
     pub(super) fn start(proxy: &Proxy, runtime: &Handle, config: kube::Config) -> anyhow::Result<Proxied> {
         let _inside = runtime.enter();
         let namespace = config.default_namespace.clone();
@@ -29,10 +30,10 @@ impl Proxied {
     /// The settings of a client, with kube's defaults for retries and timeouts.
     ///
     /// # Errors
-    /// If the proxy's address is no URL.
+    /// If the proxy's address is not a valid URL.
     pub fn config(&self) -> Result<kube::Config, Error> {
         let url =
-            self.server.url().parse().map_err(|error| Error::Run(format!("the proxy's URL: {error}")))?;
+            self.server.url().parse().map_err(|error| Error::Run(format!("invalid proxy URL: {error}")))?;
         let mut config = kube::Config::new(url);
         config.root_cert = Some(vec![self.server.certificate().to_vec()]);
         config.auth_info.token = Some(self.server.token().to_owned().into());
@@ -40,10 +41,10 @@ impl Proxied {
         Ok(config)
     }
 
-    /// A client with these settings. Call this within the runtime that will use it.
+    /// Creates a client from [`Proxied::config`]. Call this within the runtime that will use the client.
     ///
     /// # Errors
-    /// If kube refuses the settings.
+    /// If kube rejects the settings.
     pub fn client(&self) -> Result<kube::Client, Error> {
         kube::Client::try_from(self.config()?).map_err(|error| Error::of_run(&error.into()))
     }

@@ -1,4 +1,5 @@
-//! A test program as its own reaper (see [`recoup_engine::reaper`]), for users who have no `recoup` command. The reaper
+//! Runs a test binary as its own reaper (see [`recoup_engine::reaper`]), for users who have no `recoup`
+//! command. The reaper
 //! inherits the variables that chose the cluster.
 
 use std::{
@@ -17,7 +18,7 @@ use crate::output::tell;
 /// Passes the run's directory to its reaper.
 const REAP: &str = "RECOUP_REAP";
 
-/// Starts a program whose `main` calls [`reap_if_asked`].
+/// The command that starts this binary as a reaper. Its `main` must call [`reap_if_asked`].
 pub fn this_program(run: &Path) -> Command {
     let mut command = Command::new(env::current_exe().unwrap_or_default());
     command.env(REAP, run);
@@ -32,7 +33,7 @@ pub fn reap_if_asked() -> Option<ExitCode> {
 fn reap(run: &Path, ready: impl Write) -> Result<()> {
     let drivers: Vec<PathBuf> = environment::driver().into_iter().collect();
     let is_healed = recoup_runner::reap(run, environment::kubeconfig(), &drivers, ready)?;
-    ensure!(is_healed, "not everything could be undone");
+    ensure!(is_healed, "some faults could not be undone");
     Ok(())
 }
 
@@ -42,7 +43,8 @@ fn exit_code(reaped: Result<()>) -> ExitCode {
         .map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
-/// How a test program starts the process that undoes its faults if it is killed. [`reaper!`](crate::reaper!) defines one.
+/// How a test binary starts the process that undoes its faults if it is killed. [`reaper!`](crate::reaper!)
+/// defines one.
 #[derive(Clone, Copy, Debug)]
 pub struct Reaper {
     /// The path of the test, with its crate.
@@ -55,7 +57,7 @@ impl Reaper {
         Reaper { test }
     }
 
-    /// The body of that test.
+    /// The body of the `recoup_reaper` test.
     #[doc(hidden)]
     pub fn run() -> ExitCode {
         let Some(run) = env::var_os(REAP) else { return ExitCode::SUCCESS };
@@ -63,8 +65,8 @@ impl Reaper {
         exit_code(ready.map_err(anyhow::Error::from).and_then(|ready| reap(Path::new(&run), ready)))
     }
 
-    /// Starts this program with only that test. libtest writes to stdout, and ends if nobody reads it, so the reaper
-    /// gets the run's pipe under another number.
+    /// The command that runs only the reaper test of this binary. libtest writes to stdout and exits if the
+    /// reader is gone, so the run's pipe is moved to file descriptor 3.
     pub(super) fn command(self, run: &Path) -> Command {
         let name = self.test.split_once("::").map_or(self.test, |(_, name)| name);
         let mut command = Command::new("/bin/sh");
@@ -85,7 +87,7 @@ macro_rules! reaper {
         const $name: $crate::Reaper = $crate::Reaper::of_test(concat!(module_path!(), "::recoup_reaper"));
 
         #[test]
-        #[ignore = "recoup starts it, to undo faults after a kill"]
+        #[ignore = "recoup runs this test itself, to undo faults if the tests are killed"]
         fn recoup_reaper() -> ::std::process::ExitCode {
             $crate::Reaper::run()
         }

@@ -1,4 +1,4 @@
-//! Experiments as the tests of a program without libtest's harness.
+//! Runs experiments as tests, in a binary with `harness = false`.
 
 use std::{
     path::Path,
@@ -22,8 +22,8 @@ use crate::{
 /// libtest's exit code for tests that failed.
 const FAILED: u8 = 101;
 
-/// Runs each experiment of the suite files in a directory, and below it, as a test. It is the whole `main` of a test
-/// with `harness = false`:
+/// Runs each experiment in a directory of suite files, including subdirectories, as a test. Call this
+/// function from the `main` of a test with `harness = false`:
 ///
 /// ```no_run
 /// fn main() -> std::process::ExitCode {
@@ -35,7 +35,8 @@ const FAILED: u8 = 101;
 /// test passes only if its experiment does. Without a cluster, or without a suite file, the tests fail.
 ///
 /// # Caveats
-/// To undo faults after a kill, recoup starts the program a second time, so whatever `main` does first happens twice.
+/// To undo faults after a kill, recoup starts the test binary a second time. Code in `main` before this call
+/// therefore runs twice.
 pub fn test_suites(dir: impl AsRef<Path>) -> ExitCode {
     let dir = dir.as_ref();
     let load = || {
@@ -52,8 +53,9 @@ pub fn test_suites(dir: impl AsRef<Path>) -> ExitCode {
     test_plans(load, &Defaults::of_users())
 }
 
-/// Puts the application of a file under experiments, and runs each as a test. They are named as for `recoup run`, and
-/// none means the quick set. Everything else is as with [`test_suites`].
+/// Installs the application of an Application file, and runs each experiment against it as a test.
+/// `experiments` takes the same names as `recoup run`, and an empty list selects the quick set. Otherwise,
+/// this function behaves like [`test_suites`].
 ///
 /// ```no_run
 /// fn main() -> std::process::ExitCode {
@@ -80,7 +82,8 @@ pub fn test_plans(load: impl FnOnce() -> Result<Vec<Plan>>, defaults: &Defaults)
     arguments.test_threads = Some(1);
     let load = || {
         let mut plans = load()?;
-        // Before the filters: under nextest, each process selects one experiment.
+        // Apply the baseline before the filters, because under nextest each process selects only one
+        // experiment.
         if let Some(file) = environment::baseline().filter(|_| !arguments.list) {
             baseline::apply(&file, &mut plans)?;
         }
@@ -100,7 +103,7 @@ fn run(arguments: &Arguments, plans: &[Plan], defaults: &Defaults) -> Result<Exi
     let selected = plans.iter().zip(trials()).filter(|(_, trial)| is_selected(trial));
     let selected: Vec<Plan> = selected.map(|(plan, _)| plan.clone()).collect();
     if arguments.list || selected.is_empty() {
-        // Does not ask Docker: the names must not depend on its answer, and the list must not wait for it.
+        // Do not contact Docker: listing tests must neither depend on it nor wait for it.
         return Ok(libtest_mimic::run(arguments, trials().collect()).exit_code());
     }
     let live = Live::from_env(&selected, defaults)?;
@@ -109,7 +112,7 @@ fn run(arguments: &Arguments, plans: &[Plan], defaults: &Defaults) -> Result<Exi
         tell(&chosen.to_string());
     }
     *shared.lock().unwrap_or_else(PoisonError::into_inner) = Some(live);
-    // The mark must not change what the filters select.
+    // Marking a test as SIMULATED must not change what the filters select.
     let mark = |trial: Trial| match &warning {
         Some(_) if is_selected(&trial) => trial.with_kind("SIMULATED"),
         _ => trial,
@@ -126,7 +129,7 @@ fn run(arguments: &Arguments, plans: &[Plan], defaults: &Defaults) -> Result<Exi
 fn trial(plan: &Plan, live: Arc<Mutex<Option<Live>>>, defaults: &Defaults) -> Trial {
     let id = plan.id.clone();
     let trial = Trial::ignorable_test(id.replace('/', "::"), move || {
-        // A poisoned lock is harmless: the session heals the cluster before it uses it.
+        // A poisoned lock is safe to use: the session heals the cluster before it uses it.
         let mut live = live.lock().unwrap_or_else(PoisonError::into_inner);
         match live.as_mut().map(|live| live.run(&id)) {
             Some(Ended::Passed) => Ok(Completion::Completed),

@@ -1,5 +1,5 @@
-//! The thread that runs a [`Cluster`](crate::Cluster)'s session. It has a runtime of its own, so probes and undos go on
-//! whatever the test does to its runtime.
+//! The thread that runs a [`Cluster`](crate::Cluster)'s session. The thread has its own runtime, so probes
+//! and undos continue even if the test blocks or drops the test's runtime.
 
 use std::{
     sync::{
@@ -28,10 +28,10 @@ use crate::output::terminal::terminal;
 /// The numbers of the current experiment's steps that were undone, or whose rule has ended.
 pub type UndoneSteps = Arc<Mutex<Vec<u32>>>;
 
-/// The cluster that the worker has got.
+/// The cluster that the worker connected to.
 pub struct Ready {
     pub name: String,
-    /// The client's settings, or why there are none.
+    /// The client configuration, or why it is unavailable.
     pub config: Result<kube::Config, String>,
     /// The runtime of the experiments.
     pub runtime: Handle,
@@ -44,11 +44,12 @@ pub struct Job {
     /// Cancelled when the test no longer acts during the faults.
     pub released: CancellationToken,
     pub outcome: oneshot::Sender<Result<Outcome, Error>>,
-    /// Dropped when the experiment is over, for those who cannot await.
+    /// Dropped when the experiment is over, so that synchronous code can wait for that.
     pub running: Sender<()>,
 }
 
-/// Gets the cluster, and runs jobs until their channel is closed. Returns how the run ended.
+/// Connects to the cluster, and runs experiments until the channel is closed. Returns any error from
+/// finishing the run.
 pub fn work(
     options: &Options,
     profile: &str,
@@ -82,7 +83,7 @@ fn prepare(options: &Options, plan: Plan) -> Result<Prepared, Error> {
     Ok(options.prepare(vec![plan]).map_err(|error| Error::of_run(&reworded(error)))?.remove(0))
 }
 
-/// The run, and a plan without steps that stands for its cluster.
+/// Starts the run. Also returns a plan without steps, which only identifies the cluster.
 fn start(options: &Options, profile: &str, undone: UndoneSteps) -> Result<(ActiveRun, Prepared), Error> {
     let stand_in = prepare(options, Plan { profile: profile.to_owned(), ..Plan::default() })?;
     let runner = choose(options, std::slice::from_ref(&stand_in))
