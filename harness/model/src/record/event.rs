@@ -1,4 +1,4 @@
-//! The events of a run. Terminal output, files and reports are made from them.
+//! The events of a run. Terminal output, files and reports are derived from them.
 
 use std::collections::BTreeMap;
 
@@ -46,13 +46,14 @@ impl Record {
         serde_json::from_slice(json)
     }
 
-    /// Encodes it as a JSON object on one line.
+    /// Encodes the record as a JSON object on one line.
     pub fn to_json(&self) -> serde_json::Result<Vec<u8>> {
         serde_json::to_vec(self)
     }
 }
 
-/// An event. `step` is the number of a step, from 1; `began` and `ended` are the times just before and after an action.
+/// An event in a run. `step` is a step number, counted from 1. `began` and `ended` are the times just before
+/// and after an action.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "event")]
 #[expect(missing_docs, reason = "fields whose names say what they are")]
@@ -61,7 +62,7 @@ pub enum Event {
     RunStarted {
         /// [`FORMAT`]
         format: u32,
-        /// The run's name, which is also that of its directory.
+        /// The run's name, which is also the name of its directory.
         run: String,
         /// recoup's version.
         recoup: String,
@@ -93,27 +94,27 @@ pub enum Event {
     MembersListed(Membership),
     /// A problem before the baseline, for example a kube-proxy that does not follow Services, and what was done about it.
     Precondition { finding: String, remedy: String },
-    /// The cluster lacks something that the experiment needs, which showed only with the workload in place. Nothing is
-    /// injected, and the verdict is Skipped.
+    /// The cluster does not meet a requirement, which recoup discovered only after deploying the canary pods.
+    /// No fault is injected, and the verdict is Skipped.
     RequirementUnmet { reason: String },
     /// A phase of the experiment begins.
     PhaseStarted { phase: Phase },
     /// An attempt of a probe.
     Sample(Sample),
-    /// The next sample of this stream had a request that was sent once more, because the server had not processed it.
+    /// The request for this stream's next sample was resent, because the server had not processed it.
     Resent { stream: u32 },
     /// A step begins. The undo of a fault is in the undo log.
     StepStarted {
         step: u32,
         /// The step's key in YAML.
         key: String,
-        /// The nodes that it hits.
+        /// The nodes that the step targets.
         targets: Vec<String>,
-        /// As in `SIGKILL to kube-controller-manager on cp2 (holder of kube-controller-manager)`.
+        /// For example `SIGKILL to kube-controller-manager on cp2 (holder of kube-controller-manager)`.
         description: String,
     },
-    /// An action of a step was carried out. It took effect between `began` and `ended`. `node` is empty if the action
-    /// concerns none.
+    /// An action of a step ran, and took effect between `began` and `ended`. `node` is empty if the action
+    /// does not target a node.
     Injected {
         step: u32,
         node: String,
@@ -126,122 +127,126 @@ pub enum Event {
     Evidence {
         step: u32,
         node: String,
-        /// The expected condition, as in `process 1234 is gone`.
+        /// The expected condition, for example `process 1234 is gone`.
         check: String,
-        /// Whether it was true.
+        /// Whether the condition held.
         effective: bool,
-        /// Details.
+        /// What recoup observed.
         seen: String,
     },
-    /// A process that a fault ended runs again.
+    /// A process that a fault terminated is running again.
     ProcessBack {
         step: u32,
         node: String,
-        /// When the last check began that did not find it. The node itself checks, and its clock cannot be compared with the
-        /// harness's, so this may be too early, but never too late.
+        /// The start of the last check that did not find the process. The check runs on the node, whose clock
+        /// is not comparable with recoup's, so this time may be too early but is never too late.
         missing: Offset,
-        /// When the first check that found it was over, at the latest when its result arrived.
+        /// The end of the first check that found the process. This is no later than the arrival of its
+        /// result.
         seen: Offset,
         process: ProcessState,
     },
-    /// An undo was carried out.
+    /// A fault was undone.
     Undone { step: u32, node: String, action: Action, began: Offset, ended: Offset },
-    /// The response to a requested deletion of pods.
+    /// The response to a request to delete pods.
     DeletionAnswered {
         step: u32,
         pods: Vec<String>,
         /// When this attempt was sent.
         sent: Offset,
-        /// None if the API accepted it.
+        /// The error, or `None` if the API server accepted the deletion.
         refused: Option<Failure>,
     },
-    /// A `waitFor` step has reached its time limit, so the later steps are left out.
+    /// A `waitFor` step timed out, so the remaining steps are skipped.
     WaitExpired { step: u32 },
-    /// As many pods are ready again as before a step killed some of them.
+    /// The number of ready pods is back to what it was before a step killed pods.
     PodsReplaced {
         step: u32,
-        /// When the last check began that did not show this.
+        /// The start of the last check that found too few ready pods.
         missing: Offset,
-        /// When the check that showed it was over.
+        /// The end of the first check that found enough ready pods.
         seen: Offset,
     },
-    /// The pods that a step has evicted, or deleted with a grace period, have ended. The times are as in `PodsReplaced`.
+    /// The pods that a step evicted or deleted gracefully have terminated. The times have the same meaning as
+    /// those of `PodsReplaced`.
     PodsGone { step: u32, missing: Offset, seen: Offset },
-    /// These pods had not ended when recoup gave up waiting for them.
+    /// The pods that a step evicted or deleted had not terminated when recoup stopped waiting.
     PodsStayed { step: u32 },
     /// An entry of the history of objects.
     History { entry: Box<HistoryEntry> },
     /// The state of the user's application has changed, or can be read again.
     ApplicationSeen { state: ApplicationState },
-    /// That state cannot be read from now on. `forbidden` if recoup lacks the right.
+    /// The application's state became unreadable. `forbidden` is true if recoup lacks the RBAC permissions.
     ApplicationUnseen { why: String, forbidden: bool },
-    /// The wait for the application after all undos is over, so its last state counts.
+    /// recoup finished waiting for the application after the last undo. The last recorded state is judged.
     ApplicationChecked,
-    /// Logs and events of the experiment that has just finished. Bundles leave this line out.
+    /// Logs and events of the experiment that has just finished. Bundles omit this line.
     Diagnosed { diagnostics: Box<Diagnostics> },
-    /// The processes of a component that a step hit, at the end of the experiment.
+    /// The processes of a component that a step targeted, at the end of the experiment.
     #[serde(rename = "aftermath")]
     ProcessesAfterFault { step: u32, node: String, processes: Vec<ProcessState> },
     /// A load begins: its first request is due.
     LoadStarted { step: u32, began: Offset, ended: Offset },
-    /// A second of a load. It is recorded when all of its requests have ended.
+    /// One second of a load. It is recorded when all of its requests have finished.
     LoadSlice(Slice),
-    /// A load has ended.
+    /// A load finished.
     LoadEnded {
         step: u32,
         /// When the last request was due.
         began: Offset,
-        /// When its objects were removed.
+        /// When the load's objects were removed.
         ended: Offset,
-        /// The number of started seconds, if it ended early because the cluster could not serve a step of the ramp.
+        /// The number of seconds that had started, if the load stopped early because the cluster could not
+        /// sustain a step of the ramp.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         seconds: Option<usize>,
     },
-    /// Every node requested a new Service until it answered.
+    /// Every node sent requests to a new Service until the Service responded.
     ServiceTimed {
         step: u32,
-        /// How many Services the step had created by then, except for those that were measured with this number.
+        /// How many Services the step had created by then, excluding those created for this measurement.
         services: u32,
-        /// By node, without those whose prober or whose endpoint did not answer either.
+        /// The times by node. A node is omitted if its prober or its endpoint did not respond either.
         routes: BTreeMap<String, RouteTime>,
     },
-    /// A Service that had answered these nodes no longer does, although its pod does.
+    /// A Service stopped responding to these nodes, although its pod still responds.
     ServiceLost {
         step: u32,
-        /// Its number, which is part of its name.
+        /// The Service's number, which is part of its name.
         service: u32,
-        /// How many Services the step had created by then, as in `ServiceTimed`.
+        /// How many Services the step had created by then, counted in the same way as for `ServiceTimed`.
         services: u32,
         nodes: Vec<String>,
     },
-    /// A client behind the proxy has got the beginning of an answer, or its request has ended without one.
+    /// A client behind the proxy received the start of a response, or its request finished without a
+    /// response.
     Requested(Box<Exchange>),
-    /// The watch that the exchange with this number has opened is over.
+    /// The watch that was opened by the exchange `id` closed.
     ClientWatchEnded { id: u64, by: EndedBy },
-    /// The rule of a `requests` step has hit something.
+    /// The rule of a `requests` step affected a request, a watch or a connection.
     RuleHit(Box<RuleHit>),
-    /// That rule is out of the proxy.
+    /// The rule of a `requests` step was removed from the proxy.
     RuleEnded { step: u32 },
-    /// The clients have sent more requests than a record takes. Later ones are left out.
+    /// The clients sent more requests than a record can hold. Later requests are not recorded.
     RequestsOverflowed,
-    /// The relay on this node has ended before the experiment, so the clients there connect directly.
+    /// The relay on this node exited during the experiment, so the node's clients bypass the proxy.
     RelayLost { node: String },
-    /// These pods were running before the proxy, so recoup has closed their connections to the API.
+    /// These pods started before the proxy did, so recoup closed their connections to the API server.
     ClientsInterrupted { pods: Vec<String> },
-    /// A webhook has kept an exercise from its next action, from `began` until now.
+    /// A webhook blocked the next action of an exercise, from `began` until now.
     ActionBlocked { step: u32, began: Offset, why: String },
     /// The log of a pod behind the proxy was searched for panics.
     ClientLogRead(Box<super::request::ClientLog>),
-    /// The objects of the assertions `unchanged`.
+    /// The objects that `unchanged` assertions compare.
     ObjectsListed { stage: Stage, objects: Listing },
-    /// An exercise has listed its objects: first when it began, and then after each action. Only the differences from
-    /// its last listing are recorded.
+    /// An exercise listed its objects, which it does at the start and after each action. Only the differences
+    /// from the previous listing are recorded.
     Exercised { step: u32, began: Offset, changed: Listing, gone: Vec<ObjectRef> },
     /// The result of `recoup check`, whose trials are the experiments before this line.
     Checked { check: Box<CheckResult> },
     /// The result of `recoup explore` so far. The last such line counts.
     Explored { exploration: Box<ExplorationResult> },
-    /// The ingress controller has given up on requests, or has answered them.
+    /// All requests of a `slowRequests` step completed or timed out in the ingress controller.
     SlowRequestsSent { step: u32, requests: SlowRequests },
     /// kube-proxy's work so far on each node that reported it. It is read before the first Service, and after the
     /// measurements with each number of Services.
@@ -253,7 +258,7 @@ pub enum Event {
         /// Highest number found, by writing stream and slot.
         #[serde(deserialize_with = "slots")]
         found: BTreeMap<String, BTreeMap<u64, u64>>,
-        /// Why they could not be read.
+        /// Why the writes could not be read.
         failure: Option<Failure>,
     },
     /// The hash of each etcd member's data, after recovery.
@@ -267,7 +272,8 @@ pub enum Event {
     /// Writes of components with leader election since the baseline, from the API servers' audit logs.
     Acted {
         acts: Vec<ComponentWrite>,
-        /// By Lease: how long an old holder may continue after a thaw before it notices that it has lost the Lease.
+        /// By Lease: how long an old holder may continue after it resumes before it notices that it has lost
+        /// the Lease.
         #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
         grace: BTreeMap<String, Span>,
         /// Why some logs could not be read.
@@ -280,67 +286,73 @@ pub enum Event {
     Containers { stage: Stage, containers: Vec<ContainerState> },
     /// CPU time and resident memory of recoup itself since the run's start.
     Overhead { cpu_ms: u64, rss_kib: u64 },
-    /// CPU time on the machine of the cluster's nodes.
+    /// CPU time on the host of the cluster's nodes.
     Processors(Processors),
-    /// recoup itself was not scheduled: it was to run at `from` and ran at `to`. Responses in between were read late.
+    /// recoup itself was stalled: it should have run at `from`, but was not scheduled until `to`. Responses
+    /// that arrived in between were read late.
     Stalled { from: Offset, to: Offset },
-    /// The cluster has not come through a phase of a procedure, by the evidence of this check.
+    /// The cluster failed a phase of a maintenance procedure. `check` is the check that failed.
     OutcomeMissed { step: u32, check: String },
-    /// Something that was said or found during a game day.
+    /// A note, hint or status change during a game day.
     Remarked { kind: RemarkKind, text: String },
     /// Information for readers of the record.
     Note { message: String },
-    /// An experiment ended and was judged. `recoup judge` computes the result again.
+    /// An experiment finished and was judged. `recoup judge` computes the result again.
     ExperimentFinished { result: Box<ExperimentResult> },
-    /// An experiment was aborted by recoup, or an observation fell short of what was asked for: it does not pass. Outside
-    /// of an experiment: an error kept this one from beginning, and all that the run does not carry out are inconclusive.
+    /// recoup aborted an experiment, or an observation did not measure everything that was requested. The
+    /// experiment does not pass.
+    ///
+    /// Outside an experiment, the event means that an error prevented the experiment `id` from starting.
+    /// Every experiment that the run does not execute is then inconclusive.
     ExperimentAborted { id: String, reason: String },
     /// The last line of a complete record.
     RunFinished { interrupted: bool },
 }
 
-/// How long a new Service took to answer a node, counted from its creation.
+/// The time from the creation of a Service until it first responded to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RouteTime {
-    /// The lower bound: the last request before the first one that was answered.
+    /// The lower bound: the last request before the first successful request.
     pub low: Span,
-    /// The upper bound: the first answer; none if there was none within [`crate::faults::ANSWER_LIMIT`].
+    /// The upper bound: the first response. `None` if there was no response within
+    /// [`crate::faults::ANSWER_LIMIT`].
     pub high: Option<Span>,
 }
 
-/// Requests that the workload answers later than the ingress controller waits.
+/// Requests to which the canary pods respond only after the ingress controller's timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SlowRequests {
-    /// The number that was sent.
+    /// The number of requests sent.
     pub sent: u32,
-    /// The number that the controller answered with an error.
+    /// The number of requests for which the ingress controller returned an error.
     pub given_up: u32,
     /// The longest time until such an error.
     pub longest: Span,
-    /// The number that the workload's pods got.
+    /// The number of requests that the canary pods received.
     pub begun: u64,
-    /// The number that they still worked on when all had been answered.
+    /// The number of requests that the pods were still processing after the client had received all
+    /// responses.
     pub under_way: u64,
 }
 
-/// An event of a watcher. Revisions are those of the objects (`resourceVersion`).
+/// An event from one of recoup's watches. Revisions are `resourceVersion` values.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[expect(missing_docs, reason = "the variants explain their fields")]
 pub enum WatchEvent {
-    /// It listed all objects: everything up to that revision is known.
+    /// The watcher listed all objects, so it knows every change up to `revision`.
     Listed { revision: u64 },
-    /// A watch of everything after that revision was opened.
+    /// The watcher opened a watch that starts after the revision `after`.
     Opened { after: u64 },
     /// Objects changed, in this order.
     Changed { revisions: Vec<u64> },
     /// There are no further changes up to that revision. A new watch may continue from there.
     Bookmark { revision: u64 },
-    /// The server no longer knows the changes after the requested revision, and said so.
+    /// The API server reported that the requested revision is too old (410 Gone).
     Expired,
-    /// The watch ended, with a failure or normally.
+    /// The watch closed, normally or with a failure.
     Closed { failure: Option<Failure> },
 }
 
@@ -349,17 +361,17 @@ pub enum WatchEvent {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[expect(missing_docs, reason = "fields of an audit event")]
 pub struct ComponentWrite {
-    /// The component's Lease, as in `kube-scheduler`.
+    /// The component's Lease, for example `kube-scheduler`.
     pub lease: String,
     /// The node of the instance.
     pub node: String,
     pub at: Offset,
     pub verb: String,
-    /// As in `pods/binding default/web-1`.
+    /// The resource and the object, for example `pods/binding default/web-1`.
     pub object: String,
 }
 
-/// Keys in JSON are text, and with `flatten` and a tag serde does not turn them back into numbers.
+/// JSON keys are strings, and with `flatten` and a tag serde does not turn them back into numbers.
 fn slots<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, BTreeMap<u64, u64>>, D::Error> {
     let text = BTreeMap::<String, BTreeMap<String, u64>>::deserialize(from)?;
     let number = |(slot, value): (String, u64)| Ok((slot.parse().map_err(D::Error::custom)?, value));
@@ -368,7 +380,7 @@ fn slots<'de, D: Deserializer<'de>>(from: D) -> Result<BTreeMap<String, BTreeMap
         .collect()
 }
 
-/// The time of a check.
+/// Whether a check runs before or after the faults.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Stage {
@@ -382,7 +394,7 @@ pub enum Stage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Phase {
-    /// Workload and probes are set up.
+    /// recoup deploys the canary pods and starts the probes.
     Setup,
     /// Probing before the first fault.
     Baseline,
@@ -404,7 +416,7 @@ pub struct Sample {
     pub due: Offset,
     pub sent: Offset,
     pub done: Offset,
-    /// The result of a success; left out if it equals the stream's last one.
+    /// The result of a successful attempt. Omitted if it equals the stream's previous result.
     #[serde(default, rename = "told", skip_serializing_if = "Option::is_none")]
     pub observed: Option<Observed>,
     #[serde(default, skip_serializing_if = "Option::is_none")]

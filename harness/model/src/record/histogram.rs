@@ -1,4 +1,4 @@
-//! A sparse histogram of times with a bounded relative error, like HdrHistogram. Histograms can be added.
+//! A sparse histogram of times with a bounded relative error, like HdrHistogram. Histograms can be merged.
 
 use std::time::Duration;
 
@@ -49,12 +49,12 @@ impl Histogram {
         }
     }
 
-    /// The number of times.
+    /// The number of recorded times.
     pub fn count(&self) -> u64 {
         self.0.iter().map(|(_, count)| *count).fold(0, u64::saturating_add)
     }
 
-    /// The number of longer times, to the precision of the buckets.
+    /// The number of recorded times that exceed `time`, to the precision of the buckets.
     pub fn longer_than(&self, time: Duration) -> u64 {
         let last = bucket(u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
         self.0.iter().filter(|(bucket, _)| *bucket > last).map(|(_, count)| count).sum()
@@ -85,7 +85,7 @@ mod tests {
             prop_assert!(end >= micros);
             prop_assert!(end - micros <= micros / 32, "{micros} is in a bucket that ends with {end}");
             if end < u64::MAX {
-                prop_assert_eq!(bucket(end + 1), bucket(micros) + 1, "no bucket is left out");
+                prop_assert_eq!(bucket(end + 1), bucket(micros) + 1, "no bucket is skipped");
             }
         }
 

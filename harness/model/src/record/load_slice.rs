@@ -12,8 +12,8 @@ use crate::{
     time::{Offset, Span},
 };
 
-/// A request that was sent within this time after it was due counts as on time. A busy machine delays a task by some
-/// milliseconds, which does not matter, because response times count from when the request was due.
+/// A request that was sent within this time after it was due counts as on time. A busy host delays a task by
+/// some milliseconds, which does not matter, because response times count from when the request was due.
 pub const ON_TIME: Duration = Duration::from_millis(50);
 
 /// The requests of a load that were due within a second.
@@ -39,7 +39,7 @@ pub struct Slice {
 }
 
 impl Slice {
-    /// The largest of its numbers of requests.
+    /// The largest request counter in the slice.
     pub fn largest_count(&self) -> u64 {
         let verbs = self.verbs.values().flat_map(|verb| {
             [verb.answered, verb.throttled, verb.times.count()]
@@ -50,14 +50,14 @@ impl Slice {
     }
 }
 
-/// The requests of one kind in a [`Slice`].
+/// The requests of one verb in a [`Slice`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(missing_docs, reason = "numbers of requests")]
 pub struct VerbSlice {
     /// Successful requests.
     pub answered: u64,
-    /// Refused with 429.
+    /// Requests rejected with HTTP 429.
     pub throttled: u64,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failed: BTreeMap<FailureClass, u64>,

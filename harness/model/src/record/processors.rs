@@ -1,28 +1,29 @@
-//! CPU time on the machine of the cluster's nodes.
+//! CPU time on the host of the cluster's nodes.
 
 use serde::{Deserialize, Serialize};
 
-/// CPU time on the machine of the cluster's nodes, in milliseconds: counters over all processors.
+/// CPU time counters of the host that runs the nodes, in milliseconds, summed over all CPUs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Processors {
-    /// Number of logical processors.
+    /// Number of logical CPUs.
     pub count: u32,
     /// Time in use.
     pub busy_ms: u64,
     /// Idle time, including waiting for disks.
     pub idle_ms: u64,
-    /// Time that a hypervisor gave to other machines.
+    /// Steal time: time that the hypervisor gave to other virtual machines.
     pub stolen_ms: u64,
-    /// Of `busyMs`: the cluster's nodes and its load balancer.
+    /// The part of `busyMs` used by the cluster's nodes and its load balancer.
     pub cluster_ms: u64,
-    /// Of `busyMs`: recoup itself, and its child processes that have ended.
+    /// The part of `busyMs` used by recoup itself, and its child processes that have exited.
     pub harness_ms: u64,
-    /// Of `busyMs`: the container runtime that runs the nodes and recoup's commands on them. None in older records, where other
-    /// processes include it.
+    /// The part of `busyMs` used by the container runtime, which runs the nodes and recoup's commands on
+    /// them. `None` in older records, which count this time under other processes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runtime_ms: Option<u64>,
-    /// It is of a check, whose limits are generous, and whose other jobs are among the other processes.
+    /// Whether the reading is from `recoup check`. A check has generous limits, and its parallel workers
+    /// count as other processes.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_check: bool,
 }
@@ -62,12 +63,13 @@ impl Processors {
         }
     }
 
-    /// The time of all processors, whether busy, idle or stolen.
+    /// The time of all CPUs, whether busy, idle or stolen.
     pub fn all_ms(&self) -> u64 {
         self.busy_ms.saturating_add(self.idle_ms).saturating_add(self.stolen_ms)
     }
 
-    /// The time of all other processes and machines. The container runtime is not one of them, because the cluster needs it.
+    /// The CPU time of unrelated processes, plus steal time. The container runtime is excluded, because the
+    /// cluster needs it.
     pub fn others_ms(&self) -> u64 {
         let known = self
             .cluster_ms
@@ -76,34 +78,37 @@ impl Processors {
         self.busy_ms.saturating_sub(known).saturating_add(self.stolen_ms)
     }
 
-    /// The share of `ms` in the time of all processors.
+    /// `ms` in thousandths of the total CPU time.
     pub fn permille(&self, ms: u64) -> u32 {
         u32::try_from(ms.saturating_mul(1000).checked_div(self.all_ms()).unwrap_or_default())
             .unwrap_or(u32::MAX)
     }
 
-    /// True if others used more than [`OTHERS`] of the machine, and less than one processor was idle on average.
-    /// In a check, other processes count only if they use the machine up.
+    /// Whether there was CPU contention: other processes used more than [`OTHERS`] of the host, and less than
+    /// one CPU was idle on average. In `recoup check`, other processes count only if the host is also
+    /// saturated.
     pub fn contended(&self) -> bool {
         let full = self.idle_ms.saturating_mul(self.count.into()) < self.all_ms();
         let others = if self.is_check && !self.exhausted() { self.stolen_ms } else { self.others_ms() };
         full && self.permille(others) > OTHERS
     }
 
-    /// True if less than [`EXHAUSTED`] of the machine was idle.
+    /// True if less than [`EXHAUSTED`] of the host was idle.
     pub fn exhausted(&self) -> bool {
         self.all_ms() > 0 && self.permille(self.idle_ms) < EXHAUSTED
     }
 
-    /// True if the machine may have delayed the cluster.
+    /// True if the host may have delayed the cluster.
     pub fn delays_cluster(&self, too_small: bool) -> bool {
         self.contended() || too_small && self.exhausted()
     }
 }
 
-/// In thousandths. Others use 0 to 30 on an idle machine with five nodes; a compiler on two processors uses 500.
+/// The threshold for CPU contention, in thousandths. Other processes use 0 to 30 on an idle host with five
+/// nodes. A compiler on a host with two CPUs uses 500.
 const OTHERS: u32 = 200;
 
-/// In thousandths. With less idle time, processes wait for as long as they run. In a baseline, five nodes and recoup's probes
-/// leave 150 to 450 of two processors, and nothing on a machine of half the speed.
+/// The idle share, in thousandths, below which the host is saturated and processes wait as long as they run.
+/// Before a fault, five nodes and recoup's probes leave 150 to 450 idle on two CPUs, and nothing on a host
+/// half as fast.
 const EXHAUSTED: u32 = 100;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-/// Minimum ratio of two bounds of a histogram that are kept. It is enough to see a change by a factor of 2, and keeps a
-/// reading below 60 numbers.
+/// The minimum ratio between two recorded histogram bounds. It is small enough to detect a doubling, and
+/// keeps a reading below 60 numbers.
 const APART: f64 = 1.9;
 
 /// Adds a value to a reading, in millionths.
@@ -12,9 +12,12 @@ pub fn put(values: &mut BTreeMap<String, i64>, key: String, value: f64) {
     values.insert(key, millionths);
 }
 
-/// Adds a histogram to a reading: its count, its sum in seconds, and the observations up to each bound (sorted). Bounds that are
-/// too close to each other are left out, as are all but the last bound without observations, and all after the first bound
-/// with all observations.
+/// Adds a histogram to a reading: its count, its sum in seconds, and its cumulative buckets, which must be
+/// sorted. These buckets are omitted:
+///
+/// - buckets whose bound is too close to the previous bound
+/// - empty buckets, except the last
+/// - buckets after the first that contains all observations
 pub fn condense(
     name: &str,
     count: f64,

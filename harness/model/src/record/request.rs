@@ -1,4 +1,4 @@
-//! What recoup's proxy has seen of the clients' requests.
+//! The client requests that recoup's proxy observed.
 
 use serde::{Deserialize, Serialize};
 
@@ -13,13 +13,13 @@ pub struct Instance {
     /// The pod's namespace; empty for a component.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub namespace: String,
-    /// Its node; empty for a process on recoup's machine.
+    /// The client's node; empty for a process on recoup's host.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub node: String,
 }
 
 impl Instance {
-    /// A name that tells it from all others, as in `db/pg-0` or `kubelet on worker`.
+    /// A unique name for the instance, for example `db/pg-0` or `kubelet on worker`.
     pub fn title(&self) -> String {
         match (self.namespace.as_str(), self.node.as_str()) {
             ("", "") => self.name.clone(),
@@ -29,42 +29,45 @@ impl Instance {
     }
 }
 
-/// A request, from when it arrived until its answer began or it ended without one.
+/// A request, from its arrival at the proxy until the response started or the request finished without a
+/// response.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Exchange {
-    /// Its number, by which other events name it.
+    /// The ID by which other events refer to the exchange.
     pub id: u64,
-    /// Who has sent it.
+    /// The client instance that sent the request.
     pub by: Instance,
-    /// A number that tells the sender's container from the one that a restart puts in its place; 0 if it is not known.
+    /// Identifies the sender's container, and changes when the container restarts. 0 if unknown.
     #[serde(default)]
     pub container: u32,
-    /// What it is about.
+    /// The request's verb, resource and object.
     pub request: ApiRequest,
     /// For a `create`: a hash of the object's `name` or `generateName`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub new_object: Option<u32>,
-    /// Its `timeoutSeconds`.
+    /// The request's `timeoutSeconds`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<u32>,
-    /// When it arrived.
+    /// When the request arrived at the proxy.
     pub sent: Offset,
-    /// The status that the client got; none if it got no answer.
+    /// The HTTP status that the client received, or `None` if it received no response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<u16>,
-    /// The API server has carried it out, whatever the client got.
+    /// Whether the API server executed the request, regardless of the response that the client received.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub applied: bool,
 }
 
 impl Exchange {
-    /// True if the API was out of order for it. An answer about the object, such as 404 or 409, is no failure.
+    /// Whether the client received no response, or 401, 403, 429 or 5xx. A response about the object's state,
+    /// such as 404 or 409, is not a failure.
     pub fn has_failed(&self) -> bool {
         self.status.is_none_or(|status| matches!(status, 401 | 403 | 429 | 500..))
     }
 
-    /// True if its object is named after the pod that has sent it, as the pod itself or its heartbeat is.
+    /// Whether the object's name contains the name of the sending pod. Examples are the pod itself and its
+    /// heartbeat object.
     pub fn is_about_sender(&self) -> bool {
         !self.by.namespace.is_empty() && self.request.name.contains(&self.by.name)
     }
@@ -75,43 +78,43 @@ impl Exchange {
     }
 }
 
-/// A request, a watch or a connection that a rule has hit.
+/// A request, a watch or a connection that a rule affected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RuleHit {
     /// The rule's step.
     pub step: u32,
-    /// Whose it is.
+    /// The affected client instance.
     pub by: Instance,
-    /// The numbers of the exchanges: the one request or watch, or the watches of a connection.
+    /// The IDs of the affected exchanges: one request or watch, or all watches on a connection.
     pub ids: Vec<u64>,
     /// The request; none for a connection.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<ApiRequest>,
 }
 
-/// What the log of a client has said during an experiment.
+/// The result of searching a client's log for panics during an experiment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClientLog {
-    /// As `NAMESPACE/NAME`.
+    /// The pod, as `NAMESPACE/NAME`.
     pub pod: String,
-    /// The kind of its first panic. No other text of the log is recorded.
+    /// The type of the first panic. No other text of the log is recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub panic: Option<String>,
-    /// Why it could not be read.
+    /// Why the log could not be read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unread: Option<String>,
 }
 
-/// Who has ended a watch.
+/// Which side closed a watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum EndedBy {
     /// The client.
     Client,
-    /// The API server, or a break of the connection to it.
+    /// The API server, or a broken connection to the API server.
     Server,
-    /// A rule.
+    /// The rule of a `requests` step.
     Rule,
 }

@@ -1,4 +1,4 @@
-//! What became of the user's application.
+//! Results for the user's application.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,31 +6,33 @@ use serde::{Deserialize, Serialize};
 use super::{AssertionResult, Verdict};
 use crate::time::{Offset, Span};
 
-/// How the name of a pod's [`super::StateRow`] begins.
+/// The name prefix of a pod's [`super::StateRow`].
 pub const APPLICATION_POD: &str = "pod ";
 
-/// What became of the application: what the set-up applies, and what streams and steps name.
+/// The health of the application during the experiment. The application consists of the objects that the
+/// setup applies, and those that streams and steps refer to.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ApplicationResult {
     /// Whether everything that was ready before the fault is ready at the end.
     pub whole: AssertionResult,
-    /// When the API first showed that something was missing.
+    /// When the API first showed that the application was unhealthy.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub harmed: Option<Offset>,
-    /// Its pods, also those that came or went.
+    /// The application's pods, including pods that were created or deleted during the experiment.
     pub pods: Vec<PodResult>,
 }
 
-/// A verdict each for the cluster and for the application that was put under an experiment.
+/// Separate verdicts for the cluster and for the application of `--app`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AppVerdicts {
     /// The application's name.
     pub app: String,
-    /// By everything that is not the application's.
+    /// The cluster's verdict, based on every condition that does not belong to the application.
     pub cluster: Verdict,
-    /// By its assertions, its streams and its pods. Skipped if nothing of it could be checked.
+    /// The application's verdict, based on its assertions, streams and pods. Skipped if none of them could be
+    /// checked.
     pub application: Verdict,
 }
 
@@ -38,14 +40,14 @@ pub struct AppVerdicts {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PodResult {
-    /// `NAMESPACE/NAME`
+    /// The pod, as `NAMESPACE/NAME`.
     pub name: String,
-    /// Its node.
+    /// The pod's node.
     pub node: String,
-    /// The restarts of its containers during the experiment.
+    /// The number of container restarts during the experiment.
     pub restarts: u32,
-    /// For how long the API showed it as not ready.
+    /// How long the API showed the pod as not ready.
     pub not_ready: Span,
-    /// Its state at the end, as in `Ready`, `CrashLoopBackOff` or `Deleted`.
+    /// The pod's final status, for example `Ready`, `CrashLoopBackOff` or `Deleted`.
     pub status: String,
 }

@@ -1,4 +1,4 @@
-//! Results of milestones, assertions and bystanders.
+//! Results of milestones, assertions and side effects.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -16,16 +16,16 @@ use crate::{
 pub struct MilestoneResult {
     /// The milestone.
     pub milestone: Milestone,
-    /// The moment from which it is counted.
+    /// The time from which the milestone is measured.
     pub from: Offset,
-    /// The time that follows from the cluster's settings, for milestones that have a formula.
+    /// The time predicted from the cluster's settings, if recoup has a formula for the milestone.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prediction: Option<Prediction>,
-    /// How long it took.
+    /// How long the milestone took to be reached.
     pub measure: Measure,
-    /// The verdict on its budget; Pass where it has none and was measured.
+    /// Whether the milestone met its budget. A milestone without a budget passes if it was measured.
     pub verdict: Verdict,
-    /// The cause, unless it passed. Older results have none.
+    /// The cause of a verdict other than Pass. Absent in older results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
     /// The result as text.
@@ -33,18 +33,18 @@ pub struct MilestoneResult {
 }
 
 impl MilestoneResult {
-    /// What it is about.
+    /// The topic that identifies this milestone in reasons.
     pub fn topic(&self) -> Topic {
         Kind::Milestone.of(&self.milestone.name)
     }
 
-    /// What it contributes to the experiment's verdict.
+    /// The milestone's result as a reason for the experiment's verdict.
     #[doc(hidden)]
     pub fn reason(&self) -> Reason {
         self.topic().reason(self.verdict, self.cause, format!("{}: {}", self.milestone.name, self.detail))
     }
 
-    /// The budget: the one that was set, or the end of the predicted interval.
+    /// The time limit: either the configured duration or the upper bound of the prediction.
     pub fn budget(&self) -> Option<Span> {
         match self.milestone.within? {
             Within::Span(span) => Some(span),
@@ -58,40 +58,40 @@ impl MilestoneResult {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AssertionResult {
-    /// The name, as in `gap api/write/lb/reused`.
+    /// The name, for example `gap api/write/lb/reused`.
     pub name: String,
     /// The verdict.
     pub verdict: Verdict,
-    /// The cause, unless it passed. Older results have none.
+    /// The cause of a verdict other than Pass. Absent in older results.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
     /// The result as text, with the measured values.
     pub detail: String,
-    /// The decisive measurement, if there is one.
+    /// The measurement that decided the verdict, if there is one.
     pub measure: Option<Measure>,
 }
 
 impl AssertionResult {
-    /// What it is about. Its name is the written form of this.
+    /// The topic, parsed from `name`.
     pub fn topic(&self) -> Topic {
         Topic::named(&self.name)
     }
 
-    /// Its kind.
+    /// The type of assertion or invariant.
     pub fn kind(&self) -> Kind {
         self.topic().kind
     }
 
-    /// What it contributes to the experiment's verdict.
+    /// The result as a reason for the experiment's verdict.
     pub fn reason(&self) -> Reason {
         self.topic().reason(self.verdict, self.cause, format!("{}: {}", self.name, self.detail))
     }
 }
 
-/// The prefix of reasons that are about bystanders.
-pub const BYSTANDER: &str = "bystander";
+/// The prefix of reasons that are about side effects.
+pub const BYSTANDER: &str = "side effect";
 
-/// A kind of change.
+/// The type of a side effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Change {
@@ -105,26 +105,26 @@ pub enum Change {
     ContainerRestarts,
 }
 
-/// A node, Lease, etcd member or container that changed although no fault affected it.
+/// A side effect: a node, Lease, etcd member or container changed although no fault targeted it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Bystander {
     /// The change.
     pub change: Change,
-    /// The node, the Lease, the member that led before, or the container with its node.
+    /// What changed: the node, the Lease, the previous etcd leader, or the container and its node.
     pub who: String,
-    /// Whether its node was a target of a fault.
+    /// Whether the change happened on a node that a fault targeted.
     pub side: Side,
-    /// The latest moment at which it can have changed.
+    /// The latest time at which the change can have happened.
     pub from: Offset,
     /// When a node was ready again; none for other changes, and for nodes that did not recover.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<Offset>,
-    /// The suite expects the change.
+    /// Whether the suite lists the change under `expects`.
     pub expected: bool,
     /// Pass if the change is expected, Fail if not; Skipped for records that are older than `expects`.
     pub verdict: Verdict,
-    /// The cause, unless it passed.
+    /// The cause of a verdict other than Pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
     /// The result as text, with the measured values.
@@ -132,7 +132,7 @@ pub struct Bystander {
 }
 
 impl Bystander {
-    /// What it contributes to the experiment's verdict.
+    /// The side effect as a reason for the experiment's verdict.
     pub fn reason(&self) -> Reason {
         let kind = match self.change {
             Change::NodeNotReady => Kind::NodeNotReady,

@@ -7,56 +7,59 @@ use serde::{Deserialize, Serialize};
 
 use crate::{suite::GameDay, time::Span};
 
-/// How a team has dealt with a scenario. Times count from its last fault.
+/// How a team handled a game day scenario. Times are measured from the scenario's last fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Debrief {
     /// The scenario.
     pub scenario: GameDay,
-    /// The first remark that says so.
+    /// When the team first reported that it had noticed the symptom.
     pub noticed: Option<Span>,
-    /// The last remark that says so: an earlier diagnosis was given up.
+    /// When the team reported its last diagnosis, which supersedes earlier diagnoses.
     pub diagnosed: Option<Span>,
-    /// The end of the users' last outage, if the team has ended it.
+    /// When the last user-facing outage ended, if the team repaired it.
     pub repaired: Option<Span>,
-    /// All outages together, in the users' stream that had the most.
+    /// The total outage time of the worst-affected user-facing stream.
     pub outage: Span,
     /// The remarks, in order.
     pub remarks: Vec<Remark>,
 }
 
-/// Something that was said or found during a game day.
+/// A note, hint or status change during a game day.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Remark {
-    /// When.
+    /// The time since the last fault.
     pub after: Span,
-    /// What it is.
+    /// The type of remark.
     pub kind: RemarkKind,
-    /// Its words, if it has any.
+    /// The text of the remark, which may be empty.
     pub text: String,
 }
 
-/// The kinds of remarks.
+/// The type of a remark.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum RemarkKind {
-    /// The team has seen the symptom itself.
+    /// The team noticed the symptom.
     Noticed,
     /// The team thinks that it knows the cause.
     Diagnosed,
-    /// Any other note of the team.
+    /// Any other note from the team.
     Note,
     /// A hint was given.
     Hint,
-    /// recoup has found the users' streams stable and the cluster healthy.
+    /// recoup confirmed the repair: the user-facing streams are stable and the cluster is healthy.
     Mended,
-    /// The facilitator has ended the game.
+    /// The facilitator stopped the game day.
     Stopped,
 }
 
 impl fmt::Display for RemarkKind {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&format!("{self:?}").to_lowercase())
+        match self {
+            RemarkKind::Mended => f.write_str("repaired"),
+            kind => f.write_str(&format!("{kind:?}").to_lowercase()),
+        }
     }
 }

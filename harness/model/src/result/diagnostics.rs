@@ -6,42 +6,42 @@ use serde::{Deserialize, Serialize};
 use super::{ExperimentResult, StreamResult};
 use crate::time::Offset;
 
-/// The lines of an excerpt before its moment, and after it.
+/// The number of lines that an excerpt includes before and after the time of interest.
 const AROUND: usize = 12;
-/// The characters of each of them.
+/// The maximum number of characters per line of an excerpt.
 const WIDTH: usize = 300;
 
-/// What was kept of the application and of the components that were hit.
+/// The logs and events collected from the application and from the components that faults targeted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Diagnostics {
     /// The folder with the files, within the run's directory.
     pub folder: String,
-    /// The moment that the excerpts are about.
+    /// The time on which the excerpts are centred.
     pub around: Offset,
-    /// What happened then, as in `the outage of shop began`.
+    /// What happened then, for example `the outage of shop began`.
     pub moment: String,
-    /// Those of the application come first.
+    /// The log excerpts, starting with the application's.
     pub excerpts: Vec<Excerpt>,
-    /// What could not be read, or was left out.
+    /// The diagnostics that could not be read or were omitted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
 }
 
-/// Some lines of a log.
+/// An excerpt from a log.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Excerpt {
-    /// Whose log it is.
+    /// The source of the log.
     pub of: String,
-    /// False for a component of the cluster.
+    /// True for the application, and false for a cluster component.
     pub is_application: bool,
-    /// The lines, with their times by the clock of their node.
+    /// The lines, with timestamps from the node's clock.
     pub lines: Vec<(Offset, String)>,
 }
 
 impl Excerpt {
-    /// The lines around a moment. Empty and indented ones, such as those of a stack trace, are left out.
+    /// Extracts the lines around `moment`. Skips empty lines, and indented lines such as stack frames.
     pub fn around(of: &str, is_application: bool, lines: &[(Offset, String)], moment: Offset) -> Excerpt {
         let mut main: Vec<_> =
             lines.iter().filter(|(_, text)| text.starts_with(|c: char| !c.is_whitespace())).collect();

@@ -18,13 +18,13 @@ use crate::{
     time::{Offset, Span},
 };
 
-/// A state of the cluster over time, as in `holder of kube-scheduler`.
+/// A state of the cluster over time, for example `holder of kube-scheduler`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StateRow {
-    /// Its name.
+    /// The name of the state.
     pub name: String,
-    /// Its values in order, without overlap, with gaps where the state was unknown.
+    /// The values in chronological order. They do not overlap, and have gaps where the state was unknown.
     pub spans: Vec<StateSpan>,
 }
 
@@ -52,15 +52,16 @@ pub struct FaultWindow {
     pub description: String,
     /// The target nodes.
     pub targets: Vec<String>,
-    /// When its first action had taken effect.
+    /// When the fault's first action took effect.
     pub from: Offset,
-    /// When it was undone; none for faults without an undo, such as a kill.
+    /// When the fault was undone; none for faults without an undo, such as a kill.
     pub to: Option<Offset>,
-    /// The evidence: the check, whether it succeeded, and what was seen.
+    /// The evidence that the fault took effect. Each entry has a check, whether it succeeded, and what recoup
+    /// observed.
     pub evidence: Vec<(String, bool, String)>,
 }
 
-/// A setting that shortens an outage.
+/// A suggested fix: a setting that shortens an outage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Cure {
@@ -78,31 +79,34 @@ pub struct Cure {
 pub struct ExperimentResult {
     /// The experiment's id.
     pub id: String,
-    /// The cluster that it ran on (see [`crate::cluster::topology::Fingerprint::instance`]); empty if unknown.
+    /// The cluster that the experiment ran on (see [`crate::cluster::topology::Fingerprint::instance`]);
+    /// empty if unknown.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub instance: String,
-    /// The number of the trial, from 1.
+    /// The number of the repetition, from 1.
     #[serde(default = "number::<1>")]
     pub trial: u32,
-    /// Earlier tries, which recoup or its machine spoiled, or which were slower than a baseline.
+    /// Earlier attempts at the experiment. They were invalid because of recoup or its host, or exceeded the
+    /// limits in a baseline file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub earlier: Vec<EarlierTry>,
     /// The hypothesis.
     pub hypothesis: String,
     /// The verdict.
     pub verdict: Verdict,
-    /// A verdict each for the cluster and the application, if it ran with `--app`.
+    /// Separate verdicts for the cluster and the application, if the experiment ran with `--app`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub verdicts: Option<AppVerdicts>,
-    /// The reasons for the verdict, unless it passed.
+    /// The reasons for the verdict. Empty if the experiment passed.
     pub reasons: Vec<String>,
-    /// The kind and the subject of each of the `reasons`, in their order. Older results have none.
+    /// A reason code for each entry of `reasons`, in the same order. Absent in older results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub grounds: Vec<Ground>,
-    /// The reasons that are about the cluster itself. An inconclusive experiment with any of them is not retried.
+    /// The reasons that the cluster itself caused. recoup does not retry an inconclusive experiment that has
+    /// such a reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub findings: Vec<String>,
-    /// It ran on the simulated cluster, and proves nothing about a real one.
+    /// Whether the experiment ran on the simulation, which proves nothing about a real cluster.
     pub simulated: bool,
     /// The start of the baseline.
     pub started: Offset,
@@ -123,13 +127,13 @@ pub struct ExperimentResult {
     /// What the rules found in the history of objects. A simulated cluster has no history.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub state: Option<StateResult>,
-    /// Changes that no fault caused directly, in the order of time.
+    /// Side effects: changes that no fault caused directly, in chronological order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub bystanders: Vec<Bystander>,
-    /// What became of the user's application, if the experiment has one.
+    /// The health of the user's application, if the experiment has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub application: Option<ApplicationResult>,
-    /// Logs and events, if it did not pass on a real cluster.
+    /// Logs and events, collected if the experiment ran on a real cluster and did not pass.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub diagnostics: Option<Diagnostics>,
     /// The results of all probe streams.
@@ -145,8 +149,8 @@ pub struct ExperimentResult {
     /// The streams that the verdict depends on.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub decisive: Vec<String>,
-    /// The components' metrics: those that moved first, ordered by how much they grew. `results.json` has only those that
-    /// moved.
+    /// The components' metrics. Metrics with `moved` come first, ordered by how much they grew.
+    /// `results.json` omits the others.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub metrics: Vec<MetricMove>,
     /// Flags of static pods that the experiment changed.
@@ -155,19 +159,20 @@ pub struct ExperimentResult {
     /// The results of request loads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub loads: Vec<LoadResult>,
-    /// How long new Services took to answer each node, by the number of Services.
+    /// How long new Services took to respond to each node, by the number of Services.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub services: Vec<ServiceGrowth>,
-    /// How much of the nodes' machine was used by whom, if known.
+    /// The CPU usage of the host that runs the nodes, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub machine: Option<MachineUse>,
-    /// Settings that the cluster lacks, and that shorten an outage that the experiment has shown.
+    /// Suggested fixes: settings that the cluster lacks and that would shorten an observed outage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub cures: Vec<Cure>,
     /// The result of a game day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub debrief: Option<Debrief>,
-    /// It was slower than a baseline, and is inconclusive because further tries must confirm that.
+    /// An unconfirmed regression. The experiment exceeded the limits in a baseline file, and is inconclusive
+    /// until further attempts confirm the regression.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub suspect: Option<Suspect>,
     /// Notes, such as problems that were repaired before the experiment.
@@ -175,12 +180,14 @@ pub struct ExperimentResult {
 }
 
 impl ExperimentResult {
-    /// True if recoup or its machine spoiled it and there is no finding that a retry would hide.
+    /// Whether the result is invalid because of recoup or its host, and has no finding that a retry would
+    /// hide.
     pub fn spoiled(&self) -> bool {
         self.verdict == Verdict::Inconclusive && self.findings.is_empty()
     }
 
-    /// True if it ended without a verdict before anything was injected or judged: skipped, or its set-up failed.
+    /// Whether the experiment stopped before anything was injected or judged, because it was skipped or its
+    /// setup failed.
     pub fn never_began(&self) -> bool {
         let is_open = |verdict: Verdict| matches!(verdict, Verdict::Skipped | Verdict::Inconclusive);
         // An observation has no faults, and is judged by its assertions.
@@ -188,7 +195,7 @@ impl ExperimentResult {
         is_open(self.verdict) && self.faults.is_empty() && !observed
     }
 
-    /// True if it has no verdict only because a fault had no effect.
+    /// Whether the experiment is inconclusive only because a fault had no effect.
     pub fn has_missed(&self) -> bool {
         !self.grounds.is_empty() && self.grounds.iter().all(|ground| ground.topic.kind == Kind::NoEffect)
     }
@@ -199,7 +206,8 @@ impl ExperimentResult {
         median(writing.filter_map(|stream| stream.p50))
     }
 
-    /// Its reasons with their kinds and subjects, also if an older version has written it.
+    /// The reasons with their reason codes. For results from older versions, the codes are inferred from the
+    /// text.
     pub fn typed_reasons(&self) -> Vec<Reason> {
         if self.grounds.len() == self.reasons.len() {
             let pairs = self.grounds.iter().cloned().zip(self.reasons.iter().cloned());
@@ -217,13 +225,13 @@ impl ExperimentResult {
         self.state.as_ref().map_or(&[], |state| &state.violations)
     }
 
-    /// What has failed. Two experiments that have one of these in common have failed in the same way.
+    /// The topics that failed. Two experiments failed in the same way if they share a topic.
     pub fn failures(&self) -> BTreeSet<Topic> {
         let grounds = self.typed_reasons().into_iter().map(|reason| reason.ground);
         grounds.filter(|one| one.verdict == Verdict::Fail).map(|one| one.topic).collect()
     }
 
-    /// Replaces the reasons. The verdict and the findings follow from them.
+    /// Replaces the reasons, and recomputes the verdict and the findings from them.
     #[doc(hidden)]
     pub fn conclude(&mut self, reasons: impl IntoIterator<Item = Reason>) {
         (self.reasons, self.grounds, self.findings) = Default::default();
@@ -253,14 +261,14 @@ impl ExperimentResult {
     pub fn verdict_on(&self, party: Party) -> Verdict {
         let verdicts = self.grounds.iter().map(|one| match one.topic.kind {
             _ if one.concerns(party) => one.verdict,
-            // The rest of the procedure was left out, so the application has not been through it.
+            // The rest of the procedure was skipped, so the application was not fully tested.
             Kind::Procedure => Verdict::Inconclusive,
             _ => Verdict::Pass,
         });
         verdicts.max().unwrap_or(Verdict::Pass)
     }
 
-    /// The result of every condition that decides, also of those that held.
+    /// The result of every condition that affects the verdict, including conditions that held.
     fn conditions(&self) -> impl Iterator<Item = Reason> {
         let milestones = self.milestones.iter().filter(|one| one.milestone.decides());
         let application = self.application.iter().map(|one| &one.whole);
@@ -269,7 +277,7 @@ impl ExperimentResult {
         all.chain(self.bystanders.iter().map(Bystander::reason))
     }
 
-    /// All findings, even if the experiment was spoiled: a retry must not hide them.
+    /// All findings, even if the result is invalid, so that a retry cannot hide them.
     pub fn seen(&self) -> Vec<String> {
         let stands =
             |one: &Reason| one.ground.verdict == Verdict::Fail || one.ground.cause == Some(Cause::Finding);

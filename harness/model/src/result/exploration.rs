@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::{IssueRef, Verdict};
 use crate::{figure::count, time::Span};
 
-/// What a search has run and found.
+/// The scenarios that `recoup explore` ran, and the failures that it found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExplorationResult {
@@ -26,7 +26,7 @@ pub struct ExplorationResult {
     pub investigation_time: Span,
     /// The failures, grouped by cause.
     pub findings: Vec<ExplorationFinding>,
-    /// Why the search is incomplete, for example the error that ended it.
+    /// Why the search is incomplete, for example the error that stopped it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
 }
@@ -41,9 +41,9 @@ pub struct ExplorationFinding {
     pub cause: String,
     /// The Kubernetes version.
     pub kubernetes: String,
-    /// What has failed.
+    /// A description of the failure.
     pub message: String,
-    /// The known issue that it matches. Only `--strict` makes a known issue a finding.
+    /// The known issue that the failure matches. Only `--strict` makes a known issue a finding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub known_issue: Option<IssueRef>,
     /// The id of the smallest scenario.
@@ -58,11 +58,11 @@ pub struct ExplorationFinding {
     pub runs: u32,
     /// How many of these runs had the failure.
     pub failed_runs: u32,
-    /// Whether the removal of each single step, change and canary was tried.
+    /// Whether recoup tried to remove each step, change and canary from the scenario.
     pub minimal: bool,
     /// The result of the same scenario without faults.
     pub control: ControlRun,
-    /// The time spent on reproducing and shrinking it.
+    /// The time spent on reproducing and shrinking the failure.
     pub took: Span,
     /// The command that runs the smallest scenario.
     pub replay: String,
@@ -74,12 +74,12 @@ pub struct ExplorationFinding {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum ControlRun {
-    /// It did not run, or was inconclusive.
+    /// The control run did not run, or was inconclusive.
     #[default]
     Missing,
     /// The failure did not occur.
     Passed,
-    /// The failure occurred, so it needs no fault.
+    /// The failure also occurred without a fault.
     Failed,
 }
 
@@ -87,9 +87,9 @@ impl ExplorationFinding {
     /// The rate, the result of the control run and the state of the shrinking, as sentences.
     pub fn evidence(&self) -> String {
         let control = match self.control {
-            ControlRun::Missing => "It has not been checked without the fault.",
+            ControlRun::Missing => "The scenario was not checked without the fault.",
             ControlRun::Passed => "It did not occur without the fault.",
-            ControlRun::Failed => "It needs no fault.",
+            ControlRun::Failed => "It also occurred without a fault.",
         };
         let shrinking =
             if self.minimal { "" } else { " The scenario may have unnecessary steps or canaries." };
@@ -119,7 +119,7 @@ impl ExplorationResult {
         format!("{} of {possible} combinations covered", self.covered.len())
     }
 
-    /// Adds another search. Of two findings with the same cause and version, the better reproduction stays.
+    /// Merges another search. If two findings have the same cause and version, keeps the better reproduction.
     pub fn merge(&mut self, other: ExplorationResult) {
         let is_inconclusive = [self.verdict(), other.verdict()].contains(&Verdict::Inconclusive);
         self.scenarios = self.scenarios.saturating_add(other.scenarios);

@@ -5,18 +5,18 @@ use serde_json::Value;
 
 use super::ExperimentResult;
 
-/// The keys of one kind of object: each current one with its former spelling.
+/// The renamed keys of one type of object, as pairs of the current and the former spelling.
 pub type FormerKeys = &'static [(&'static str, &'static str)];
 
-/// Those of an experiment.
+/// The renamed keys of an experiment.
 pub const OF_EXPERIMENT: FormerKeys =
     &[("faults", "bands"), ("milestones", "intervals"), ("invariants", "oracles"), ("windows", "parts")];
-/// Those of an experiment's `machine`.
+/// The renamed keys of an experiment's `machine`.
 pub const OF_MACHINE: FormerKeys = &[("contended", "crowded"), ("contentionPermille", "crowdPermille")];
-/// Those of each of an experiment's `streams`.
+/// The renamed keys of each of an experiment's `streams`.
 pub const OF_STREAM: FormerKeys = &[("windows", "parts")];
 
-/// Calls `visit` for every object of an experiment that has such keys.
+/// Calls `visit` for every object of an experiment that has renamed keys.
 fn each_object(experiment: &mut Value, visit: fn(&mut serde_json::Map<String, Value>, &str, &str)) {
     let apply = |object: &mut Value, keys: FormerKeys| {
         if let Some(object) = object.as_object_mut() {
@@ -29,7 +29,7 @@ fn each_object(experiment: &mut Value, visit: fn(&mut serde_json::Map<String, Va
     streams.into_iter().flatten().for_each(|stream| apply(stream, OF_STREAM));
 }
 
-/// Repeats the values of an experiment under their former keys.
+/// Duplicates the values of an experiment under their former keys.
 pub fn add(experiment: &mut Value) {
     each_object(experiment, |object, current, former| {
         if let Some(value) = object.get(current).cloned() {

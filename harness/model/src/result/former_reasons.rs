@@ -1,17 +1,21 @@
-//! The kinds of reasons that are stored as words only: in results up to format 10, and in the event of a skipped
-//! experiment. Nothing else derives a kind from the words of a reason.
+//! Infers reason codes for reasons that are stored only as text: in results up to format 10, and in the event
+//! of a skipped experiment. No other module derives a code from a reason's text.
 
 use super::{
+    conditions::BYSTANDER,
     reason::{Kind, Reason, Topic},
     verdict::{Cause, Verdict},
 };
 
-/// How the reason of an experiment begins that `--fail-fast` has left out.
+/// The prefix of the reason for an experiment that `--fail-fast` skipped.
 pub const LEFT_OUT: &str = "stopped by --fail-fast";
+
+/// The prefix that results up to format 10 use instead of [`BYSTANDER`].
+const FORMER_SIDE_EFFECT_PREFIX: &str = "bystander";
 
 const BEGINNINGS: [(&str, Kind); 5] = [
     (LEFT_OUT, Kind::LeftOut),
-    // With these two, recoup 0.1 skipped the rest of a run that had lost its cluster.
+    // recoup 0.1 used these two reasons to skip the rest of a run that had lost its cluster.
     ("there is no usable cluster for ", Kind::NotRun),
     ("the cluster for ", Kind::NotRun),
     ("everything else is inconclusive: ", Kind::Unrecorded),
@@ -22,7 +26,7 @@ fn kind(text: &str) -> Option<Kind> {
     BEGINNINGS.iter().find(|(beginning, _)| text.starts_with(beginning)).map(|(_, kind)| *kind)
 }
 
-/// The reason of an experiment that the record calls skipped.
+/// Parses the reason of an experiment that is recorded as skipped.
 pub fn of_skipped(text: &str) -> Reason {
     match kind(text).unwrap_or(Kind::Unmet) {
         Kind::NotRun => Kind::NotRun.of("").spoiled(text),
@@ -30,14 +34,16 @@ pub fn of_skipped(text: &str) -> Reason {
     }
 }
 
-/// A reason of a result with this verdict and these conditions.
+/// Infers the code of the reason `text` from the result's verdict and conditions.
 pub(super) fn read(text: &str, verdict: Verdict, is_finding: bool, conditions: &[Reason]) -> Reason {
     let own = text.strip_prefix("besides, ").unwrap_or(text);
-    let name = own.split_once(": ").map_or("", |(name, _)| name);
-    // In an inconclusive result, such a name may be that of a stream.
+    let (name, detail) = own.split_once(": ").unwrap_or_default();
+    let current: String =
+        if name == FORMER_SIDE_EFFECT_PREFIX { format!("{BYSTANDER}: {detail}") } else { own.to_owned() };
+    // Match by name only in a failed result. In an inconclusive result, the name may be a stream's.
     let is_missed = |one: &&Reason| verdict == Verdict::Fail && one.ground.topic == Kind::Milestone.of(name);
     let condition =
-        conditions.iter().find(|one| one.text == own).or_else(|| conditions.iter().find(is_missed));
+        conditions.iter().find(|one| one.text == current).or_else(|| conditions.iter().find(is_missed));
     let topic = match (condition, Topic::named(name)) {
         (Some(condition), _) => condition.ground.topic.clone(),
         (None, gap @ Topic { kind: Kind::Gap, .. }) => gap,
@@ -46,4 +52,17 @@ pub(super) fn read(text: &str, verdict: Verdict, is_finding: bool, conditions: &
     let most = if topic.kind.is_doubt() || own != text { Verdict::Inconclusive } else { verdict };
     let verdict = condition.map_or(most, |one| one.ground.verdict.min(most));
     topic.reason(verdict, is_finding.then_some(Cause::Finding), text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_side_effect_with_its_former_prefix_keeps_its_topic() {
+        let topic = Kind::NodeNotReady.of("w2");
+        let condition = topic.clone().failed(format!("{BYSTANDER}: node w2 was not ready"));
+        let stored = format!("{FORMER_SIDE_EFFECT_PREFIX}: node w2 was not ready");
+        assert_eq!(read(&stored, Verdict::Fail, true, &[condition]).ground.topic, topic);
+    }
 }

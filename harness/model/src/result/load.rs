@@ -19,7 +19,7 @@ use crate::{
 pub enum StageState {
     /// All conditions held.
     Held,
-    /// Unknown: an operation began in it and failed in a later stage, or nothing was measured.
+    /// Unknown: an operation began in this stage and failed in a later stage, or nothing was measured.
     Unclear,
     /// A condition did not hold.
     Ceased,
@@ -31,9 +31,10 @@ pub enum StageState {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Capacity {
-    /// The highest offered rate up to which all conditions held; none if they did not hold at the first one.
+    /// The highest offered rate up to which all conditions held. Null if they did not hold at the lowest
+    /// rate.
     pub holds: Option<Frequency>,
-    /// The lowest rate at which a condition certainly did not hold; none if there was none.
+    /// The lowest rate at which a condition definitely failed. Null if no condition failed.
     pub ceases: Option<Frequency>,
     /// The result as text, with the reason.
     pub words: String,
@@ -47,14 +48,15 @@ pub struct LoadResult {
     pub step: u32,
     /// When the first request was due.
     pub from: Offset,
-    /// When the last request had been due.
+    /// When the last request was due.
     pub to: Offset,
-    /// One stage per rate; a single one without a ramp.
+    /// One stage per rate. A load without a ramp has a single stage.
     pub stages: Vec<LoadStage>,
     /// The results by second.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub seconds: Vec<LoadSecond>,
-    /// The highest sustained rate; none together with another fault, which may have been the cause.
+    /// The highest sustained rate. Absent if the experiment has another fault, which could have caused the
+    /// failures.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub capacity: Option<Capacity>,
 }
@@ -75,14 +77,14 @@ pub struct LoadStage {
     pub sent: u64,
     /// The number of requests that were sent on time ([`crate::record::load_slice::ON_TIME`]).
     pub on_time: u64,
-    /// The number of successful answers.
+    /// The number of successful responses.
     pub answered: u64,
-    /// The number of answers with status 429 (too many requests).
+    /// The number of responses with status 429 (too many requests).
     pub throttled: u64,
     /// Other failures, by class.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub failed: BTreeMap<FailureClass, u64>,
-    /// The response times of successful answers.
+    /// The response times of successful requests.
     pub verbs: BTreeMap<LoadVerb, VerbTimes>,
     /// The number of attempts of the convergence probe that began in this stage.
     pub converged: u64,
@@ -90,7 +92,7 @@ pub struct LoadStage {
     pub slowest: Option<Span>,
     /// Whether all conditions held.
     pub state: StageState,
-    /// The reason, unless they held.
+    /// Why the conditions did not hold. Empty if they held.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub because: String,
 }
@@ -107,21 +109,22 @@ pub struct LoadSecond {
     pub rate: Frequency,
     /// The number of requests that were due.
     pub due: u64,
-    /// The number of successful answers.
+    /// The number of successful responses.
     pub answered: u64,
-    /// The number of answers with status 429 (too many requests).
+    /// The number of responses with status 429 (too many requests).
     pub throttled: u64,
     /// The number of other failures.
     pub failed: u64,
-    /// The response times of successful answers.
+    /// The response times of successful requests.
     pub verbs: BTreeMap<LoadVerb, VerbTimes>,
 }
 
-/// Response times of successful answers, counted from when the request was due. Each may be up to 3.1 % too high.
+/// Response times of successful requests, counted from when the request was due. Each may be up to 3.1 % too
+/// high.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct VerbTimes {
-    /// The number of successful answers.
+    /// The number of successful responses.
     pub answered: u64,
     /// The median.
     pub p50: Span,
@@ -129,7 +132,7 @@ pub struct VerbTimes {
     pub p90: Span,
     /// The 99th percentile.
     pub p99: Span,
-    /// The longest.
+    /// The longest response time.
     pub longest: Span,
 }
 

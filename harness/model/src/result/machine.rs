@@ -1,4 +1,4 @@
-//! CPU usage of the machine that the cluster runs on.
+//! CPU usage of the host that the cluster runs on.
 
 use std::fmt;
 
@@ -7,12 +7,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::time::Span;
 
-/// CPU usage from the first fault (or from the start of the baseline, if there was none) to the end of observation, in
-/// thousandths of all processors.
+/// CPU usage from the first fault (or from the start of the baseline, if there was none) to the end of
+/// observation, in thousandths of all CPUs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MachineUse {
-    /// The number of logical processors.
+    /// The number of logical CPUs.
     pub processors: u32,
     /// The share of the cluster's nodes and its load balancer.
     pub cluster_permille: u32,
@@ -21,18 +21,20 @@ pub struct MachineUse {
     /// The share of the container runtime that runs the nodes; none where it is included in `othersPermille`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub runtime_permille: Option<u32>,
-    /// The share of other processes on this machine, and the time that a hypervisor gave to other machines.
+    /// The share of other processes on the host, plus steal time.
     pub others_permille: u32,
     /// The idle share.
     pub idle_permille: u32,
-    /// For how long there was contention: other processes used more than 20 %, and less than one processor was idle.
+    /// How long there was CPU contention: other processes used more than 20 %, and less than one CPU was
+    /// idle.
     #[serde(alias = "crowded")]
     pub contended: Span,
-    /// The share of other processes in that time.
+    /// The share of other processes during CPU contention.
     #[serde(alias = "crowdPermille")]
     pub contention_permille: u32,
-    /// Less than 10 % was idle before the fault: the machine is too small or too slow for the cluster and its probes. Such
-    /// times after the fault count as contention as well.
+    /// Whether less than 10 % of the CPU time was idle before the fault, which means that the host is too
+    /// small or too slow for the cluster and its probes. Periods after the fault with as little idle time
+    /// then also count as contention.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub too_small: bool,
 }
@@ -54,7 +56,7 @@ impl fmt::Display for MachineUse {
         let percent = Self::percent;
         write!(
             f,
-            "{} processors: cluster {} %, recoup {} %, ",
+            "{} CPUs: cluster {} %, recoup {} %, ",
             self.processors,
             percent(self.cluster_permille),
             percent(self.harness_permille)
@@ -62,6 +64,11 @@ impl fmt::Display for MachineUse {
         if let Some(runtime) = self.runtime_permille {
             write!(f, "container runtime {} %, ", percent(runtime))?;
         }
-        write!(f, "others {} %, idle {} %", percent(self.others_permille), percent(self.idle_permille))
+        write!(
+            f,
+            "other processes {} %, idle {} %",
+            percent(self.others_permille),
+            percent(self.idle_permille)
+        )
     }
 }

@@ -46,20 +46,21 @@ pub struct MetricMove {
     /// The value in the baseline; none if unknown. For histograms with too few observations, the value since the process
     /// started.
     pub before: Option<f64>,
-    /// The value during the fault: between the readings around that time.
+    /// The value during the fault, computed from the readings that enclose the fault.
     pub during: Option<f64>,
     /// The value after the fault.
     pub after: Option<f64>,
-    /// The value during the fault divided by the one before; none if that was zero.
+    /// `during` divided by `before`. Null if `before` is zero.
     pub ratio: Option<f64>,
-    /// It grew by more than it varies in the baseline, and by more than a minimum.
+    /// Whether the increase exceeds both the variation in the baseline and the metric's minimum threshold.
     pub beyond: bool,
-    /// It grew beyond the baseline and at least doubled: an operator would have noticed.
+    /// Whether `beyond` is true and the value at least doubled, so that someone monitoring the cluster would
+    /// notice.
     pub moved: bool,
 }
 
 impl MetricMove {
-    /// True if it grew at least by this factor, and by more than it varies in the baseline.
+    /// True if the metric grew at least by this factor, and by more than it varies in the baseline.
     pub fn grew(&self, times: f64) -> bool {
         self.beyond && self.ratio.is_none_or(|ratio| ratio >= times)
     }

@@ -1,4 +1,4 @@
-//! Reasons for a verdict, as data.
+//! Structured reasons for a verdict.
 
 use std::fmt;
 
@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 
 use super::verdict::{Cause, Verdict};
 
-/// What a reason or a condition is about. An assertion has the kind of its key, and its streams or its Lease as subject.
+/// The type of a reason or a condition. For an assertion, the type is the assertion's key, such as `gap`, and
+/// the subject is its streams or its Lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
-#[expect(missing_docs, reason = "as in `Assertion` and `Change`")]
+#[expect(missing_docs, reason = "documented on `Assertion` and `Change`")]
 pub enum Kind {
     Gap,
     Fails,
@@ -41,15 +42,15 @@ pub enum Kind {
     LeaseMoves,
     LeaderMoves,
     ContainerRestarts,
-    /// The milestone that the subject names.
+    /// A milestone. The subject is the milestone's name.
     Milestone,
     /// The comparison of a milestone, or of the cluster, with a baseline file.
     Baseline,
     /// The evictions of a `drain`.
     Drain,
-    /// The consequences of the actions of an `exercise`.
+    /// The expected results of an `exercise` step's actions.
     Exercise,
-    /// The end of a step: of a wait, or of the pods that it deleted.
+    /// The completion of a step: a wait finishes, or deleted pods terminate.
     Step,
     /// No acknowledged write is lost.
     AcknowledgedWrites,
@@ -65,44 +66,44 @@ pub enum Kind {
     Application,
     /// The cluster is healthy afterwards.
     Health,
-    /// The cluster did not come through a maintenance procedure.
+    /// The cluster failed a maintenance procedure.
     Procedure,
     /// The repair in a game day.
     Repair,
-    /// recoup stopped the experiment, or refused a step.
+    /// recoup stopped the experiment, or rejected a step.
     Aborted,
-    /// etcd's member list does not match the control planes.
+    /// etcd's member list does not match the control plane nodes.
     Membership,
-    /// The cluster, or the stream that the subject names, was not healthy or not steady before the fault.
+    /// The cluster, or the stream in the subject, was unhealthy or unstable before the fault.
     Unsteady,
     /// There is no evidence that a step took effect.
     NoEffect,
-    /// A node is not as it was before.
+    /// A node was not restored to its state from before the experiment.
     Leftover,
     /// A node joined, left or was cordoned.
     NodeChanged,
     /// recoup lost too many attempts of a stream.
     LostAttempts,
-    /// The machine had no free CPU time.
+    /// The host had no free CPU time.
     BusyMachine,
-    /// The record lacks something else that a verdict needs.
+    /// The record lacks other data that the verdict needs.
     Unrecorded,
-    /// An observation has not measured all that was asked for.
+    /// An observation did not measure everything that was requested.
     Unmeasured,
-    /// The cluster lacks something that the experiment needs.
+    /// The cluster does not meet the experiment's requirements.
     Unmet,
-    /// `--fail-fast` left the experiment out.
+    /// `--fail-fast` skipped the experiment.
     LeftOut,
     /// The run did not reach the experiment.
     NotRun,
-    /// A reason of an older version whose kind is not known.
+    /// A reason of unknown type, written by an older version.
     Other,
     /// A rule about the state of objects. The subject is the name of the rule.
     State,
 }
 
 impl Kind {
-    /// True if such a reason puts the experiment itself in doubt, and with it all that was measured.
+    /// Whether a reason of this type invalidates the experiment, including all its measurements.
     pub fn is_doubt(self) -> bool {
         use Kind::*;
         matches!(
@@ -119,7 +120,7 @@ impl Kind {
         )
     }
 
-    /// This kind with a subject, which may be empty.
+    /// Creates a topic of this type. `subject` may be empty.
     pub fn of(self, subject: impl Into<String>) -> Topic {
         Topic { kind: self, subject: subject.into() }
     }
@@ -165,19 +166,20 @@ const KEYS: &[(Kind, &str)] = &[
     (Kind::State, "state"),
 ];
 
-/// A kind and a subject, without measured values: two failures are the same if their topics are equal.
+/// Identifies what a reason is about, without measured values. Two failures are the same if their topics are
+/// equal.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Topic {
-    /// The kind.
+    /// The type of the reason.
     pub kind: Kind,
-    /// The milestone, the streams, the Lease, the node or the key of the step; empty if the kind says it all.
+    /// The milestone, stream pattern, Lease, node or step key. Empty if `kind` needs no subject.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub subject: String,
 }
 
 impl Topic {
-    /// Reads the name of an assertion or an invariant, as `Display` writes it.
+    /// Parses the name of an assertion or an invariant, as `Display` writes it.
     pub(super) fn named(name: &str) -> Topic {
         let known = KEYS.iter().find_map(|(kind, key)| match name.strip_prefix(key)? {
             "" => Some(kind.of("")),
@@ -191,18 +193,18 @@ impl Topic {
         Reason { ground: Ground { topic: self, verdict, cause, party: None }, text: text.into() }
     }
 
-    /// A reason for no verdict, which says nothing about the cluster.
+    /// A reason for an Inconclusive verdict that recoup or its host caused, not the cluster.
     pub fn spoiled(self, text: impl Into<String>) -> Reason {
         self.reason(Verdict::Inconclusive, Some(Cause::Spoiled), text)
     }
 
-    /// A reason for a Fail.
+    /// A reason for a Fail verdict.
     pub fn failed(self, text: impl Into<String>) -> Reason {
         self.reason(Verdict::Fail, Some(Cause::Finding), text)
     }
 }
 
-/// The name of a condition, as in `gap api/write/lb/reused`. Other topics are named by their subject.
+/// The name of a condition, for example `gap api/write/lb/reused`. Other topics are named by their subject.
 impl fmt::Display for Topic {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let key = KEYS.iter().find(|(kind, _)| *kind == self.kind).map_or("", |(_, key)| key);
@@ -211,7 +213,7 @@ impl fmt::Display for Topic {
     }
 }
 
-/// Who gets a verdict when an application is put under an experiment.
+/// The subject of a verdict when an experiment runs with `--app`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Party {
@@ -221,24 +223,24 @@ pub enum Party {
     Application,
 }
 
-/// A reason without its words.
+/// A reason code: the structured form of a reason, for scripts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Ground {
-    /// What it is about.
+    /// What the reason is about.
     pub topic: Topic,
-    /// The verdict that it leads to.
+    /// The verdict that the reason leads to.
     pub verdict: Verdict,
-    /// The cause of a Fail or an Inconclusive.
+    /// The cause of a Fail or Inconclusive verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<Cause>,
-    /// The only one whose verdict it concerns; none if it concerns the whole experiment.
+    /// The party whose verdict the reason affects. Absent if it affects both the cluster and the application.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub party: Option<Party>,
 }
 
 impl Ground {
-    /// True if it counts for the verdict on that party.
+    /// Whether the reason affects the verdict for `party`.
     pub fn concerns(&self, party: Party) -> bool {
         self.party.is_none_or(|own| own == party)
     }
@@ -247,24 +249,24 @@ impl Ground {
 /// A reason for a verdict.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
-    /// What decisions depend on.
+    /// The reason code. Decisions use the code, never the text.
     pub ground: Ground,
-    /// The words for people.
+    /// The human-readable explanation.
     pub text: String,
 }
 
 impl Reason {
-    /// Its kind.
+    /// The type of the reason.
     pub fn kind(&self) -> Kind {
         self.ground.topic.kind
     }
 
-    /// Its words without the name of its condition.
+    /// The text without the leading name of the condition.
     pub fn detail(&self) -> &str {
         self.text.strip_prefix(&format!("{}: ", self.ground.topic)).unwrap_or(&self.text)
     }
 
-    /// The same reason for one party.
+    /// Restricts the reason to `party`. With `None`, it applies to both parties.
     pub fn against(mut self, party: Option<Party>) -> Reason {
         self.ground.party = party;
         self

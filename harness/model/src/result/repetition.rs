@@ -1,4 +1,4 @@
-//! Statistics over several trials of an experiment.
+//! Statistics over several repetitions of an experiment.
 
 use std::{fmt, time::Duration};
 
@@ -14,11 +14,11 @@ use crate::{
     time::Span,
 };
 
-/// A length of time, which may be censored.
+/// A duration that may be censored, which means that only a bound is known.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "is")]
 pub enum Length {
-    /// Shorter than this, because no probe saw it.
+    /// Shorter than `value`, because no probe detected the event.
     LessThan {
         /// The bound.
         value: Span,
@@ -28,7 +28,7 @@ pub enum Length {
         /// The length.
         value: Span,
     },
-    /// Longer than this, because it had not ended when observation did.
+    /// Longer than `value`, because observation stopped before the event ended.
     MoreThan {
         /// The bound.
         value: Span,
@@ -66,7 +66,7 @@ impl From<Value> for Length {
     }
 }
 
-/// The number of trials by verdict.
+/// The number of repetitions by verdict.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Verdicts {
@@ -81,7 +81,7 @@ pub struct Verdicts {
 }
 
 impl Verdicts {
-    /// Counts the verdicts of some trials.
+    /// Counts the verdicts of some repetitions.
     pub fn of<'a>(trials: impl IntoIterator<Item = &'a ExperimentResult>) -> Verdicts {
         let mut counts = Verdicts::default();
         for trial in trials {
@@ -122,7 +122,7 @@ pub struct Percentile {
     pub low: Option<Length>,
     /// The upper end of the interval; none if there are too few values for one.
     pub high: Option<Length>,
-    /// The least number of values for an interval with both ends.
+    /// The minimum number of values for a two-sided interval.
     pub needs: u32,
 }
 
@@ -144,19 +144,20 @@ impl Percentile {
     }
 }
 
-/// Whether later trials take longer or less long.
+/// Whether later repetitions are slower or faster than earlier repetitions.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Drift {
-    /// Kendall's S: the number of pairs of trials in which the later one took longer, minus those in which it took less long.
+    /// Kendall's S: the number of pairs of repetitions in which the later one was slower, minus those in
+    /// which it was faster.
     pub score: i64,
     /// The p-value of the Mann–Kendall test.
     pub p: f64,
-    /// The Theil–Sen slope in seconds per trial; none if no pair of trials shows one.
+    /// The Theil–Sen slope in seconds per repetition; none if no pair of repetitions gives a slope.
     pub slope: Option<f64>,
     /// True if `p` is below 0.01.
     pub flagged: bool,
-    /// The least number of trials that can show drift, if there are fewer.
+    /// The minimum number of repetitions needed to detect drift. Present only if there were fewer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs: Option<u32>,
 }
@@ -171,7 +172,7 @@ pub enum Method {
     KaplanMeier,
 }
 
-/// The distribution of a measured time over all trials.
+/// The distribution of a measured time over all repetitions.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Distribution {
@@ -179,13 +180,14 @@ pub struct Distribution {
     pub name: String,
     /// The number of values: `measured`, `notSeen` and `censored` together.
     pub n: u32,
-    /// Measured.
+    /// The number of repetitions with a measured time.
     pub measured: u32,
-    /// The number of trials in which it was shorter than the probes' resolution, or nothing failed.
+    /// The number of repetitions in which the time was shorter than the probes' resolution, or nothing
+    /// failed.
     pub not_seen: u32,
-    /// The number of trials in which it had not happened when observation ended.
+    /// The number of repetitions in which the event had not happened when observation stopped.
     pub censored: u32,
-    /// The number of trials in which it could not be measured.
+    /// The number of repetitions in which the time could not be measured.
     pub unknown: u32,
     /// The 50th, 90th and 99th percentile; empty without values.
     pub percentiles: Vec<Percentile>,
@@ -195,47 +197,49 @@ pub struct Distribution {
     pub least: Option<Length>,
     /// The longest value.
     pub most: Option<Length>,
-    /// Drift over the trials; none for fewer than two values.
+    /// Drift over the repetitions; none for fewer than two values.
     pub drift: Option<Drift>,
 }
 
-/// Trials on another cluster than the one that the statistics are about.
+/// Repetitions that ran on a different cluster than the one that the statistics describe.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct OtherInstance {
     /// The cluster (see [`crate::cluster::topology::Fingerprint::instance`]).
     pub instance: String,
-    /// The numbers of the trials.
+    /// The numbers of the repetitions.
     pub trials: Vec<u32>,
-    /// Their verdicts.
+    /// The verdicts of these repetitions.
     pub verdicts: Verdicts,
 }
 
-/// Statistics over all trials of an experiment.
+/// Statistics over all repetitions of an experiment.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Repetition {
     /// The experiment's id.
     pub id: String,
-    /// It ran on the simulated cluster, and proves nothing about a real one.
+    /// Whether the experiment ran on the simulation, which proves nothing about a real cluster.
     pub simulated: bool,
-    /// The number of trials.
+    /// The number of repetitions.
     pub trials: u32,
-    /// Their verdicts.
+    /// The verdicts of the repetitions.
     pub verdicts: Verdicts,
-    /// The cluster that the milestones' statistics are about: the one with the most valid trials. Empty if unknown.
+    /// The cluster that the statistics describe, which is the cluster with the most valid repetitions. Empty
+    /// if unknown.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub instance: String,
-    /// Trials on other clusters, if the cluster was replaced between trials. They are left out of the statistics.
+    /// Repetitions on other clusters, if the cluster was replaced between repetitions. They are excluded from
+    /// the statistics.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub elsewhere: Vec<OtherInstance>,
-    /// Trials on the same cluster that are left out of the statistics: they did not run, were aborted, had no evidence of the
-    /// fault, or were inconclusive during CPU contention.
+    /// Repetitions on the same cluster that are excluded from the statistics: they did not run, were aborted,
+    /// had no evidence of the fault, or were inconclusive during CPU contention.
     pub left_out: Vec<u32>,
     /// The milestones, in the plan's order.
     pub milestones: Vec<Distribution>,
-    /// The longest outages of `gap` assertions, without those of which no trial had any. For `converge` and `schedule`, the
-    /// longest operations.
+    /// The longest outage for each `gap` assertion, or the longest operation for `converge` and `schedule`.
+    /// An assertion is omitted if no repetition had an outage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<Distribution>,
 }

@@ -5,13 +5,13 @@ use serde::{Deserialize, Serialize};
 
 use crate::time::Offset;
 
-/// One kind of requests of one instance of a client.
+/// The requests of one client instance that have the same verb and resource.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RequestRow {
-    /// The instance, as in `db/pg-0` or `kubelet on worker`.
+    /// The instance, for example `db/pg-0` or `kubelet on worker`.
     pub client: String,
-    /// The verb and the resource, as in `patch endpoints`; or `other watches` or `other requests`.
+    /// The verb and the resource, for example `patch endpoints`; or `other watches` or `other requests`.
     pub kind: String,
     /// The requests, by outcome and then by time.
     pub spans: Vec<RequestSpan>,
@@ -21,24 +21,24 @@ pub struct RequestRow {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RequestSpan {
-    /// When the first one began.
+    /// When the first request started.
     pub from: Offset,
-    /// When the last one ended.
+    /// When the last request finished.
     pub to: Offset,
-    /// Their outcome.
+    /// The outcome of the requests.
     pub outcome: RequestOutcome,
-    /// Their number. A watch that was hit counts only in the span after the hit.
+    /// The number of requests. If a rule affected a watch, the watch counts only in the span after that.
     pub count: u32,
 }
 
-/// What became of a request.
+/// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum RequestOutcome {
-    /// The API server answered it.
+    /// The API server responded.
     Answered,
-    /// It got no answer, or 401, 403, 429 or 5xx, without a rule.
+    /// No rule affected the request, but it received no response, or 401, 403, 429 or 5xx.
     Failed,
-    /// A rule hit it.
+    /// The rule of a `requests` step affected the request.
     Hit,
 }

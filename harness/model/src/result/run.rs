@@ -9,7 +9,7 @@ use crate::{
     plan::shard::Shard,
 };
 
-/// `results.json`.
+/// The result of a run, as stored in `results.json`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RunResult {
@@ -23,29 +23,30 @@ pub struct RunResult {
     pub started: String,
     /// The random seed.
     pub seed: u64,
-    /// The shard that it ran, if the experiments were split.
+    /// The shard of this run, if the experiments were split with `--shard`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shard: Option<Shard>,
-    /// A part of it ran on the simulated cluster, and proves nothing about a real one.
+    /// Whether any part of the run used the simulation, which proves nothing about a real cluster.
     pub simulated: bool,
     /// The clusters, in the order in which they were used.
     pub clusters: Vec<Fingerprint>,
-    /// The certificates on their nodes, as far as recoup can read them.
+    /// The certificates that recoup could read on the clusters' nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<Certificate>,
     /// The experiments, in order.
     #[serde(deserialize_with = "super::former_keys::read")]
     pub experiments: Vec<ExperimentResult>,
-    /// Statistics of experiments with more than one trial.
+    /// Statistics of experiments with more than one repetition.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub repetitions: Vec<Repetition>,
-    /// The result of `recoup check`. It decides the run's verdict, because a failed experiment is only a suspect.
+    /// The result of `recoup check`. It decides the run's verdict, because a failed experiment is only an
+    /// unconfirmed finding.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub check: Option<CheckResult>,
     /// The result of `recoup explore`. It decides the run's verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub exploration: Option<ExplorationResult>,
-    /// The run was interrupted, its record is incomplete, or a merge lacks a shard or a version.
+    /// Whether the run was interrupted, its record is incomplete, or a merge lacks a shard or a version.
     pub incomplete: bool,
     /// The resources that recoup itself used.
     pub overhead: Option<Overhead>,
@@ -57,12 +58,15 @@ pub struct RunResult {
 pub struct Overhead {
     /// CPU time in thousandths of one core, from the first baseline to the last recovery.
     pub cpu_permille: u32,
-    /// The largest resident memory in KiB.
+    /// The peak resident memory in KiB.
     pub rss_kib: u64,
 }
 
 impl RunResult {
-    /// The verdict of its check or search, or the worst one; Skipped if no experiment ran. An incomplete run does not pass.
+    /// The verdict of `check` or `exploration` if present, and otherwise the worst verdict of the
+    /// experiments.
+    ///
+    /// Returns Skipped if no experiment ran, and Inconclusive instead of Pass if the run is incomplete.
     pub fn verdict(&self) -> Verdict {
         let ran = self.experiments.iter().map(|e| e.verdict).filter(|v| *v != Verdict::Skipped);
         let explored = self.exploration.as_ref().map(ExplorationResult::verdict);
@@ -84,7 +88,7 @@ impl RunResult {
         self.clusters.iter().find(|cluster| cluster.instance == experiment.instance).or(self.clusters.first())
     }
 
-    /// Adds certificates, in place of those that were read earlier on the same nodes.
+    /// Adds certificates, replacing any that were read earlier from the same nodes.
     pub fn add_certificates(&mut self, found: &[Certificate]) {
         self.certificates.retain(|known| found.iter().all(|one| one.node != known.node));
         self.certificates.extend(found.iter().cloned());

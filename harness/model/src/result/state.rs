@@ -25,7 +25,7 @@ pub struct StateResult {
     pub violations: Vec<Violation>,
     /// The known issues that this experiment should have shown on this version, but did not.
     pub not_reproduced: Vec<IssueRef>,
-    /// The times in which objects could not be watched, and were not judged.
+    /// The periods in which objects could not be watched, and were not judged.
     pub gaps: Vec<HistoryGap>,
 }
 
@@ -72,7 +72,7 @@ impl Violation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Transition {
-    /// When recoup observed it.
+    /// When recoup observed the change.
     pub at: Offset,
     /// What changed.
     pub text: String,
@@ -98,7 +98,7 @@ impl From<&KnownIssue> for IssueRef {
     }
 }
 
-/// A time in which some objects could not be watched.
+/// A period in which some objects could not be watched.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HistoryGap {

@@ -9,11 +9,11 @@ use crate::{
     time::{Offset, Span},
 };
 
-/// The time before, during or after the fault.
+/// The period before, during or after the fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct WindowSpan {
-    /// Which of them.
+    /// Whether the period is before, during or after the fault.
     pub part: Window,
     /// The start.
     pub from: Offset,
@@ -23,20 +23,20 @@ pub struct WindowSpan {
 
 /// The response times of a stream before, during or after the fault.
 ///
-/// They are counted from when the attempt was due, even if it was sent later. A failed attempt ranks above all answers,
-/// but has no time. Attempts that recoup itself lost are left out.
+/// Times are measured from when the attempt was due, even if it was sent later. A failed attempt has no time,
+/// and ranks as slower than every response. Attempts that recoup itself lost are excluded.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct WindowResult {
-    /// Which of them.
+    /// Whether the times are from before, during or after the fault.
     pub part: Window,
-    /// The number of answered attempts.
+    /// The number of successful attempts.
     pub answered: u64,
     /// The number of failed attempts.
     pub failed: u64,
-    /// The 50th, 90th and 99th percentile, with 95 % confidence intervals by order statistics. The intervals assume
-    /// independent attempts, which neighbouring ones are not entirely, so they may be slightly too narrow. Empty without
-    /// attempts.
+    /// The 50th, 90th and 99th percentile, with 95 % confidence intervals from order statistics. Empty if
+    /// there were no attempts. The intervals may be slightly too narrow, because consecutive attempts are not
+    /// fully independent.
     pub percentiles: Vec<Percentile>,
     /// The median time until the TCP connection was open, for requests between nodes and between pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -50,15 +50,15 @@ impl WindowResult {
     }
 }
 
-/// A time during which all attempts of a stream failed.
+/// A period during which all attempts of a stream failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Outage {
     /// When the first failed attempt was sent.
     pub from: Offset,
-    /// When the first successful answer arrived; none if it had not ended.
+    /// When the first successful response arrived. Null if the outage had not ended.
     pub to: Option<Offset>,
-    /// The lower bound of the true start: the last successful attempt before it.
+    /// The lower bound of the true start: the last successful attempt before the outage.
     pub start_low: Offset,
     /// The upper bound of the true start: when the first failed attempt had failed or was slow.
     pub start_high: Offset,
@@ -66,9 +66,10 @@ pub struct Outage {
     pub end_low: Offset,
     /// The number of failed attempts.
     pub failed: u64,
-    /// The reasons of the failures with their numbers, the most frequent first.
+    /// The failure reasons and their counts, most frequent first.
     pub reasons: Vec<(String, u64)>,
-    /// In a stream that the suite declares: the most frequent message of the first reason, as in `404 page not found`.
+    /// In a stream that the suite declares: the most frequent message of the first reason, for example
+    /// `404 page not found`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub error: Option<String>,
     /// The estimated start, between `startLow` and `startHigh`.
@@ -80,10 +81,10 @@ pub struct Outage {
 }
 
 impl Outage {
-    /// The key of late answers among its `reasons`.
+    /// The key of late responses among its `reasons`.
     pub const SLOW: &str = "slow";
 
-    /// True if every request was answered, but late.
+    /// Whether the outage consists only of slow responses.
     pub fn is_slow(&self) -> bool {
         matches!(&*self.reasons, [(reason, _)] if reason == Outage::SLOW)
     }
@@ -93,17 +94,17 @@ impl Outage {
         self.likely_start.unwrap_or(self.from)
     }
 
-    /// True if it had not ended before that moment, such as the start of a fault.
+    /// Whether the outage had not ended before `moment`, for example the start of a fault.
     pub fn lasts_until(&self, moment: Offset) -> bool {
         self.to.is_none_or(|to| to >= moment)
     }
 
-    /// The estimated end; none if it had not ended.
+    /// The estimated end; none if the outage had not ended.
     pub fn end(&self) -> Option<Offset> {
         self.to.map(|to| self.likely_end.unwrap_or(to))
     }
 
-    /// The estimated length; until `now` if it had not ended.
+    /// The estimated length; until `now` if the outage had not ended.
     pub fn length(&self, now: Offset) -> std::time::Duration {
         self.end().unwrap_or(now).since(self.start())
     }
@@ -119,10 +120,10 @@ fn is_zero(number: &u64) -> bool {
 pub struct StreamResult {
     /// The name of the stream.
     pub name: String,
-    /// For a stream that the suite declares: what an outage means, as in `requests failed`.
+    /// For a stream that the suite declares: what an outage means, for example `requests failed`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub outage_means: Option<String>,
-    /// The period of its attempts.
+    /// The time between two attempts.
     pub period: Span,
     /// The number of valid attempts.
     pub attempts: u64,
@@ -130,7 +131,7 @@ pub struct StreamResult {
     pub failed: u64,
     /// The number of attempts that recoup itself lost.
     pub lost: u64,
-    /// The number of attempts with a request that was sent once more, because the server had not processed it.
+    /// The number of attempts whose request was resent, because the server had not processed it.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub resent: u64,
     /// The median response time in the baseline.
@@ -140,8 +141,8 @@ pub struct StreamResult {
     /// All outages in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<Outage>,
-    /// The response times before, during and after the fault. `results.json` has only those of decisive streams
-    /// under this key, and all under `parts`.
+    /// The response times before, during and after the fault. In `results.json`, only the streams in
+    /// `decisive` have this key. Every stream has the same data under `parts`.
     #[serde(default, alias = "parts", skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<WindowResult>,
 }

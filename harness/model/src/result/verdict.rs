@@ -13,10 +13,11 @@ use crate::{figure, time::Span};
 pub enum Verdict {
     /// The fault took effect and all conditions held.
     Pass,
-    /// It did not run, or nothing that it is about could be observed.
+    /// The experiment or condition did not run, or its subject could not be observed.
     #[default]
     Skipped,
-    /// No verdict on the cluster is possible: no evidence of the fault, too little data, or an error of recoup.
+    /// recoup cannot judge the cluster: there is no evidence of the fault, there is too little data, or
+    /// recoup itself failed.
     Inconclusive,
     /// The fault took effect and a condition did not hold.
     Fail,
@@ -32,18 +33,19 @@ impl fmt::Display for Verdict {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Cause {
-    /// recoup or its machine: too few samples, a fault without effect, or other processes on the machine. It says nothing
-    /// about the cluster, and a retry may succeed.
+    /// The result is invalid because of recoup or its host: there were too few samples, the fault had no
+    /// effect, or there was CPU contention. The result says nothing about the cluster, and a retry may
+    /// succeed.
     Spoiled,
-    /// The cluster. A retry would hide it.
+    /// The cluster caused the result. A retry would hide the problem.
     Finding,
 }
 
-/// A measured length of time.
+/// A measured duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "is")]
 pub enum Measure {
-    /// It ended: after `value` by the samples, and truly between `low` and `high`.
+    /// The end was observed. The samples give `value`, and the true duration is between `low` and `high`.
     Measured {
         /// From the start to the sample that showed the end.
         value: Span,
@@ -54,15 +56,15 @@ pub enum Measure {
     },
     /// No attempt failed: there was no outage, or one shorter than `resolution`.
     NotSeen {
-        /// The longest time between two successful answers.
+        /// The longest time between two successful responses.
         resolution: Span,
     },
-    /// It had not ended when observation did.
+    /// Observation stopped before the milestone was reached or the outage ended.
     Censored {
         /// From the start to the end of observation.
         more_than: Span,
     },
-    /// It could not be measured; the details say why.
+    /// The duration could not be measured. The result's `detail` explains why.
     Unknown,
 }
 
