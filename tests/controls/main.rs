@@ -112,7 +112,7 @@ fn program(kind: bool, plans: &[recoup_model::plan::Plan]) -> Result<Program> {
     let real = match live.chosen() {
         Ok(chosen) if kind && chosen.kind == ProviderKind::Kind => Ok(()),
         Ok(_) => Err("needs a real cluster: set RECOUP_CLUSTER=kind".to_owned()),
-        Err(missing) => Err(missing.clone()),
+        Err(missing) => Err(missing.to_string()),
     };
     let mut settings = live.settings().clone();
     if !kind && env::var_os("RECOUP_RUNS").is_none() {

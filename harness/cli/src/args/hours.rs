@@ -10,14 +10,23 @@ use crate::exit::{CliError, Exit};
 const DAY: u32 = 24 * 60;
 const NAMES: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
+/// An invalid value of `--hours` or `--days`.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ScheduleError {
+    #[error("expected two different times of day, for example 09:00-17:00")]
+    InvalidHours,
+    #[error("{0:?} is not a day of the week; expected a list such as mon-thu,sat")]
+    UnknownDay(String),
+}
+
 /// A time range in minutes since midnight. The end is exclusive, and may be on the next day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Hours(u32, u32);
 
 impl FromStr for Hours {
-    type Err = String;
+    type Err = ScheduleError;
 
-    fn from_str(text: &str) -> Result<Hours, String> {
+    fn from_str(text: &str) -> Result<Hours, ScheduleError> {
         let minute = |time: &str| {
             let (hour, minute) = time.trim().split_once(':').unwrap_or((time.trim(), "0"));
             let hour = u32::from(hour.parse::<u8>().ok()?);
@@ -25,9 +34,7 @@ impl FromStr for Hours {
             Some(hour * 60 + minute).filter(|minute| *minute <= DAY)
         };
         let found = text.split_once('-').and_then(|(from, to)| Some(Hours(minute(from)? % DAY, minute(to)?)));
-        found
-            .filter(|Hours(from, to)| from != to)
-            .ok_or_else(|| "write two different times of day, as in 09:00-17:00".to_owned())
+        found.filter(|Hours(from, to)| from != to).ok_or(ScheduleError::InvalidHours)
     }
 }
 
@@ -42,13 +49,13 @@ impl fmt::Display for Hours {
 pub struct Days([bool; 7]);
 
 impl FromStr for Days {
-    type Err = String;
+    type Err = ScheduleError;
 
-    fn from_str(text: &str) -> Result<Days, String> {
+    fn from_str(text: &str) -> Result<Days, ScheduleError> {
         let number = |day: &str| {
             let given = day.trim().to_lowercase();
             let found = NAMES.iter().position(|name| given.len() >= 3 && name.starts_with(&given));
-            found.ok_or_else(|| format!("{day:?} is no day: write them as in mon-thu,sat"))
+            found.ok_or_else(|| ScheduleError::UnknownDay(day.to_owned()))
         };
         let mut days = [false; 7];
         for part in text.split(',') {

@@ -101,14 +101,29 @@ pub struct Interval {
     pub max: Span,
 }
 
-impl FromStr for Interval {
-    type Err = String;
+/// An invalid value of `--interval`.
+#[derive(Debug, thiserror::Error)]
+pub enum IntervalError {
+    #[error(transparent)]
+    Duration(<Span as FromStr>::Err),
+    #[error("the shorter duration must come first, for example 1m..5m")]
+    Reversed,
+    #[error("the interval must be at most a year")]
+    TooLong,
+}
 
-    fn from_str(text: &str) -> Result<Interval, String> {
+impl FromStr for Interval {
+    type Err = IntervalError;
+
+    fn from_str(text: &str) -> Result<Interval, IntervalError> {
         let (min, max) = text.split_once("..").unwrap_or((text, text));
-        let (min, max): (Span, Span) = (min.parse()?, max.parse()?);
-        if min > max || max > Span::seconds(366 * 86_400) {
-            return Err("write the shorter time first, as in 1m..5m, and at most a year".to_owned());
+        let min: Span = min.parse().map_err(IntervalError::Duration)?;
+        let max: Span = max.parse().map_err(IntervalError::Duration)?;
+        if min > max {
+            return Err(IntervalError::Reversed);
+        }
+        if max > Span::seconds(366 * 86_400) {
+            return Err(IntervalError::TooLong);
         }
         Ok(Interval { min, max })
     }

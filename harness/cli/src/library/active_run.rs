@@ -20,18 +20,32 @@ use crate::output::terminal::{say, terminal};
 /// How often to poll whether the other tests have finished.
 const TURN_PERIOD: Duration = Duration::from_millis(100);
 
-/// The runner for a profile, or why there is none and what to do.
-pub fn choose(options: &Options, plans: &[Prepared]) -> Result<Result<Runner, String>> {
-    let cure = match options.existing.context() {
-        Some(_) => "RECOUP_DISRUPT must name a context in KUBECONFIG or ~/.kube/config",
-        None => {
-            "these tests need Docker and kind, or RECOUP_DISRUPT=CONTEXT for a cluster that they may break"
-        }
-    };
+/// Why the tests have no cluster to run on. The message includes the cause and the fix.
+#[derive(Debug, thiserror::Error)]
+pub enum NoClusterError {
+    /// The kubeconfig context in `RECOUP_DISRUPT` is unusable.
+    #[error(
+        "there is no cluster to run on: {}\n  \
+         help: RECOUP_DISRUPT must name a context in KUBECONFIG or ~/.kube/config",
+        describe(.0)
+    )]
+    UnusableContext(#[source] anyhow::Error),
+    /// kind cannot provide a cluster on this host.
+    #[error(
+        "there is no cluster to run on: {}\n  \
+         help: these tests need Docker and kind, or RECOUP_DISRUPT=CONTEXT for a cluster that they may break",
+        describe(.0)
+    )]
+    KindUnavailable(#[source] anyhow::Error),
+}
+
+/// Selects the runner for `plans`. The outer error means invalid settings, and the inner one a missing cluster.
+pub fn choose(options: &Options, plans: &[Prepared]) -> Result<Result<Runner, NoClusterError>> {
     match Runner::choose(options.clone(), plans) {
-        Err(RunnerError::NoCluster(error)) => {
-            Ok(Err(format!("there is no cluster to run on: {}\n  help: {cure}", describe(&error.into()))))
-        }
+        Err(RunnerError::NoCluster(error)) => Ok(Err(match options.existing.context() {
+            Some(_) => NoClusterError::UnusableContext(error.into()),
+            None => NoClusterError::KindUnavailable(error.into()),
+        })),
         chosen => chosen.map(Ok).map_err(reworded),
     }
 }

@@ -98,12 +98,16 @@ impl Cluster {
         &self.ready.name
     }
 
+    fn config(&self) -> Result<kube::Config, Error> {
+        self.ready.config.as_ref().cloned().map_err(|error| Error::Run(error.to_string()))
+    }
+
     /// A client of the cluster's API. Call this within the runtime that will use it.
     ///
     /// # Errors
     /// If the cluster is simulated, or its kubeconfig is unusable.
     pub fn client(&self) -> Result<kube::Client, Error> {
-        let config = self.ready.config.clone().map_err(Error::Run)?;
+        let config = self.config()?;
         kube::Client::try_from(config).map_err(|error| Error::of_run(&error.into()))
     }
 
@@ -124,7 +128,7 @@ impl Cluster {
         let proxied = match self.proxied.take() {
             Some(proxied) => proxied,
             None => {
-                let config = self.ready.config.clone().map_err(Error::Run)?;
+                let config = self.config()?;
                 Proxied::start(&self.proxy, &self.ready.runtime, config)
                     .map_err(|error| Error::of_run(&error))?
             }

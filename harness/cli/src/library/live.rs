@@ -9,7 +9,7 @@ use recoup_model::{plan::Plan, result::Verdict};
 use recoup_runner::{Prepared, Runner};
 
 use super::{
-    active_run::{ActiveRun, choose},
+    active_run::{ActiveRun, NoClusterError, choose},
     environment::{self, Defaults},
     error::describe,
     outcome::explain,
@@ -33,7 +33,7 @@ pub struct Live {
     settings: Settings,
     ignore_busy: bool,
     built_in: bool,
-    chosen: Result<Runner, String>,
+    chosen: Result<Runner, NoClusterError>,
     plans: Vec<Prepared>,
     active_run: Option<ActiveRun>,
     /// An experiment has passed or failed, and was not merely skipped.
@@ -67,7 +67,7 @@ impl Live {
     ///
     /// # Errors
     /// If no provider can supply the cluster.
-    pub fn chosen(&self) -> Result<&SelectedProvider, &String> {
+    pub fn chosen(&self) -> Result<&SelectedProvider, &NoClusterError> {
         self.chosen.as_ref().map(Runner::selected)
     }
 
@@ -86,7 +86,7 @@ impl Live {
     fn try_run(&mut self, id: &str) -> Result<Ended> {
         let runner = match &self.chosen {
             Ok(runner) => runner,
-            Err(missing) => return Ok(Ended::Failed(missing.clone())),
+            Err(missing) => return Ok(Ended::Failed(missing.to_string())),
         };
         let plan = self.plans.iter().find(|plan| plan.id == id).context("the experiment was not selected")?;
         let active_run = match self.active_run.take() {

@@ -11,7 +11,7 @@ use std::{
 };
 
 use anyhow::Result;
-use recoup_clusters::cluster::kube;
+use recoup_clusters::{ClusterError, cluster::kube};
 use recoup_engine::{Conducted, Listener, RemoteControl};
 use recoup_model::{plan::Plan, record::event::Event};
 use recoup_runner::{Options, Prepared};
@@ -32,7 +32,7 @@ pub type UndoneSteps = Arc<Mutex<Vec<u32>>>;
 pub struct Ready {
     pub name: String,
     /// The client configuration, or why it is unavailable.
-    pub config: Result<kube::Config, String>,
+    pub config: Result<kube::Config, ClusterError>,
     /// The runtime of the experiments.
     pub runtime: Handle,
 }
@@ -67,7 +67,7 @@ pub fn work(
     };
     let connected = active.runtime.block_on(async {
         let name = active.run.cluster(&stand_in).await?.fingerprint().cluster.clone();
-        let config = active.run.provider().client_config(&name).await.map_err(|error| error.to_string());
+        let config = active.run.provider().client_config(&name).await;
         anyhow::Ok(Ready { name, config, runtime: Handle::current() })
     });
     ready.send(connected.map_err(|error| Error::of_run(&error))).ok();
@@ -88,7 +88,7 @@ fn start(options: &Options, profile: &str, undone: UndoneSteps) -> Result<(Activ
     let stand_in = prepare(options, Plan { profile: profile.to_owned(), ..Plan::default() })?;
     let runner = choose(options, std::slice::from_ref(&stand_in))
         .map_err(|error| Error::of_run(&error))?
-        .map_err(Error::Run)?;
+        .map_err(|error| Error::Run(error.to_string()))?;
     if let Some(warning) = runner.selected().warning() {
         terminal().say(&warning);
     }

@@ -75,7 +75,8 @@ fn a_query_that_fires_or_fails_keeps_a_round_from_beginning_until_it_is_quiet() 
     });
     let (code, out, log) =
         watch(dir.path(), &["--rounds", "1", "--prometheus", &url, "--stop-if", "up == 0"]);
-    let order = ["got no answer: 503", "has a result", "RESUMED", "PASS"].map(|part| log.find(part));
+    let order =
+        ["failed: the response (503", "returned a result", "RESUMED", "PASS"].map(|part| log.find(part));
     assert!(code == 0 && order[0].is_some() && order.is_sorted(), "{out}{log}");
     assert_eq!(rounds(dir.path()), ["pass"]);
 }

@@ -36,8 +36,26 @@ pub enum Request {
     Stop,
 }
 
-/// The line to print, or why the game rejected the request.
-pub type Answer = Result<String, String>;
+/// Why the game rejected a request.
+#[derive(Debug, thiserror::Error)]
+pub enum RequestError {
+    #[error("the game has not started yet; press Ctrl-C in its terminal to cancel the preparation")]
+    NotStarted,
+    #[error("the game is over")]
+    GameOver,
+    /// The request was cut off after [`SIZE`] bytes, so it is not valid JSON.
+    #[error("the note is too long")]
+    Truncated(#[source] serde_json::Error),
+}
+
+/// The game's reply on the socket, with the line that the client prints.
+#[derive(Serialize, Deserialize)]
+enum Reply {
+    #[serde(rename = "Ok")]
+    Accepted(String),
+    #[serde(rename = "Err")]
+    Rejected(String),
+}
 
 /// Sends a request to the game, and prints the response.
 pub fn ask(runs: &Path, request: &Request) -> Result<()> {
@@ -52,11 +70,11 @@ pub fn ask(runs: &Path, request: &Request) -> Result<()> {
         game.write_all(&serde_json::to_vec(request)?)?;
         game.shutdown(Shutdown::Write)?;
         game.read_to_end(&mut answer)?;
-        io::Result::Ok(serde_json::from_slice::<Answer>(&answer)?)
+        io::Result::Ok(serde_json::from_slice::<Reply>(&answer)?)
     };
     match exchange().context("the game did not respond")? {
-        Ok(line) => print(&format!("{line}\n")),
-        Err(why) => bail!(CliError::new(Exit::Usage, why, "nothing was recorded")),
+        Reply::Accepted(line) => print(&format!("{line}\n")),
+        Reply::Rejected(why) => bail!(CliError::new(Exit::Usage, why, "nothing was recorded")),
     }
 }
 
@@ -81,7 +99,7 @@ impl Server {
     }
 
     /// Responds to requests until the future is dropped.
-    pub async fn serve(&self, mut answer: impl FnMut(Request) -> Answer) {
+    pub async fn serve(&self, mut handle: impl FnMut(Request) -> Result<String, RequestError>) {
         loop {
             let Ok((mut client, _)) = self.listener.accept().await else {
                 sleep(LIMIT).await;
@@ -90,8 +108,12 @@ impl Server {
             let exchange = async {
                 let mut request = Vec::new();
                 (&mut client).take(SIZE).read_to_end(&mut request).await?;
-                let request = serde_json::from_slice(&request).map_err(|_| "the note is too long".to_owned());
-                client.write_all(&serde_json::to_vec(&request.and_then(&mut answer))?).await
+                let request = serde_json::from_slice(&request).map_err(RequestError::Truncated);
+                let reply = match request.and_then(&mut handle) {
+                    Ok(line) => Reply::Accepted(line),
+                    Err(error) => Reply::Rejected(error.to_string()),
+                };
+                client.write_all(&serde_json::to_vec(&reply)?).await
             };
             // The client reports a missing response itself.
             timeout(LIMIT, exchange).await.ok();

@@ -30,7 +30,7 @@ use recoup_report::{debrief_text, stopwatch};
 use recoup_runner::{Prepared, Run, Runner};
 
 use super::{
-    channel::{Answer, Request, Server},
+    channel::{Request, RequestError, Server},
     scenarios,
 };
 use crate::{
@@ -202,13 +202,13 @@ struct Referee {
 }
 
 impl Referee {
-    fn answer(&mut self, request: Request, scenario: Option<&GameDay>) -> Answer {
+    fn answer(&mut self, request: Request, scenario: Option<&GameDay>) -> Result<String, RequestError> {
         let begun = scenario.filter(|_| self.remote.injected.is_cancelled());
         let Some(scenario) = begun else {
-            return Err("the game has not begun; Ctrl-C ends its preparation".to_owned());
+            return Err(RequestError::NotStarted);
         };
         if self.progress.is_over.load(Relaxed) {
-            return Err("the game is over".to_owned());
+            return Err(RequestError::GameOver);
         }
         let time = stopwatch(self.recorder.clock().now().since(Offset(self.progress.fault.load(Relaxed))));
         let (kind, text) = match request {

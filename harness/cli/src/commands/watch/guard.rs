@@ -11,11 +11,11 @@ use recoup_model::{
     streams::{self, Streams},
     time::Span,
 };
-use reqwest::{Client, Url};
+use reqwest::{Client, StatusCode, Url};
 use serde_json::Value;
-use tokio::runtime::Handle;
+use tokio::{runtime::Handle, task::JoinError};
 
-use super::http;
+use super::http::{self, HttpError};
 use crate::{
     args::{hours::Allowed, watch::Args},
     input::user_file,
@@ -126,7 +126,7 @@ impl Guards {
         let mut unknown = None;
         for (query, client, url) in &self.queries {
             let asked = self.runtime.spawn(has_result(client.clone(), url.clone())).await;
-            match asked.unwrap_or_else(|error| Err(error.to_string())) {
+            match asked.unwrap_or_else(|error| Err(QueryError::Task(error))) {
                 Ok(true) => {
                     return Ok(Some(Reason::Query.because(format!("the query {query:?} returned a result"))));
                 }
@@ -140,15 +140,32 @@ impl Guards {
     }
 }
 
-async fn has_result(client: Client, url: Url) -> Result<bool, String> {
-    let answer = client.get(url).send().await.map_err(http::cause)?;
-    let status = answer.status();
-    let body: Value = answer.json().await.map_err(|_| format!("{status}, and no JSON"))?;
+/// Why a PromQL query could not be evaluated.
+#[derive(Debug, thiserror::Error)]
+enum QueryError {
+    #[error(transparent)]
+    Http(#[from] HttpError),
+    #[error("Prometheus returned an error: {0}")]
+    Rejected(String),
+    #[error("the response ({0}) contains no query result")]
+    MissingResult(StatusCode),
+    #[error(transparent)]
+    Task(JoinError),
+}
+
+async fn has_result(client: Client, url: Url) -> Result<bool, QueryError> {
+    let response = client.get(url).send().await.map_err(HttpError::transport)?;
+    let status = response.status();
+    let body: Value =
+        response.json().await.map_err(|error| HttpError::NotJson { status, source: error.without_url() })?;
     let result = &body["data"]["result"];
     match (body["data"]["resultType"].as_str(), result.as_array()) {
         (Some("scalar"), _) => Ok(result[1] != "0"),
         (Some("vector" | "matrix"), Some(series)) => Ok(!series.is_empty()),
-        _ => Err(body["error"].as_str().map_or_else(|| format!("{status}, and no result"), str::to_owned)),
+        _ => match body["error"].as_str() {
+            Some(message) => Err(QueryError::Rejected(message.to_owned())),
+            None => Err(QueryError::MissingResult(status)),
+        },
     }
 }
 

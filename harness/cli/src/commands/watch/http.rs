@@ -3,7 +3,7 @@
 use std::{error::Error, time::Duration};
 
 use anyhow::Result;
-use reqwest::{Client, Url, redirect::Policy};
+use reqwest::{Client, StatusCode, Url, redirect::Policy};
 
 use crate::exit::{CliError, Exit};
 
@@ -30,9 +30,38 @@ pub fn client(url: &Url) -> Result<Client> {
     Ok(if url.scheme() == "http" { builder.tls_certs_only([]) } else { builder }.build()?)
 }
 
-/// The last cause of an error, without the URL.
-pub fn cause(error: reqwest::Error) -> String {
-    let error = error.without_url();
-    let causes = std::iter::successors(Some(&error as &dyn Error), |error| (*error).source());
+/// Why a request to the webhook or to Prometheus failed. Never contains the URL, which may be a secret.
+#[derive(Debug, thiserror::Error)]
+pub enum HttpError {
+    #[error("{}", root_cause(.source))]
+    Transport { source: reqwest::Error },
+    #[error("the server responded with {0}")]
+    Status(StatusCode),
+    #[error("the response ({status}) is not JSON")]
+    NotJson { status: StatusCode, source: reqwest::Error },
+}
+
+impl HttpError {
+    /// The error for a request that received no response.
+    pub fn transport(error: reqwest::Error) -> HttpError {
+        HttpError::Transport { source: error.without_url() }
+    }
+
+    /// Whether a retry may succeed.
+    pub fn is_transient(&self) -> bool {
+        match self {
+            HttpError::Transport { .. } => true,
+            HttpError::Status(status) => {
+                status.is_server_error()
+                    || [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT].contains(status)
+            }
+            HttpError::NotJson { .. } => false,
+        }
+    }
+}
+
+/// The message of the innermost source of an error.
+fn root_cause(error: &reqwest::Error) -> String {
+    let causes = std::iter::successors(Some(error as &dyn Error), |error| (*error).source());
     causes.last().map(ToString::to_string).unwrap_or_default()
 }

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use reqwest::{Client, StatusCode, Url};
+use reqwest::{Client, Url};
 use serde_json::Value;
 use tokio::{
     runtime::Handle,
@@ -12,7 +12,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::http;
+use super::http::{self, HttpError};
 use crate::output::terminal::terminal;
 
 const TRIES: u32 = 6;
@@ -60,22 +60,30 @@ impl Webhook {
     }
 }
 
-async fn deliver(client: &Client, url: &Url, message: &Value, mut pause: Duration) -> Result<(), String> {
-    let mut tries = 0;
+/// The last failed attempt to deliver a message.
+#[derive(Debug, thiserror::Error)]
+#[error("{source} (attempt {attempt})")]
+struct DeliveryError {
+    attempt: u32,
+    source: HttpError,
+}
+
+async fn deliver(
+    client: &Client,
+    url: &Url,
+    message: &Value,
+    mut pause: Duration,
+) -> Result<(), DeliveryError> {
+    let mut attempt: u32 = 0;
     loop {
-        tries += 1;
-        let (why, may_change) =
-            match client.post(url.clone()).json(message).send().await.map(|answer| answer.status()) {
-                Ok(status) if status.is_success() => return Ok(()),
-                Ok(status) => {
-                    let is_busy =
-                        [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT].contains(&status);
-                    (format!("it answered {status}"), is_busy || status.is_server_error())
-                }
-                Err(error) => (http::cause(error), true),
-            };
-        if !may_change || tries == TRIES {
-            return Err(format!("{why} (try {tries})"));
+        attempt += 1;
+        let source = match client.post(url.clone()).json(message).send().await {
+            Ok(response) if response.status().is_success() => return Ok(()),
+            Ok(response) => HttpError::Status(response.status()),
+            Err(error) => HttpError::transport(error),
+        };
+        if !source.is_transient() || attempt == TRIES {
+            return Err(DeliveryError { attempt, source });
         }
         sleep(pause).await;
         pause *= 2;
