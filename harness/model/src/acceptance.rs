@@ -21,7 +21,7 @@ pub struct AcceptanceFile {
     pub api_version: String,
     /// `Acceptance`.
     pub kind: String,
-    /// Its name.
+    /// The name of the acceptance test.
     pub metadata: Metadata,
     /// The product and the questions.
     pub spec: AcceptanceSpec,
@@ -31,25 +31,28 @@ pub struct AcceptanceFile {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AcceptanceSpec {
-    /// What is tested.
+    /// The product under test.
     pub product: Product,
-    /// The clusters that the answers are meant for, in words, as in `3 control planes and 5 workers with 4 CPUs each`.
+    /// A description of the clusters that the results apply to, for example
+    /// `3 control plane nodes and 5 workers with 4 CPUs each`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
-    /// How often to run each experiment (default 1). One failure among them is enough for a `no`.
+    /// How many times to run each experiment (default 1). If any repetition fails, the question's answer is
+    /// `no`.
     #[serde(default = "number::<1>")]
     pub repeats: u32,
-    /// Suite files of its own, relative to this file.
+    /// Additional suite files to load. Paths are relative to this file.
     #[serde(default)]
     pub include: Vec<String>,
-    /// The vendor's driver, relative to this file. It is run only with `--allow-driver`.
+    /// The path of the vendor's driver, relative to this file. recoup runs the driver only with
+    /// `--allow-driver`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub driver: Option<String>,
     /// The questions.
     pub questions: Vec<Question>,
 }
 
-/// A product, as in the submissions of CNCF's conformance programme.
+/// The product under test. The fields match a submission to the CNCF conformance programme.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Product {
@@ -62,41 +65,42 @@ pub struct Product {
     /// `distribution`, `hosted platform` or `installer`.
     #[serde(rename = "type")]
     pub kind: String,
-    /// Its web page.
+    /// The URL of the product's website.
     pub website: String,
-    /// The address of its documentation.
+    /// The URL of the product's documentation.
     pub documentation: String,
-    /// One sentence about it. CNCF requires it.
+    /// A one-sentence description of the product. CNCF requires this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub description: Option<String>,
-    /// The e-mail address of its maintainers. CNCF requires it.
+    /// The e-mail address of the product's maintainers. CNCF requires this field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub contact: Option<String>,
 }
 
-/// How much a question matters.
+/// Whether a question affects the verdict of the acceptance test.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Level {
-    /// A `no` fails the acceptance.
+    /// A `no` fails the acceptance test.
     #[default]
     Must,
-    /// The answer is for information.
+    /// The question is informational and does not affect the verdict.
     Should,
 }
 
-/// A question of a customer.
+/// A question that a customer asks about the product.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Question {
-    /// The question, to which `yes` is the good answer.
+    /// The text of the question. Phrase it so that `yes` is the desired result.
     pub question: String,
-    /// How much it matters (default `must`).
+    /// Whether the question affects the verdict (default `must`).
     #[serde(default)]
     pub level: Level,
-    /// The experiments that answer it, by id or the beginning of one.
+    /// The experiments that decide the question. Each entry is an id or an id prefix, for example
+    /// `etcd/leader-loss/kill` or `etcd`.
     pub experiments: Vec<String>,
-    /// What the vendor has to provide if none of them can run.
+    /// What the vendor has to provide if none of the experiments can run.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub needs: Option<String>,
 }
@@ -104,7 +108,7 @@ pub struct Question {
 /// Reads an acceptance file.
 ///
 /// # Errors
-/// All problems with their places.
+/// Returns every problem in the file, with its line and field.
 pub fn load(file: &str, text: &str) -> Result<AcceptanceFile, SuiteError> {
     let document = yaml::only_document(file, text)?;
     document.expect_kind("Acceptance")?;
@@ -115,13 +119,13 @@ pub fn load(file: &str, text: &str) -> Result<AcceptanceFile, SuiteError> {
     let is_blank = description.as_ref().is_some_and(|text| text.trim().is_empty());
     found.refuse(is_blank, "spec.product.description", "describe the product in one sentence");
     let is_wrong = contact.as_deref().is_some_and(|text| !is_email_address(text));
-    found.refuse(is_wrong, "spec.product.contact", "must be an e-mail address, as in team@example.com");
+    found.refuse(is_wrong, "spec.product.contact", "must be an e-mail address, for example team@example.com");
     let message = format!("must be from 1 to {}", limits::REPEATS);
     found.refuse(!(1..=limits::REPEATS).contains(&read.spec.repeats), "spec.repeats", message);
-    found.refuse(read.spec.questions.is_empty(), "spec.questions", "at least one question is needed");
+    found.refuse(read.spec.questions.is_empty(), "spec.questions", "at least one question is required");
     for (n, question) in read.spec.questions.iter().enumerate() {
         let at = format!("spec.questions[{n}].experiments");
-        found.refuse(question.experiments.is_empty(), at, "at least one experiment is needed");
+        found.refuse(question.experiments.is_empty(), at, "at least one experiment is required");
     }
     SuiteError::check(found.into_problems())?;
     Ok(read)
@@ -132,7 +136,8 @@ fn is_email_address(text: &str) -> bool {
     has_parts && !text.contains(|c: char| c.is_whitespace() || c == ':')
 }
 
-/// True if `wanted` is the id, or a part of it that ends before a `/`.
+/// Whether `wanted` is `id` or a prefix of complete segments. For example, `etcd` selects `etcd/leader-loss`,
+/// but `etc` does not.
 pub fn selects(wanted: &str, id: &str) -> bool {
     id.strip_prefix(wanted.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
@@ -143,11 +148,11 @@ pub use crate::result::former_reasons::LEFT_OUT;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Answer {
-    /// Every experiment that ran has passed.
+    /// Every experiment that ran passed.
     Yes,
-    /// An experiment has failed.
+    /// At least one experiment failed.
     No,
-    /// An experiment was inconclusive or left out by `--fail-fast`, and none has failed.
+    /// No experiment failed, but at least one was inconclusive or skipped by `--fail-fast`.
     Unclear,
     /// No experiment could run.
     NotTestable,
@@ -168,9 +173,9 @@ impl std::fmt::Display for Answer {
 pub struct Answered<'a> {
     /// The question.
     pub question: &'a Question,
-    /// The answer.
+    /// The answer to the question.
     pub answer: Answer,
-    /// The results behind it.
+    /// The results of the question's experiments.
     pub results: Vec<&'a ExperimentResult>,
 }
 
@@ -199,7 +204,12 @@ impl AcceptanceSpec {
     }
 }
 
-/// Fail if a `must` question was answered with no, Inconclusive if one is unclear, Skipped if none was tested.
+/// The overall verdict, based on the `must` questions. The first match applies:
+///
+/// - Fail if any is `no`.
+/// - Inconclusive if any is `unclear`.
+/// - Pass if any is `yes`.
+/// - Skipped if none could be tested.
 pub fn verdict(answers: &[Answered<'_>]) -> Verdict {
     let any = |wanted| answers.iter().any(|one| one.question.level == Level::Must && one.answer == wanted);
     match () {

@@ -1,38 +1,38 @@
-//! Keeps passwords and tokens out of the texts that recoup stores.
+//! Redacts passwords and tokens in the text that recoup stores.
 
 use std::{borrow::Cow, collections::BTreeSet, ops::Range};
 
-/// What stands in the place of a secret.
+/// The placeholder for a redacted secret.
 pub const HIDDEN: &str = "***";
-/// Why a file that recoup wrote without its secrets cannot run.
-pub(crate) const NOT_KEPT: &str =
-    "has values that a run's directory does not keep: write them in again, or give the check --out";
-/// A shorter secret is hidden only as a word of its own.
+/// The error message for running a file whose secrets recoup redacted.
+pub(crate) const NOT_KEPT: &str = "contains redacted values, because run directories do not store secrets: restore the values, or run \
+     the check again with --out";
+/// A secret shorter than this is redacted only where it is a separate word.
 pub const SHORT: usize = 4;
-/// The ends of names whose values are secret.
+/// The suffixes of names whose values are secret.
 const NAMES: [&str; 8] =
     ["password", "passwd", "secret", "token", "apikey", "api_key", "access_key", "secret_key"];
-/// What may stand around the `=` or `:` after such a name.
+/// The characters that may surround the `=` or `:` after a secret's name.
 const QUOTES: [char; 4] = ['\\', '"', '\'', ' '];
 
-/// True for a variable that is named like a password.
+/// Whether a variable's name suggests a secret, for example `DB_PASSWORD`.
 pub fn is_secret_name(name: &str) -> bool {
     NAMES.iter().any(|end| name.to_ascii_lowercase().ends_with(end))
 }
 
-/// The values to hide in the output of other programs.
+/// The values to redact in the output of external commands.
 #[derive(Default)]
 pub struct Secrets(BTreeSet<String>);
 
 impl Secrets {
-    /// These values, also as a program would quote them.
+    /// Registers `values`, both as they are and with backslash escapes.
     pub fn new(values: impl IntoIterator<Item = String>) -> Secrets {
         let values = values.into_iter().filter(|value| !value.is_empty());
         Secrets(values.flat_map(|value| [value.escape_debug().to_string(), value]).collect())
     }
 
-    /// The text without these values, credentials in URLs, JSON web tokens, and whatever follows `password=`, `Bearer` and
-    /// the like.
+    /// Redacts the registered values, credentials in URLs, JSON web tokens, and values after markers such as
+    /// `password=` and `Bearer`.
     pub fn hide(&self, text: &str) -> String {
         let text = hide_in_urls(text);
         let mut is_secret = vec![false; text.len()];
@@ -64,7 +64,7 @@ impl Secrets {
     }
 }
 
-/// The places of the words that the text itself shows to be secret.
+/// The byte ranges of JSON web tokens, and of values that follow a marker such as `password=`.
 fn announced(text: &str) -> Vec<Range<usize>> {
     let lower = text.to_ascii_lowercase();
     let after = |name: &'static str| lower.match_indices(name).map(move |(at, _)| at + name.len());
@@ -80,7 +80,7 @@ fn announced(text: &str) -> Vec<Range<usize>> {
     assigned.chain(after("bearer ")).chain(after("authorization: basic ")).chain(tokens).map(word).collect()
 }
 
-/// Hides the user, the password, the query and the fragment of every URL in a text, which may be JSON.
+/// Redacts the user, the password, the query and the fragment of every URL in a text, which may be JSON.
 pub fn hide_in_urls(text: &str) -> Cow<'_, str> {
     if !text.contains("://") {
         return Cow::Borrowed(text);
@@ -89,9 +89,9 @@ pub fn hide_in_urls(text: &str) -> Cow<'_, str> {
     let mut rest = text;
     while let Some((before, after)) = rest.split_once("://") {
         let end = after.find(|c: char| c.is_whitespace() || "\"\\".contains(c)).unwrap_or(after.len());
-        // The sentence may go on after the URL.
+        // Trailing punctuation belongs to the sentence, not to the URL.
         let mut url = after[..end].trim_end_matches([')', '>', '\'', '`', ',', ';', ':', '.']);
-        // So may a list of URLs, or another URL within the path.
+        // Another URL may follow, in a list or inside the path.
         if let Some(next) = url.find("://").filter(|next| !url[..*next].contains(['?', '#'])) {
             url = &url[..next];
         }
@@ -114,10 +114,10 @@ fn is_documentation(url: &str) -> bool {
     url.starts_with("kubernetes.io/docs/") && !url.contains(['?', '='])
 }
 
-/// The place of the `@` after user and password, in a URL without its scheme.
+/// The index of the `@` after user and password, in a URL without its scheme.
 fn end_of_user(url: &str) -> Option<usize> {
     let authority = url.split(['/', '?', '#']).next().unwrap_or_default();
-    // People do not escape the `/` in a password: then the authority ends with something that is no port.
+    // Passwords often contain an unescaped `/`. The text after the colon is then not a valid port.
     let after_colon = authority.split_once(':').filter(|_| !authority.starts_with('['));
     let is_password = after_colon.is_some_and(|(_, rest)| rest.parse::<u16>().is_err());
     authority.rfind('@').or_else(|| url.rfind('@').filter(|_| is_password))

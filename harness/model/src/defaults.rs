@@ -1,4 +1,4 @@
-//! Defaults of fields, for serde.
+//! Default values for serde fields.
 
 use serde::{Deserialize, Deserializer};
 
@@ -16,7 +16,7 @@ pub(crate) fn is_one(number: &u32) -> bool {
     *number == 1
 }
 
-/// Reads a section without fields, as one with only comments below it, like one that is left out.
+/// Treats an empty section, such as one that contains only comments, as if it were omitted.
 pub(crate) fn if_empty<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     section: D,
 ) -> Result<T, D::Error> {

@@ -1,8 +1,8 @@
-//! A hash that is the same on every machine and with every compiler, which the standard library's is not.
+//! A hash that is stable across platforms and compiler versions, unlike the standard library's.
 
 use crate::random::mixed;
 
-/// The hash of `text`. Each `start` gives other hashes.
+/// Hashes `text`, using `start` as the seed.
 pub fn stable(start: u64, text: &str) -> u64 {
     text.bytes().fold(start, |hash, byte| mixed(hash ^ u64::from(byte)))
 }

@@ -1,4 +1,5 @@
-//! Objectives over rolling windows of rounds.
+//! Service level objectives for `recoup watch`, evaluated over a rolling window. A round is one execution of
+//! one experiment.
 
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
@@ -13,36 +14,37 @@ use crate::{
     time::Span,
 };
 
-/// A window is counted in this many parts, so that its size does not depend on the number of rounds.
+/// The number of time buckets in a window. Buckets keep the stored size independent of the number of rounds.
 const PARTS: u64 = 240;
 /// 100 % as a [`Percent`].
 const ALL: u32 = 1_000_000;
 
-/// How a round ended.
+/// The outcome of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Ending {
-    /// Its experiment passed.
+    /// The experiment passed.
     Pass,
-    /// Its experiment failed.
+    /// The experiment failed.
     Fail,
-    /// Its experiment gave no verdict.
+    /// The experiment was inconclusive.
     Inconclusive,
-    /// The cluster lacks something.
+    /// The cluster does not meet the experiment's requirements.
     Skipped,
-    /// A pause, the hours or a signal ended it after its first step.
+    /// A pause, the end of the allowed hours or a signal stopped the round after its first step.
     Stopped,
-    /// A guard's stream or query ended it after its first step: users were harmed, by its fault or by something else.
+    /// A guard's stream or query stopped the round after its first step. Users were affected, whether by the
+    /// fault or by something else.
     Tripped,
-    /// It did not reach its first step.
+    /// The round did not reach its first step.
     Unstarted,
 }
 
 impl Ending {
-    /// Those that count as rounds, one for each label.
+    /// The outcomes that count as rounds, one per metric label.
     pub const COUNTED: [Ending; 5] =
         [Ending::Pass, Ending::Fail, Ending::Inconclusive, Ending::Skipped, Ending::Stopped];
 
-    /// Its name in metrics and messages.
+    /// The label used in metrics and messages.
     pub fn label(self) -> &'static str {
         match self {
             Ending::Pass => "pass",
@@ -55,15 +57,15 @@ impl Ending {
     }
 }
 
-/// A share of the rounds in a window must be good.
+/// The percentage of rounds in a window that must be good, for example `99% within 30s over 24h`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Objective {
-    /// The experiment or group; none for all.
+    /// The experiment or group that the objective covers, or `None` for all experiments.
     experiment: Option<String>,
-    /// None for all times of a round.
+    /// The milestone that `within` applies to, or `None` for every measured time.
     milestone: Option<String>,
     target: Percent,
-    /// The longest time of a good round; none if a good round is one that passes.
+    /// The time limit for a good round. If `None`, a round is good if it passes.
     within: Option<Span>,
     window: Span,
 }
@@ -94,7 +96,7 @@ impl FromStr for Objective {
             return Err("its share must be above 0% and at most 100%, and its window at least 1m".to_owned());
         }
         if objective.milestone.is_some() && objective.within.is_none() {
-            return Err("a milestone needs a time, as in '99% within 30s over 24h'".to_owned());
+            return Err("a milestone needs a time, for example '99% within 30s over 24h'".to_owned());
         }
         Ok(objective)
     }
@@ -123,12 +125,12 @@ pub fn times(result: &ExperimentResult) -> impl Iterator<Item = (&str, Measure)>
     milestones.chain(gaps.filter_map(|one| Some((&*one.name, one.measure?))))
 }
 
-/// True if a round has failed by an invariant, such as a lost write. No objective allows for that.
+/// Whether a round failed an invariant, for example by losing a write. No objective tolerates such a failure.
 pub fn breaks_invariant(result: &ExperimentResult) -> bool {
     result.verdict == Verdict::Fail && result.invariants.iter().any(|one| one.verdict == Verdict::Fail)
 }
 
-/// The names that [`times`] gives for a plan.
+/// The names that [`times`] returns for a plan.
 pub fn time_names(plan: &Plan) -> Vec<String> {
     let gaps = plan.assertions.iter().filter_map(|one| match one {
         Assertion::Gap(gap) => Some(format!("gap {}", gap.of.0)),
@@ -138,18 +140,18 @@ pub fn time_names(plan: &Plan) -> Vec<String> {
 }
 
 impl Objective {
-    /// True if it says how many rounds of that experiment may fail. One with a time does not: a round that is in time
-    /// may have lost data.
+    /// Whether the objective gives the experiment `id` an error budget for failed rounds. An objective with
+    /// `within` does not, because a round can be fast enough and still lose data.
     pub fn allows_failures_of(&self, id: &str) -> bool {
         self.covers(id) && self.within.is_none()
     }
 
-    /// True if the rounds of that experiment count.
+    /// Whether the objective applies to the experiment `id`.
     fn covers(&self, id: &str) -> bool {
         self.experiment.as_ref().is_none_or(|wanted| selects(wanted, id))
     }
 
-    /// Why no round of these plans could ever count, with what there is to choose from.
+    /// Checks that rounds of at least one of `plans` can count towards the objective.
     pub fn check(&self, plans: &[Plan]) -> Result<(), String> {
         let covered: Vec<&Plan> = plans.iter().filter(|plan| self.covers(&plan.id)).collect();
         let names: Vec<String> = covered.iter().flat_map(|plan| time_names(plan)).collect();
@@ -165,7 +167,8 @@ impl Objective {
         }
     }
 
-    /// Whether a round was good; none if it does not count, or does not tell.
+    /// Whether a round was good. Returns `None` if the objective does not cover the round, or the round is
+    /// inconclusive.
     pub fn is_met_by(&self, ending: Ending, result: &ExperimentResult) -> Option<bool> {
         if ending == Ending::Tripped || breaks_invariant(result) {
             return self.covers(&result.id).then_some(false);
@@ -180,7 +183,7 @@ impl Objective {
             .map(|(_, measure)| match measure {
                 Measure::Measured { value, .. } => Some(value <= within),
                 Measure::NotSeen { resolution } => (resolution <= within).then_some(true),
-                // What was never reached is bad, even if recoup stopped waiting before this time.
+                // A milestone that was never reached is bad, even if recoup stopped waiting before `within`.
                 Measure::Censored { .. } => Some(false),
                 Measure::Unknown => None,
             })
@@ -192,29 +195,29 @@ impl Objective {
         }
     }
 
-    /// The share of good rounds that it asks for, from 0 to 1.
+    /// The required fraction of good rounds, from 0 to 1.
     pub fn target(&self) -> f64 {
         f64::from(self.target.0) / f64::from(ALL)
     }
 
-    /// The length of a part of its window, in seconds.
+    /// The length of one bucket of the window, in seconds.
     fn part(&self) -> u64 {
         self.window.0.as_secs().div_ceil(PARTS)
     }
 }
 
-/// The good and the bad rounds in each part of a window, by the Unix time at which that part begins.
+/// The numbers of good and bad rounds in each bucket of a window, keyed by the bucket's start in Unix time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Window(BTreeMap<u64, [u32; 2]>);
 
 impl Window {
-    /// Counts a round, and forgets those that have left the window.
+    /// Counts a round, and drops the buckets that have left the window.
     pub fn add(&mut self, objective: &Objective, now: u64, is_good: bool) {
         self.0.retain(|begin, _| begin + objective.window.0.as_secs() > now);
         self.0.entry(now - now % objective.part()).or_default()[usize::from(!is_good)] += 1;
     }
 
-    /// How the objective stands at that Unix time.
+    /// The status of the objective at the Unix time `now`.
     pub fn standing(&self, objective: &Objective, now: u64) -> Standing {
         let inside = self.0.iter().filter(|(begin, _)| *begin + objective.window.0.as_secs() > now);
         let oldest_bad = inside.clone().find(|(_, [_, bad])| *bad > 0);
@@ -224,12 +227,12 @@ impl Window {
     }
 }
 
-/// How an objective stands.
+/// The status of an objective.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// The good rounds in the window.
+    /// The number of good rounds in the window.
     pub good: u32,
-    /// The bad ones.
+    /// The number of bad rounds in the window.
     pub bad: u32,
     target: Percent,
     /// When the oldest bad round leaves the window.
@@ -237,7 +240,8 @@ pub struct Standing {
 }
 
 impl Standing {
-    /// True if it is missed, and by now a bad round has left its window: no later round can make up for that one.
+    /// Whether the objective is missed and a bad round has left the window by `now`, so that later rounds
+    /// cannot compensate for it.
     pub fn is_missed_for_good(self, now: u64) -> bool {
         self.is_missed() && self.forgets.is_some_and(|at| at <= now)
     }
@@ -247,13 +251,13 @@ impl Standing {
         self.good + self.bad
     }
 
-    /// True if too few of them are good.
+    /// Whether the fraction of good rounds is below the target.
     pub fn is_missed(self) -> bool {
         u64::from(self.good) * u64::from(ALL) < u64::from(self.target.0) * u64::from(self.rounds())
     }
 
-    /// What is left of the bad rounds that the objective allows for this number of rounds: 1 without any, 0 if they are
-    /// used up, and less if it is missed.
+    /// The remaining fraction of the error budget: 1 without bad rounds, 0 if the budget is used up, and
+    /// negative if the objective is missed.
     pub fn budget_left(self) -> f64 {
         let allowed = f64::from(ALL - self.target.0) * f64::from(self.rounds()) / f64::from(ALL);
         match self.bad {
@@ -268,7 +272,7 @@ impl fmt::Display for Standing {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let counts = format!("{} of {} rounds good", self.good, self.rounds());
         match self.rounds() {
-            0 => f.write_str("no round counts yet"),
+            0 => f.write_str("no rounds counted yet"),
             _ if self.is_missed() => write!(f, "MISSED, {counts}"),
             _ => write!(f, "met, {counts}, {:.0} % of the error budget left", self.budget_left() * 100.0),
         }

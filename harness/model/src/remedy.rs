@@ -1,7 +1,7 @@
 //! The commands that recoup's messages recommend.
 //!
-//! Messages take them from here, and a test of the command line parses all of them, so that no message names a command that
-//! does not exist.
+//! Messages build commands only from [`Remedy`]. A CLI test parses every variant, so no message can recommend
+//! a command that does not exist.
 
 use std::{
     fmt,
@@ -11,11 +11,11 @@ use std::{
 /// A recommended command. Its `Display` can be pasted into a shell.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    /// Shows what is missing on this machine for real clusters.
+    /// Checks whether this host can run real clusters.
     Doctor,
-    /// Undoes what killed runs have left; with the directory of all runs, if it is not the default one.
+    /// Undoes the faults that killed runs left behind. Holds the runs directory if it is not the default.
     Heal(Option<PathBuf>),
-    /// Also undoes what killed runs have left on the cluster of that kubeconfig context.
+    /// Also undoes the faults that killed runs left on the cluster of this kubeconfig context.
     HealContext(String),
     /// Lists the experiments.
     List,
@@ -23,18 +23,18 @@ pub enum Remedy {
     ClusterList,
     /// Creates a cluster.
     ClusterUp {
-        /// Its profile.
+        /// The cluster's profile.
         profile: String,
-        /// Its name, if it is not the profile's default.
+        /// The cluster's name, if it is not the profile's default.
         name: Option<String>,
     },
     /// Deletes the cluster with that name, which recoup created.
     ClusterDown(String),
     /// Shows predictions from the settings of an existing kind cluster.
     PlanOfKind,
-    /// Writes the image of recoup's own pods, for a registry.
+    /// Saves the image of recoup's own pods to an archive, to be pushed to a registry.
     ImageSave,
-    /// Prints the permissions that observing a cluster needs.
+    /// Prints the RBAC permissions needed to observe a cluster.
     Permissions,
     /// Runs experiments.
     Run(RunOn),
@@ -42,17 +42,17 @@ pub enum Remedy {
     RunFile(PathBuf),
     /// Runs that experiment on the hardened profile.
     RunHardened(String),
-    /// Answers the questions of an acceptance file.
+    /// Runs the experiments of an acceptance file.
     Accept(PathBuf),
-    /// Runs experiments again and again, with these arguments.
+    /// Runs experiments continuously, with these arguments.
     Watch(Vec<String>),
     /// Starts a game day.
     GameStart,
-    /// Notes what the team of a game day has found.
+    /// Records a note from the team during a game day.
     GameNote(String),
-    /// Gives that team a hint.
+    /// Gives the team a hint during a game day.
     GameHint,
-    /// Ends a game day.
+    /// Stops a game day.
     GameStop,
     /// Checks the acceptance bundle in the current directory.
     Verify,
@@ -71,14 +71,14 @@ pub enum RunOn {
     Adopted(String),
     /// A node image.
     Image(String),
-    /// A Kubernetes version, as in `1.36`.
+    /// A Kubernetes version, for example `1.36`.
     Kubernetes(String),
     /// A real cluster, from a container.
     InContainer,
 }
 
 impl Remedy {
-    /// Undoes what the run in directory `dir` has left.
+    /// Undoes the faults that the run in `dir` left behind.
     pub fn heal_run(dir: &Path) -> Remedy {
         let runs = dir.parent().filter(|runs| !runs.as_os_str().is_empty());
         Remedy::Heal(Some(runs.unwrap_or_else(|| Path::new(".")).to_owned()))
@@ -89,7 +89,7 @@ impl Remedy {
         Remedy::ClusterDown(name.to_owned())
     }
 
-    /// Its arguments, without `recoup`.
+    /// The command's arguments, without `recoup`.
     pub fn arguments(&self) -> Vec<String> {
         let list = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
         match self {
@@ -126,7 +126,7 @@ impl Remedy {
         }
     }
 
-    /// An example of each, with names that need quotes in a shell.
+    /// An example of each variant, with names that need quotes in a shell.
     pub fn examples() -> Vec<Remedy> {
         let name = || "it's a \"$HOME\" name".to_owned();
         vec![
@@ -169,7 +169,8 @@ impl fmt::Display for Remedy {
     }
 }
 
-/// A message for somebody who runs recoup in its checkout: each remedy in it begins with `cargo recoup`.
+/// Rewrites each recommended command in `message` to start with `cargo recoup`, for users who run recoup from
+/// a source checkout.
 pub fn through_cargo(message: &str) -> String {
     let mut text = message.to_owned();
     for (at, program) in message.rmatch_indices("recoup ") {
@@ -185,7 +186,7 @@ pub fn through_cargo(message: &str) -> String {
     text
 }
 
-/// The command line of these words, to paste into a shell.
+/// Quotes and joins `words` into a command line that can be pasted into a shell.
 pub fn command_line(words: &[impl AsRef<str>]) -> String {
     let words: Vec<String> = words.iter().map(|word| quoted(word.as_ref())).collect();
     words.join(" ")

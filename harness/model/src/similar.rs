@@ -1,14 +1,14 @@
-//! Suggestions for a name that does not exist.
+//! "Did you mean" suggestions for unknown names.
 
-/// More suggestions than this are no help.
+/// The maximum number of suggestions.
 const MOST: usize = 3;
-/// Up to this many allowed words are listed if none is similar.
+/// If no name is similar, all valid names are listed, provided that there are at most this many.
 const LISTED: usize = 10;
-/// Longer texts are no mistyped names, and comparing them takes time.
+/// The maximum number of characters to compare. Longer input is not a typo, and is slow to compare.
 const LONGEST: usize = 200;
 
-/// At most three of the known names that may have been meant, the most similar first: those with a few other letters, or
-/// else those that contain the given one.
+/// Up to three known names that resemble `given`, most similar first. Prefers names within a small edit
+/// distance, and falls back to names that contain `given`.
 pub fn similar<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
     let ranked = ranked(given, known);
     let lower = given.to_lowercase();
@@ -23,7 +23,7 @@ pub fn similar<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Vec
     found.into_iter().take(MOST).map(|(_, name)| *name).collect()
 }
 
-/// The three known names that differ least from the given one, however much that is.
+/// The three known names with the smallest edit distance from `given`, however large that distance is.
 pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
     ranked(given, known).into_iter().take(MOST).map(|(_, name)| name).collect()
 }
@@ -36,14 +36,14 @@ fn ranked<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<(usi
     all
 }
 
-/// What to write in place of an unknown word: the words that were probably meant, or else what is allowed.
+/// The hint for an unknown name: suggests similar names, or lists valid names if none is similar.
 pub(crate) fn choices(given: &str, known: &[&str]) -> String {
     let quoted = |words: Vec<&str>| words.iter().map(|word| format!("`{word}`")).collect::<Vec<_>>();
     let meant = similar(given, known.iter().copied());
     if !meant.is_empty() {
         format!("did you mean {}?", quoted(meant).join(" or "))
     } else if known.is_empty() {
-        "nothing is allowed here".to_owned()
+        "there are no valid names here".to_owned()
     } else if known.len() <= LISTED {
         format!("expected {}", known.join(", "))
     } else {

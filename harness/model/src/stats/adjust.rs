@@ -1,7 +1,7 @@
 //! Holm's correction of the p-values of several comparisons.
 
-/// The corrected p-values, in the order given (Holm 1979). The chance of any false alarm below a level is at most that
-/// level.
+/// The corrected p-values, in input order (Holm 1979). Testing them at a significance level keeps the
+/// family-wise error rate at or below that level.
 pub fn holm(all: &[f64]) -> Vec<f64> {
     let mut order: Vec<usize> = (0..all.len()).collect();
     order.sort_by(|a, b| all[*a].total_cmp(&all[*b]));

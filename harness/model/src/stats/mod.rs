@@ -16,7 +16,7 @@ mod value;
 
 pub use value::Value;
 
-/// One minus the confidence of every interval: 95 %.
+/// The significance level. All intervals have a confidence of 95 %.
 pub const ALPHA: f64 = 0.05;
 
 /// The percentiles in reports.

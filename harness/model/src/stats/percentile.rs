@@ -1,9 +1,11 @@
-//! Percentiles of lengths that may be censored, with confidence intervals.
+//! Percentiles of durations that may be censored, with confidence intervals.
 //!
-//! Where the ranks are known, an interval runs between two order statistics, chosen by the binomial distribution. It is
-//! exact and assumes nothing about the lengths. The ranks are not known where a length was censored before another one
-//! ended: then the Kaplan–Meier estimate with Greenwood's variance is used. A left-censored length lies between zero and
-//! its bound: lower bounds take it as zero, the estimate and upper bounds as its bound, so that an interval always holds.
+//! If the ranks are known, the interval lies between two order statistics, chosen by the binomial
+//! distribution. This method is exact and distribution-free. If a value was censored before another value
+//! ended, the ranks are unknown, and the Kaplan–Meier estimate with Greenwood's variance is used instead.
+//!
+//! A left-censored value lies between zero and its bound. To keep the interval conservative, lower bounds
+//! treat the value as zero, while the estimate and upper bounds use its bound.
 
 use super::{
     Value,
@@ -55,11 +57,12 @@ fn by_rank(values: &[Value], p: f64, alpha: f64) -> Option<Percentile> {
     })
 }
 
-/// The ranks, from 1, between which the quantile lies at confidence `1 - alpha`, with half of the error on each side;
-/// none if even the outermost rank is not far enough out.
+/// The ranks, from 1, that enclose the quantile at confidence `1 - alpha`, with half of the error on each
+/// side. A side is `None` if the sample is too small to bound it.
 pub fn ranks(n: usize, p: f64, alpha: f64) -> (Option<usize>, Option<usize>) {
-    // The value of rank l lies above the quantile if fewer than l values lie below it, and the one of rank u below it if
-    // at least u do. Their number is binomial: summed up in one pass, by logarithms because its tails are tiny.
+    // The value of rank l is above the quantile if fewer than l values are below the quantile. The value of
+    // rank u is below it if at least u values are. That count is binomial. It is summed in one pass, using
+    // logarithms because the tails are tiny.
     let draws = n as f64;
     let odds = (p / (1.0 - p)).ln();
     let mut chance = draws * (1.0 - p).ln();
@@ -67,7 +70,7 @@ pub fn ranks(n: usize, p: f64, alpha: f64) -> (Option<usize>, Option<usize>) {
     let mut low = None;
     let mut high = None;
     for rank in 1..=n {
-        // Fewer than `rank` values.
+        // The probability that fewer than `rank` values are below the quantile.
         below += chance.exp();
         chance += ((draws - rank as f64 + 1.0) / rank as f64).ln() + odds;
         if below <= alpha / 2.0 {

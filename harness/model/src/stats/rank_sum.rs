@@ -1,4 +1,4 @@
-//! Tests whether two samples differ: Mann and Whitney's, and Gehan's for censored values.
+//! Tests whether two samples differ: the Mann–Whitney U test, and Gehan's test for censored values.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -49,10 +49,10 @@ pub struct RankSum {
 /// The largest sample size for which distributions are computed exactly.
 pub(super) const COUNTED: usize = 50;
 
-/// The largest number of permutations that are enumerated: those of nine and nine values.
+/// The maximum number of permutations to enumerate, which covers two samples of nine values each.
 const ENUMERATED: f64 = 50_000.0;
 
-/// Compares two samples. None if one is empty.
+/// Compares two samples. Returns `None` if either is empty.
 pub fn rank_sum(first: &[Value], second: &[Value]) -> Option<RankSum> {
     if first.is_empty() || second.is_empty() {
         return None;

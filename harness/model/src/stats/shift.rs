@@ -1,4 +1,4 @@
-//! Hodges and Lehmann's estimate of how much longer one sample is than another, with its interval.
+//! The Hodges–Lehmann estimate of the shift between two samples, with its confidence interval.
 
 use super::{
     Value,
@@ -39,8 +39,8 @@ pub fn shift(first: &[Value], second: &[Value], alpha: f64) -> Option<Shift> {
     Some(Shift { least: median(&low), most: median(&high), interval })
 }
 
-/// The rank, from 1, of the difference at which the interval begins: the largest that leaves no more than half of
-/// `alpha` outside. None if even the outermost leaves more.
+/// The rank, from 1, of the difference at which the interval starts: the largest rank whose tail probability
+/// is at most `alpha / 2`. Returns `None` if no rank qualifies.
 fn rank(first: usize, second: usize, alpha: f64) -> Option<usize> {
     if first.max(second) > COUNTED {
         let a = first as f64;
@@ -58,7 +58,8 @@ fn rank(first: usize, second: usize, alpha: f64) -> Option<usize> {
     Some(ranks.count()).filter(|rank| *rank > 0)
 }
 
-/// The smallest two-sided p-value that samples of these sizes can have: that of complete separation.
+/// The smallest two-sided p-value that samples of these sizes can have, which occurs when they do not
+/// overlap.
 pub fn least_probability(first: usize, second: usize) -> f64 {
     (2.0 * (-super::special::ln_choose((first + second) as u64, second as u64)).exp()).min(1.0)
 }

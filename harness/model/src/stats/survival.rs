@@ -7,7 +7,7 @@ use super::special::normal_quantile;
 pub struct Step {
     /// The length, in seconds.
     pub at: f64,
-    /// The estimated share of lengths beyond it.
+    /// The estimated survival: the fraction of values that exceed `at`.
     pub beyond: f64,
     /// Greenwood's sum: the variance of `beyond` divided by its square. Infinite if `beyond` is 0.
     pub greenwood: f64,
@@ -28,7 +28,7 @@ pub fn kaplan_meier(lengths: &[(f64, bool)]) -> Vec<Step> {
         let at_risk = (sorted.len() - from) as f64;
         if ended > 0 {
             let ended = f64::from(ended);
-            // Exactly zero after the last one, whatever rounding does.
+            // Force exactly zero after the last value, regardless of rounding.
             beyond = if at_risk == ended { 0.0 } else { beyond * (1.0 - ended / at_risk) };
             greenwood += ended / (at_risk * (at_risk - ended));
             steps.push(Step { at: *at, beyond, greenwood });

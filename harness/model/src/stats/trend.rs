@@ -5,24 +5,24 @@ use super::{
     special::{normal_quantile, two_sided},
 };
 
-/// The drift of a series of trials.
+/// The drift of a series of repetitions.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Trend {
     /// Kendall's S: the number of rising pairs minus that of falling pairs.
     pub score: i64,
     /// The two-sided p-value.
     pub p: f64,
-    /// Seconds per trial; none if no pair of trials shows one.
+    /// The slope in seconds per repetition, or `None` if no pair of repetitions gives a slope.
     pub slope: Option<f64>,
 }
 
 /// The largest number of values without ties for which the distribution of S is computed exactly.
 const COUNTED: usize = 60;
 
-/// The largest number of values with ties for which all orders are enumerated: 40320 of them.
+/// The maximum number of values with ties for which all permutations (40320) are enumerated.
 const ENUMERATED: usize = 8;
 
-/// The minimum number of trials that can show drift at `level`.
+/// The minimum number of repetitions that can show drift at `level`.
 pub fn enough(level: f64) -> u32 {
     let mut orders = 1.0;
     (2..=170)
@@ -33,7 +33,7 @@ pub fn enough(level: f64) -> u32 {
         .unwrap_or(170)
 }
 
-/// Tests a series of trial numbers and values. None for fewer than two.
+/// Tests a series of repetition numbers and values. None for fewer than two.
 pub fn trend(series: &[(u32, Value)]) -> Option<Trend> {
     if series.len() < 2 {
         return None;
@@ -55,7 +55,7 @@ pub fn trend(series: &[(u32, Value)]) -> Option<Trend> {
     Some(Trend { score, p, slope: slope(&series) })
 }
 
-/// S of the values in that order.
+/// Kendall's S for the values in `order`.
 fn score(scores: &[Vec<i32>], order: &[usize]) -> i64 {
     let pairs = order.iter().enumerate().flat_map(|(n, a)| order[n + 1..].iter().map(move |b| (*a, *b)));
     pairs.map(|(a, b)| i64::from(scores[a][b])).sum()
@@ -76,7 +76,7 @@ fn counted(n: usize, score: i64) -> f64 {
     shares.iter().enumerate().filter(|(n, _)| far(*n)).map(|(_, share)| share).sum::<f64>().min(1.0)
 }
 
-/// The p-value from all orders of the values.
+/// The p-value from all permutations of the values.
 fn enumerated(scores: &[Vec<i32>], observed: i64) -> f64 {
     let mut all = 0_u32;
     let mut far = 0_u32;
@@ -87,7 +87,7 @@ fn enumerated(scores: &[Vec<i32>], observed: i64) -> f64 {
     f64::from(far) / f64::from(all)
 }
 
-/// Visits every order of the items from `fixed` on.
+/// Visits every permutation of the items from `fixed` on.
 fn permute(order: &mut [usize], fixed: usize, visit: &mut impl FnMut(&[usize])) {
     if fixed == order.len() {
         return visit(order);
@@ -106,7 +106,7 @@ fn approximated(scores: &[Vec<i32>], score: i64) -> f64 {
     let row = |row: &Vec<i32>| f64::from(row.iter().sum::<i32>());
     let rows: f64 = scores.iter().map(|r| row(r).powi(2)).sum();
     let all: f64 = scores.iter().flatten().map(|s| f64::from(s.pow(2))).sum();
-    // The same two sums for the order of the trials, which has no ties.
+    // The same two sums for the order of the repetitions, which has no ties.
     let order_rows: f64 = (0..scores.len()).map(|i| (n - 1.0 - 2.0 * i as f64).powi(2)).sum();
     let order_all = n * (n - 1.0);
     let variance = (rows - all) * (order_rows - order_all) / (n * (n - 1.0) * (n - 2.0))

@@ -1,15 +1,15 @@
-//! Lengths of time that may be censored.
+//! Durations that may be censored, which means that only a bound is known.
 
 use std::cmp::Ordering;
 
-/// A length of time in seconds, which may be censored.
+/// A duration in seconds, which may be censored.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value {
-    /// Left-censored: shorter than this, because no probe saw it.
+    /// Left-censored: shorter than this, because no probe detected the event.
     LessThan(f64),
     /// Measured.
     Exactly(f64),
-    /// Right-censored: longer than this, because it had not ended when observation did.
+    /// Right-censored: longer than this, because observation stopped before the event ended.
     MoreThan(f64),
 }
 
@@ -37,7 +37,7 @@ impl Value {
         }
     }
 
-    /// True if it was measured.
+    /// Whether the value was measured, as opposed to censored.
     pub fn exact(self) -> bool {
         matches!(self, Value::Exactly(_))
     }

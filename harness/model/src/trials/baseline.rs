@@ -1,4 +1,4 @@
-//! Baseline files: limits for milestones, derived from repeated trials.
+//! Baseline files: limits for milestones, derived from repetitions.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -17,15 +17,15 @@ use crate::{
     time::Span,
 };
 
-/// The fewest trials behind a limit.
+/// The minimum number of repetitions needed to derive a limit.
 pub const LEAST_TRIALS: usize = 5;
-/// A limit is at least this multiple of the median: halfway to a time that has doubled.
+/// A limit is at least this multiple of the median, which is halfway to a doubling.
 const FACTOR: f64 = 1.5;
-/// And at least this much above it, for times near the probes' periods.
+/// A limit is also at least this much above the median, which matters for times close to the probe period.
 const MARGIN: Duration = Duration::from_millis(500);
 
-/// The limit that follows from these times: no shorter than the slowest, after one in ten is left out. It is rounded up to
-/// 100 ms.
+/// Derives a limit from `times`. The limit covers the slowest time after the slowest 10 % are discarded, and
+/// is rounded up to a multiple of 100 ms.
 fn limit(times: &[Span]) -> Option<Limit> {
     let mut sorted = times.to_vec();
     sorted.sort();
@@ -35,7 +35,7 @@ fn limit(times: &[Span]) -> Option<Limit> {
     Some(Limit { limit: rounded_up(least, 100), median: rounded_up(median, 10), trials: times.len() })
 }
 
-/// The same for times that may be bounds; none if one of them had not ended.
+/// Like [`limit`], for times that may be censored. Returns `None` if any time is only a lower bound.
 pub(super) fn limit_if_ended(times: &[Length]) -> Option<Limit> {
     let ended = times.iter().map(|time| (!matches!(time, Length::MoreThan { .. })).then(|| time.span()));
     limit(&ended.collect::<Option<Vec<Span>>>()?)
@@ -65,11 +65,11 @@ enum Kind {
 pub struct Baseline {
     api_version: ApiVersion,
     kind: Kind,
-    /// By the ids of the experiments.
+    /// The limits, by experiment id.
     pub experiments: BTreeMap<String, Limits>,
 }
 
-/// A baseline, and what it could not take from its runs.
+/// A baseline derived from runs, and the experiments and milestones that it omits.
 #[derive(Debug, Default)]
 pub struct Derived {
     /// The baseline.
@@ -78,7 +78,8 @@ pub struct Derived {
     pub left_out: Vec<String>,
 }
 
-/// The trials of an experiment are not one sample.
+/// An experiment's repetitions ran on clusters with different layouts or Kubernetes versions, so they cannot
+/// be combined.
 #[derive(Debug, thiserror::Error)]
 #[error("{id} has repetitions on different clusters: {}", clusters.join("; and "))]
 pub struct Mixed {
@@ -86,7 +87,7 @@ pub struct Mixed {
     clusters: Vec<String>,
 }
 
-/// Derives limits from the trials that passed on a machine without contention.
+/// Derives limits from the repetitions that passed on a host without contention.
 ///
 /// # Errors
 /// If an experiment ran on several layouts or versions of Kubernetes.
@@ -116,8 +117,9 @@ pub fn derive(runs: &[RunResult]) -> Result<Derived, Mixed> {
             few @ ([] | [_]) => {
                 let valid = few.first().map_or(0, |(_, valid)| valid.len());
                 let all = count(trials.len(), "repetition");
-                let why =
-                    format!("{valid} of {all} passed on a quiet machine, and a limit needs {LEAST_TRIALS}");
+                let why = format!(
+                    "{valid} of {all} passed without CPU contention, but a limit needs {LEAST_TRIALS}"
+                );
                 derived.left_out.push(format!("{id}: {why}"));
             }
             several => {
@@ -146,7 +148,7 @@ fn milestones(id: &str, trials: &[&ExperimentResult], left_out: &mut Vec<String>
     for (name, times) in recoveries(trials) {
         match limit_if_ended(&times).filter(|_| times.len() == trials.len()) {
             Some(limit) => drop(limits.insert(name.to_owned(), limit)),
-            None => left_out.push(format!("{id}: {name} was not measured to its end in every repetition")),
+            None => left_out.push(format!("{id}: {name} was not reached and measured in every repetition")),
         }
     }
     limits
@@ -156,17 +158,17 @@ impl Baseline {
     /// Reads a baseline file.
     ///
     /// # Errors
-    /// If the text is not one.
+    /// Fails if `text` is not a valid baseline file.
     pub fn parse(file: &str, text: &str) -> Result<Baseline, SuiteError> {
         yaml::parse(file, text)
     }
 
-    /// The file, with a line for each milestone.
+    /// Formats the baseline as YAML, with one line per milestone.
     pub fn text(&self) -> String {
-        // JSON's strings are YAML's too.
+        // A JSON string is also a valid YAML string.
         let quoted = |text: &str| serde_json::Value::from(text).to_string();
         let mut text =
-            "# Limits for recoup's option --baseline. You may change a limit, or remove its line.\n\
+            "# Limits for recoup's --baseline option. You can change a limit, or remove its line.\n\
                         apiVersion: recoup/v1\nkind: Baseline\nexperiments:\n"
                 .to_owned();
         for (id, Limits { kubernetes, cluster, write, milestones }) in &self.experiments {
@@ -184,7 +186,11 @@ impl Baseline {
                 let limit = one.limit.written();
                 let median = one.median.written();
                 let trials = one.trials;
-                let remark = if shows_doubling(one) { "" } else { " # twice the median passes" };
+                let remark = if shows_doubling(one) {
+                    ""
+                } else {
+                    " # this limit does not detect a doubling of the median"
+                };
                 text += &format!(
                     "      {}: {{limit: {limit}, median: {median}, trials: {trials}}}{remark}\n",
                     quoted(name)
@@ -194,10 +200,11 @@ impl Baseline {
         text
     }
 
-    /// Gives the plans their limits. Returns the ids of those that have milestones and get none.
+    /// Adds the limits to `plans`. Returns the ids of the plans that have recovery milestones but no limits.
     ///
     /// # Errors
-    /// If the file names a milestone that its experiment does not have: what it is meant to check would pass unchecked.
+    /// Fails if the file lists a milestone that its experiment does not have, because that limit would
+    /// silently go unchecked.
     pub fn apply(&self, file: &str, plans: &mut [Plan]) -> Result<Vec<String>, SuiteError> {
         let mut problems = Vec::new();
         let mut unlimited = Vec::new();
@@ -213,7 +220,7 @@ impl Baseline {
                 limits.milestones.keys().filter(|name| plan.milestones.iter().all(|one| one.name != **name));
             problems.extend(unknown.map(|name| {
                 let message = format!(
-                    "{} has no milestone {name:?}: remove its line, or write the baseline again",
+                    "{} has no milestone {name:?}: remove its line, or regenerate the baseline file",
                     plan.id
                 );
                 Problem::of_file(file, message)

@@ -20,17 +20,17 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Comparison {
-    /// The run that the other is compared with.
+    /// The name of the reference run.
     pub before: String,
-    /// The other run.
+    /// The name of the run that is compared with the reference run.
     pub after: String,
-    /// A part of either run is simulated, and proves nothing about a real cluster.
+    /// Whether any part of either run was simulated, which proves nothing about a real cluster.
     pub simulated: bool,
     /// Other differences between the runs that may explain the results, each in a sentence.
     pub warnings: Vec<String>,
     /// The number of tests, for which the p-values are corrected (Holm).
     pub tests: u32,
-    /// The experiments that both have, in the order of the first run.
+    /// The experiments that are in both runs, in the order of the first run.
     pub experiments: Vec<Pair>,
 }
 
@@ -40,9 +40,9 @@ pub struct Comparison {
 pub struct Pair {
     /// The experiment's id.
     pub id: String,
-    /// The verdicts of its trials.
+    /// The verdicts of the experiment's repetitions.
     pub verdicts: VerdictChange,
-    /// The milestones that both have.
+    /// The milestones that are in both runs.
     pub milestones: Vec<Change>,
 }
 
@@ -64,11 +64,11 @@ pub struct VerdictChange {
 pub enum Finding {
     /// The second run took longer, or failed more often.
     Slower,
-    /// The second run took less long, or failed less often.
+    /// The second run was faster, or failed less often.
     Quicker,
-    /// No difference was shown.
+    /// The difference is not statistically significant.
     NotShown,
-    /// There are too few trials to show any difference, however large.
+    /// There are too few repetitions to show any difference, however large.
     TooFew,
 }
 
@@ -99,24 +99,24 @@ pub struct Change {
     pub after: Distribution,
     /// How much longer the second run took (Hodges and Lehmann). Both ends are the same unless values are censored.
     pub shift: Range,
-    /// The shift's 95 % confidence interval; none if there are too few trials.
+    /// The shift's 95 % confidence interval; none if there are too few repetitions.
     pub interval: Option<Range>,
     pub test: Test,
     /// The corrected p-value.
     pub p: f64,
-    /// The conclusion at 0.05.
+    /// The conclusion at a significance level of 0.05.
     pub finding: Finding,
     /// True for all milestones except those that wait for a failure.
     pub slower_is_worse: bool,
-    /// The smallest difference that these trials would have shown; none if that is unknown, or if there are too few
-    /// trials for any.
+    /// The smallest difference that these repetitions could have detected. `None` if it is unknown, or if
+    /// there are too few repetitions to detect any difference.
     pub would_have_shown: Option<f64>,
-    /// The minimum number of trials per run that can show any difference, given this number of tests.
+    /// The minimum number of repetitions per run that can show any difference, given this number of tests.
     pub needs: u32,
 }
 
 impl Comparison {
-    /// True if anything got worse: it takes longer or fails more often.
+    /// Whether any milestone got significantly slower, or any experiment fails significantly more often.
     pub fn slower(&self) -> bool {
         self.experiments.iter().any(|pair| {
             pair.verdicts.finding == Finding::Slower
@@ -125,7 +125,7 @@ impl Comparison {
     }
 }
 
-/// Compares `after` with `before`: every experiment, and every milestone of it, that both have.
+/// Compares `after` with `before`, for every experiment and milestone that is in both runs.
 pub fn compare(before: &RunResult, after: &RunResult) -> Comparison {
     let old = by_id(&before.experiments);
     let new = by_id(&after.experiments);
@@ -181,7 +181,7 @@ struct MilestonePair<'a> {
     difference: RankSum,
 }
 
-/// The milestones that can be compared; warns of the others.
+/// Pairs the milestones that can be compared, and adds a warning for each of the others.
 fn pair_milestones<'a>(
     id: &str,
     before: Vec<(&'a str, MilestoneTrials<'a>)>,
@@ -212,7 +212,8 @@ fn pair_milestones<'a>(
             && one != other
         {
             warnings.push(format!(
-                "{id}: {name} is predicted as {one} in the one run and as {other} in the other: the clusters have different settings"
+                "{id}: {name} is predicted to take {one} in the first run and {other} in the second, because \
+                 the clusters have different settings"
             ));
         }
         match rank_sum(&values(&a), &values(b)) {
@@ -228,7 +229,7 @@ impl MilestonePair<'_> {
     fn change(&self, p: f64, tests: usize) -> Change {
         let a = values(&self.before);
         let b = values(&self.after);
-        // Holm's first level: the smallest of this number of p-values must be below it.
+        // Holm's strictest significance level, which applies to the smallest p-value.
         let level = ALPHA / tests.max(1) as f64;
         let moved = shift::shift(&a, &b, ALPHA);
         let strict = shift::shift(&a, &b, level);
@@ -280,13 +281,13 @@ fn more_fails(before: Verdicts, after: Verdicts, p: Option<f64>) -> Finding {
     }
 }
 
-/// Warns about trials that are left out because they ran on a different cluster than most.
+/// Warns about repetitions that are excluded because they ran on a different cluster than most.
 fn on_other_clusters(id: &str, trials: &[&ExperimentResult], run: &str) -> Vec<String> {
     let describe = |other: OtherInstance| {
         let numbers: Vec<String> = other.trials.iter().map(u32::to_string).collect();
         let (trials, were) = if numbers.len() == 1 { ("repetition", "was") } else { ("repetitions", "were") };
         format!(
-            "{id}: {trials} {} of {run} ran on another cluster than the others and {were} not compared",
+            "{id}: {trials} {} of {run} ran on a different cluster than the others and {were} not compared",
             numbers.join(", ")
         )
     };
@@ -300,12 +301,12 @@ pub fn simulated(run: &RunResult) -> bool {
         || run.clusters.iter().any(|cluster| cluster.provider.simulated())
 }
 
-/// Differences in versions, machines and clusters.
+/// Differences in versions, hosts and clusters.
 fn differences(before: &RunResult, after: &RunResult) -> Vec<String> {
     let mut found = Vec::new();
     if simulated(before) != simulated(after) {
         let run = if simulated(before) { &before.run } else { &after.run };
-        found.push(format!("{run} is simulated: it proves nothing about a cluster"));
+        found.push(format!("{run} is simulated: it proves nothing about a real cluster"));
     }
     for run in [before, after] {
         if run.incomplete {
@@ -317,7 +318,7 @@ fn differences(before: &RunResult, after: &RunResult) -> Vec<String> {
         let all = run.experiments.len();
         if contended > 0 {
             found.push(format!(
-                "other processes kept the machine busy in {contended} of {all} repetitions of {}",
+                "other processes caused CPU contention on the host in {contended} of {all} repetitions of {}",
                 run.run
             ));
         }
@@ -356,7 +357,7 @@ fn describe_cluster(cluster: &Fingerprint) -> [(&'static str, String); 10] {
         ("the load balancer", cluster.load_balancer.clone()),
         ("the node image", cluster.image.clone()),
         ("the kernel", cluster.kernel.clone()),
-        ("the number of cores", cluster.cpus.to_string()),
+        ("the number of CPUs", cluster.cpus.to_string()),
         ("the number of nodes", cluster.size()),
     ]
 }

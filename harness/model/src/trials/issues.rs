@@ -1,4 +1,4 @@
-//! Which version of Kubernetes has shown which issue.
+//! The table of which issues occurred on which Kubernetes versions.
 
 use std::fmt;
 
@@ -25,11 +25,11 @@ pub struct IssueRow {
 pub enum IssueStatus {
     /// No experiment that shows the issue has a verdict on this version.
     NotTested,
-    /// Such an experiment ran, and did not show the issue.
+    /// An experiment that can reproduce the issue ran, but the issue did not occur.
     NotSeen,
     /// The version has the issue, as expected.
     Known,
-    /// The version has the violation, and no known issue covers that.
+    /// The violation occurred on this version, and no known issue covers it.
     Violated,
 }
 

@@ -1,9 +1,10 @@
-//! Merges runs, such as the parts of a suite that ran in separate processes or on several machines.
+//! Merges runs, such as the parts of a suite that ran in separate processes or on several hosts.
 
 use super::repetition::repetitions;
 use crate::result::{Overhead, RunResult};
 
-/// Adds the experiments of a job, which has run on another cluster. `folder` is its directory within that of the run.
+/// Adds the experiments that a parallel worker (`--jobs`) ran on another cluster. `folder` is the worker's
+/// directory, relative to the run's directory.
 pub fn add_job(run: &mut RunResult, job: RunResult, folder: &str) {
     run.incomplete |= job.incomplete;
     run.clusters.extend(job.clusters);
@@ -16,7 +17,8 @@ pub fn add_job(run: &mut RunResult, job: RunResult, folder: &str) {
     run.experiments.sort_by_key(|experiment| experiment.started);
 }
 
-/// The merged results, in order; none without runs. The trials of each experiment are renumbered consecutively.
+/// The merged results, in order; none without runs. The repetitions of each experiment are renumbered
+/// consecutively.
 pub fn merge(runs: Vec<RunResult>) -> Option<RunResult> {
     let number = runs.len();
     let mut runs = runs.into_iter();

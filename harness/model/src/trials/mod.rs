@@ -1,4 +1,6 @@
-//! Statistics over several trials: repetitions of a run, baselines, and comparisons of runs and of versions.
+//! Statistics over repetitions, baseline files, and comparisons of runs and of Kubernetes versions.
+//!
+//! Identifiers and file formats call a repetition a `trial`.
 
 pub mod baseline;
 pub mod compare;

@@ -1,4 +1,4 @@
-//! Statistics over several trials of one experiment.
+//! Statistics over several repetitions of one experiment.
 
 use crate::{
     random::mixed,
@@ -12,16 +12,16 @@ use crate::{
 /// Drift is flagged if its p-value is below this.
 const DRIFT: f64 = 0.01;
 
-/// The results of one milestone with the numbers of their trials.
+/// The results of one milestone with the numbers of their repetitions.
 pub(crate) type MilestoneTrials<'a> = Vec<(u32, &'a MilestoneResult)>;
 
-/// Statistics of each experiment with more than one trial, in the order of their first trials.
+/// Statistics of each experiment with more than one repetition, in the order of their first repetitions.
 pub fn repetitions(experiments: &[ExperimentResult]) -> Vec<Repetition> {
     let repeated = by_id(experiments).into_iter().filter(|(_, trials)| trials.len() > 1);
     repeated.map(|(id, trials)| repetition(id, &trials)).collect()
 }
 
-/// Experiments by id, in the order of their first trials.
+/// Experiments by id, in the order of their first repetitions.
 pub fn by_id(experiments: &[ExperimentResult]) -> Vec<(&str, Vec<&ExperimentResult>)> {
     group(experiments.iter().map(|experiment| (experiment.id.as_str(), experiment)))
 }
@@ -38,8 +38,8 @@ pub fn group<K: PartialEq, T>(items: impl Iterator<Item = (K, T)>) -> Vec<(K, Ve
     groups
 }
 
-/// The seed of one trial. It depends only on the run's seed, the experiment and the trial's number, so that a trial is
-/// the same whatever else runs.
+/// The seed of one repetition. It depends only on the run's seed, the experiment id and the repetition's
+/// number, so selecting other experiments does not change it.
 pub fn trial_seed(seed: u64, id: &str, trial: u32) -> u64 {
     // FNV-1a over the id, then SplitMix64's mixing, so that neighbouring seeds do not resemble each other.
     let id = id.bytes().fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {
@@ -48,9 +48,11 @@ pub fn trial_seed(seed: u64, id: &str, trial: u32) -> u64 {
     mixed(mixed(mixed(seed) ^ id) ^ u64::from(trial))
 }
 
-/// True if the experiment's times are valid measurements of the cluster. Those of an inconclusive experiment are valid
-/// if only conditions were in doubt, such as a time too close to its budget. They are not if the experiment itself was
-/// in doubt, or if other processes used the machine, which may have delayed the cluster.
+/// Whether the experiment's times are valid measurements of the cluster.
+///
+/// An inconclusive experiment is valid if only individual conditions were inconclusive, for example a time
+/// too close to its budget. It is invalid if a reason affects the entire experiment, or if CPU contention may
+/// have delayed the cluster.
 pub fn counts(experiment: &ExperimentResult) -> bool {
     let reasons = experiment.typed_reasons();
     match experiment.verdict {
@@ -69,14 +71,14 @@ pub fn counts(experiment: &ExperimentResult) -> bool {
     }
 }
 
-/// Trials by cluster, without those of an unknown one.
+/// Groups repetitions by cluster. Omits repetitions whose cluster is unknown.
 fn by_instance<'a>(trials: &[&'a ExperimentResult]) -> Vec<(&'a str, Vec<&'a ExperimentResult>)> {
     let known = trials.iter().filter(|trial| !trial.instance.is_empty());
     group(known.map(|trial| (trial.instance.as_str(), *trial)))
 }
 
-/// The cluster that the statistics are about. Trials on different clusters are not one sample, so only one cluster
-/// counts: the one with the most valid trials, and the later one if there are several.
+/// The cluster that the statistics describe. Repetitions on different clusters cannot be pooled, so this
+/// picks the cluster with the most valid repetitions. The later cluster wins a tie.
 fn instance<'a>(trials: &[&'a ExperimentResult]) -> &'a str {
     let size =
         |trials: &[&ExperimentResult]| (trials.iter().filter(|trial| counts(trial)).count(), trials.len());
@@ -84,13 +86,14 @@ fn instance<'a>(trials: &[&'a ExperimentResult]) -> &'a str {
     largest.map_or("", |(instance, _)| instance)
 }
 
-/// The trials on that cluster, and those whose cluster is unknown: in older records, or because they did not run.
+/// The repetitions on the cluster that the statistics describe. Includes repetitions whose cluster is unknown
+/// because they did not run or come from older records.
 pub fn of_one_cluster<'a>(trials: &[&'a ExperimentResult]) -> Vec<&'a ExperimentResult> {
     let instance = instance(trials);
     trials.iter().copied().filter(|trial| trial.instance.is_empty() || trial.instance == instance).collect()
 }
 
-/// The trials on other clusters, by cluster, in the order of their first trials.
+/// The repetitions on other clusters, by cluster, in the order of their first repetitions.
 pub(crate) fn elsewhere(trials: &[&ExperimentResult]) -> Vec<OtherInstance> {
     let counted = instance(trials);
     let others = by_instance(trials).into_iter().filter(|(instance, _)| *instance != counted);
@@ -112,7 +115,7 @@ pub(crate) fn value(measure: &Measure) -> Option<Value> {
     }
 }
 
-/// The results of each milestone over valid trials on one cluster, in the plan's order.
+/// The results of each milestone over valid repetitions on one cluster, in the plan's order.
 pub fn milestones<'a>(trials: &[&'a ExperimentResult]) -> Vec<(&'a str, MilestoneTrials<'a>)> {
     let valid = of_one_cluster(trials).into_iter().filter(|trial| counts(trial));
     let results = valid.flat_map(|trial| trial.milestones.iter().map(move |one| (trial.trial, one)));
@@ -134,7 +137,7 @@ fn repetition(id: &str, trials: &[&ExperimentResult]) -> Repetition {
     }
 }
 
-/// The measurements of `gap` assertions in valid trials on one cluster.
+/// The measurements of `gap` assertions in valid repetitions on one cluster.
 fn outages(trials: &[&ExperimentResult]) -> Vec<Distribution> {
     let valid = of_one_cluster(trials).into_iter().filter(|trial| counts(trial));
     let results = valid.flat_map(|trial| trial.assertions.iter().map(move |one| (trial.trial, one)));
@@ -144,7 +147,7 @@ fn outages(trials: &[&ExperimentResult]) -> Vec<Distribution> {
     all.filter(|one| one.not_seen < one.n).collect()
 }
 
-/// The distribution of one milestone over trials, given as trial numbers and results.
+/// The distribution of one milestone over repetitions, given as repetition numbers and results.
 pub fn distribution(name: &str, results: &[(u32, &MilestoneResult)]) -> Distribution {
     let measures: Vec<(u32, Measure)> = results.iter().map(|(trial, one)| (*trial, one.measure)).collect();
     spread(name, &measures)

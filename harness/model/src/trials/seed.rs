@@ -3,8 +3,9 @@
 use super::repetition::trial_seed;
 use crate::faults::Step;
 
-/// The seed of the last of these steps. It follows from the trial's seed and from what the step says, not from its place
-/// or its duration: a step can be left out or shortened, and all steps still make the same choices.
+/// The seed of the last step in `steps`. It depends on the repetition's seed and the step's content, but not
+/// on the step's position or duration. Removing or shortening a step therefore does not change any step's
+/// random choices.
 pub fn step_seed(trial: u64, steps: &[Step]) -> u64 {
     let identity = |step: &Step| {
         let mut written = serde_json::to_value(step).unwrap_or_default();
@@ -15,6 +16,6 @@ pub fn step_seed(trial: u64, steps: &[Step]) -> u64 {
         written.to_string()
     };
     let own = steps.last().map(identity).unwrap_or_default();
-    // A step that is repeated chooses again.
+    // Identical steps get different seeds.
     trial_seed(trial, &own, steps.iter().map(|step| u32::from(identity(step) == own)).sum())
 }

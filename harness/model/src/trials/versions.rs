@@ -19,9 +19,9 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Versions {
-    /// Its columns, the oldest version first.
+    /// The Kubernetes versions, one per column, oldest first.
     pub versions: Vec<String>,
-    /// A part of it is simulated, and proves nothing about a real cluster.
+    /// Whether any run was simulated, which proves nothing about a real cluster.
     pub simulated: bool,
     /// The versions and shards that have no run, each in a sentence.
     pub missing: Vec<String>,
@@ -37,11 +37,11 @@ pub struct Versions {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Experiment {
-    /// Its id.
+    /// The experiment's id.
     pub id: String,
-    /// The verdicts of its trials, for each version.
+    /// The verdicts of the repetitions, for each version.
     pub verdicts: Vec<Verdicts>,
-    /// Its milestones that wait for a recovery.
+    /// The milestones that wait for a recovery.
     pub milestones: Vec<Row>,
 }
 
@@ -49,9 +49,9 @@ pub struct Experiment {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Row {
-    /// Its name.
+    /// The milestone's name.
     pub name: String,
-    /// For each version; none without a valid trial.
+    /// One cell per version. `None` if the version has no valid repetition.
     pub cells: Vec<Option<Cell>>,
 }
 
@@ -61,23 +61,25 @@ pub struct Row {
 pub struct Cell {
     /// The median.
     pub median: Length,
-    /// The times of the valid trials, the shortest first.
+    /// The times of the valid repetitions, the shortest first.
     pub times: Vec<Length>,
-    /// The difference from the last version before it that has times.
+    /// The difference from the closest earlier version that has times.
     pub difference: Option<Difference>,
 }
 
-/// All trials of one version exceed the limit that a baseline of the other would have.
+/// A difference between two versions: every repetition on one version exceeds the limit that a baseline file
+/// from the other version would set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Difference {
-    /// The newer version is the slower one.
+    /// Whether the newer version is slower.
     pub slower: bool,
-    /// Both have as many trials as a baseline needs. Otherwise it may well be chance.
+    /// Whether both versions have as many repetitions as a baseline file needs. If not, the difference may be
+    /// due to chance.
     pub confirmed: bool,
 }
 
-/// Makes the table. `expected` are versions that must have runs, as in `1.34`.
+/// Builds the table. `expected` are versions that must have runs, for example `1.34`.
 pub fn versions(runs: &[RunResult], expected: &[String]) -> Versions {
     let trials = runs.iter().flat_map(|run| {
         run.experiments.iter().filter_map(|one| Some((run.cluster_of(one)?.kubernetes.as_str(), one)))
@@ -85,7 +87,8 @@ pub fn versions(runs: &[RunResult], expected: &[String]) -> Versions {
     let mut columns = group(trials);
     columns.sort_by_key(|(version, _)| (numbers(version), *version));
     let versions: Vec<String> = columns.iter().map(|(version, _)| (*version).to_owned()).collect();
-    // The hundreds of scenarios of a search get no rows. Their violations are among the issues.
+    // `recoup explore` runs hundreds of scenarios, so they get no rows. Their violations appear under
+    // `issues`.
     let written = runs.iter().filter(|run| run.exploration.is_none() && !run.clusters.is_empty());
     let ids: BTreeSet<&str> = written.flat_map(|run| &run.experiments).map(|one| one.id.as_str()).collect();
     let experiments = ids.into_iter().map(|id| {
@@ -103,12 +106,12 @@ pub fn versions(runs: &[RunResult], expected: &[String]) -> Versions {
     }
 }
 
-/// The numbers of `v1.34.3-eks-1`, `1.34` and the like, up to the first part that is none.
+/// The leading numeric components of a version, for example `[1, 34, 3]` for `v1.34.3-eks-1`.
 fn numbers(version: &str) -> Vec<u32> {
     version.trim_start_matches('v').split(['.', '-', '+']).map_while(|part| part.parse().ok()).collect()
 }
 
-/// True if the text names a version as [`versions`] expects it.
+/// Whether `text` has at least a major and a minor version, as [`versions`] expects.
 pub fn is_version(text: &str) -> bool {
     numbers(text).len() >= 2
 }
@@ -126,18 +129,18 @@ fn missing(runs: &[RunResult], versions: &[String], expected: &[String]) -> Vec<
         let lacking: Vec<String> = all.difference(&have).map(Shard::to_string).collect();
         if !lacking.is_empty() {
             let shards = if lacking.len() == 1 { "shard" } else { "shards" };
-            missing.push(format!("Kubernetes {version} lacks the {shards} {}", lacking.join(", ")));
+            missing.push(format!("Kubernetes {version} has no results for {shards} {}", lacking.join(", ")));
         }
     }
     missing
 }
 
-/// Says so if the runs had machines of different sizes.
+/// Returns a warning if the runs' hosts had different numbers of CPUs.
 fn machines(runs: &[RunResult]) -> Option<String> {
     let sizes: BTreeSet<u32> =
         runs.iter().flat_map(|run| &run.clusters).map(|cluster| cluster.cpus).collect();
     let sizes: Vec<String> = sizes.iter().map(u32::to_string).collect();
-    (sizes.len() > 1).then(|| format!("the machines differ: they had {} processors", sizes.join(" or ")))
+    (sizes.len() > 1).then(|| format!("the runs used hosts of different sizes: {} CPUs", sizes.join(" or ")))
 }
 
 fn experiment(id: &str, by_version: &[Vec<&ExperimentResult>]) -> Experiment {
@@ -172,7 +175,7 @@ fn cell(mut times: Vec<Length>, before: Option<&Cell>) -> Option<Cell> {
     Some(Cell { median: *times.get(times.len() / 2)?, times, difference })
 }
 
-/// True if each of these times certainly exceeds the limit that follows from the others.
+/// Whether every time in `these` definitely exceeds the limit derived from `others`.
 fn exceeds(these: &[Length], others: &[Length]) -> bool {
     limit_if_ended(others).is_some_and(|limit| {
         these.iter().all(|time| !matches!(time, Length::LessThan { .. }) && time.span() > limit.limit)
