@@ -1,4 +1,4 @@
-//! The states of the user's application over time, and whether it is as whole as before the fault.
+//! Tracks the state of the user's application, and whether it is as healthy as before the fault.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,41 +16,47 @@ use recoup_model::{
 
 /// A controller reacts to a change of its pods within this time.
 const REACTION: Duration = Duration::from_secs(2);
-/// After an outage of the API, a kubelet reports its pods within 10 s. And a container that keeps crashing looks ready
-/// for a moment after each start.
+/// How long to distrust the pod status after an API outage or a container restart. The kubelet takes up to 10
+/// s to report its pods after an outage, and a crash-looping container looks ready for a moment after each
+/// start.
 const DOUBT: Duration = Duration::from_secs(12);
-/// The least time that an application gets to become whole on a healthy cluster.
+/// The minimum time that recoup waits for the application to recover on a healthy cluster.
 const PATIENCE: Duration = Duration::from_secs(120);
-/// The time that a container gets to become ready after its back-off, and a StatefulSet to replace an outdated pod.
+/// The time allowed for a container to become ready after its back-off, and for a StatefulSet to replace an
+/// outdated pod.
 const LAST_CHANCE: Duration = Duration::from_secs(30);
-/// A kubelet's longest back-off.
+/// The kubelet's maximum restart back-off. See `MaxContainerBackOff` in
+/// <https://github.com/kubernetes/kubernetes/blob/master/pkg/kubelet/apis/config/v1beta1/defaults.go>.
 const BACK_OFF: Duration = Duration::from_secs(300);
 
-/// What the record says about the application.
+/// The recorded states of the application.
 #[derive(Clone, Debug, Default)]
 pub struct History {
-    /// Each new state; none from when it could not be read.
+    /// Each new state with its time. `None` marks the start of a period in which recoup could not read the
+    /// state.
     pub(crate) states: Vec<(Offset, Option<ApplicationState>)>,
-    /// Why it could last not be read, and whether for lack of a right.
+    /// The latest read error, and whether missing RBAC permissions caused it.
     pub(crate) failure: Option<(String, bool)>,
-    /// When the wait for it ended.
+    /// When recoup stopped waiting for the application to recover.
     pub(crate) checked: Option<Offset>,
-    /// The least number of ready pods of each part in the baseline.
+    /// The minimum number of ready pods of each part (a workload or custom resource) during the baseline.
     before: BTreeMap<ObjectRef, u32>,
     /// The number of unready pods at the end of the baseline.
     unready_before: usize,
     is_disturbed: bool,
-    /// The state may be deceptive until then.
+    /// The reported state may be misleading until this time.
     in_doubt: Offset,
-    /// A screening is followed by others, which would show a container that keeps crashing.
+    /// Whether this is the first pass of a trial in a check. The first pass waits less, because later trials
+    /// would reveal a crash-looping container.
     is_screening: bool,
 }
 
-/// A part that has fewer ready pods than it had before and still asks for.
+/// A part of the application whose ready pods are below both its count in the baseline and its desired
+/// replicas.
 pub(crate) struct Shortfall<'a> {
     pub(crate) part: &'a ApplicationPart,
     pub(crate) needed: u32,
-    /// The pod that explains it best.
+    /// The unready pod that best explains the shortfall.
     pub(crate) pod: Option<&'a ApplicationPod>,
 }
 
@@ -83,7 +89,7 @@ impl History {
             }
             Event::ExperimentStarted { plan } => self.is_screening = plan.screening.is_some(),
             Event::ApplicationChecked => self.checked = Some(*at),
-            // An undo at the very end has not shown in the pods yet.
+            // The effects of an undo take a moment to appear in the pod status.
             Event::Undone { .. } => self.in_doubt = self.in_doubt.max(at.plus(REACTION)),
             Event::PhaseStarted { phase: Phase::Baseline } => self.before.clear(),
             Event::PhaseStarted { phase: Phase::Fault } => self.is_disturbed = true,
@@ -98,31 +104,33 @@ impl History {
         }
     }
 
-    /// The last state; none if that cannot be read.
+    /// The latest state, or `None` if recoup could not read it.
     pub(crate) fn now(&self) -> Option<&ApplicationState> {
         self.states.last()?.1.as_ref()
     }
 
-    /// True if it was seen before the fault.
+    /// Whether recoup read the application's state before the fault.
     pub(crate) fn is_known(&self) -> bool {
         !self.before.is_empty()
     }
 
-    /// Every pod in every state, in the order of time.
+    /// Every pod in every state, in chronological order.
     pub(crate) fn pods(&self) -> impl Iterator<Item = (Offset, &ApplicationPod)> {
         self.states
             .iter()
             .flat_map(|(at, state)| state.iter().flat_map(|state| &state.pods).map(|pod| (*at, pod)))
     }
 
-    /// The names of all pods that it has had.
+    /// The names of all current and former pods of the application.
     pub fn pod_names(&self) -> Vec<String> {
         let names: BTreeSet<&String> = self.pods().map(|(_, pod)| &pod.name).collect();
         names.into_iter().cloned().collect()
     }
 
-    /// True if a container has restarted or a pod has gone between these moments. The API shows that somewhat later, and
-    /// after an outage of its own only once it is back.
+    /// Whether a container restarted or a pod disappeared between `from` and `to`.
+    ///
+    /// The API reports such changes with a delay. During an API outage, they become visible only after it
+    /// recovers.
     pub(crate) fn has_restart(&self, from: Offset, to: Offset) -> bool {
         let is_unseen_then =
             self.states.iter().rfind(|(at, _)| *at <= to).is_some_and(|(_, state)| state.is_none());
@@ -140,7 +148,7 @@ impl History {
         })
     }
 
-    /// What keeps it from being ready, for a user who waits.
+    /// A progress message that says why the application is not ready yet.
     pub fn describe_wait(&self) -> Option<String> {
         let Shortfall { part, needed, pod } = self.shortfalls(self.now()?).into_iter().next()?;
         let state =
@@ -150,7 +158,7 @@ impl History {
         Some(format!("waiting for {}: {state}{pod}", part.object))
     }
 
-    /// What is missing in a state.
+    /// The parts of the application that have too few ready pods in `state`.
     pub(crate) fn shortfalls<'a>(&self, state: &'a ApplicationState) -> Vec<Shortfall<'a>> {
         let each = state.parts.iter().filter_map(|part| {
             let needed = part.wanted.unwrap_or(u32::MAX).min(*self.before.get(&part.object)?);
@@ -161,9 +169,10 @@ impl History {
         each.collect()
     }
 
-    /// True if one of its pods is being deleted. Such a pod may serve to the end of its grace period.
+    /// Whether a pod of the application is terminating. The pod may serve requests until its grace period
+    /// expires.
     pub fn has_terminating_pod(&self) -> bool {
-        // One that was stuck before the fault is none of its doing.
+        // Ignore pods that were already stuck in Terminating before the fault.
         let first = self.states.iter().find_map(|(_, state)| state.as_ref());
         let is_old = |pod: &ApplicationPod| first.is_some_and(|first| first.pods.contains(pod));
         self.now().is_some_and(|now| {
@@ -175,12 +184,12 @@ impl History {
         now >= self.in_doubt && self.now().is_some_and(|state| self.shortfalls(state).is_empty())
     }
 
-    /// True if nothing that a fault has set in motion goes on: it is healthy, and no pod starts or ends.
+    /// Whether the application has settled: it is healthy, and no pod is starting or terminating.
     pub fn is_at_rest(&self, now: Offset) -> bool {
         !self.is_known() || (self.is_whole(now) && self.has_pods_at_rest(now))
     }
 
-    /// The same, whatever its custom resources say of themselves.
+    /// Whether the application's pods have settled, regardless of the status of its custom resources.
     pub fn has_pods_at_rest(&self, now: Offset) -> bool {
         let are_ready = |state: &ApplicationState| {
             let lacks_pods =
@@ -191,14 +200,15 @@ impl History {
             || (now >= self.in_doubt && self.now().is_some_and(are_ready) && !self.has_terminating_pod())
     }
 
-    /// True if it is healthy, or waiting will not change that. The cluster has been healthy and without faults `since` then.
+    /// Whether the application is healthy, or further waiting is pointless. `since` is the time from which
+    /// the cluster has been healthy and free of faults.
     pub fn is_decided(&self, since: Offset, now: Offset) -> bool {
         let waited = now.since(since);
         if !self.is_known() || self.is_whole(now) || waited >= BACK_OFF + LAST_CHANCE {
             return true;
         }
         let Some(state) = self.now() else { return waited >= PATIENCE };
-        // A container that exited during the fault must get one start on the healthy cluster.
+        // Wait until a container that exited during the fault has restarted once on the healthy cluster.
         let had_its_chance = |pod: &ApplicationPod| {
             let own = || self.pods().filter(|(_, one)| one.uid == pod.uid);
             let then = own().take_while(|(at, _)| *at <= since).last().map_or(0, |(_, one)| one.restarts);

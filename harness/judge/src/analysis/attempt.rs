@@ -7,16 +7,17 @@ use recoup_model::{
     time::Offset,
 };
 
-/// How an attempt ended.
+/// The result of an attempt.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
-    /// It was answered in time.
+    /// The response arrived in time.
     Good(Arc<Observed>),
-    /// It was answered, but too late.
+    /// The response arrived after the stream's `slow` threshold.
     Slow(Arc<Observed>),
-    /// It failed.
+    /// The request failed.
     Bad(FailureClass),
-    /// recoup itself lost it: it says nothing about the cluster.
+    /// recoup could not measure the attempt, for example because its prober was down. This says nothing about
+    /// the cluster.
     Lost,
 }
 
@@ -27,27 +28,27 @@ pub struct Attempt {
     pub due: Offset,
     pub sent: Offset,
     pub done: Offset,
-    /// The moment after which an answer counts as slow.
+    /// The time after which a response counts as slow.
     pub late: Offset,
-    /// For how long recoup itself was stalled during the attempt.
+    /// How long the recoup process was stalled during the attempt.
     pub stalled: Duration,
-    /// True for a long operation rather than a request
-    /// ([`Observation::is_sequential`](recoup_model::cluster::observation::Observation::is_sequential)). Its result is missing
-    /// while it runs.
+    /// Whether the attempt is a long operation rather than a request
+    /// ([`Observation::is_sequential`](recoup_model::cluster::observation::Observation::is_sequential)). An
+    /// operation has no result while it runs.
     pub operation: bool,
     pub outcome: Outcome,
-    /// The message of its failure, in a stream that the suite declares.
+    /// The error message. Only streams that the suite declares keep it.
     pub error: Option<Arc<str>>,
 }
 
 impl Attempt {
-    /// How long it took, without the time in which recoup itself was stalled.
+    /// The duration of the attempt, excluding the time in which the recoup process was stalled.
     pub(crate) fn response_time(&self) -> Duration {
         self.done.since(self.sent).saturating_sub(self.stalled)
     }
 
-    /// When its outcome was known. A failed attempt was known to be slow before it failed: waiting longer only shows
-    /// whether an answer comes at all.
+    /// When the attempt was known to be good or bad. A bad attempt is known at the latest when it becomes
+    /// slow, because waiting longer only shows whether a response arrives at all.
     pub(crate) fn known_at(&self) -> Offset {
         if self.bad() { self.done.min(self.late.plus(self.stalled)) } else { self.done }
     }
@@ -63,29 +64,29 @@ impl Attempt {
         if self.operation { self.sent } else { self.known_at() }
     }
 
-    /// For a failed attempt, the last moment at which the service is known to have been down. For an operation, this is
-    /// its end, less the time for which recoup was stalled.
+    /// For a failed attempt, the last time at which the service is known to have been down. For an operation,
+    /// this is its end minus the time for which recoup was stalled.
     pub(crate) fn down_until(&self) -> Offset {
         if self.operation { self.sent.plus(self.response_time()) } else { self.sent }
     }
 
-    /// True if the end of observation cut it off: it was sent after `last`, the last attempt with enough time for an
-    /// answer, and got none.
+    /// Whether the attempt timed out only because observation ended. `last` is the latest send time that
+    /// leaves enough time for a response.
     pub(crate) fn cut_off(&self, last: Offset) -> bool {
         self.sent > last && self.outcome == Outcome::Bad(FailureClass::Timeout)
     }
 
-    /// It was answered in time.
+    /// Whether the response arrived in time.
     pub fn good(&self) -> bool {
         matches!(self.outcome, Outcome::Good(_))
     }
 
-    /// It failed or was slow.
+    /// Whether the attempt failed or was slow.
     pub(crate) fn bad(&self) -> bool {
         matches!(self.outcome, Outcome::Bad(_) | Outcome::Slow(_))
     }
 
-    /// The answer, in time or late.
+    /// The response, even if it was slow.
     pub fn answer(&self) -> Option<&Observed> {
         match &self.outcome {
             Outcome::Good(answer) | Outcome::Slow(answer) => Some(answer),
@@ -97,7 +98,7 @@ impl Attempt {
 /// The minimum number of attempts for computing a share.
 pub(crate) const MIN_ATTEMPTS: usize = 10;
 
-/// The attempts that were sent after one moment and whose outcome was known by another.
+/// The attempts that were sent at or after `from`, and whose result was known by `to`.
 pub(crate) fn during(attempts: &[Attempt], from: Offset, to: Offset) -> impl Iterator<Item = &Attempt> {
     attempts.iter().filter(move |attempt| attempt.sent >= from && attempt.known_at() <= to)
 }

@@ -1,4 +1,4 @@
-//! The objects that exercises have listed.
+//! The objects that `exercise` steps listed before and after each action.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +14,13 @@ use recoup_model::{
 pub struct Stage {
     /// When the action began.
     pub began: Offset,
-    /// When the wait for its consequences was over.
+    /// When recoup stopped waiting for the effects of the action.
     pub ended: Offset,
-    /// The objects then.
+    /// The objects that existed at `ended`.
     pub objects: Listing,
 }
 
-/// The stages of each exercise, by its step. The first one is before any action.
+/// The stages of each exercise, by step number. The first stage is the state before any action.
 #[derive(Clone, Debug, Default)]
 pub struct Exercises(pub BTreeMap<u32, Vec<Stage>>);
 
@@ -35,7 +35,7 @@ impl Exercises {
         stages.push(Stage { began: *began, ended: record.at, objects });
     }
 
-    /// The listings of each action of that step that was carried out, with its last stage.
+    /// For each completed action of `step`, the listings to compare and the stage after the action.
     pub fn actions(&self, step: u32) -> impl Iterator<Item = (Listings<'_>, &Stage)> {
         let stages = self.0.get(&step).map_or(&[][..], Vec::as_slice);
         stages.windows(2).map(|pair| {
@@ -46,8 +46,8 @@ impl Exercises {
         })
     }
 
-    /// Returns the actions with each expected value `(same)` replaced by the value from the first exercise. If `exercise` is
-    /// longer than the first one, it is taken to repeat it.
+    /// Returns the actions with each expected value `(same)` replaced by the value from the first exercise.
+    /// If `exercise` has more actions than the first exercise, the values are reused cyclically.
     pub fn resolved(&self, step: u32, exercise: &Exercise) -> Vec<ExerciseAction> {
         let mut actions = exercise.actions.clone();
         let reference =

@@ -13,10 +13,11 @@ use recoup_model::{
 
 use super::track::{Object, Track, Version};
 
-/// An inspection describes its node for this long.
+/// How long the result of a node inspection remains valid.
 pub(crate) const INSPECTION_LIFETIME: Duration = Duration::from_secs(15);
 
-/// A time in which a watch did not deliver changes. The time before its first list is a gap with an empty reason.
+/// A period in which a watch did not deliver changes. The period before the first list is a gap with an empty
+/// reason.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Gap {
     pub from: Offset,
@@ -42,9 +43,9 @@ pub struct History {
     nodes_by_name: HashMap<String, Vec<usize>>,
     pub(crate) gaps: BTreeMap<WatchTarget, Vec<Gap>>,
     pub(crate) inspections: BTreeMap<String, Vec<(Offset, NodeInspection)>>,
-    /// The journal entries of each pod in their order, by the UID that its containers know.
+    /// The journal entries of each pod in chronological order, by the pod UID that its containers see.
     journals: HashMap<String, Vec<Logged>>,
-    /// The pods whose containers recoup has killed.
+    /// The time and the pod UID of each container that recoup killed.
     pub(crate) crashes: Vec<(Offset, String)>,
     /// When the last `change` step finished.
     pub(crate) last_change: Offset,
@@ -127,7 +128,7 @@ impl History {
         self.indexed(self.by_resource.get(&resource))
     }
 
-    /// The objects of a resource at a time.
+    /// The objects of `resource` that existed at the time `at`.
     pub fn all<'h, T: HasFields + 'h>(
         &'h self,
         resource: Resource,
@@ -136,17 +137,17 @@ impl History {
         self.tracks_of(resource).filter_map(move |track| track.at(at))
     }
 
-    /// The pods at a time.
+    /// The pods that existed at the time `at`.
     pub fn pods(&self, at: Offset) -> impl Iterator<Item = Object<'_, Pod>> {
         self.all(Resource::Pod, at)
     }
 
-    /// The object with a UID at a time.
+    /// The version of the object `uid` that was current at the time `at`.
     pub(crate) fn get<T: HasFields>(&self, uid: &str, at: Offset) -> Option<Object<'_, T>> {
         self.indexed(self.by_uid.get(uid)).find_map(|track| track.at(at))
     }
 
-    /// The owner of an object, if it has this resource and exists at that time.
+    /// The owner of the object `of`, if the owner is a `resource` and existed at the time `at`.
     pub(crate) fn owner<T: HasFields>(
         &self,
         of: &ObjectState,
@@ -161,7 +162,7 @@ impl History {
         self.indexed(self.by_owner.get(&owner.uid))
     }
 
-    /// The objects that have this owner at a time.
+    /// The objects that had this owner at the time `at`.
     pub(crate) fn dependents<'h, T: HasFields + 'h>(
         &'h self,
         owner: &'h ObjectState,
@@ -175,7 +176,7 @@ impl History {
         self.indexed(self.nodes_by_name.get(name)).find_map(|track| track.at(at))
     }
 
-    /// Whether a node was ready throughout an interval. The status of the pods on any other node may be stale.
+    /// Whether a node was ready throughout an interval. If it was not, the status of its pods may be stale.
     pub(crate) fn is_node_ready(&self, name: &str, from: Offset, to: Offset) -> bool {
         self.node(name, to)
             .is_some_and(|node| node.track.during::<Node>(from, to).all(|node| node.is_ready()))
@@ -198,7 +199,7 @@ impl History {
         removed.filter_map(|track| track.all().next_back()).filter(|object| object.is_live)
     }
 
-    /// The latest inspection of each node at a time, unless it is outdated.
+    /// The latest inspection of each node at the time `at`, unless the inspection has expired.
     pub(crate) fn inspections_at(&self, at: Offset) -> impl Iterator<Item = (&str, &NodeInspection)> {
         self.inspections.iter().filter_map(move |(node, all)| {
             let (time, inspection) = all.iter().rfind(|(time, _)| *time <= at)?;
@@ -206,7 +207,7 @@ impl History {
         })
     }
 
-    /// What the containers of a pod have logged.
+    /// The journal entries that the containers of a pod wrote.
     pub(crate) fn journal(&self, pod: Object<'_, Pod>) -> &[Logged] {
         self.journals.get(pod.runtime_uid()).map_or(&[], Vec::as_slice)
     }

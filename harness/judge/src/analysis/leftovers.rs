@@ -1,4 +1,5 @@
-//! Leftovers of faults on nodes, from snapshots before the baseline and after the undo.
+//! Finds changes that faults left behind on nodes, by comparing snapshots from before the baseline and after
+//! the undo.
 
 use std::collections::BTreeMap;
 
@@ -12,13 +13,13 @@ use recoup_model::{
 /// The snapshots of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NodeSnapshots {
-    /// Before the baseline.
+    /// The snapshot from before the baseline.
     pub before: Option<Vec<String>>,
-    /// After the undo.
+    /// The snapshot from after the undo.
     pub after: Option<Vec<String>>,
-    /// The experiment itself restarted the node in between.
+    /// Whether a step restarted the node between the snapshots.
     pub restarted: bool,
-    /// A procedure has changed its manifests for good.
+    /// Whether a maintenance procedure permanently changed the node's static pod manifests.
     pub rebuilt: bool,
 }
 
@@ -53,21 +54,24 @@ pub(crate) fn push(snapshots: &mut ByNode, event: &Event) {
     }
 }
 
-/// The snapshots in some records.
+/// Collects the node snapshots from `records`.
 pub fn collect_snapshots<'a>(records: impl IntoIterator<Item = &'a Record>) -> ByNode {
     let mut snapshots = ByNode::new();
     records.into_iter().for_each(|record| push(&mut snapshots, &record.event));
     snapshots
 }
 
-/// The differences between the snapshots, one sentence each. If the cluster is not `healthy`, units that are down count
-/// as its own failure.
+/// Describes each difference between the snapshots in one sentence.
+///
+/// If the cluster is not `healthy`, stopped systemd units and remaining namespaces are ignored, because they
+/// are symptoms of the cluster's failure.
 pub fn find_leftovers(snapshots: &ByNode, healthy: bool) -> Vec<String> {
     let mut sentences = Vec::new();
     for (node, found) in snapshots {
         match (&found.before, &found.after) {
             (Some(before), Some(after)) => {
-                // A relay that was there before is kept for the session, and its rules follow the pods.
+                // A relay that predates the experiment runs for the entire session, and its rules change with
+                // the pods.
                 let is_of_relay = |line: &String| line.contains("recoup:relay");
                 let has_relay = before.iter().any(is_of_relay);
                 let stays = |line: &&String| {
@@ -83,7 +87,8 @@ pub fn find_leftovers(snapshots: &ByNode, healthy: bool) -> Vec<String> {
             }
             (None, Some(_)) => {
                 sentences.push(format!(
-                    "{node} was not checked before the experiment, so it is unknown what was left there"
+                    "{node} was not checked before the experiment, so recoup cannot tell whether a fault \
+                     left changes behind"
                 ));
             }
             (None, None) => {}
@@ -105,16 +110,16 @@ fn compare(node: &str, before: &[String], after: &[String], healthy: bool) -> Ve
         let list = |found: &[&str]| if found.is_empty() { "none".to_owned() } else { found.join(", ") };
         let now = list(&now);
         let earlier = list(&earlier);
-        sentences.push(format!("{node} has another address than before: {now}, it was {earlier}"));
+        sentences.push(format!("the address of {node} changed from {earlier} to {now}"));
     }
     if new.iter().any(|line| line.starts_with(STARTED)) {
-        sentences.push(format!("{node} was restarted during the experiment, but not by it"));
+        sentences.push(format!("{node} restarted during the experiment, although no step restarted it"));
     }
-    for (what, lines) in [("", new), ("gone since before: ", gone)] {
+    for (what, lines) in [("left behind", new), ("missing after the experiment", gone)] {
         let reported = |line: &String| line.starts_with(ADDRESS) || line.starts_with(STARTED);
         let rest: Vec<&str> = lines.into_iter().filter(|line| !reported(line)).map(String::as_str).collect();
         if !rest.is_empty() {
-            sentences.push(format!("left behind on {node}: {what}{}", rest.join("; ")));
+            sentences.push(format!("{what} on {node}: {}", rest.join("; ")));
         }
     }
     sentences
@@ -124,7 +129,7 @@ fn addresses<'a>(lines: &[&'a String]) -> Vec<&'a str> {
     lines.iter().filter_map(|line| line.strip_prefix(ADDRESS)).collect()
 }
 
-/// The lines of `these` without those of `those`; a line that is there twice must be taken away twice.
+/// The multiset difference `these - those`. Each line of `those` cancels only one equal line of `these`.
 fn surplus<'a>(these: &'a [String], those: &[String]) -> Vec<&'a String> {
     let mut those: Vec<&String> = those.iter().collect();
     let unmatched = |line: &&String| match those.iter().position(|other| other == line) {
@@ -171,7 +176,7 @@ mod tests {
         let more = with("stopped process: etcd");
         assert_eq!(left(&STEADY, &more, true), ["left behind on cp1: stopped process: etcd"]);
         let gone = left(&more, &STEADY, true);
-        assert_eq!(gone, ["left behind on cp1: gone since before: stopped process: etcd"]);
+        assert_eq!(gone, ["missing after the experiment on cp1: stopped process: etcd"]);
         let twice = [&more[..], &more[3..]].concat();
         assert_eq!(left(&more, &twice, true).len(), 1, "a second process of the same name");
         let mut once = ByNode::new();
@@ -184,7 +189,7 @@ mod tests {
         let moved = [&["address 172.18.0.9/16"], &STEADY[1..]].concat();
         assert_eq!(
             left(&STEADY, &moved, false),
-            ["cp1 has another address than before: 172.18.0.9/16, it was 172.18.0.3/16"]
+            ["the address of cp1 changed from 172.18.0.3/16 to 172.18.0.9/16"]
         );
     }
 
@@ -193,7 +198,10 @@ mod tests {
     fn a_restart_is_reported_unless_the_experiment_did_it() {
         let before = with("started at tick 100 of its machine");
         let after = with("started at tick 900 of its machine");
-        assert_eq!(left(&before, &after, false), ["cp1 was restarted during the experiment, but not by it"]);
+        assert_eq!(
+            left(&before, &after, false),
+            ["cp1 restarted during the experiment, although no step restarted it"]
+        );
         assert_eq!(left(&before, &before, true), [""; 0]);
         let restarted = Event::Injected {
             step: 1,

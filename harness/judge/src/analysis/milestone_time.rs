@@ -1,4 +1,4 @@
-//! When each milestone happened, with bounds.
+//! Finds the time at which each milestone was reached, with a lower and an upper bound.
 
 use std::time::Duration;
 
@@ -16,10 +16,10 @@ use super::{
     timeline::{BoundedTime, MilestoneOutcome, Series, Timeline},
 };
 
-/// When a milestone happened after the injection of the first fault, or of the step that it counts from.
+/// Finds when a milestone was reached after the first fault, or after the step in its `since` field.
 ///
 /// # Errors
-/// Why the record does not show it.
+/// If the record lacks the data that the milestone needs.
 pub(crate) fn find(timeline: &Timeline, milestone: &Milestone) -> Result<MilestoneOutcome, String> {
     let fault = timeline.fault().ok_or("no fault was injected")?;
     let since = milestone.since;
@@ -70,8 +70,9 @@ fn first_step(since: Since) -> u32 {
     }
 }
 
-/// The outages that a milestone is about. One that began only after the undo is not counted from the fault, and one
-/// that was over by then is not counted from the undo.
+/// The outages that count for a milestone. A milestone that is measured from the fault ignores outages that
+/// began after the undo. A milestone that is measured from the undo ignores outages that ended before the
+/// undo.
 fn relevant_outages(timeline: &Timeline, series: &Series, since: Since, fault: BoundedTime) -> Vec<Outage> {
     let mut all = outages_since(&series.attempts, fault.low);
     // A killed process restarts by itself: there is no undo whose effects could be separated.
@@ -130,8 +131,8 @@ fn slowest(
     if let Some(latest) = latest {
         return Ok(MilestoneOutcome::At(latest));
     }
-    // Nothing is known until an attempt sent after the fault is answered: a long operation that the fault delays is
-    // recorded only when it ends.
+    // Wait for a response to an attempt that was sent after the fault. A long operation that the fault delays
+    // is recorded only when it finishes.
     let answered =
         |series: &&Series| series.attempts.iter().any(|attempt| attempt.good() && attempt.sent >= fault.at);
     if !matching.iter().all(answered) {
@@ -144,8 +145,8 @@ fn slowest(
     Ok(not_seen(timeline, &matching, from))
 }
 
-/// Describes the longest outage after a stream had become stable at that moment, if it was longer than the window of
-/// stability.
+/// Describes the longest outage after a `stable` milestone was `reached`, if that outage was longer than the
+/// stability window.
 pub(crate) fn describe_later_outage(
     timeline: &Timeline,
     milestone: &Milestone,
@@ -164,8 +165,8 @@ fn end(outage: &Outage) -> Option<BoundedTime> {
     outage.to.map(|at| BoundedTime { low: outage.end_low, at })
 }
 
-/// The end of the first outage after which nothing failed for the whole window. A window that the end of observation cuts
-/// off shows nothing.
+/// The end of the first outage that is followed by a full stability `window` without failures. A window that
+/// extends beyond the end of observation does not count.
 fn stable(series: &Series, outages: &[Outage], window: Duration) -> Option<BoundedTime> {
     let seen_until = series.attempts.iter().filter(|a| a.good()).map(|a| a.done).max().unwrap_or_default();
     for (n, outage) in outages.iter().enumerate() {
@@ -177,8 +178,8 @@ fn stable(series: &Series, outages: &[Outage], window: Duration) -> Option<Bound
     None
 }
 
-/// The latest response from a wrong pod. It counts as the last if the streams were then observed for the window of
-/// stability.
+/// The time of the last response from a wrong pod. The streams must then have been observed for a full
+/// stability window.
 fn last_wrong_answer(
     timeline: &Timeline,
     pattern: &Pattern,
@@ -200,7 +201,7 @@ fn last_wrong_answer(
     Ok(MilestoneOutcome::At(BoundedTime { low: last.sent, at: last.done }))
 }
 
-/// When the pods on the target nodes had answered there for the last time.
+/// When the canary pods on the target nodes sent their last response.
 fn stale_gone(timeline: &Timeline, step: u32, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
     let mut latest: Option<BoundedTime> = None;
     for series in timeline.require_from(&Pattern("workload/pod/@target".into()), step)? {
@@ -208,7 +209,7 @@ fn stale_gone(timeline: &Timeline, step: u32, fault: BoundedTime) -> Result<Mile
         let Some(last) = last.filter(|o| o.to.is_none() && o.start_high >= fault.low) else {
             return Ok(MilestoneOutcome::Never);
         };
-        // A pod that is silent for less than the window of stability may still answer.
+        // A pod that is silent for less than the stability window may still respond.
         let silent_until = series.attempts.iter().map(|attempt| attempt.done).max().unwrap_or_default();
         if silent_until < last.from.plus(timeline.plan.stable.0) {
             return Ok(MilestoneOutcome::Never);

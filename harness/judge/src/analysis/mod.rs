@@ -1,4 +1,5 @@
-//! The analysis of an experiment's record: attempts, outages, states and times. It makes no judgement.
+//! Derives attempts, outages, states and times from the record of an experiment. The other modules turn these
+//! into verdicts.
 
 pub mod application;
 pub mod attempt;

@@ -1,4 +1,5 @@
-//! Stalls of a whole node: if the prober on a node without a fault lost all of its attempts, the node's state is unknown.
+//! Detects stalled nodes. If the prober on an untargeted node lost all of its attempts, the state of that
+//! node is unknown.
 
 use std::collections::BTreeMap;
 
@@ -6,15 +7,16 @@ use recoup_model::{cluster::observation::Observation, result::Outage, time::Offs
 
 use super::{attempt::Outcome, observer_stall::prober_node, timeline::Timeline};
 
-/// The number of lost attempts that indicates a stalled prober. One or two may be lost on their way to it.
+/// The number of lost attempts that indicates a stalled prober. One or two attempts may be lost in transit.
 const LOST: usize = 3;
 
-/// Describes a node without a fault whose prober lost all of its attempts during the whole outage, if there is one.
+/// Describes an untargeted node whose prober lost all of its attempts throughout `outage`, if there is such a
+/// node.
 pub(crate) fn stalled_node(timeline: &Timeline, outage: &Outage) -> Option<String> {
     let hit = timeline.targets();
     let mut lost: BTreeMap<&str, Vec<(Offset, Offset)>> = BTreeMap::new();
     for series in &timeline.series {
-        // Without a pod of the workload on the node, requests between pods are lost although its prober answers.
+        // If the node has no canary pod, pod-to-pod attempts are lost although the prober responds.
         if matches!(series.stream.observation, Observation::PodMesh { .. }) {
             continue;
         }
@@ -26,13 +28,13 @@ pub(crate) fn stalled_node(timeline: &Timeline, outage: &Outage) -> Option<Strin
     lost.retain(|node, spans| spans.len() >= LOST && !hit.iter().any(|hit| hit == node));
     let (node, spans) = lost.into_iter().find(|(_, spans)| covered(spans, outage.from, outage.end_low))?;
     Some(format!(
-        "{node} stalled completely at that time, although no fault hit it: {} attempts of recoup's own \
-         prober there were not answered either",
+        "{node} stalled completely at that time, although no fault targeted it: recoup's prober pod on \
+         that node also failed to respond to {} attempts",
         spans.len()
     ))
 }
 
-/// True if the spans cover the whole time.
+/// Whether the spans cover the interval from `from` to `to` without a gap.
 fn covered(spans: &[(Offset, Offset)], from: Offset, to: Offset) -> bool {
     let mut spans = spans.to_vec();
     spans.sort_unstable();

@@ -1,4 +1,5 @@
-//! Times in which recoup itself was stalled: attempts that are late because of that say nothing about the cluster.
+//! Stalls of the recoup process. An attempt that is late because of such a stall says nothing about the
+//! cluster.
 
 use std::time::Duration;
 
@@ -10,18 +11,20 @@ use recoup_model::{
 
 use super::attempt::{Attempt, Outcome};
 
-/// The stalls of recoup, and how many attempts they spoiled.
+/// The stalls of the recoup process, and the number of attempts that they invalidated.
 #[derive(Clone, Debug, Default)]
 pub struct Stalls {
-    /// From when to when each lasted; they do not overlap.
+    /// The start and end of each stall. Stalls do not overlap.
     pub(crate) spans: Vec<(Offset, Offset)>,
     discarded: u64,
 }
 
 impl Stalls {
-    /// Notes for how long recoup was stalled during an attempt, and discards the attempt if it was late only because of
-    /// that: if the answer would have been in time, or if recoup was stalled for at least half of the timeout. A short stall
-    /// does not excuse a cluster that hangs.
+    /// Records how long recoup was stalled during an attempt. Discards the attempt in two cases:
+    ///
+    /// - The response was slow, but would have been in time without the stall.
+    /// - The attempt timed out, and recoup was stalled for at least half of the timeout. A shorter stall must
+    ///   not hide a cluster that hangs.
     pub(crate) fn apply(&mut self, attempt: &mut Attempt, rate: &Rate) {
         attempt.stalled = self.within(attempt.sent, attempt.done);
         let discard = match &attempt.outcome {
@@ -38,19 +41,19 @@ impl Stalls {
         }
     }
 
-    /// The length of all stalls in that time.
+    /// The total duration of the stalls between `from` and `to`.
     fn within(&self, from: Offset, to: Offset) -> Duration {
         let after = self.spans.iter().rev().take_while(|(_, end)| *end > from);
         after.map(|(began, ended)| (*ended).min(to).since((*began).max(from))).sum()
     }
 
-    /// A note for the result; none if no attempt was discarded.
+    /// A note for the result, or `None` if no attempt was discarded.
     pub(crate) fn describe(&self) -> Option<String> {
         let lengths = self.spans.iter().map(|(from, to)| to.since(*from));
         let longest = lengths.clone().max().filter(|_| self.discarded > 0)?;
         Some(format!(
-            "recoup itself got no CPU time {} times, for {} in total and {} at the longest; {} attempts that \
-             were late only for this reason are not counted",
+            "the recoup process was starved of CPU {} times ({} in total, longest stall {}); recoup \
+             discarded {} attempts that were late only because of these stalls",
             self.spans.len(),
             Span(lengths.sum()),
             Span(longest),
@@ -59,7 +62,7 @@ impl Stalls {
     }
 }
 
-/// The node whose prober makes the observation; none if recoup itself makes it.
+/// The node whose prober pod makes the observation, or `None` if the recoup process makes it.
 pub(crate) fn prober_node(observation: &Observation) -> Option<&str> {
     match observation {
         Observation::Workload { from: node, .. }

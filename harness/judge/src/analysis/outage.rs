@@ -1,18 +1,23 @@
-//! Outages of one stream: bounds that always hold, and the most likely start and end between them.
+//! Finds the outages of a stream. Each outage has guaranteed bounds, and an estimated start and end within
+//! them.
 //!
-//! The bounds make few assumptions. The service was down at some moment between the sending of a failed attempt and its end
-//! (or the moment from which it was slow), and up at some moment of a successful one. This holds for attempts that overlap,
-//! that hang until the service is back, and that are refused at once. A long operation, such as a change that must
-//! converge, shows more: it lacks its result for as long as it runs, so an outage lasts at least from the start of the first
-//! failed operation to the end of the last one.
+//! The bounds rest on few assumptions, which also hold for attempts that overlap, hang or fail immediately:
 //!
-//! The estimates assume more, and are used only for the reported figure:
+//! - The service was down at some point between the start of a bad attempt and the time at which it failed or
+//!   became slow.
+//! - The service was up at some point during a successful attempt.
+//! - A long operation, such as scaling a Deployment, is unfulfilled for as long as it runs. Its outage
+//!   therefore spans at least from the start of the first failed operation to the end of the last one.
 //!
-//! - A quick failure (refused, reset, a 5xx) happened when it was received. The outage began between the last good answer
-//!   and it, and ended between the last such failure and the sending of the first good attempt.
-//! - An attempt that hung met the service one median response time after it was sent.
-//! - Late answers that arrive together, although their requests were sent apart, were delayed by the same outage. It ended
-//!   one median response time before the first of them. A late answer that others overtook was late by itself.
+//! The estimates assume more, and are used only for the reported duration:
+//!
+//! - A fast failure (connection refused, a reset, HTTP 5xx) happened when it was received. The outage began
+//!   between the last good response and the first failure. It ended between the last failure and the start of
+//!   the next good attempt.
+//! - An attempt that hung reached the service one median response time after it was sent.
+//! - Late responses that arrive together, although their requests were sent at different times, were delayed
+//!   by the same outage. That outage ended one median response time before the first of these responses.
+//! - A late response that later responses overtook says nothing about the end of the outage.
 
 use std::{cell::LazyCell, collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -20,14 +25,16 @@ use recoup_model::{cluster::observation::FailureClass, result::Outage, time::Off
 
 use super::attempt::{Attempt, Outcome};
 
-/// An answer slower than three median response times plus this margin was delayed by more than connection setup.
+/// A response that takes three median response times plus this margin was delayed by more than connection
+/// setup.
 const DELAYED: Duration = Duration::from_millis(10);
 
-/// When a service is thawed, its pending answers arrive within this time, or within a median response time.
+/// When a frozen service resumes, its pending responses arrive within this time, or within a median response
+/// time.
 const TOGETHER: Duration = Duration::from_millis(1);
 
-/// The outages in attempts that are ordered by the moment of sending. A slow answer counts as down from its sending, and as
-/// up at its end.
+/// Finds the outages in `attempts`, which must be sorted by send time. For a slow response, the service
+/// counts as down from the request until the response.
 pub fn outages(attempts: &[Attempt]) -> Vec<Outage> {
     outages_until(attempts, |_| false)
 }
@@ -37,7 +44,7 @@ pub(crate) fn outages_since(attempts: &[Attempt], moment: Offset) -> Vec<Outage>
     outages(attempts).into_iter().filter(|outage| outage.lasts_until(moment)).collect()
 }
 
-/// The length of the longest of [`outages_since`]; one that has not ended lasts until `end`.
+/// The duration of the longest of [`outages_since`]. An ongoing outage is measured until `end`.
 pub(crate) fn longest_since(attempts: &[Attempt], moment: Offset, end: Offset) -> Duration {
     outages_since(attempts, moment).iter().map(|outage| outage.length(end)).max().unwrap_or_default()
 }
@@ -58,8 +65,9 @@ fn outages_until(attempts: &[Attempt], ends: fn(&Attempt) -> bool) -> Vec<Outage
     all
 }
 
-/// Like [`outages`], but answers that took longer than `longest` count as slow, even if the stream's own limit is
-/// higher. A completed operation ends an outage however slow it was, so consecutive operations are not added up.
+/// Like [`outages`], but responses that took longer than `longest` count as slow, even if the stream's
+/// threshold is higher. A completed operation always closes its outage, so the durations of consecutive slow
+/// operations are not added up.
 pub fn outages_beyond(attempts: &[Attempt], longest: Duration) -> Vec<Outage> {
     let completed = |attempt: &Attempt| attempt.operation && attempt.answer().is_some();
     if attempts.iter().all(|attempt| !attempt.good() || attempt.response_time() <= longest) {
@@ -72,8 +80,8 @@ pub fn outages_beyond(attempts: &[Attempt], longest: Duration) -> Vec<Outage> {
     outages_until(&others, completed)
 }
 
-/// Like [`outages`], but only unanswered attempts count, except those that were sent after `last` and cut off by the
-/// end of observation.
+/// Like [`outages`], but slow responses count as good. Timeouts of attempts that were sent after `last` are
+/// ignored, because the end of observation caused them.
 pub(crate) fn outages_unanswered(attempts: &[Attempt], last: Offset) -> Vec<Outage> {
     let others = with_outcomes(attempts, |attempt| match &attempt.outcome {
         Outcome::Slow(answer) => Outcome::Good(Arc::clone(answer)),
@@ -87,7 +95,7 @@ fn with_outcomes(attempts: &[Attempt], outcome: impl Fn(&Attempt) -> Outcome) ->
     attempts.iter().map(|attempt| Attempt { outcome: outcome(attempt), ..attempt.clone() }).collect()
 }
 
-/// The median response time of good answers; zero if there are none.
+/// The median response time of the good attempts, or zero if there are none.
 fn median(attempts: &[&Attempt]) -> Duration {
     recoup_model::stats::median(attempts.iter().filter(|a| a.good()).map(|a| took(a))).unwrap_or_default()
 }
@@ -96,7 +104,7 @@ fn took(attempt: &Attempt) -> Duration {
     attempt.done.since(attempt.sent)
 }
 
-/// True if the attempt was not refused, but got a late answer or none.
+/// Whether the attempt was slow or timed out, as opposed to failing immediately.
 fn hung(attempt: &Attempt) -> bool {
     matches!(attempt.outcome, Outcome::Bad(FailureClass::Timeout) | Outcome::Slow(_))
 }
@@ -107,12 +115,13 @@ fn middle(a: Offset, b: Offset) -> Offset {
 
 fn outage(before: &[&Attempt], bad: &[&Attempt], after: &[&Attempt], usual: Duration) -> Outage {
     let first = bad.first().map_or(Offset(0), |attempt| attempt.sent);
-    // Only an attempt that had ended by then shows that the service was still up.
+    // Only an attempt that completed before the first bad attempt was sent proves that the service was still
+    // up.
     let last_good = before.iter().rev().find(|attempt| attempt.done <= first && attempt.answer().is_some());
     let start_low = last_good.map_or(Offset(0), |attempt| attempt.up_until());
     let start_high = bad.iter().map(|attempt| attempt.down_from()).min().unwrap_or(first);
     let end_low = bad.iter().map(|attempt| attempt.down_until()).max().unwrap_or(first).max(start_low);
-    // Attempts overlap: a later one may have been answered sooner. The last slow answer is an answer too.
+    // Attempts overlap, so a later attempt may complete first. The last slow response also proves recovery.
     let mut to = bad.last().filter(|attempt| attempt.answer().is_some()).map(|attempt| attempt.done);
     let mut first_good: Option<&Attempt> = None;
     for attempt in after.iter().take_while(|attempt| attempt.good()) {
@@ -123,7 +132,7 @@ fn outage(before: &[&Attempt], bad: &[&Attempt], after: &[&Attempt], usual: Dura
         first_good = first_good.filter(|good| good.done <= attempt.done).or(Some(attempt));
     }
     let likely_start = last_good.map(|good| {
-        // The start of an operation is known exactly: no earlier one had failed.
+        // The start is known exactly, because no earlier operation failed.
         if bad.first().is_some_and(|attempt| attempt.operation) {
             return start_high;
         }
@@ -162,7 +171,7 @@ fn outage(before: &[&Attempt], bad: &[&Attempt], after: &[&Attempt], usual: Dura
     }
 }
 
-/// The most frequent message of the attempts that failed for that reason, in one line.
+/// The most frequent error message of the attempts that failed with `reason`, as a single line.
 fn usual_error(bad: &[&Attempt], reason: &str) -> Option<String> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for attempt in bad {
@@ -176,10 +185,11 @@ fn usual_error(bad: &[&Attempt], reason: &str) -> Option<String> {
     Some(error.split_whitespace().collect::<Vec<_>>().join(" ")).filter(|error| !error.is_empty())
 }
 
-/// The estimated end, given the failed attempts, the first good answer after them, and the first answer of any kind.
+/// Estimates the end of an outage from its `bad` attempts, the first `good` attempt after them, and the time
+/// `to` of the first response, whether slow or not.
 fn likely_end(bad: &[&Attempt], good: Option<&Attempt>, to: Offset, usual: Duration) -> Option<Offset> {
     let last = bad.last()?;
-    // A request that waited for the service is answered one median response time after its return.
+    // A queued request completes one median response time after the service recovers.
     let back = to.minus(usual);
     let Some(good) = good else { return Some(back) };
     if answered_together(bad, good, usual) {
@@ -189,17 +199,20 @@ fn likely_end(bad: &[&Attempt], good: Option<&Attempt>, to: Offset, usual: Durat
     }
     let delayed = took(good) > usual * 3 + DELAYED;
     Some(match (hung(last), delayed) {
-        // The last attempt was overtaken or timed out. If the good answer was delayed too, it marks the recovery.
+        // The last attempt was overtaken or timed out. If the good response was delayed too, it marks the
+        // recovery.
         (true, true) => back,
         (true, false) => middle(last.sent.plus(usual), good.done),
         (false, true) => middle(last.done, back),
-        // A new connection is slower than a kept one, so assume that the service was up when the attempt was sent.
+        // A new connection is slower than a keep-alive connection, so assume that the service was up when the
+        // attempt was sent.
         (false, false) => middle(last.done, good.sent),
     })
 }
 
-/// True if the late answers arrived together with each other or with the first good one, although they were sent apart. A
-/// service that returns answers the waiting requests in any order, which takes a moment.
+/// Whether the late responses arrived together with each other or with the first good response, although the
+/// requests were sent at different times. A recovered service handles its queued requests in any order, which
+/// takes a moment.
 fn answered_together(bad: &[&Attempt], good: &Attempt, usual: Duration) -> bool {
     let Some((last, before)) = bad.split_last().filter(|(last, _)| last.answer().is_some()) else {
         return false;
@@ -212,22 +225,24 @@ fn answered_together(bad: &[&Attempt], good: &Attempt, usual: Duration) -> bool 
     at_once || near(last, good) || before.last().is_some_and(|one| near(one, last))
 }
 
-/// The longest outage since `from` that could have remained unseen: between the sending of one good attempt and the answer
-/// to the next.
+/// The longest outage since `from` that the stream could have missed. This is the longest time from the start
+/// of one good attempt to the end of the next.
 pub fn resolution(attempts: &[Attempt], from: Offset, to: Offset) -> Duration {
     let good: Vec<&Attempt> =
         attempts.iter().filter(|attempt| attempt.good() && attempt.done >= from).collect();
     let between = good.windows(2).map(|pair| pair[1].done.since(pair[0].sent)).max().unwrap_or_default();
-    // An outage may begin between two attempts. Only a stream that starts later says nothing about the time before.
+    // An outage may begin between two attempts. If the stream started after `from`, ignore the time before
+    // its start.
     let began = attempts.first().map_or(from, |attempt| from.max(attempt.sent));
     let head = good.first().map_or(to.since(from), |attempt| attempt.done.since(began));
-    // The last attempts may have been lost. With fewer than two answers, the attempts may also have ended early.
+    // The last attempts may have been lost. With fewer than two responses, the stream may also have stopped
+    // early.
     let end = if good.len() < 2 { to } else { attempts.last().map_or(to, |attempt| attempt.done) };
     let tail = good.last().map_or(to.since(from), |attempt| end.since(attempt.sent));
     between.max(head).max(tail)
 }
 
-/// The longest time between two moments in which no valid attempt was under way.
+/// The longest period between `from` and `to` in which no valid attempt was in flight.
 pub(crate) fn unseen(attempts: &[Attempt], from: Offset, to: Offset) -> Duration {
     let counted = attempts.iter().filter(|attempt| attempt.outcome != Outcome::Lost);
     let mut longest = Duration::ZERO;

@@ -1,25 +1,25 @@
-//! Whether a stream is out right now, in constant memory: for progress, metrics and guards. The lengths and bounds that
-//! verdicts need come from [`outage`](super::outage).
+//! Detects ongoing outages of a stream in constant memory, for progress messages, metrics and guards.
+//! Verdicts use the exact durations and bounds from [`outage`](super::outage).
 
 use std::time::Duration;
 
 use recoup_model::{cluster::observation::FailureClass, record::event::Sample, time::Offset};
 
-/// An outage as far as it is known.
+/// The data that is known about an outage while it is ongoing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OpenOutage {
     /// When the first failed attempt was sent.
     pub from: Offset,
-    /// When the first answer after the last failure arrived.
+    /// When the first response after the last failure arrived.
     pub back: Option<Offset>,
     /// The number of failed attempts.
     pub failed: usize,
 }
 
-/// What a sample has changed.
+/// A change in the availability of a stream.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Edge {
-    /// An outage began with it.
+    /// The sample is the first failure of an outage.
     Began,
     /// This outage is over.
     Ended(OpenOutage),
@@ -34,24 +34,25 @@ pub struct OutageDetector {
 }
 
 impl OutageDetector {
-    /// An outage ends when the stream has answered for `calm`; by default, with the first answer.
+    /// Creates a detector that closes an outage once the stream has succeeded for `calm`. The default
+    /// detector closes it at the first response.
     pub fn new(calm: Duration) -> OutageDetector {
         OutageDetector { calm, ..OutageDetector::default() }
     }
 
-    /// The outage that has not ended.
+    /// The ongoing outage, if any.
     pub fn open(&self) -> Option<OpenOutage> {
         self.open
     }
 
-    /// When the latest attempt that has an answer was sent.
+    /// When the latest successful attempt was sent.
     pub fn last_answered(&self) -> Option<Offset> {
         self.last_answered
     }
 
-    /// Adds a sample. One that recoup itself lost changes nothing.
+    /// Adds a sample. Ignores samples that recoup could not measure.
     pub fn push(&mut self, sample: &Sample) -> Option<Edge> {
-        // A later attempt may have been answered while this one hung.
+        // A later attempt may have succeeded while this attempt hung.
         let is_overtaken = Some(sample.sent) < self.last_answered;
         match (&sample.failure, &mut self.open) {
             (Some(failure), _) if failure.class == FailureClass::Observer => None,

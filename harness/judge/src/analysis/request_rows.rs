@@ -1,4 +1,4 @@
-//! The clients' requests as rows of the timeline.
+//! Turns the API requests of proxied clients into rows of the report's timeline.
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
@@ -6,12 +6,15 @@ use recoup_model::result::{RequestOutcome, RequestRow, RequestSpan};
 
 use super::timeline::Timeline;
 
-/// A controller-manager has over a hundred kinds of requests. Beyond this number, they share two rows.
+/// The maximum number of request types per client that have their own row. The rest share two rows, because
+/// kube-controller-manager alone sends over a hundred types.
 const KINDS: usize = 6;
-/// Spans of one outcome are merged if they are closer than this share of the experiment.
+/// Spans with the same outcome are merged if they are closer than the experiment's duration divided by this
+/// number.
 const CLOSE: u32 = 400;
 
-/// For each instance, the kinds of requests that were hit, failed or are frequent, and then the others.
+/// Builds the rows of each client instance. Request types that a rule matched, that failed or that are
+/// frequent have their own rows.
 pub(crate) fn request_rows(timeline: &Timeline) -> Vec<RequestRow> {
     let start = timeline.started();
     let end = timeline.ended();
@@ -56,7 +59,7 @@ pub(crate) fn request_rows(timeline: &Timeline) -> Vec<RequestRow> {
     rows
 }
 
-/// The worst outcome comes last, so that it is drawn over the others.
+/// Merges nearby spans. The worst outcome comes last, so that it is drawn on top.
 fn merged(mut spans: Vec<RequestSpan>, close: Duration) -> Vec<RequestSpan> {
     spans.sort_by_key(|span| (span.outcome, span.from));
     spans.dedup_by(|next, last| {

@@ -1,4 +1,4 @@
-//! The requests of the clients behind the proxy.
+//! The API requests of the clients that connect through recoup's proxy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,21 +10,21 @@ use recoup_model::{
     time::Offset,
 };
 
-/// What the record says about requests.
+/// The recorded requests, and the matches of the proxy's fault rules.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Requests {
-    /// Each request with the time of its answer, in that order.
+    /// Each request with the time of its response, sorted by that time.
     pub(crate) exchanges: Vec<(Offset, Exchange)>,
     pub(crate) hits: Vec<(Offset, RuleHit)>,
-    /// The first hit of each exchange, and its step.
+    /// By exchange ID: when a rule first matched the exchange, and the rule's step number.
     pub(crate) hit: BTreeMap<u64, (Offset, u32)>,
-    /// The end of each watch that has ended.
+    /// By exchange ID: when a watch was closed, and by whom.
     pub(crate) ends: BTreeMap<u64, (Offset, EndedBy)>,
-    /// The steps whose rule is over.
+    /// The steps whose rule has finished.
     pub(crate) over: BTreeSet<u32>,
-    /// There were more requests than a record takes.
+    /// Whether the clients sent more requests than the record can hold.
     pub(crate) has_overflowed: bool,
-    /// The nodes whose relay has ended too early.
+    /// The nodes whose relay exited prematurely.
     pub(crate) lost_relays: Vec<String>,
     /// The logs that were searched for panics.
     pub(crate) logs: Vec<ClientLog>,
@@ -50,13 +50,14 @@ impl Requests {
         }
     }
 
-    /// True if a rule has ended without a hit.
+    /// Whether a rule finished without matching any request.
     pub(crate) fn has_missed_rule(&self) -> bool {
         self.over.iter().any(|step| self.hits.iter().all(|(_, hit)| hit.step != *step))
     }
 }
 
-/// The kinds of these requests with their numbers, the most frequent first, as in `patch endpoints (3), watch pods`.
+/// Lists the request types with their counts, most frequent first. For example, `patch endpoints (3), watch
+/// pods`.
 pub fn describe_kinds<'e>(exchanges: impl Iterator<Item = &'e Exchange>) -> String {
     const MOST: usize = 12;
     let mut counts: BTreeMap<String, usize> = BTreeMap::new();
@@ -66,6 +67,6 @@ pub fn describe_kinds<'e>(exchanges: impl Iterator<Item = &'e Exchange>) -> Stri
     let word = |(kind, count): &(String, usize)| {
         if *count == 1 { kind.clone() } else { format!("{kind} ({count})") }
     };
-    let more = (counts.len() > MOST).then(|| format!("and {} more kinds", counts.len() - MOST));
+    let more = (counts.len() > MOST).then(|| format!("and {} more request types", counts.len() - MOST));
     counts.iter().take(MOST).map(word).chain(more).collect::<Vec<_>>().join(", ")
 }

@@ -19,34 +19,36 @@ use super::{
 pub struct Series {
     /// The stream.
     pub stream: Stream,
-    /// Its attempts.
+    /// The attempts of the stream.
     pub attempts: Vec<Attempt>,
     last: Option<Arc<Observed>>,
 }
 
 impl Series {
-    /// A stream without attempts.
+    /// Creates a series without attempts.
     pub fn new(stream: Stream) -> Series {
         Series { stream, attempts: Vec::new(), last: None }
     }
 
-    /// The attempts of several streams as one, which fails only while all of them do. It has the rate of the first.
+    /// Merges several series into one that has an outage only while all of them fail. The result has the rate
+    /// of the first series.
     pub(crate) fn merged(all: &[&Series]) -> Option<Series> {
         let mut attempts: Vec<Attempt> = all.iter().flat_map(|series| series.attempts.clone()).collect();
         attempts.sort_by_key(|attempt| attempt.sent);
         Some(Series { attempts, ..Series::new(all.first()?.stream.clone()) })
     }
 
-    /// When the last attempt was sent that had enough time for an answer before the end of observation.
+    /// The latest send time that leaves a full timeout before observation stops at `end`.
     pub(crate) fn last_awaited(&self, end: Offset) -> Offset {
         end.minus(self.stream.rate.timeout.0)
     }
 
-    /// Adds an attempt. Samples are recorded when they end, which is not the order in which they were sent.
+    /// Adds an attempt. Samples are recorded on completion, so they may arrive in a different order than they
+    /// were sent.
     pub fn push(&mut self, sample: &Sample, stalls: &mut Stalls) {
         let outcome = match &sample.failure {
             Some(Failure { class: FailureClass::Observer, .. }) => Outcome::Lost,
-            // A failed reading of metrics is missing data. Other probes show whether the component is down.
+            // A failed scrape is only missing data. Other probes show whether the component is down.
             Some(_) if matches!(self.stream.observation, Observation::Metrics { .. }) => Outcome::Lost,
             Some(failure) => Outcome::Bad(failure.class),
             None => {
@@ -73,7 +75,8 @@ impl Series {
         self.attempts.insert(at, attempt);
     }
 
-    /// Applies a stall to earlier attempts: it may be recorded after those that it delayed.
+    /// Applies a stall to earlier attempts, because a stall may be recorded after the attempts that it
+    /// delayed.
     pub(super) fn apply_again(&mut self, since: Offset, stalls: &mut Stalls) {
         let longest = self.stream.rate.timeout.0 * 2;
         let recent = self.attempts.iter_mut().rev().take_while(|one| one.sent.plus(longest) >= since);

@@ -26,7 +26,7 @@ pub(crate) fn state_rows(timeline: &Timeline) -> Vec<StateRow> {
     for (name, series) in leases(timeline).chain(declared_leases(timeline)) {
         let holders = lease_holders(series);
         if series.stream.name.starts_with("lease/apiserver-") {
-            // An API server that starts again holds the same Lease with another random id.
+            // A restarted API server holds the same Lease with a new random ID.
             let instance = |holder: &str| holder.rsplit(['_', '-']).next().unwrap_or_default().to_owned();
             let values = holders.map(|(_, done, holder)| (done, instance(holder)));
             rows.push(state_row(&format!("instance of {name}"), values.collect()));
@@ -76,7 +76,7 @@ pub(crate) fn state_rows(timeline: &Timeline) -> Vec<StateRow> {
     rows
 }
 
-/// A row for each pod of the application, with gaps where the API did not answer.
+/// A row for each pod of the application, with gaps where the API did not respond.
 fn application_pods(timeline: &Timeline) -> Vec<StateRow> {
     let history = &timeline.application;
     let started = timeline.started();
@@ -108,7 +108,7 @@ fn condition(state: Option<&NodeState>) -> String {
     }
 }
 
-/// The leader that most of the answering members follow, after each answer.
+/// After each status response, the leader that most of the responding etcd members follow.
 fn leaders(timeline: &Timeline) -> Vec<(Offset, String)> {
     let nodes = member_nodes(timeline);
     let (count, statuses) = member_statuses(timeline);
@@ -118,7 +118,7 @@ fn leaders(timeline: &Timeline) -> Vec<(Offset, String)> {
         last[status.member] = status.answer.map(|(leader, _)| leader);
         let mut votes: BTreeMap<Option<&str>, usize> = BTreeMap::new();
         last.iter().flatten().for_each(|vote| *votes.entry(*vote).or_default() += 1);
-        // Any leader takes precedence over none, which a member reports while it waits.
+        // A member reports no leader while it waits for an election, so any reported leader takes precedence.
         let leader = votes.into_iter().max_by_key(|(leader, votes)| (leader.is_some(), *votes));
         values.extend(leader.map(|(leader, _)| {
             let name = leader.map_or("nobody", |id| member_node(&nodes, id));

@@ -10,10 +10,10 @@ use recoup_model::{
 
 use super::timeline::{BoundedTime, MilestoneOutcome, Series, Timeline, answers};
 
-/// When an answer was requested, when it arrived, and what it says.
+/// When a request was sent, when its response arrived, and the content of the response.
 pub(crate) type Answer<T> = (Offset, Offset, T);
 
-/// The streams that ask for the Leases of the control plane, with the Leases' names.
+/// The streams that read the Leases of the control plane, with the Lease names.
 pub(crate) fn leases(timeline: &Timeline) -> impl Iterator<Item = (&str, &Series)> {
     timeline.series.iter().filter_map(|series| match &series.stream.observation {
         Observation::Lease { name } => Some((name.as_str(), series)),
@@ -21,7 +21,7 @@ pub(crate) fn leases(timeline: &Timeline) -> impl Iterator<Item = (&str, &Series
     })
 }
 
-/// The declared streams that ask for Leases, with their names.
+/// The streams that the suite declares to read Leases, with the stream names.
 pub(crate) fn declared_leases(timeline: &Timeline) -> impl Iterator<Item = (&str, &Series)> {
     let named = timeline.series.iter().map(|series| (series.stream.name.as_str(), series));
     named.filter(|(name, _)| timeline.plan.lease_named(name).is_some())
@@ -35,24 +35,24 @@ pub(crate) fn lease_holders(series: &Series) -> impl DoubleEndedIterator<Item = 
     })
 }
 
-/// A time in which a Lease kept its holder and its `renewTime`.
+/// A period in which the holder and the `renewTime` of a Lease did not change.
 pub(crate) struct Renewal<'t> {
     pub(crate) holder: &'t str,
     renewed: &'t str,
-    /// When its first answer arrived.
+    /// When the first response with these values arrived.
     pub(crate) first: Offset,
-    /// When its last answer was requested.
+    /// When the last request that returned these values was sent.
     pub(crate) last: Offset,
 }
 
 impl Renewal<'_> {
-    /// For how long the Lease was certainly not renewed again.
+    /// A lower bound of the time until the next renewal.
     pub(crate) fn age(&self) -> Duration {
         self.last.since(self.first)
     }
 }
 
-/// The renewals that the answers of a Lease's stream show.
+/// Groups the responses of a Lease stream by renewal.
 pub(crate) fn renewals<'t>(answers: impl Iterator<Item = Answer<&'t Observed>>) -> Vec<Renewal<'t>> {
     let mut all: Vec<Renewal<'t>> = Vec::new();
     for (sent, done, answer) in answers {
@@ -65,7 +65,7 @@ pub(crate) fn renewals<'t>(answers: impl Iterator<Item = Answer<&'t Observed>>) 
     all
 }
 
-/// The last holder of a Lease before the fault, and all answers since then.
+/// The last holder of a Lease before the fault, and all responses since the fault.
 pub(crate) fn holders<'t>(
     timeline: &'t Timeline,
     lease: &str,
@@ -88,7 +88,7 @@ pub(crate) fn new_holder(
     Ok(first(&since, fault.low, |holder| !holder.is_empty() && *holder != before))
 }
 
-/// The streams that ask etcd's members for their status, with the members' nodes.
+/// The streams that read the status of the etcd members, with the members' nodes.
 pub(crate) fn members(timeline: &Timeline) -> impl Iterator<Item = (&str, &Series)> {
     timeline.series.iter().filter_map(|series| match &series.stream.observation {
         Observation::EtcdStatus { member } => Some((member.as_str(), series)),
@@ -108,7 +108,7 @@ pub(crate) fn member_nodes(timeline: &Timeline) -> BTreeMap<&str, &str> {
     nodes
 }
 
-/// The node of a member, or its raft id if no member answered with that id.
+/// The node of a member, or the raft ID itself if no member reported that ID.
 pub(crate) fn member_node<'t>(nodes: &BTreeMap<&'t str, &'t str>, id: &'t str) -> &'t str {
     nodes.get(id).copied().unwrap_or(id)
 }
@@ -117,7 +117,7 @@ pub(crate) struct MemberStatus<'t> {
     pub(crate) member: usize,
     pub(crate) sent: Offset,
     pub(crate) done: Offset,
-    /// Which leader it follows, if any, and the term; none if it did not answer.
+    /// The leader that the member follows, if any, and the raft term. `None` if the member did not respond.
     pub(crate) answer: Option<(Option<&'t str>, u64)>,
 }
 
@@ -158,7 +158,8 @@ pub(crate) fn leader_before<'t>(
     leader.copied().ok_or_else(|| "no raft leader was seen before the fault".to_owned())
 }
 
-/// The election of a leader in a later term. It may be the same member, if that is back within an election timeout.
+/// When etcd elected a leader in a later term. The previous leader may win again if it returns within an
+/// election timeout. See <https://etcd.io/docs/v3.5/op-guide/failures/#leader-failure>.
 pub(crate) fn new_leader(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
     let (count, statuses) = member_statuses(timeline);
     leader_before(count, &statuses, fault)?;
@@ -171,8 +172,8 @@ pub(crate) fn new_leader(timeline: &Timeline, fault: BoundedTime) -> Result<Mile
         follows[status.member] = status.answer.and_then(|(leader, term)| Some((leader?, term)));
         let leader = follows[status.member].filter(|(_, term)| *term > before);
         if leader.is_some() && follows.iter().filter(|other| **other == leader).count() * 2 > count {
-            // The true moment is when the last member of the majority followed. The earliest of these moments, for as
-            // many members as a majority has, are its lower bound.
+            // The election is complete when the last member of a majority follows the leader. The lower bound
+            // is the earliest time at which a majority could have done so.
             not_yet.sort();
             let low = not_yet.get(count / 2).copied().unwrap_or(fault.low);
             return Ok(MilestoneOutcome::At(BoundedTime { low: low.min(status.done), at: status.done }));
@@ -210,7 +211,8 @@ pub(crate) fn no_leader(timeline: &Timeline, fault: BoundedTime) -> Result<Miles
     Ok(MilestoneOutcome::NotSeen(period))
 }
 
-/// When the failed target members were back and had applied the entries that the others had applied.
+/// When the failed etcd members on the target nodes had recovered and reached the applied index of the other
+/// members.
 pub(crate) fn caught_up(
     timeline: &Timeline,
     fault: BoundedTime,
@@ -250,7 +252,7 @@ pub(crate) fn caught_up(
     Ok(latest.map_or(unseen, MilestoneOutcome::At))
 }
 
-/// All lists of one kind.
+/// All lists that the stream of `observation` returned.
 fn lists<'t, T>(
     timeline: &'t Timeline,
     observation: &Observation,
@@ -282,7 +284,8 @@ pub(crate) fn container_lists(timeline: &Timeline) -> Vec<Answer<&[ContainerStat
     })
 }
 
-/// The first answer after a moment for which the condition holds; the answer before it gives the lower bound.
+/// The time of the first response since `after` that meets the condition. The previous response is the lower
+/// bound.
 fn first<T>(answers: &[Answer<T>], after: Offset, holds: impl Fn(&T) -> bool) -> MilestoneOutcome {
     let mut low = after;
     for (sent, done, answer) in answers.iter().filter(|(_, done, _)| *done > after) {
@@ -318,7 +321,7 @@ pub(crate) fn ready_again(timeline: &Timeline, fault: BoundedTime, targets: &[St
     })
 }
 
-/// The workload's pods in the last list before the fault.
+/// The canary pods in the last list before the fault.
 pub(crate) fn pods_before(timeline: &Timeline, fault: BoundedTime) -> Result<&[PodState], String> {
     let lists = pod_lists(timeline);
     let last = lists.iter().rfind(|(_, done, _)| *done <= fault.low).map(|(.., pods)| *pods);
@@ -341,13 +344,13 @@ pub(crate) fn evicted(
     }))
 }
 
-/// When the pods were replaced that the step `from` or a later one has taken away.
+/// When the pods that step `from` or a later step removed had been replaced.
 pub(crate) fn replaced(
     timeline: &Timeline,
     fault: BoundedTime,
     from: u32,
 ) -> Result<MilestoneOutcome, String> {
-    // The step itself waits for the replacement of killed pods, which need not be the workload's.
+    // A step that kills pods records their replacement itself, because they may not be canary pods.
     let killed =
         timeline.faults().find(|(n, step, _)| *n >= from && step.has(|effect| *effect == Effect::PodsEnd));
     if let Some((.., trace)) = killed {

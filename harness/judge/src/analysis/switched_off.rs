@@ -1,4 +1,5 @@
-//! Declared streams from a worker that a fault has frozen or switched off: they say nothing about what they request.
+//! Handles declared streams that are sent from a frozen or powered-off worker node. Failures of such a stream
+//! say nothing about its destination.
 
 use std::time::Duration;
 
@@ -22,14 +23,15 @@ fn sender(series: &Series) -> Option<(&str, &str)> {
     }
 }
 
-/// A time in which a node was frozen or switched off.
+/// A period in which a node was frozen or powered off.
 pub(crate) struct Stop<'t> {
     pub(super) node: &'t str,
     pub(super) started: Offset,
     pub(super) undone: Option<Offset>,
 }
 
-/// The sample as a lost one, if its worker was off or had not yet got a first answer since.
+/// Returns the sample marked as lost if its worker node was down, or had not yet received a response since it
+/// started again.
 pub(super) fn as_lost<'t>(
     series: &Series,
     stops: impl Iterator<Item = Stop<'t>>,
@@ -48,7 +50,8 @@ pub(super) fn as_lost<'t>(
         })
     });
     is_off.then(|| {
-        let failure = Some(Failure::new(FailureClass::Observer, "its worker is off"));
+        let failure =
+            Some(Failure::new(FailureClass::Observer, "the worker node that sends the request is down"));
         Sample { failure, ..sample.clone() }
     })
 }
@@ -62,16 +65,20 @@ fn is_replaced(all: &[Series], stops: &[Stop<'_>], series: &Series) -> bool {
     })
 }
 
-/// True if a pattern for all workers leaves out this stream. One that names its worker, as `@target` does, has it.
+/// Whether a pattern for all worker nodes skips this stream. A pattern that selects a specific node, such as
+/// `@target`, never skips it.
 pub(super) fn is_left_out(all: &[Series], stops: &[Stop<'_>], pattern: &Pattern, series: &Series) -> bool {
     pattern.0.split_once('/').is_none_or(|(_, node)| node == "*") && is_replaced(all, stops, series)
 }
 
-/// A note on the streams that patterns for all workers leave out.
+/// A note that lists the streams that patterns for all worker nodes skip.
 pub(crate) fn describe(all: &[Series], stops: &[Stop<'_>]) -> Option<String> {
     let left_out = all.iter().filter(|series| is_replaced(all, stops, series));
     let names: Vec<&str> = left_out.map(|series| series.stream.name.as_str()).collect();
     (!names.is_empty()).then(|| {
-        format!("a fault stopped the worker of {}, so `*` stands for the other workers", names.join(", "))
+        format!(
+            "a fault stopped the worker node that sends {}, so `*` matches only the other worker nodes",
+            names.join(", ")
+        )
     })
 }

@@ -36,28 +36,28 @@ use super::{
 
 pub use super::series::Series;
 
-/// The answers of a series: when each was requested, when it arrived, and what it says.
+/// The responses of a series, each as its request time, response time and content.
 pub(crate) fn answers(series: &Series) -> impl DoubleEndedIterator<Item = (Offset, Offset, &Observed)> {
     series.attempts.iter().filter_map(|a| a.answer().map(|answer| (a.sent, a.done, answer)))
 }
 
-/// A moment with a lower bound.
+/// A point in time that is known only within bounds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct BoundedTime {
-    /// The true moment is not earlier.
+    /// The lower bound.
     pub(crate) low: Offset,
-    /// The upper bound: the moment at which the record shows it.
+    /// The upper bound, which is when recoup observed the event.
     pub(crate) at: Offset,
 }
 
-/// Whether a milestone happened.
+/// Whether and when a milestone was reached.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(crate) enum MilestoneOutcome {
-    /// It happened at this moment.
+    /// The milestone was reached at this time.
     At(BoundedTime),
-    /// It had not happened when observation ended.
+    /// The milestone had not been reached when observation ended.
     Never,
-    /// There was no outage, or one shorter than this.
+    /// No outage was observed. An outage shorter than this duration could have been missed.
     NotSeen(Duration),
 }
 
@@ -67,8 +67,8 @@ pub(crate) struct Injection {
     pub(crate) node: String,
     /// Just before the action.
     pub(crate) began: Offset,
-    /// When it had taken effect: just after the action, but an operation of the vendor has effects while it is carried
-    /// out.
+    /// When the action took effect. This equals `done`, except for a vendor operation, which has
+    /// effects from its start.
     pub(crate) ended: Offset,
     /// Just after the action.
     pub(crate) done: Offset,
@@ -76,53 +76,54 @@ pub(crate) struct Injection {
     pub(crate) processes: Vec<ProcessId>,
 }
 
-/// The answer to a request to delete or evict pods.
+/// The response to a request to delete or evict pods.
 #[derive(Clone, Debug)]
 pub(crate) struct DeletionAnswer {
-    /// From the request to the answer.
+    /// The times of the request and the response.
     pub(crate) time: BoundedTime,
     pub(crate) refused: Option<Failure>,
 }
 
-/// A step as it was carried out.
+/// The recorded execution of a step.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Trace {
     pub(crate) description: String,
     pub(crate) targets: Vec<String>,
     pub(crate) started: Offset,
     pub(crate) injected: Vec<Injection>,
-    /// The node, the check, whether it succeeded, and what was seen.
+    /// The checks that the fault took effect, each as the node, the expectation, whether it held, and the
+    /// observed state.
     pub(crate) evidence: Vec<(String, String, bool, String)>,
-    /// The failed checks among them that are about how the cluster has come through a procedure.
+    /// The failed checks in `evidence` that test the cluster's state after a maintenance procedure.
     pub(crate) missed_outcomes: Vec<String>,
-    /// Processes that restarted: the node, and between which moments.
+    /// The node and the time of each process restart.
     pub(crate) returns: Vec<(String, BoundedTime)>,
-    /// Undos: the node, and the moments just before and just after.
+    /// The node, start and end of each undo.
     pub(crate) undone: Vec<(String, Offset, Offset)>,
     /// The component's processes at the end, by node.
     pub(crate) processes_after: Vec<(String, Vec<ProcessState>)>,
-    /// The answers to its requests to delete or evict pods, by these pods.
+    /// The responses to the step's deletion or eviction requests, by the pods in the request.
     pub(crate) deletions: BTreeMap<Vec<String>, Vec<DeletionAnswer>>,
     /// When killed pods had been replaced.
     pub(crate) replaced: Option<BoundedTime>,
-    /// When evicted or deleted pods had ended; none while that is open.
+    /// When the evicted or deleted pods had terminated. `None` while recoup still waits for them.
     pub(crate) gone: Option<MilestoneOutcome>,
     /// The number of seconds that a request load ran, if it ended early.
     pub(crate) seconds: Option<usize>,
-    /// When a restore's snapshot was taken.
+    /// When the snapshot for an etcd restore was taken.
     pub(crate) saved: Option<BoundedTime>,
-    /// A moment at which every member was stopped for that restore.
+    /// A time at which every etcd member was stopped for the restore.
     pub(crate) restored: Option<Offset>,
 }
 
 impl Trace {
-    /// Its target nodes, or an empty name if it has none.
+    /// The step's target nodes, or a single empty name if the step has none.
     fn sites(&self) -> Vec<String> {
         if self.targets.is_empty() { vec![String::new()] } else { self.targets.clone() }
     }
 }
 
-/// The highest number of a write, by stream and slot.
+/// The highest sequence number that was read back, by stream and slot.
 type ReadBack = BTreeMap<String, BTreeMap<u64, u64>>;
 
 /// The records of one experiment.
@@ -143,36 +144,39 @@ pub struct Timeline {
     pub series: Vec<Series>,
     pub(crate) phases: BTreeMap<Phase, Offset>,
     pub(crate) steps: BTreeMap<u32, Trace>,
-    /// Health problems before the fault; none if the health was not checked.
+    /// Health problems before the fault, or `None` if health was not checked.
     pub(crate) before: Option<Vec<String>>,
-    /// Health problems after the undo; none if the health was not checked.
+    /// Health problems after the undo, or `None` if health was not checked.
     pub(crate) after: Option<Vec<String>>,
     pub(crate) notes: Vec<String>,
     /// The remarks of a game day.
     pub(crate) remarks: Vec<(Offset, RemarkKind, String)>,
-    /// The seconds of each step's request load, in order.
+    /// The per-second statistics of each step's request load, in order.
     pub(crate) loads: BTreeMap<u32, Vec<Slice>>,
-    /// For each new Service that was measured: when that was over, the number of others, and the times by node.
+    /// For each new Service: when its measurement finished, the number of other Services, and the time until
+    /// each node could reach it.
     pub(crate) services: Vec<(Offset, u32, BTreeMap<String, RouteTime>)>,
-    /// The first Service that no longer answered: its number, the number of Services, and the nodes.
+    /// The first Service that stopped responding: its number, the total number of Services, and the affected
+    /// nodes.
     pub(crate) lost_service: Option<(u32, u32, Vec<String>)>,
     /// The requests of a `slowRequests` step.
     pub(crate) slow_requests: Option<SlowRequests>,
     /// Readings of kube-proxy by node: the time and the number of Services.
     pub(crate) proxies: Vec<(Offset, u32, BTreeMap<String, ProxyWork>)>,
-    /// Readings of the CPU usage of the nodes' machine.
+    /// Readings of the CPU usage of the host that runs the nodes.
     pub(crate) processors: Vec<(Offset, Processors)>,
-    /// Times in which recoup itself was stalled.
+    /// The stalls of the recoup process.
     pub(crate) stalls: Stalls,
     /// The writes that were read back, by API server or etcd member.
     pub(crate) read_backs: BTreeMap<String, Result<ReadBack, Failure>>,
-    /// The hashes of the members' data afterwards, by node.
+    /// The hash of each etcd member's data after the experiment, by node.
     pub(crate) hashes: Option<Hashes>,
     /// The events of each watcher, by the API server that it uses.
     pub(crate) watched: BTreeMap<String, Vec<(Offset, WatchEvent)>>,
-    /// Writes of lease-holding components, and why some may be missing.
+    /// The writes of leader-elected components from the audit logs, and the error if some logs could not be
+    /// read.
     pub(crate) acted: Option<(Vec<ComponentWrite>, Option<Failure>)>,
-    /// By Lease: for how long a holder may continue after it was frozen, if recorded.
+    /// By Lease: how long a frozen leader may keep writing after it resumes, if recorded.
     pub(crate) grace: BTreeMap<String, Span>,
     pub(crate) snapshots: leftovers::ByNode,
     /// The containers before the baseline and after the undo, if they were listed.
@@ -183,19 +187,20 @@ pub struct Timeline {
     pub(crate) requests: Requests,
     /// The objects that exercises have listed.
     pub(crate) exercises: Exercises,
-    /// The exercises that a webhook has kept from an action: from when until when, and the API's answer.
+    /// By step: when a webhook began and stopped blocking an action of an exercise, and the API server's
+    /// error.
     pub(crate) blocked: BTreeMap<u32, (Offset, Offset, String)>,
-    /// The objects of the assertions `unchanged` before the first step.
+    /// The objects that `unchanged` assertions select, before the first step.
     pub(crate) objects_before: Option<Listing>,
-    /// The same at the end.
+    /// The objects that `unchanged` assertions select, at the end of the experiment.
     pub(crate) objects_after: Option<Listing>,
-    /// The pods whose containers a fault has signalled, or whose requests it has hit.
+    /// The pods whose containers received a signal from a fault, or whose requests a rule matched.
     pub(crate) signalled: Vec<String>,
     /// The `waitFor` step that reached its time limit. The plan has no steps after it.
     pub(crate) expired_wait: Option<u32>,
-    /// What the cluster lacks for the experiment.
+    /// The requirement of the experiment that the cluster does not meet.
     pub(crate) unmet: Option<String>,
-    /// By the stream's name: the attempts with a request that was sent once more.
+    /// The number of attempts whose request was resent, by stream name.
     pub(crate) resent: BTreeMap<String, u64>,
     /// Why recoup aborted the experiment.
     pub(crate) aborted: Option<String>,
@@ -204,7 +209,7 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// An experiment without records.
+    /// Creates a timeline without records.
     pub fn new(plan: &ResolvedPlan, fingerprint: &Fingerprint) -> Timeline {
         Timeline {
             plan: plan.clone(),
@@ -219,7 +224,7 @@ impl Timeline {
         }
     }
 
-    /// Adds a record; records about the whole run are ignored.
+    /// Adds a record. Ignores records that belong to the run rather than the experiment.
     pub fn push(&mut self, record: &Record) {
         let at = record.at;
         self.span = (self.span.0.min(at), self.span.1.max(at));
@@ -244,7 +249,7 @@ impl Timeline {
             Event::RequirementUnmet { reason } => self.unmet = Some(reason.clone()),
             Event::PhaseStarted { phase } => {
                 let started = self.phases.entry(*phase).or_insert(at);
-                // A baseline without a steady state starts again: the last one counts.
+                // recoup restarts a baseline that shows no steady state. Only the last baseline counts.
                 if *phase == Phase::Baseline {
                     *started = at;
                 }
@@ -409,7 +414,8 @@ impl Timeline {
         self.plan.steps.get((step as usize).wrapping_sub(1)).is_some_and(|step| step.duration().is_some())
     }
 
-    /// A rule with a duration is injected with its first hit, and one without with each.
+    /// Records a match of a rule. For a rule with a duration, only the first match counts as an injection.
+    /// For other rules, every match does.
     fn add_hit(&mut self, hit: &RuleHit, at: Offset) {
         if !hit.by.namespace.is_empty() && !self.signalled.contains(&hit.by.name) {
             self.signalled.push(hit.by.name.clone());
@@ -426,7 +432,7 @@ impl Timeline {
         self.steps.entry(step).or_default()
     }
 
-    /// True if a fault is an operation of the cluster's vendor.
+    /// Whether any fault is a vendor operation.
     pub(crate) fn has_operation(&self) -> bool {
         self.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::Operation))
     }
@@ -437,7 +443,7 @@ impl Timeline {
         numbered.filter(|(_, step)| step.is_fault()).map(|(n, step)| (n, step, self.steps.get(&n)))
     }
 
-    /// Each time that a fault froze a node or switched it off.
+    /// The periods in which a fault froze or powered off a node.
     pub(crate) fn stops(&self) -> impl Iterator<Item = Stop<'_>> {
         let stops = |effect: &Effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops);
         let traces = self.faults().filter_map(move |(_, step, trace)| trace.filter(|_| step.has(stops)));
@@ -449,7 +455,7 @@ impl Timeline {
         })
     }
 
-    /// The steps from which times are measured. Request load during another fault is only background.
+    /// The steps from which times are measured. A request load that accompanies another fault is excluded.
     fn decisive(&self) -> impl Iterator<Item = (&Step, Option<&Trace>)> {
         let steps = &self.plan.steps;
         self.faults().filter(|(_, step, _)| counts(steps, step)).map(|(_, step, trace)| (step, trace))
@@ -460,7 +466,7 @@ impl Timeline {
         self.targets_from(1)
     }
 
-    /// The nodes that faults were injected into by that step and later ones.
+    /// The nodes that `step` and later steps injected faults into.
     pub(crate) fn targets_from(&self, step: u32) -> Vec<String> {
         let traces = self.faults().filter(|(n, ..)| *n >= step).filter_map(|(_, _, trace)| trace);
         let mut all: Vec<String> = traces.flat_map(|trace| trace.targets.clone()).collect();
@@ -474,7 +480,8 @@ impl Timeline {
         self.matching_from(pattern, 1)
     }
 
-    /// The series that match if `@target` is a node that this step or a later one hits. `@others` are hit by no step.
+    /// The series that match `pattern`, where `@target` means the nodes that `step` or a later step targets,
+    /// and `@others` means the nodes that no step targets.
     pub(crate) fn matching_from(&self, pattern: &Pattern, step: u32) -> Vec<&Series> {
         let hit = self.targets();
         let targets = self.targets_from(step);
@@ -501,11 +508,12 @@ impl Timeline {
         if matching.is_empty() { Err(missing()) } else { Ok(matching) }
     }
 
-    /// True if the pattern selects requests of recoup's pods on the nodes, and there are none because recoup could not reach
-    /// these pods. A suite cannot name the streams of a probe that is off.
+    /// Whether the pattern selects streams of recoup's prober pods, and these streams are missing because
+    /// recoup could not reach the pods. A disabled probe cannot be the cause, because a suite cannot refer to
+    /// its streams.
     pub(crate) fn out_of_reach(&self, pattern: &Pattern) -> bool {
         let from_nodes = |series: &Series| prober_node(&series.stream.observation).is_some();
-        // `recoup observe` has no steps, and its budgets may name anything.
+        // `recoup observe` has no steps, and its budgets may refer to any stream.
         !self.plan.steps.is_empty() && pattern.is_from_nodes() && !self.series.iter().any(from_nodes)
     }
 
@@ -516,13 +524,13 @@ impl Timeline {
         Some(BoundedTime { low: first.began, at: first.ended })
     }
 
-    /// The first injection of the step with that number.
+    /// The first injection of `step`.
     pub(crate) fn injection_of(&self, step: u32) -> Option<BoundedTime> {
         let first = self.steps.get(&step)?.injected.iter().min_by_key(|injection| injection.began)?;
         Some(BoundedTime { low: first.began, at: first.ended })
     }
 
-    /// The beginning of an observation that breaks nothing; none for an experiment.
+    /// The start of observation if the plan has no faults, and otherwise `None`.
     pub(crate) fn observation(&self) -> Option<BoundedTime> {
         let from = self.started();
         let breaks_nothing = !self.plan.steps.iter().any(Step::is_fault);
@@ -544,15 +552,15 @@ impl Timeline {
         self.decisive().any(|(step, _)| step.duration().is_some())
     }
 
-    /// The start of the first undo; an error if there was none.
+    /// The start of the first undo. Returns an error if no undo was recorded.
     pub(crate) fn first_undo(&self) -> Result<Offset, String> {
         let faults = self.decisive().filter_map(|(_, trace)| trace);
         let first = faults.flat_map(|trace| &trace.undone).map(|(_, began, _)| *began).min();
         first.ok_or_else(|| "the fault's duration is not recorded".to_owned())
     }
 
-    /// The last undo, or the last injection of faults without one; none until all faults were injected and rolled
-    /// back.
+    /// When the last fault was over: at its undo, or at its injection if it needs no undo. `None` until all
+    /// faults were injected and undone.
     pub(crate) fn undo(&self) -> Option<BoundedTime> {
         let undos = self.decisive().map(|(step, trace)| {
             let trace = trace?;

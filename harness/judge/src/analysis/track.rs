@@ -73,7 +73,7 @@ impl Object<'_, Pod> {
         self.ready && self.is_active()
     }
 
-    /// The UID that the pod's containers know.
+    /// The pod UID that the containers see. For a static pod, it differs from the UID of the mirror pod.
     pub(crate) fn runtime_uid(&self) -> &str {
         self.mirror_of.as_ref().unwrap_or(&self.meta.uid)
     }

@@ -1,4 +1,5 @@
-//! The time before, during and after the fault, and the response times in each.
+//! Splits an experiment into the windows before, during and after the fault, and computes the response times
+//! in each.
 
 use std::time::Duration;
 
@@ -19,10 +20,13 @@ use super::{
 
 /// The windows of the experiment, in order.
 ///
-/// `before` is the baseline. `during` lasts from the last injection of a fault with an undo to the first undo after
-/// it. If no fault has an undo (a KILL), it lasts from the first injection until the last milestone has happened and the
-/// last outage is over, and at least for the window of stability. `after` starts one window of stability after the last
-/// undo, not before the end of `during`, and lasts until the end of observation.
+/// - `before` is the baseline.
+/// - `during` extends from the last injection of a fault that has an undo to the next undo.
+/// - `after` extends from one stability window after the last undo to the end of observation. It never
+///   overlaps `during`.
+///
+/// If no fault has an undo (for example SIGKILL), `during` extends from the first injection until the last
+/// milestone is reached and the last outage is over. It is then at least one stability window long.
 pub(crate) fn windows(timeline: &Timeline) -> Vec<WindowSpan> {
     let from = timeline.started();
     let to = timeline.baseline_end();
@@ -63,7 +67,7 @@ fn during(timeline: &Timeline) -> Option<(Offset, Offset)> {
 
 /// The response times of a stream in one window.
 pub(crate) fn response_times(series: &Series, span: &WindowSpan) -> WindowResult {
-    // An attempt that was due in the baseline but ended after the injection may have met the fault.
+    // The fault may have affected an attempt that was due in the baseline but completed after the injection.
     let inside = |attempt: &&Attempt| {
         attempt.due >= span.from
             && attempt.due < span.to
@@ -93,7 +97,8 @@ pub(crate) fn response_times(series: &Series, span: &WindowSpan) -> WindowResult
     }
 }
 
-/// The percentiles of sorted response times. Failed attempts count as longer than all of these and than `patience`.
+/// The percentiles of the sorted response `times`. Failed attempts count as longer than every response time
+/// and than `patience`.
 fn percentiles(times: &[Duration], failed: usize, patience: Duration) -> Vec<Percentile> {
     let beyond = times.last().copied().unwrap_or_default().max(patience);
     let answered = times.iter().map(|time| Value::Exactly(time.as_secs_f64()));

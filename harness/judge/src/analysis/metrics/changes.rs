@@ -1,4 +1,5 @@
-//! Changes of metrics during the fault: whether an operator would have noticed it.
+//! Finds the metrics that increased during the fault, which shows whether monitoring would have detected the
+//! fault.
 
 use recoup_model::{
     action::StaticPod,
@@ -15,7 +16,7 @@ use super::{
 };
 use crate::analysis::timeline::{Series, Timeline};
 
-/// A metric that grew by a smaller factor has not moved.
+/// The minimum factor by which a metric must grow to count as increased.
 const MOVED: f64 = 2.0;
 
 /// The minimum number of observations for a histogram.
@@ -27,7 +28,7 @@ const Z: f64 = 1.96;
 /// The windows of an experiment, in the order of all triples below.
 const WINDOWS: [Window; 3] = [Window::Before, Window::During, Window::After];
 
-/// Every metric of every instance that was read: those that moved first, ordered by how much they grew.
+/// Compares every scraped metric with the baseline. Increased metrics come first, ordered by their growth.
 pub(crate) fn metric_moves(timeline: &Timeline, windows: &[WindowSpan]) -> Vec<MetricMove> {
     let mut found: Vec<(f64, MetricMove)> = instances(timeline)
         .flat_map(|(component, node, series)| instance_moves(component, node, series, windows))
@@ -40,7 +41,7 @@ pub(crate) fn metric_moves(timeline: &Timeline, windows: &[WindowSpan]) -> Vec<M
     found.into_iter().map(|(_, found)| found).collect()
 }
 
-/// The metrics of one instance, each with the factor by which they are ordered.
+/// The metrics of one component instance, each with the growth factor that serves as its sort key.
 pub(crate) fn instance_moves(
     component: StaticPod,
     node: &str,
@@ -79,7 +80,7 @@ pub(crate) fn instance_moves(
     found
 }
 
-/// Rounds to a multiple of `1 / parts`: further digits are noise, and would not all survive JSON.
+/// Rounds to a multiple of `1 / parts`. Further digits are noise, and would not survive a JSON round trip.
 fn round(value: f64, parts: f64) -> f64 {
     (value * parts).round() / parts
 }
@@ -88,7 +89,7 @@ fn round(value: f64, parts: f64) -> f64 {
 struct Comparison {
     statistic: Statistic,
     values: [Option<f64>; 3],
-    /// It grew by more than it varies in the baseline.
+    /// Whether the statistic grew by more than its variation in the baseline.
     beyond: bool,
 }
 
@@ -112,8 +113,10 @@ impl Growth {
         self.events / self.seconds.max(1e-3)
     }
 
-    /// True if events are more frequent than before: by more than chance (the ratio of two Poisson rates on the logarithmic
-    /// scale), and more than between any two readings of the baseline.
+    /// Whether events are more frequent than in the baseline. Both conditions must hold:
+    ///
+    /// - The ratio of the two Poisson rates is significantly above 1, on the logarithmic scale.
+    /// - The rate exceeds the highest rate between any two readings of the baseline.
     fn beyond(self, before: Growth, floor: f64) -> bool {
         let grown = self.events - before.rate() * self.seconds;
         if grown < floor || self.rate() <= before.most {
@@ -132,8 +135,8 @@ impl<'a> InstanceReadings<'a> {
         self.windows.iter().find(|span| span.part == window)
     }
 
-    /// The intervals within a window; for the time of the fault also those that overlap it, because readings are seconds
-    /// apart.
+    /// The intervals within a window. The fault window also includes intervals that only overlap it, because
+    /// readings are seconds apart.
     fn intervals(&self, window: Window) -> impl Iterator<Item = &Interval<'a>> {
         let span = self.window(window).copied();
         self.intervals.iter().filter(move |one| {
@@ -221,7 +224,8 @@ impl<'a> InstanceReadings<'a> {
         vec![mean, Comparison { statistic: Statistic::P99, values: p99, beyond }]
     }
 
-    /// Everything that the process observed until the end of the baseline: for rare observations.
+    /// The cumulative histogram from the start of the process to the end of the baseline. It replaces the
+    /// baseline's histogram if that has too few observations.
     fn history(&self, metric: &Metric) -> Option<Histogram> {
         let end = self.window(Window::Before)?.to;
         let (_, values) = self.readings.iter().rfind(|(at, _)| *at <= end)?;
@@ -229,7 +233,8 @@ impl<'a> InstanceReadings<'a> {
     }
 }
 
-/// The ranks of an interval are computed for at most this number of observations, and scaled for more.
+/// The ranks of a confidence interval are computed for at most this many observations, and scaled up for
+/// more.
 const MANY: f64 = 20_000.0;
 
 /// The bounds of the 99th percentile's confidence interval.

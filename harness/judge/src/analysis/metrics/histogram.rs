@@ -1,4 +1,4 @@
-//! Histograms in readings of metrics.
+//! Prometheus histograms in scraped metrics.
 
 use super::readings::{Values, from_millionths};
 
@@ -11,7 +11,8 @@ pub(crate) struct Histogram {
 }
 
 impl Histogram {
-    /// The histogram of that name in a reading, as [`recoup_model::record::reading::condense`] wrote it.
+    /// Parses the histogram `name` from a reading, in the format of
+    /// [`recoup_model::record::reading::condense`].
     pub(crate) fn read(values: &Values, name: &str) -> Option<Histogram> {
         let value = |part: &str| values.get(&format!("{name}/{part}")).copied().map(from_millionths);
         let prefix = format!("{name}/le/");
@@ -23,7 +24,8 @@ impl Histogram {
         Some(Histogram { count: value("count")?, sum: value("sum")?, buckets })
     }
 
-    /// How many observations lie at or below a bound. Readings omit bounds with nothing or everything below.
+    /// The number of observations at or below `bound`. Readings omit buckets that hold none or all of the
+    /// observations.
     fn below(&self, bound: f64) -> f64 {
         match self.buckets.binary_search_by(|(known, _)| known.total_cmp(&bound)) {
             Ok(at) => self.buckets[at].1,
@@ -59,8 +61,8 @@ impl Histogram {
         (self.count >= 1.0).then(|| self.sum / self.count)
     }
 
-    /// The value of the observation with that rank, from 1, interpolated within its bucket. Beyond the last bound it is that
-    /// bound.
+    /// The value of the observation with the 1-based `rank`, interpolated within its bucket. Returns the
+    /// highest bound if the observation exceeds all buckets.
     pub(crate) fn at_rank(&self, rank: f64) -> Option<f64> {
         if self.count < 1.0 {
             return None;
@@ -95,7 +97,7 @@ mod tests {
     fn observations_between_two_readings_are_their_difference() {
         let all = [0.001, 0.002, 0.004, 0.008, 0.016];
         let buckets = |counts: [f64; 5]| -> Vec<(f64, f64)> { all.into_iter().zip(counts).collect() };
-        // Readings omit bounds with nothing or everything below.
+        // Readings omit buckets that hold none or all of the observations.
         let first = histogram(10.0, 0.02, &buckets([0.0, 0.0, 10.0, 10.0, 10.0]));
         assert_eq!(first.buckets, [(0.002, 0.0), (0.004, 10.0)]);
         let second = histogram(30.0, 0.3, &buckets([0.0, 0.0, 10.0, 20.0, 30.0]));

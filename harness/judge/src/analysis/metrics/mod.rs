@@ -1,7 +1,7 @@
-//! The components' own metrics: readings, and which metrics moved during the fault.
+//! Analyses the Prometheus metrics of the control plane components. A *reading* is one scrape of one
+//! instance.
 //!
-//! Counters and histograms are recorded as they are. What happened between two readings is their difference, so a missing
-//! reading loses no event.
+//! Counters and histograms are recorded as cumulative values, so a missing reading loses no event.
 
 pub(crate) mod changes;
 pub(crate) mod histogram;

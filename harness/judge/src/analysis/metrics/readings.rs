@@ -16,11 +16,13 @@ use crate::analysis::timeline::{Series, Timeline, answers};
 /// The values of one reading, in millionths.
 pub(crate) type Values = BTreeMap<String, i64>;
 
-/// A process calculates its start time from the machine's clock, at each reading and partly in whole seconds. If that clock is
-/// adjusted, the time becomes earlier, or later by less than this, in microseconds.
+/// The minimum increase of a process's start time that indicates a restart, in microseconds.
+///
+/// A process recalculates its start time from the host's clock at each scrape, partly rounded to seconds. An
+/// adjustment of that clock moves the start time back, or forward by less than this.
 const ADJUSTED: i64 = 2_000_000;
 
-/// Converts a value of a reading to its own unit.
+/// Converts a value of a reading from millionths to the unit of its metric.
 pub(crate) fn from_millionths(value: i64) -> f64 {
     value as f64 / 1e6
 }
@@ -30,7 +32,7 @@ pub(crate) fn from_millionths(value: i64) -> f64 {
 pub(crate) struct Interval<'a> {
     pub(crate) from: Offset,
     pub(crate) to: Offset,
-    /// None if the process has restarted since, which resets its counters.
+    /// The earlier reading, or `None` if a restart of the process reset its counters in between.
     pub(crate) earlier: Option<&'a Values>,
     pub(crate) later: &'a Values,
 }
@@ -40,7 +42,7 @@ impl Interval<'_> {
         self.to.since(self.from).as_secs_f64()
     }
 
-    /// By how much a counter has grown; none if the later reading does not have it.
+    /// The increase of a counter, or `None` if the later reading lacks the counter.
     pub(crate) fn growth(&self, name: &str) -> Option<f64> {
         let now = from_millionths(*self.later.get(name)?);
         let before = self.earlier.and_then(|values| values.get(name)).map_or(0.0, |v| from_millionths(*v));
@@ -95,8 +97,8 @@ pub(crate) fn restarts(timeline: &Timeline) -> Vec<(StaticPod, &str, Offset)> {
 /// A reading is overdue this long after its period.
 const LATE: Duration = Duration::from_secs(1);
 
-/// True if every instance that was ever read has been read since that moment, or a reading at the full rate would be
-/// overdue.
+/// Whether every instance was scraped since `moment`. Ignores instances that were never scraped successfully,
+/// and instances whose reading would be overdue at the highest scrape rate.
 pub(crate) fn read_since(timeline: &Timeline, moment: Offset, now: Offset) -> bool {
     instances(timeline).all(|(.., series)| {
         now >= moment.plus(series.stream.shortest_period().0 + LATE)
@@ -104,7 +106,7 @@ pub(crate) fn read_since(timeline: &Timeline, moment: Offset, now: Offset) -> bo
     })
 }
 
-/// A note about instances without any reading; none if there are no such instances.
+/// A note that lists the instances that recoup could never scrape, if there are any.
 pub(crate) fn describe_silent(timeline: &Timeline) -> Option<String> {
     let mut silent: BTreeMap<StaticPod, Vec<&str>> = BTreeMap::new();
     for (component, node, series) in instances(timeline) {
@@ -115,6 +117,7 @@ pub(crate) fn describe_silent(timeline: &Timeline) -> Option<String> {
     let names =
         silent.iter().map(|(component, nodes)| format!("{} on {}", component.process(), nodes.join(", ")));
     let names = names.collect::<Vec<_>>().join("; ");
-    (!silent.is_empty())
-        .then(|| format!("no metrics could be read from {names}: whether they changed is unknown"))
+    (!silent.is_empty()).then(|| {
+        format!("recoup could not scrape the metrics of {names}, so changes in these metrics are unknown")
+    })
 }
