@@ -15,9 +15,9 @@ const RESOLUTION: Duration = Duration::from_secs(1);
 /// The differences of one convergence check.
 #[derive(Default)]
 pub(super) struct Differences<'h> {
-    /// Those that persisted beyond their time limit, at any time.
+    /// The differences that exceeded their time limit at any point.
     pub overdue: Vec<Finding<'h>>,
-    /// Those that exist at the end, and still have time.
+    /// The differences that remain at the end, but are still within their time limit.
     pub pending: Vec<Finding<'h>>,
 }
 
@@ -38,7 +38,7 @@ impl<'a, 'h> Sampler<'a, 'h> {
         Sampler { cx, rule, convergence, samples: BTreeMap::new() }
     }
 
-    /// The differences at a time, without those of objects that were not watched then.
+    /// The differences at `time`. Omits objects that recoup was not watching then.
     pub fn at(&mut self, time: Offset) -> &[Finding<'h>] {
         let Sampler { cx, rule, convergence, .. } = *self;
         self.samples.entry(time).or_insert_with(|| {

@@ -21,7 +21,9 @@ pub(super) const OPEN: Offset = Offset(u64::MAX);
 pub(super) const INFORMER_BACKOFF: Duration = Duration::from_secs(60);
 /// A node component has started and synced within this time after its fault.
 const STARTUP: Duration = Duration::from_secs(15);
-/// A leader renews its Lease every 2 s.
+/// A Lease that is not renewed for this long has no working leader. A leader renews it every 2 s; see
+/// `RetryPeriod` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>.
 const MISSED_RENEWALS: Duration = Duration::from_secs(4);
 
 /// One effect of a step, with its nodes and its interval.

@@ -18,9 +18,9 @@ use super::{
 /// How a finding relates to the known issues.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Match<'h> {
-    /// It is this issue.
+    /// The finding matches this issue.
     Known(&'h KnownIssue),
-    /// It looks like this issue, which should not affect this version.
+    /// The finding matches this issue, but the issue should not affect this Kubernetes version.
     OtherVersion(&'h KnownIssue),
     Unknown,
 }
@@ -45,7 +45,8 @@ pub(super) fn find<'h>(cx: &Context<'h>, rule: RuleName, finding: &Finding<'_>) 
     }
 }
 
-/// A node may be older than the control plane, so its own version counts for an issue that only node faults trigger.
+/// The Kubernetes version to compare with the issue. This is the kubelet's version if only node faults
+/// trigger the issue, because a node may be older than the control plane.
 fn version(cx: &Context<'_>, issue: &KnownIssue, finding: &Finding<'_>) -> Option<Version> {
     let is_of_node = |trigger: &Trigger| match trigger {
         Trigger::NodeReboot => true,

@@ -69,7 +69,8 @@ impl LiveJudge {
         let canaries = cx.tracks.iter().filter(|track| track.meta().ownership() == Ownership::Canary);
         let changed =
             canaries.filter_map(|track| Some(track.versions.last()?.at)).fold(cx.last_change, Offset::max);
-        (now.since(recovered) < AFTER_RECOVERY || now.since(changed) < QUIET)
-            .then(|| "all components must work and the state must stay correct for a few seconds".to_owned())
+        (now.since(recovered) < AFTER_RECOVERY || now.since(changed) < QUIET).then(|| {
+            "all components must be running and the objects must stay correct for a few seconds".to_owned()
+        })
     }
 }

@@ -1,4 +1,4 @@
-//! What a rule consists of, and what it may read.
+//! The definition of a rule, and the context in which rules are evaluated.
 
 use std::{ops::Deref, time::Duration};
 
@@ -23,17 +23,18 @@ pub(super) const SKEW: Duration = Duration::from_secs(3);
 pub struct Rule {
     /// The name in suites and reports.
     pub name: RuleName,
-    /// Whether Kubernetes guarantees it.
+    /// Whether Kubernetes guarantees the rule.
     pub level: Level,
-    /// The URL of the documentation on which it is based.
+    /// The URL of the documentation on which the rule is based.
     pub source: &'static str,
-    /// What must hold.
+    /// The condition that must hold.
     pub statement: &'static str,
-    /// The cases that it does not judge.
+    /// The cases that the rule does not judge.
     pub exceptions: &'static str,
-    /// The ways in which it can be violated.
+    /// The names of the ways in which the rule can be violated.
     pub symptoms: &'static [&'static str],
-    /// The resources that it compares, beginning with the one that it is about. It is suspended during their gaps.
+    /// The resources that the rule compares, starting with its main subject. The rule is suspended while a
+    /// watch of any of them is interrupted.
     pub(super) reads: &'static [Resource],
     pub(super) requires: Requires,
     pub(super) checks: &'static [Check],
@@ -63,7 +64,7 @@ pub(super) enum Check {
 
 /// Derived state must follow its source within a time limit, whenever the responsible components can work.
 pub(super) struct Convergence {
-    /// The limit in seconds. Kubernetes documents no deadlines, so it is recoup's own.
+    /// The limit in seconds. recoup chooses it, because Kubernetes documents no deadlines.
     pub within: u64,
     pub components: &'static [Process],
     /// Finds the differences at a time.
@@ -108,7 +109,8 @@ impl Rule {
         is_met && cx.tracks_of(self.reads[0]).any(|track| self.judges(cx, track) && can_check(track))
     }
 
-    /// Experiments disrupt the pods of `kube-system` on purpose, and watch them only for one rule.
+    /// Whether the rule applies to an object. Experiments disrupt the pods in `kube-system` on purpose, so
+    /// only `components-keep-running` judges them.
     pub(super) fn judges(&self, cx: &Context<'_>, track: &Track) -> bool {
         cx.is_observation()
             || (track.meta().namespace == "kube-system") == (self.name == RuleName::ComponentsKeepRunning)

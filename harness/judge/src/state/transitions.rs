@@ -1,4 +1,4 @@
-//! Describes the versions of an object for people.
+//! Describes the state transitions of an object for reports.
 
 use std::collections::BTreeSet;
 

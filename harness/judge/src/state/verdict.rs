@@ -48,7 +48,7 @@ fn is_needed(cx: &Context<'_>, target: &WatchTarget) -> bool {
     checks.strict || (cx.has_canaries() && is_own) || named.any(|rule| rule.reads.contains(&target.resource))
 }
 
-/// What recoup needs for the verdict but cannot see at a time.
+/// Describes a watch or node inspection that the verdict needs, but that is unavailable at the time `at`.
 pub(super) fn unobserved(cx: &Context<'_>, at: Offset) -> Option<String> {
     let needed = cx.gaps.iter().filter(|(target, _)| is_needed(cx, target));
     let open = needed.filter_map(|(target, gaps)| {
@@ -199,7 +199,7 @@ pub(crate) fn judge(timeline: &Timeline, contention: Option<&Contention>) -> Jud
             let row = transitions::timeline_row(&cx, alike[0].track);
             judgement.rows.extend((!judgement.rows.contains(&row)).then_some(row));
         }
-        // An observation ends at a fixed time, when a live cluster always has some changes in progress.
+        // An observation stops at a fixed time, when a live cluster always has some changes in progress.
         if let Some(open) = pending.iter().find(|one| is_enforced(&cx, rule, one) && !cx.is_observation()) {
             let object = open.track.meta().title();
             judgement.reasons.push(unknown(

@@ -15,7 +15,8 @@ pub(super) const RULE: Rule = Rule {
     control,
 };
 
-/// A leader exits when it has failed to renew its Lease for 10 s.
+/// Slightly less than the 10 s after which a leader that cannot renew its Lease exits. See `RenewDeadline` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>.
 const RENEWING: Duration = Duration::from_secs(9);
 
 fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {

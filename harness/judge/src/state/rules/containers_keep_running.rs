@@ -33,7 +33,8 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             let (symptom, what) = match old.has_startup_probe && !old.started {
                 true if was_new_at_restart(cx, before, old) => (
                     "new-container",
-                    "was killed by a repeated startup probe, because it had started just before its kubelet",
+                    "was killed by a repeated startup probe, because the container had started just before \
+                     the kubelet restarted",
                 ),
                 true => {
                     ("startup-probe-repeated", "was killed after the kubelet had run its startup probe again")

@@ -25,8 +25,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             && let Some(other) =
                 others.find(|other| !other.is_finished() && !other.is_manual && !other.is_deleting())
         {
-            let message =
-                format!("it created the Job {} while {} was unfinished", job.meta.name, other.meta.name);
+            let message = format!(
+                "the CronJob created Job {} while Job {} was unfinished",
+                job.meta.name, other.meta.name
+            );
             found.push(Finding { at: job.at, ..cron_job.finding("concurrent", message) });
         }
     }

@@ -121,12 +121,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                 && !cx.all(Resource::EndpointSlice, slice.at).any(is_listed)
                 && cx.is_synced(Resource::Pod, &pod.meta.namespace, since, until)
             {
-                found.push(
-                    slice.finding(
-                        "dropped",
-                        format!("it dropped the pod {}, which stayed ready", pod.meta.name),
-                    ),
-                );
+                found.push(slice.finding(
+                    "dropped",
+                    format!("the EndpointSlice dropped pod {}, although the pod stayed ready", pod.meta.name),
+                ));
             }
         }
     }

@@ -12,7 +12,9 @@ pub(super) const RULE: Rule = Rule {
     requires: Requires::Nothing,
     checks: &[
         Check::Never(violations),
-        // The garbage collector looks for new kinds every 30 s, and waits for up to 30 s for their caches.
+        // The garbage collector discovers new kinds every 30 s, and waits for up to 30 s for their caches.
+        // See the call of its `Sync` method in
+        // <https://github.com/kubernetes/kubernetes/blob/master/cmd/kube-controller-manager/app/core.go>.
         Check::Converges(Convergence {
             within: 65,
             components: &[Process::KubeControllerManager],
@@ -38,9 +40,10 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             found.push(match owners.iter().any(|owner| is_recreated(cx, owner, now)) {
                 true => object.finding(
                     "owner-recreated",
-                    "it still exists, although its owner was deleted and recreated",
+                    "the object still exists, although its owner was deleted and recreated",
                 ),
-                false => object.finding("not-collected", "it still exists, although its owners are gone"),
+                false => object
+                    .finding("not-collected", "the object still exists, although its owners were deleted"),
             });
         }
     }
@@ -74,7 +77,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         {
             found.push(object.finding(
                 "collected-early",
-                format!("it was deleted, although its owner {} exists", owner.meta.title()),
+                format!("the object was deleted, although its owner {} exists", owner.meta.title()),
             ));
         }
     }

@@ -29,7 +29,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             && (before.is_complete, before.is_failed) != (job.is_complete, job.is_failed);
         if !job.is_external && (has_changed || (job.is_complete && job.is_failed)) {
             let message = format!(
-                "its conditions changed to Complete={} and Failed={}",
+                "the Job's conditions changed to Complete={} and Failed={}",
                 job.is_complete, job.is_failed
             );
             found.push(job.finding("changed", message));
@@ -50,7 +50,7 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         if (has_enough || job.is_canary()) && cx.dependents::<Pod>(job.meta, now).all(|pod| pod.is_terminal())
         {
             found.push(
-                job.finding("not-complete", "it has no running pod, and is neither Complete nor Failed"),
+                job.finding("not-complete", "the Job has no running pod, but is neither Complete nor Failed"),
             );
         }
     }

@@ -32,7 +32,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
     let mut found: Vec<Finding<'h>> = Vec::new();
     for (before, job) in cx.changes::<Job>(Resource::Job).into_iter().filter(|(_, job)| !job.is_external) {
         if job.failed < before.failed || (job.succeeded < before.succeeded && !job.is_indexed) {
-            found.push(job.finding("decreased", "one of its counters decreased"));
+            found.push(job.finding("decreased", "the Job's `status.succeeded` or `status.failed` decreased"));
         }
         let first = &job.track.versions[0];
         let pods = cx.dependent_tracks(job.meta).count() as u32;
@@ -42,7 +42,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         {
             found.push(job.finding(
                 "counted-twice",
-                format!("it counts more finished pods than the {pods} that it has had"),
+                format!("the Job's status counts more finished pods than the {pods} that the Job created"),
             ));
         }
     }
@@ -55,7 +55,10 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         if !job.is_finished() && !job.is_indexed && !job.is_external && !job.is_deleting() {
             let pods = succeeded_pods(cx, job, now);
             let finding = || {
-                job.finding("not-counted", format!("it counts {} of {pods} succeeded pods", job.succeeded))
+                job.finding(
+                    "not-counted",
+                    format!("the Job's status counts only {} of {pods} succeeded pods", job.succeeded),
+                )
             };
             found.extend(
                 (job.succeeded < pods).then(|| Finding { key: job.succeeded.to_string(), ..finding() }),

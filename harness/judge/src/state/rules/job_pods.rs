@@ -5,7 +5,7 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Expected,
     source: "https://kubernetes.io/docs/concepts/workloads/controllers/job/#handling-pod-and-container-failures",
     statement: "A Job creates no pod after it has finished or enough of its pods have succeeded. The \
-        documentation warns that the same program may start twice.",
+                Kubernetes documentation warns that the same command may sometimes start twice.",
     exceptions: "Indexed Jobs, and Jobs that another controller manages.",
     symptoms: &["extra-pod", "several-completions"],
     reads: &[Resource::Job, Resource::Pod],
@@ -23,7 +23,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         let was_finished = job.track.at::<Job>(pod.at.minus(SKEW)).is_some_and(|job| job.is_finished());
         let succeeded = super::job_counters::succeeded_pods(cx, job, pod.at);
         if was_finished || job.completions.is_some_and(|completions| succeeded >= completions) {
-            let message = format!("it created the pod {} after its work was done", pod.meta.name);
+            let message = format!("the Job created pod {} after its work was done", pod.meta.name);
             let symptom =
                 if job.completions > Some(1) && !was_finished { "several-completions" } else { "extra-pod" };
             found.push(Finding { at: pod.at, ..job.finding(symptom, message) });

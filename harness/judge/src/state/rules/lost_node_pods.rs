@@ -29,7 +29,7 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         for pod in cx.pods(now).filter(|pod| pod.node == node.meta.name && pod.is_serving()) {
             found.push(pod.finding(
                 symptom,
-                format!("it is still ready, although its node {} is unreachable", pod.node),
+                format!("the pod is still ready, although its node {} is unreachable", pod.node),
             ));
         }
     }

@@ -36,7 +36,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         {
             found.push(object.finding(
                 "pods-last",
-                format!("it was deleted with its namespace before the pod {}", pod.meta.name),
+                format!("the deletion of the namespace removed this ConfigMap before pod {}", pod.meta.name),
             ));
         }
     }
@@ -45,7 +45,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
 
 fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
     let terminating = cx.all::<()>(Resource::Namespace, now).filter(Object::is_deleting);
-    terminating.map(|namespace| namespace.finding("stuck", "it is still terminating")).collect()
+    terminating.map(|namespace| namespace.finding("stuck", "the namespace is still terminating")).collect()
 }
 
 #[cfg(test)]

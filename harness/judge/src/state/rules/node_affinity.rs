@@ -28,12 +28,15 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             continue;
         }
         let must_restart = after.with_role(ContainerRole::App).all(|app| app.restart_policy == "Always");
-        // The kubelet may overwrite its rejection with a phase that follows from the exit codes, and has no reason.
+        // The kubelet may overwrite its rejection with a status that has no `reason`, and whose phase follows
+        // from the exit codes.
         if after.reason.is_empty() && must_restart && !after.is_deleting() && has_lost_label(cx, after) {
-            found.push(after.finding("stopped", "it was stopped after its node had lost a required label"));
+            found.push(
+                after.finding("stopped", "the pod was stopped after its node had lost a required label"),
+            );
         } else if after.reason == "NodeAffinity" {
             found.push(
-                after.finding("failed", "it was running, and then failed with the reason NodeAffinity"),
+                after.finding("failed", "the pod was running, and then failed with the reason NodeAffinity"),
             );
         }
     }

@@ -34,7 +34,8 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             if pod.requests.0[index] > 0 && allocatable > 0 && requested > allocatable {
                 let percent = (requested as f64 / allocatable as f64 * 100.0).ceil();
                 let message = format!(
-                    "it was bound to {}, whose pods then requested {percent} % of its {name}",
+                    "the pod was bound to {}, whose pods then requested {percent} % of the node's \
+                     allocatable {name}",
                     pod.node
                 );
                 found.push(pod.finding("overcommitted", message));

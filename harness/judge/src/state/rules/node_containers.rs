@@ -5,8 +5,8 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Expected,
     source: "https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#container-states",
     statement: "The containers that run on a node converge to those that the API reports as running.",
-    exceptions: "Nodes that are not ready. A static pod gets another 90 s, in which its kubelet recreates the \
-        mirror pod.",
+    exceptions: "Nodes that are not ready. For a static pod, the time limit is 90 s longer, so that the \
+                 kubelet can recreate the mirror pod.",
     symptoms: &["unreported", "missing", "duplicate"],
     reads: &[Resource::Pod, Resource::Node],
     requires: Requires::NodeAccess,

@@ -30,7 +30,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             faults.peek().is_some() && faults.all(|fault| fault.restarts(Process::Kubelet));
         if before.is_ready() && after.ready == "False" && is_only_restarted {
             found.push(
-                after.finding("reported-not-ready", "its kubelet reported Ready=False after a restart"),
+                after.finding("reported-not-ready", "the kubelet reported Ready=False after it restarted"),
             );
         }
     }
@@ -41,7 +41,12 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
     let mut found: Vec<Finding<'h>> = Vec::new();
     for node in cx.all::<Node>(Resource::Node, now).filter(|node| !node.is_ready()) {
         if cx.timeline.targets().contains(&node.meta.name) {
-            found.push(node.finding("not-recovered", format!("it has Ready={}", node.ready)));
+            found.push(
+                node.finding(
+                    "not-recovered",
+                    format!("the node still has the condition Ready={}", node.ready),
+                ),
+            );
         }
     }
     found

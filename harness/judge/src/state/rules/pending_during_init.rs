@@ -22,9 +22,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         if pod.phase == PodPhase::Running && !has_running_app && !init.restart_policy.is_empty() {
             let symptom =
                 pod.with_role(ContainerRole::Sidecar).next().map_or("without-sidecar", |_| "with-sidecar");
-            found.push(
-                pod.finding(symptom, format!("its phase is Running while init container {} runs", init.name)),
-            );
+            found.push(pod.finding(
+                symptom,
+                format!("the pod's phase was Running while init container {} was running", init.name),
+            ));
         }
     }
     found

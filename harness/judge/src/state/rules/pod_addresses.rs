@@ -21,9 +21,10 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         if cx.is_node_ready(&pod.node, now, now)
             && let Some(other) = owners.insert(&pod.fields.ip, pod.meta)
         {
-            found.push(
-                pod.finding("duplicate", format!("it has the same address {} as {}", pod.ip, other.title())),
-            );
+            found.push(pod.finding(
+                "duplicate",
+                format!("the pod has the same IP address {} as {}", pod.ip, other.title()),
+            ));
         }
     }
     found

@@ -18,10 +18,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
     let mut found: Vec<Finding<'h>> = Vec::new();
     for (before, after) in cx.changes::<Pod>(Resource::Pod) {
         if !before.node.is_empty() && before.node != after.node {
-            found.push(
-                after
-                    .finding("moved", format!("its node changed from {:?} to {:?}", before.node, after.node)),
-            );
+            found.push(after.finding(
+                "moved",
+                format!("the pod's node changed from {:?} to {:?}", before.node, after.node),
+            ));
         }
     }
     found

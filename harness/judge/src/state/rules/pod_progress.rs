@@ -37,16 +37,16 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             let may_wait =
                 pod.meta.labels.has(MAY_STAY_PENDING, "true") || cx.all(Resource::Node, now).any(is_closed);
             if !(may_wait && pod.reason == "Unschedulable") {
-                found.push(pod.finding("not-scheduled", "it is not scheduled"));
+                found.push(pod.finding("not-scheduled", "the pod is not scheduled"));
             }
         } else if !cx.is_node_ready(&pod.node, now, now) {
             continue;
         } else if pod.is_deleting() {
-            found.push(pod.finding("not-removed", "it is still terminating"));
+            found.push(pod.finding("not-removed", "the pod is still terminating"));
         } else if pod.phase == PodPhase::Pending && pod.containers.iter().any(is_only_created) {
             found.push(pod.finding(
                 "never-started",
-                "it has restartPolicy Never, and its container was created but never started",
+                "the pod has restartPolicy Never, and its container was created but never started",
             ));
         } else if !is_up && !pod.is_terminal() && !super::restart_policy::awaits_restart(&pod) {
             let waiting = pod.containers.iter().find_map(|container| match &container.state {
@@ -59,7 +59,7 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
                 pod.containers.iter().map(super::restart_policy::restart_backoff).max().unwrap_or_default();
             found.push(Finding {
                 extra_time,
-                ..pod.finding("not-ready", format!("it is not ready{}", waiting.unwrap_or_default()))
+                ..pod.finding("not-ready", format!("the pod is not ready{}", waiting.unwrap_or_default()))
             });
         }
     }

@@ -16,7 +16,7 @@ pub(super) const RULE: Rule = Rule {
     control,
 };
 
-/// The controller-manager marks pods as not ready within this time after their node.
+/// kube-controller-manager marks pods as not ready within this time after their node becomes not ready.
 const MARKING: Duration = Duration::from_secs(20);
 
 fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
@@ -48,7 +48,9 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                 } else {
                     "without-probe"
                 };
-            found.push(after.finding(symptom, "it became not ready, although its containers kept running"));
+            found.push(
+                after.finding(symptom, "the pod became not ready, although its containers kept running"),
+            );
         }
     }
     found

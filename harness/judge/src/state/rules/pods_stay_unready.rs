@@ -20,7 +20,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         if !before.ready && pod.ready && pod.meta.labels.has(NEVER_READY, "true") {
             let has_startup_probe = pod.containers.iter().any(|container| container.has_startup_probe);
             let symptom = if has_startup_probe { "startup-probe-ignored" } else { "readiness-probe-ignored" };
-            found.push(pod.finding(symptom, "it became ready, although its probe has never passed"));
+            found.push(pod.finding(symptom, "the pod became ready, although its probe never passed"));
         }
     }
     found

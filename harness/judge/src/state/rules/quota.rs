@@ -23,7 +23,9 @@ pub(super) const RULE: Rule = Rule {
     control,
 };
 
-/// The least and the most objects that the quota may count. A terminating pod counts only during its grace period.
+/// The minimum and maximum number of objects that the quota may count. A terminating pod counts only during
+/// its grace period; see `QuotaV1Pod` in
+/// <https://github.com/kubernetes/kubernetes/blob/master/pkg/quota/v1/evaluator/core/pods.go>.
 fn count(cx: &Context<'_>, resource: Resource, namespace: &str, at: Offset) -> (u64, u64) {
     let objects = cx.all::<()>(resource, at).filter(|object| object.meta.namespace == namespace);
     let counted = objects.filter(|object| !Pod::of(object.meta).is_some_and(Pod::is_terminal));
@@ -45,7 +47,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                 quota.hard.get(&resource).filter(|hard| count > **hard && quota.hard == later.hard)
                 && cx.is_synced(Resource::ResourceQuota, namespace, from, to)
             {
-                let message = format!("it admitted {count} {}, but allows {hard}", resource.names().2);
+                let message = format!(
+                    "the quota admitted {count} {}, but its hard limit is {hard}",
+                    resource.names().2
+                );
                 found.push(Finding { at: object.at, ..quota.finding("exceeded", message) });
             }
         }
@@ -60,7 +65,8 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         for (resource, used) in
             quota.used.iter().filter(|(resource, _)| cx.is_synced(**resource, namespace, now, now))
         {
-            // A deletion makes the controller count again. After a later charge, only the resync does.
+            // A deletion makes the quota controller recalculate the usage. After a later charge, only the
+            // periodic resync does.
             let tracks = cx.tracks_of(*resource).filter(|track| track.meta().namespace == *namespace);
             let Some(deleted) = tracks.filter_map(|track| track.removed).filter(|at| *at <= now).max() else {
                 continue;
@@ -73,8 +79,10 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             let (least, most) = count(cx, *resource, namespace, now);
             if !was_charged && !(least..=most).contains(used) {
                 let name = resource.names().2;
-                let finding =
-                    quota.finding("used-differs", format!("it counts {used} {name}, but there are {most}"));
+                let finding = quota.finding(
+                    "used-differs",
+                    format!("the quota's `status.used` counts {used} {name}, but there are {most}"),
+                );
                 found.push(Finding { key: name.to_owned(), ..finding });
             }
         }

@@ -52,14 +52,17 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         let ready = pods.iter().filter(|pod| pod.is_serving()).count() as u32;
         let Controller { replicas, ready_replicas, updated_replicas, is_unobserved, .. } = *controller;
         let finding = if active != replicas {
-            controller.finding("count-differs", format!("it has {active} pods, but should have {replicas}"))
+            controller.finding(
+                "count-differs",
+                format!("the workload has {active} pods, but should have {replicas}"),
+            )
         } else if ready != ready_replicas {
             controller.finding(
                 "status-differs",
-                format!("its status shows {ready_replicas} ready pods, but it has {ready}"),
+                format!("`status` shows {ready_replicas} ready pods, but the workload has {ready}"),
             )
         } else if is_unobserved || (!is_replica_set && updated_replicas != replicas) {
-            controller.finding("status-differs", "its latest spec is not rolled out")
+            controller.finding("status-differs", "the workload's latest spec is not rolled out")
         } else {
             continue;
         };
@@ -81,7 +84,9 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                 || (matches!(fault.effect, Effect::Requests { .. }) && !fault.affects_only_watches())
         });
         if active > most && !may_be_retry {
-            let message = format!("it created pod number {active}, but never had more than {most} replicas");
+            let message = format!(
+                "the ReplicaSet grew to {active} pods, although `spec.replicas` never exceeded {most}"
+            );
             found.push(Finding { at: pod.at, ..set.finding("extra-pod", message) });
         }
     }

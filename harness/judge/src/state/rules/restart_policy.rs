@@ -35,8 +35,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             let has_run =
                 matches!(old.state, RunState::Running | RunState::Terminated(_)) && !old.id.is_empty();
             if has_run && must_restart(old) == Some(false) && new.is_running() && new.id != old.id {
-                let message =
-                    format!("container {} was restarted despite the policy {}", new.name, new.restart_policy);
+                let message = format!(
+                    "container {} was restarted despite restartPolicy {}",
+                    new.name, new.restart_policy
+                );
                 found.push(after.finding("restarted", message));
             }
         }
@@ -51,10 +53,8 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             if awaits_restart(&pod) && cx.is_node_ready(&pod.node, now, now) {
                 let has_sidecar = pod.with_role(ContainerRole::Sidecar).next().is_some();
                 let symptom = if has_sidecar { "not-restarted-with-sidecar" } else { "not-restarted" };
-                let finding = pod.finding(
-                    symptom,
-                    format!("container {} has exited and is not restarted", container.name),
-                );
+                let finding = pod
+                    .finding(symptom, format!("container {} exited and was not restarted", container.name));
                 found.push(Finding {
                     key: container.id.clone(),
                     extra_time: restart_backoff(container),
@@ -73,7 +73,8 @@ pub(super) fn awaits_restart(pod: &Pod) -> bool {
         && pod.with_role(ContainerRole::App).any(|container| must_restart(container) == Some(true))
 }
 
-/// An upper bound of the kubelet's delay before the next restart.
+/// An upper bound of the kubelet's delay before the next restart. For the cap, see `MaxContainerBackOff` in
+/// <https://github.com/kubernetes/kubernetes/blob/master/pkg/kubelet/apis/config/v1beta1/defaults.go>.
 pub(super) fn restart_backoff(container: &Container) -> Duration {
     Duration::from_secs((10_u64 << container.restarts.min(5)).min(300))
 }

@@ -43,12 +43,18 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         let most = u64::from(deployment.replicas.saturating_add(surge));
         let least = u64::from(deployment.replicas.saturating_sub(unavailable));
         let (symptom, message) = if set.replicas > previous && total > most {
-            ("surge", format!("its ReplicaSets were scaled up to {total} pods, but maxSurge allows {most}"))
+            (
+                "surge",
+                format!(
+                    "the Deployment scaled its ReplicaSets up to {total} pods, but maxSurge allows {most}"
+                ),
+            )
         } else if set.replicas < previous.min(set.available_replicas) && available < least {
             (
                 "unavailable",
                 format!(
-                    "it was scaled down to {available} available pods, but maxUnavailable requires {least}"
+                    "the Deployment scaled down to {available} available pods, but maxUnavailable requires \
+                     {least}"
                 ),
             )
         } else {

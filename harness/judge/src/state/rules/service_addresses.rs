@@ -24,7 +24,8 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             && !after.cluster_ip.is_empty()
             && before.cluster_ip != after.cluster_ip
         {
-            let message = format!("its ClusterIP changed from {} to {}", before.cluster_ip, after.cluster_ip);
+            let message =
+                format!("the Service's ClusterIP changed from {} to {}", before.cluster_ip, after.cluster_ip);
             found.push(after.finding("changed", message));
         }
         assigned.push(after);
@@ -43,7 +44,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         if let Some(other) = cx.all(Resource::Service, service.at).filter(conflicts).find(is_certain) {
             found.push(service.finding(
                 "duplicate",
-                format!("it has the same ClusterIP or NodePort as {}", other.meta.title()),
+                format!("the Service has the same ClusterIP or NodePort as {}", other.meta.title()),
             ));
         }
     }

@@ -36,8 +36,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             cx.journals().filter(|(new, _)| new.meta.name == old.meta.name && new.at > removed)
         {
             if Some(journal[0].at.plus(SKEW)) < last_alive {
-                let message =
-                    format!("it ran at the same time as an earlier pod with its name on {}", old.node);
+                let message = format!(
+                    "the pod ran at the same time as an earlier pod with the same name on {}",
+                    old.node
+                );
                 found.push(Finding { at: journal[0].at, ..new.finding("duplicate", message) });
             }
         }

@@ -38,7 +38,10 @@ fn creations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         let was_ready =
             predecessors.flat_map(|track| track.during::<Pod>(since, pod.at)).any(|one| one.ready);
         if !was_ready && cx.is_synced(Resource::Pod, &pod.meta.namespace, since, pod.at) {
-            found.push(pod.finding("created-early", "it was created before its predecessor was ready"));
+            found.push(pod.finding(
+                "created-early",
+                "the pod was created before the pod with the previous ordinal was ready",
+            ));
         }
     }
     found
@@ -52,13 +55,18 @@ fn deletions<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         let is_surplus =
             set.track.during::<Controller>(pod.at.minus(SKEW), pod.at).all(|set| own >= set.replicas);
         if is_surplus && cx.dependents::<Pod>(set.meta, pod.at).any(|other| ordinal(other.meta) > Some(own)) {
-            found.push(pod.finding("deleted-early", "it was deleted before its successor was gone"));
+            found.push(pod.finding(
+                "deleted-early",
+                "the pod was deleted while a pod with a higher ordinal still existed",
+            ));
         }
     }
     for pvc in cx.removals::<()>(Resource::PersistentVolumeClaim).filter(Object::is_canary) {
         let pods = cx.tracks_of(Resource::StatefulSet).flat_map(|set| cx.dependent_tracks(set.meta()));
         if pods.flat_map(|pod| pod.all::<Pod>()).any(|pod| pod.pvcs.contains(&pvc.meta.name)) {
-            found.push(pvc.finding("pvc-deleted", "it was deleted, although its StatefulSet retains PVCs"));
+            found.push(
+                pvc.finding("pvc-deleted", "the PVC was deleted, although its StatefulSet retains PVCs"),
+            );
         }
     }
     found

@@ -53,7 +53,7 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         {
             found.push(pod.finding(
                 "late",
-                format!("it is not evicted, although its toleration of {} has expired", Span(longest)),
+                format!("the pod was not evicted, although its toleration of {} expired", Span(longest)),
             ));
         }
     }
@@ -73,7 +73,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             let (elapsed, shortest) = (Span(pod.at.since(tainted.at)), Span(shortest));
             found.push(pod.finding(
                 "early",
-                format!("it was evicted {elapsed} after the taint, but tolerates it for {shortest}"),
+                format!(
+                    "the pod was evicted {elapsed} after its node was tainted, but tolerates the taint for \
+                     {shortest}"
+                ),
             ));
         }
     }

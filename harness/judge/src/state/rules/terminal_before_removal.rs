@@ -20,7 +20,12 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
     for pod in cx.removals::<Pod>(Resource::Pod).filter(Object::is_canary) {
         let was_graceful = pod.track.all::<Pod>().any(|version| version.meta.deletion > Some(0));
         if was_graceful && !pod.is_terminal() && !pod.node.is_empty() && pod.mirror_of.is_none() {
-            found.push(pod.finding("not-terminal", format!("it was removed in the phase {:?}", pod.phase)));
+            found.push(
+                pod.finding(
+                    "not-terminal",
+                    format!("the pod was removed while its phase was {:?}", pod.phase),
+                ),
+            );
         }
     }
     found

@@ -20,7 +20,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         if before.is_terminal() && after.phase != before.phase && after.mirror_of.is_none() {
             found.push(after.finding(
                 "changed",
-                format!("its phase changed from {:?} to {:?}", before.phase, after.phase),
+                format!("the pod's phase changed from {:?} to {:?}", before.phase, after.phase),
             ));
         }
     }
@@ -28,8 +28,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         let Some(terminal) = pod.track.all::<Pod>().find(|pod| pod.is_terminal()) else { continue };
         for start in journal.iter().filter(|entry| entry.event == ContainerEvent::Started) {
             if start.at > terminal.at.plus(SKEW) && cx.is_node_ready(&pod.node, terminal.at, terminal.at) {
-                let message =
-                    format!("container {} started in the phase {:?}", start.source.container, terminal.phase);
+                let message = format!(
+                    "container {} started after the pod had reached the phase {:?}",
+                    start.source.container, terminal.phase
+                );
                 found.push(Finding { at: start.at, ..pod.finding("container-started", message) });
             }
         }

@@ -48,8 +48,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             if let Some(pod) = unchanged.filter(|_| entry.at > cx.timeline.baseline_end())
                 && cx.is_synced(Resource::Pod, &pod.meta.namespace, since, entry.at)
             {
-                let message =
-                    format!("its UDP flow moved away from the pod {}, which stayed ready", pod.meta.name);
+                let message = format!(
+                    "the client's UDP flow moved away from pod {}, which stayed ready",
+                    pod.meta.name
+                );
                 found.push(Finding { at: entry.at, ..client.finding("moved", message) });
             }
         }
@@ -69,8 +71,10 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             let backends: Vec<Option<&String>> = backends.map(|pod| Some(&pod.meta.uid)).collect();
             let mut own = flows.iter().filter(|((address, _), _)| *address == service.cluster_ip);
             if !backends.is_empty() && own.any(|(_, backend)| !backends.contains(backend)) {
-                let message =
-                    format!("its UDP flow reaches no ready pod of the Service {}", service.meta.name);
+                let message = format!(
+                    "the client's UDP flow reaches no ready pod of the Service {}",
+                    service.meta.name
+                );
                 // A fault on the node of a backend interrupts the flow too.
                 found.push(Finding { node: "", ..client.finding("no-response", message) });
             }
