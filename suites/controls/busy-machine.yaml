@@ -8,4 +8,4 @@ spec:
   on: [sim]
   defect: {harness: busyMachine}
   budgets: {new holder: 1s}
-  expect: {verdict: inconclusive, without: fail, because: "used 75 % of this machine"}
+  expect: {verdict: inconclusive, without: fail, because: "used 75 % of this host"}

@@ -12,4 +12,4 @@ spec:
       on: worker
       what: {disconnected: kube-proxy}
   # The simulated kube-proxy has no metrics.
-  expect: {verdict: fail, because: "-worker is stuck", becauseOnKind: "-worker gets no updates from the API server"}
+  expect: {verdict: fail, because: "-worker is stuck", becauseOnKind: "-worker receives no updates from the API server"}

@@ -7,4 +7,4 @@ spec:
   experiment: requests/kube-proxy/unsafe
   on: [kind]
   defect: unsafe
-  expect: {verdict: fail, because: "had not opened `watch"}
+  expect: {verdict: fail, because: "had not reopened `watch"}

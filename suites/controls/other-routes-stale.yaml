@@ -11,4 +11,4 @@ spec:
       from: fault
       on: otherWorkers
       what: {frozen: kube-proxy}
-  expect: {verdict: fail, because: "attempts succeeded while the fault lasted"}
+  expect: {verdict: fail, because: "attempts succeeded during the fault"}

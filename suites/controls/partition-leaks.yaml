@@ -7,4 +7,4 @@ spec:
   experiment: node/zone-partition/short
   on: [kind, sim]
   defect: {harness: missingPeer}
-  expect: {verdict: inconclusive, because: "still answered"}
+  expect: {verdict: inconclusive, because: "still responded"}

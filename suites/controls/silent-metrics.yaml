@@ -7,4 +7,4 @@ spec:
   experiment: controls/noticed
   on: [kind, sim]
   defect: {harness: {silentMetrics: etcd}}
-  expect: {verdict: inconclusive, because: "answered none of"}
+  expect: {verdict: inconclusive, because: "attempts to scrape the metrics"}

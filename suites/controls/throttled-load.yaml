@@ -7,4 +7,4 @@ spec:
   experiment: controller-manager/under-load
   on: [kind, sim]
   defect: {harness: {throttledLoad: 2}}
-  expect: {verdict: inconclusive, because: "its requests were sent on schedule"}
+  expect: {verdict: inconclusive, because: "the requests were sent on schedule"}

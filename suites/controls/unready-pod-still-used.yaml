@@ -11,4 +11,4 @@ spec:
       from: fault
       on: otherWorkers
       what: {frozen: kube-proxy}
-  expect: {verdict: fail, because: "got a new connection"}
+  expect: {verdict: fail, because: "received a new connection"}

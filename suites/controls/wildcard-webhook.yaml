@@ -7,4 +7,4 @@ spec:
   experiment: admission/webhook-down/unsafe
   on: [kind]
   defect: unsafe
-  expect: {verdict: fail, because: "lost the lease"}
+  expect: {verdict: fail, because: "lost the Lease"}

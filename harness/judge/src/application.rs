@@ -1,4 +1,4 @@
-//! The verdict on the user's application: what was ready before the fault must be ready at the end.
+//! Judges the user's application. Every workload that was ready before the fault must be ready at the end.
 
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ use crate::analysis::{
     timeline::Timeline,
 };
 
-/// None if the experiment has no application, or ended before it could be checked.
+/// Returns `None` if the experiment has no application, or stopped before recoup could check the application.
 pub(crate) fn application(timeline: &Timeline, contention: Option<&Contention>) -> Option<ApplicationResult> {
     let history = &timeline.application;
     let checked = history.checked.filter(|_| history.now().is_none_or(|state| !state.parts.is_empty()))?;
@@ -29,15 +29,18 @@ pub(crate) fn application(timeline: &Timeline, contention: Option<&Contention>) 
                 let ready = state.pods.iter().filter(|pod| pod.status == PodStatus::Ready).count();
                 AssertionOutcome::new(
                     Verdict::Pass,
-                    format!("it is healthy at the end, with {}", count(ready, "ready pod")),
+                    format!("the application is healthy at the end, with {}", count(ready, "ready pod")),
                 )
             }
             missing => broken(missing, contention),
         },
-        (None, Some((why, true))) if !history.is_known() => {
-            AssertionOutcome::new(Verdict::Skipped, format!("its pods were not checked: {why}"))
+        (None, Some((why, true))) if !history.is_known() => AssertionOutcome::new(
+            Verdict::Skipped,
+            format!("recoup could not check the application's pods: {why}"),
+        ),
+        (None, Some((why, _))) => {
+            AssertionOutcome::unknown(format!("recoup could not read the application's pods: {why}"))
         }
-        (None, Some((why, _))) => AssertionOutcome::unknown(format!("its pods could not be read: {why}")),
         (None, None) => return None,
     };
     let mut seen = history.states.iter().filter_map(|(at, state)| Some((*at, state.as_ref()?)));
@@ -51,7 +54,7 @@ pub(crate) fn application(timeline: &Timeline, contention: Option<&Contention>) 
 
 fn broken(missing: &[Shortfall<'_>], contention: Option<&Contention>) -> AssertionOutcome {
     let detail = missing.iter().map(describe).collect::<Vec<_>>().join("; ");
-    // A busy machine delays a start, and explains no pod that has had several.
+    // CPU contention can delay a pod's start, but it explains neither a crash loop nor an outdated pod.
     let is_stuck = |pod: &ApplicationPod| pod.outdated || pod.status == PodStatus::BackOff;
     match contention.filter(|one| one.lasting && !missing.iter().filter_map(|one| one.pod).any(is_stuck)) {
         Some(contention) => {
@@ -61,7 +64,10 @@ fn broken(missing: &[Shortfall<'_>], contention: Option<&Contention>) -> Asserti
     }
 }
 
-/// The object, what is wrong with it, and a command for the user.
+/// Describes the unhealthy object and suggests a kubectl command.
+///
+/// A StatefulSet does not replace an unready pod of an outdated revision until somebody deletes the pod. See
+/// "Forced rollback" in <https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/>.
 fn describe(Shortfall { part, needed, pod }: &Shortfall<'_>) -> String {
     let object = &part.object;
     let state = part.problem.clone().unwrap_or_else(|| format!("{} of {needed} pods are ready", part.ready));
@@ -70,14 +76,14 @@ fn describe(Shortfall { part, needed, pod }: &Shortfall<'_>) -> String {
             let detail = detail.as_ref().map(|text| format!(" ({text})")).unwrap_or_default();
             let pod = ObjectRef::namespaced(pod.namespace(), "pod", name);
             let (advice, verb) = match outdated {
-                true => ("a StatefulSet does not replace it until you run", "delete"),
-                false => ("see", "describe"),
+                true => ("the StatefulSet will not replace this pod until you run", "delete"),
+                false => ("for details, run", "describe"),
             };
             format!(", and {name} is in {}{detail}; {advice} `{}`", status.word(), pod.kubectl(verb))
         }
-        None => format!("; see `{}`", object.kubectl("describe")),
+        None => format!("; for details, run `{}`", object.kubectl("describe")),
     };
-    format!("{object} is not healthy at the end: {state}{advice}")
+    format!("{object} is not healthy at the end of the experiment: {state}{advice}")
 }
 
 fn pods(history: &History, end: Offset) -> Vec<PodResult> {

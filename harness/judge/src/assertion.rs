@@ -1,4 +1,4 @@
-//! The assertions of a suite, checked against the record of the whole experiment.
+//! Checks the assertions of a suite against the record of an experiment.
 
 use std::{cmp::Ordering, time::Duration};
 
@@ -26,13 +26,15 @@ use crate::analysis::{
     timeline::{BoundedTime, Series, Timeline},
 };
 
-/// A shorter time without attempts is ignored.
+/// Periods without attempts are ignored up to this duration.
 const MOMENT: Duration = Duration::from_secs(1);
 
-/// If no attempt may fail, recoup itself may lose one in this many. On an idle machine it loses almost none.
+/// If no attempt may fail, the result is still valid if recoup loses one in this many. On an idle host,
+/// recoup loses almost none.
 const FEW: usize = 50;
 
-/// A shorter limit leaves an application no time for a restart or a failover, so its errors are not a late recovery.
+/// The shortest `gap` that leaves time for a restart or failover. With a shorter limit, an application's
+/// errors count as incorrect behaviour, which CPU contention cannot explain.
 const RECOVERY: Span = Span::seconds(5);
 
 pub(crate) fn check(
@@ -72,7 +74,7 @@ pub(crate) fn check(
         Assertion::NoWritesWithoutLease(lease) => requests::no_writes_without_lease(timeline, lease),
     });
     let outcome = judged.unwrap_or_else(AssertionOutcome::unknown);
-    // Attempts that failed while the machine was free may be too many by themselves.
+    // Contention explains nothing if too many attempts also failed while the host had free CPU.
     let contention = contention.filter(|contention| {
         let Assertion::Succeeds(settings) = assertion else { return true };
         let is_excused = |one: &Attempt| one.good() || contention.touches(one.sent, one.known_at());
@@ -81,7 +83,8 @@ pub(crate) fn check(
     contention::excuse(outcome, assertion, contention).named(topic(assertion))
 }
 
-/// Requests that succeed in spite of a fault show a weak fault, and do not count against the cluster.
+/// Makes a failed `fails` assertion inconclusive. Requests that succeed despite a fault show that the fault
+/// was weak, not that the cluster is broken.
 fn as_evidence(outcome: AssertionOutcome) -> AssertionOutcome {
     match outcome.verdict {
         Verdict::Fail => AssertionOutcome::unknown(format!("{}; {WEAK_FAULT}", outcome.detail)),
@@ -121,8 +124,8 @@ fn topic(assertion: &Assertion) -> Topic {
     }
 }
 
-/// The worst outage since the fault decides. It need not be the longest: one that has not ended is worse than a longer one
-/// within the budget.
+/// Judges `gap` by the worst outage since the fault. An ongoing outage is worse than a longer outage that
+/// ended within the budget.
 fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
     let matching = timeline.require(&settings.of)?;
     let merged = settings.together.then(|| Series::merged(&matching)).flatten();
@@ -131,7 +134,7 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
     let end = timeline.ended();
     let mut worst: Option<(AssertionOutcome, Span)> = None;
     for series in &matching {
-        // With `0s` late answers do not count.
+        // With `max: 0s`, slow responses do not count as failures.
         let mut outages = if max.0.is_zero() {
             outages_unanswered(&series.attempts, series.last_awaited(end))
         } else {
@@ -149,10 +152,11 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
             }
         }
     }
-    // If no request may fail, those that recoup itself lost matter.
+    // If no request may fail, a lost attempt could hide a failure.
     let lost = if max.0.is_zero() { lost(&matching, fault, end) } else { Vec::new() };
     let unknown = unseen_longer(&matching, max, fault, end).or_else(|| too_many(&lost));
-    let allowed = if max.0.is_zero() { "none may fail".to_owned() } else { format!("at most {max} allowed") };
+    let allowed =
+        if max.0.is_zero() { "no failures allowed".to_owned() } else { format!("at most {max} allowed") };
     let Some((mut outcome, _)) = worst else {
         if let Some(unknown) = unknown {
             return Err(format!("{unknown}; {allowed}"));
@@ -160,14 +164,14 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
         let of = if matching.len() == 1 { "the stream" } else { "any of the streams" };
         let aside = match lost.iter().map(|(lost, ..)| lost).sum::<usize>() {
             0 => String::new(),
-            lost => format!(" (recoup itself lost {lost}, which do not count)"),
+            lost => format!(" (excluding {lost} that recoup could not measure)"),
         };
         let detail = format!("no attempt of {of} failed{aside}; {allowed}");
         let measure = Some(without_outage(&matching, fault, end));
         return Ok(AssertionOutcome { measure, ..AssertionOutcome::new(Verdict::Pass, detail) });
     };
     outcome.detail += &match outcome.limit {
-        Some(limit) => format!("; at most {limit} allowed, because a pod has restarted"),
+        Some(limit) => format!("; at most {limit} allowed, because a pod restarted"),
         None => format!("; {allowed}"),
     };
     if let Some(unknown) = unknown.filter(|_| outcome.verdict == Verdict::Pass) {
@@ -197,22 +201,22 @@ fn describe(observation: &Observation, slow: bool) -> String {
         Endpoint::Node(node) => format!("the API server of {node}"),
     };
     let requests = match observation {
-        Observation::Converge => return "a scaled Deployment had its pods after".into(),
-        Observation::Schedule => return "a new pod had a node after".into(),
+        Observation::Converge => return "scaling a Deployment took".into(),
+        Observation::Schedule => return "scheduling a new pod took".into(),
         Observation::ApiRead { via, conn: Conn::New, .. } => {
             format!("reads from {} on new connections", server(via))
         }
         Observation::ApiRead { via, .. } => format!("reads from {}", server(via)),
         Observation::ApiWrite { via, .. } => format!("writes to {}", server(via)),
         Observation::Workload { from, to: Route::Service } => {
-            format!("requests from {from} to the workload's Service")
+            format!("requests from {from} to the canary Service")
         }
         Observation::Workload { from, to: Route::Pod } => {
-            format!("requests from {from} to a pod of the workload")
+            format!("requests from {from} to a canary pod")
         }
         Observation::Ingress { from, .. } => format!("requests from {from} through the ingress controller"),
         Observation::Mesh { from, to } => format!("requests from {from} to {to}"),
-        other => format!("requests of the probe {}", other.stream()),
+        other => format!("requests of stream {}", other.stream()),
     };
     format!("{requests} {} for", if slow { "were slow" } else { "failed" })
 }
@@ -248,7 +252,7 @@ fn check_outage(
     } else {
         Verdict::Inconclusive
     };
-    // A time that straddles its budget was measured, and is a finding.
+    // A duration whose bounds straddle the budget is still a valid measurement, so it counts as a finding.
     let cause = if stalled.is_some() { Cause::Spoiled } else { Cause::Finding };
     let reasons: Vec<&str> = outage.reasons.iter().map(|(reason, _)| reason.as_str()).collect();
     let count = if outage.failed == 1 { "1 attempt" } else { &format!("{} attempts", outage.failed) };
@@ -256,16 +260,16 @@ fn check_outage(
     let stalled = stalled.map(|stalled| format!("; {stalled}")).unwrap_or_default();
     let is_slow = outage.is_slow();
     let what = match timeline.plan.outage_of(observation) {
-        _ if settings.together => format!("all of {} failed at once for", settings.of.0),
+        _ if settings.together => format!("all streams that match {} failed at once for", settings.of.0),
         Some(_) if is_slow && !observation.is_sequential() => {
-            format!("stream {}: answers were slow for", observation.stream())
+            format!("stream {}: responses were slow for", observation.stream())
         }
         Some(outage) => format!("stream {}: {outage} for", observation.stream()),
         None => describe(observation, is_slow),
     };
     let mostly = if reasons.len() > 1 { "mostly " } else { "" };
     let why = outage.error.as_ref().map_or_else(|| reasons.join(", "), |error| format!("{mostly}{error}"));
-    let detail = format!("{what} {measure}, {count} ({why}){sent}{stalled}");
+    let detail = format!("{what} {measure}, affecting {count} ({why}){sent}{stalled}");
     let lasted = Some((outage.from, to));
     let is_only_late =
         reasons.iter().all(|reason| *reason == Outage::SLOW || *reason == FailureClass::Timeout.to_string());
@@ -273,7 +277,8 @@ fn check_outage(
     (AssertionOutcome { verdict, detail, measure: Some(measure), lasted, limit, is_wrong, cause }, value)
 }
 
-/// Per stream: how many attempts since the fault recoup itself lost or cut off, and the total number.
+/// For each stream: the number of lost or cut-off attempts since the fault, the total number, and the stream
+/// name.
 fn lost<'t>(matching: &[&'t Series], fault: BoundedTime, end: Offset) -> Vec<(usize, usize, &'t str)> {
     let each = matching.iter().map(|series| {
         let since = || series.attempts.iter().filter(|attempt| attempt.sent >= fault.low);
@@ -284,35 +289,40 @@ fn lost<'t>(matching: &[&'t Series], fault: BoundedTime, end: Offset) -> Vec<(us
     each.collect()
 }
 
-/// If recoup lost more than one attempt in [`FEW`], it is unknown whether any failed.
+/// Describes the stream in which recoup lost more than one attempt in [`FEW`], because lost attempts could
+/// hide failures.
 fn too_many(lost: &[(usize, usize, &str)]) -> Option<String> {
     let (lost, all, stream) = lost.iter().filter(|(lost, all, _)| lost * FEW > *all).max()?;
     Some(format!(
-        "{stream}: recoup itself lost {lost} of {all} attempts since the fault, so it is unknown whether any \
-         failed"
+        "{stream}: recoup could not measure {lost} of {all} attempts since the fault, so it is unknown \
+         whether any failed"
     ))
 }
 
-/// Describes the longest time without attempts of a stream, if it is longer than an outage may be. Attempts that were
-/// slightly late, or one or two lost ones, do not matter.
+/// Describes the longest period in which a stream made no attempts, if an outage above `max` could fit into
+/// it. Slightly late attempts, and one or two lost attempts, are tolerated.
 fn unseen_longer(matching: &[&Series], max: Span, fault: BoundedTime, end: Offset) -> Option<String> {
     let longest = matching.iter().filter_map(|series| {
         let rate = &series.stream.rate;
-        // Observation ends with attempts under way.
+        // Some attempts are still in flight when observation stops.
         let end = end.minus(rate.patience().max(rate.period.0));
         let unseen = unseen(&series.attempts, fault.low, end);
         let allowed = max.0.max(rate.period.0 * 3).max(MOMENT);
         (unseen > allowed).then_some((unseen, &series.stream.name))
     });
     let (unseen, stream) = longest.max()?;
-    Some(format!("{stream} received no requests for {}, so its state in that time is unknown", Span(unseen)))
+    Some(format!(
+        "recoup has no measurements of {stream} for {}, so it may have missed an outage",
+        Span(unseen)
+    ))
 }
 
-/// The share of attempts that count. The stream with the smallest share decides.
+/// Judges the share of attempts for which `counts` is true. The stream with the smallest share decides the
+/// verdict.
 fn share(timeline: &Timeline, settings: &Share, counts: impl Fn(&Attempt) -> bool, word: &str) -> Judged {
     let matching = timeline.require(&settings.of)?;
     let (undo, when) = match timeline.has_lasting_fault() {
-        true => (timeline.first_undo()?, "while the fault lasted"),
+        true => (timeline.first_undo()?, "during the fault"),
         false => (timeline.ended(), "after the fault"),
     };
     let from = timeline.last_injection().unwrap_or_default().plus(settings.after.0);
@@ -350,27 +360,30 @@ fn same_leader(timeline: &Timeline, fault: BoundedTime) -> Judged {
     if let Some((at, other, term)) = since.iter().find(|(_, leader, _)| *leader != before) {
         let after = Span(at.since(fault.at));
         let detail =
-            format!("members followed another leader ({other}, term {term}) {after} after the fault");
+            format!("the etcd leader changed to member {other} (term {term}) {after} after the fault");
         return fail(detail).map(|outcome| outcome.about(fault.low, *at));
     }
     if since.len() < MIN_ATTEMPTS {
         return Err(format!("only {} answers of members after the fault", since.len()));
     }
-    pass(format!("{before} led throughout ({} answers after the fault)", since.len()))
+    pass(format!(
+        "etcd member {before} remained the leader ({} status responses after the fault)",
+        since.len()
+    ))
 }
 
 fn old_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
     let (before, since) = states::holders(timeline, lease, fault)?;
     let taken = since.iter().find(|(.., holder)| !holder.is_empty() && *holder != before);
     let Some((_, taken, new)) = taken else {
-        return inconclusive("no other instance took the lease, so there is no old holder");
+        return inconclusive("no other instance acquired the Lease, so there is no previous holder to check");
     };
-    // An answer that was requested before the takeover may have been true when it was given.
+    // A request that was sent before the takeover may correctly return the previous holder.
     if let Some((_, done, _)) = since.iter().find(|(sent, _, holder)| sent >= taken && *holder == before) {
         let later = Span(done.since(*taken));
-        return fail(format!("{before} held the lease again {later} after {new} had taken it"));
+        return fail(format!("{before} held the Lease again {later} after {new} had acquired it"));
     }
-    pass(format!("{new} took the lease and {before} never held it again"))
+    pass(format!("{new} acquired the Lease, and {before} never held it again"))
 }
 
 fn same_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
@@ -378,17 +391,18 @@ fn same_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
     if let Some((_, done, other)) = since.iter().find(|(.., holder)| *holder != before) {
         let other = if other.is_empty() { "nobody" } else { other };
         let after = Span(done.since(fault.at));
-        let detail = format!("{before} lost the lease: {other} held it {after} after the fault");
+        let detail = format!("{before} lost the Lease: {other} held it {after} after the fault");
         let is_wrong = timeline.plan.lease_named(lease).is_some() && !timeline.requests.hits.is_empty();
         return fail(detail).map(|outcome| AssertionOutcome { is_wrong, ..outcome.about(fault.low, *done) });
     }
     if since.len() < MIN_ATTEMPTS {
         return Err(format!("the lease was read only {} times after the fault", since.len()));
     }
-    pass(format!("{before} held it throughout ({} answers after the fault)", since.len()))
+    pass(format!("{before} held the Lease throughout ({} reads after the fault)", since.len()))
 }
 
-/// Lists of pods may be missing during the fault, so the answers of the pods themselves count as well.
+/// Checks that no canary pod was created during the fault. Listing pods may fail during the fault, so the
+/// responses of the pods count as evidence too.
 fn no_replacement(timeline: &Timeline, fault: BoundedTime) -> Judged {
     let before = states::pods_before(timeline, fault)?;
     let undo = timeline.first_undo()?;
@@ -396,29 +410,29 @@ fn no_replacement(timeline: &Timeline, fault: BoundedTime) -> Judged {
     let mut listed = states::pod_lists(timeline);
     listed.retain(|(sent, done, _)| *sent >= fault.low && *done <= undo);
     if let Some(pod) = listed.iter().flat_map(|(.., pods)| *pods).find(|pod| !known(&pod.name)) {
-        return fail(format!("the pod {} was created while the fault lasted", pod.name));
+        return fail(format!("pod {} was created during the fault", pod.name));
     }
     let mut served = 0;
     for attempt in timeline.series.iter().flat_map(|series| during(&series.attempts, fault.low, undo)) {
         if let Some(Observed::Served { pod }) = attempt.answer().filter(|_| attempt.done <= undo) {
             served += 1;
             if !known(pod) {
-                return fail(format!("the new pod {pod} answered while the fault lasted"));
+                return fail(format!("the new pod {pod} served a request during the fault"));
             }
         }
     }
     if listed.is_empty() && served < MIN_ATTEMPTS {
         return Err("neither lists nor answers of pods while the fault lasted".into());
     }
-    pass(format!("no new pod in {} lists and {served} answers while the fault lasted", listed.len()))
+    pass(format!("no new pod appeared in {} pod lists and {served} responses during the fault", listed.len()))
 }
 
-/// Whether the ingress controller sends requests again that took too long.
+/// Checks that the ingress controller does not retry requests that time out.
 fn no_retries(timeline: &Timeline) -> Judged {
     let slow = timeline.slow_requests.ok_or("no slow requests were recorded")?;
     let detail = format!(
-        "the workload received {} requests for {} that clients had sent, and was still working on {} when the ingress \
-         controller had given up on all of them, after {}",
+        "the canary pods received {} requests for {} that clients had sent, and were still processing {} \
+         when the ingress controller gave up on the last request after {}",
         slow.begun, slow.sent, slow.under_way, slow.longest
     );
     match slow.begun.cmp(&slow.sent.into()) {

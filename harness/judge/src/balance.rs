@@ -1,9 +1,11 @@
-//! `balance`: whether a Service leads new connections to the pods that its settings name, and spreads them evenly over these.
+//! `balance`: a Service sends new connections only to the pods that its traffic policy and session affinity
+//! allow, and spreads them evenly over these pods.
 //!
-//! Each worker's connections, and those of all workers together, are compared with equal shares by a chi-squared test. The
-//! verdict is Fail if such a difference, in any of these comparisons, has a chance of less than [`LEVEL`] on a balanced Service.
-//! [`EACH`] connections for each pod but one find a pod that gets half of its share in most cases; with fewer, the result is
-//! Inconclusive.
+//! A chi-squared test compares the connections of each worker node, and of all worker nodes together, with
+//! equal shares. The verdict is Fail if the corrected p-value of any test is below [`LEVEL`].
+//!
+//! A verdict needs [`EACH`] × (pods - 1) connections, which usually suffice to detect a pod that receives
+//! half of its share. With fewer connections, the verdict is Inconclusive.
 
 use std::collections::BTreeMap;
 
@@ -25,10 +27,12 @@ use crate::analysis::{
     timeline::{Series, Timeline},
 };
 
-/// The chance that a balanced Service fails.
+/// The significance level: the probability that a balanced Service fails the assertion.
 const LEVEL: f64 = 0.001;
-/// If one pod loses half of its share to the others, the noncentrality is connections / (4 (pods - 1)), here 25. With
-/// two workers, the power is then 82 % with four pods and 59 % with ten.
+/// The required number of connections per degree of freedom.
+///
+/// If one pod loses half of its share to the others, the noncentrality is connections / (4 (pods - 1)), here
+/// 25. With two worker nodes, the power is then 82 % with four pods and 59 % with ten.
 const EACH: u64 = 100;
 
 pub(crate) fn balance(timeline: &Timeline, streams: &Pattern, from: Offset) -> Judged {
@@ -48,7 +52,7 @@ pub(crate) fn balance(timeline: &Timeline, streams: &Pattern, from: Offset) -> J
     let stays = |pod: &PodState| pod.ready && pods.iter().any(|last| last.name == pod.name);
     let mut since = lists.iter().filter(|(_, done, _)| *done >= from).flat_map(|(.., pods)| *pods);
     if worst.verdict == Verdict::Fail && (pods.is_empty() || !since.all(stays)) {
-        let why = "not all pods were ready the whole time, so others may have received their connections";
+        let why = "some pods were not ready throughout, so other pods may have received their connections";
         return Err(why.into());
     }
     Ok(worst)
@@ -72,7 +76,7 @@ fn check(
         }
     }
     let all: u64 = served.values().sum();
-    // The number of pods that the connections may reach, and the connections that went to others.
+    // The number of eligible pods, and the number of connections that reached other pods.
     let (pods, strays) = match workload.routing {
         Routing::Even => (u64::from(workload.replicas), 0),
         Routing::SessionAffinity => (1, all - served.values().max().unwrap_or(&0)),
@@ -88,7 +92,8 @@ fn check(
     let needed = EACH * pods.saturating_sub(1).max(1);
     if all < needed || (strays == 0 && served.len() as u64 > pods) {
         let why = format!(
-            "{name}: {all} connections to {} pods; a verdict needs {needed} to {pods} pods",
+            "{name}: recoup observed {all} connections to {} pods, but a verdict needs {needed} \
+             connections to {pods} pods",
             served.len()
         );
         return (AssertionOutcome::unknown(why), 0.0);
@@ -113,7 +118,8 @@ fn check(
     let verdict = if chance < LEVEL { Verdict::Fail } else { Verdict::Pass };
     let percent = |count: Option<u64>| 100.0 * count.unwrap_or_default() as f64 / all as f64;
     let detail = format!(
-        "{name}: of {all} connections each of the {pods} pods got {:.1} % to {:.1} %; equal shares are {:.1} % (p {})",
+        "{name}: each of the {pods} pods received {:.1} % to {:.1} % of {all} connections; an equal share \
+         is {:.1} % (p {})",
         percent(counts().min()),
         percent(counts().max()),
         100.0 / pods as f64,

@@ -1,7 +1,8 @@
-//! What Kubernetes does by design when a fault takes its API or etcd away. Such a change needs no `expects`.
+//! Recognises side effects that Kubernetes has by design when the API or etcd is unavailable. A suite does
+//! not have to list these under `expects`.
 //!
-//! Each rule needs two things: a fault whose effects explain an outage, and the outage itself in the record. An outage
-//! that no fault explains excuses nothing, and neither does a fault that was over too soon.
+//! Each case requires both a fault that explains an outage, and that outage in the record. A side effect is
+//! not accepted if no fault explains the outage, or if the outage was too short to cause the side effect.
 
 use std::time::Duration;
 
@@ -18,16 +19,23 @@ use crate::analysis::{
     timeline::{Series, Timeline},
 };
 
-/// Half of the default renew deadline: the last renewal may have been earlier, and a request may hang for longer.
+/// The shortest outage that can cost a leader its Lease. This is half of the default renew deadline, because
+/// the last renewal precedes the outage and a request may hang beyond it. See `LeaderElectionConfig` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>.
 const RENEWAL: Duration = Duration::from_secs(5);
-/// kubeadm's liveness probe of an API server fails eight times, 10 s apart. It goes on failing for a while after an outage.
+/// The shortest etcd outage that can restart an API server. kubeadm's liveness probe must fail eight times,
+/// 10 s apart, but it keeps failing for a while after the outage. See `LivenessProbe` in
+/// <https://github.com/kubernetes/kubernetes/blob/master/cmd/kubeadm/app/util/staticpod/utils.go>.
 const LIVENESS: Duration = Duration::from_secs(40);
-/// The shortest grace period of a node, less the 10 s between two renewals of its Lease.
+/// The shortest API outage that can make a node not ready: a `node-monitor-grace-period` of 40 s, minus the
+/// 10 s between two renewals of the node's Lease. See
+/// <https://kubernetes.io/docs/reference/node/node-status/#heartbeats>.
 const HEARTBEAT: Duration = Duration::from_secs(30);
-/// A consequence shows within this time after an outage, plus a back-off as long as the outage.
+/// A side effect appears within this time after an outage, plus a back-off as long as the outage.
 const AFTERMATH: Duration = Duration::from_secs(90);
 
-/// Why the holder of a Lease on that node may have lost it, at this moment or at an unknown one.
+/// Explains why the leader on `node` lost its Lease, if that is by design. `at` is the time of the loss, if
+/// known.
 pub(crate) fn lost_lease(
     timeline: &Timeline,
     lease: &str,
@@ -36,10 +44,10 @@ pub(crate) fn lost_lease(
 ) -> Option<&'static str> {
     let least = timeline.grace.get(lease).map_or(RENEWAL, |grace| grace.0.mul_f64(0.4));
     (LEASES.contains(&lease) && was_out(timeline, node, &[Process::KubeApiserver, Process::Etcd], least, at))
-        .then_some("by design: a holder exits if the fault keeps it from renewing its Lease")
+        .then_some("by design: a leader exits if the fault prevents it from renewing its Lease")
 }
 
-/// Why a container on that node may have restarted.
+/// Explains why a container on `node` restarted, if that is by design.
 pub(crate) fn restart(timeline: &Timeline, container: &str, node: &str) -> Option<&'static str> {
     if !Process::KubeApiserver.is_named(container) {
         return lost_lease(timeline, container, node, None);
@@ -48,24 +56,25 @@ pub(crate) fn restart(timeline: &Timeline, container: &str, node: &str) -> Optio
         .then_some("by design: without etcd, an API server fails its liveness probe")
 }
 
-/// Why etcd may have elected a leader at this moment.
+/// Explains why etcd elected a leader at the time `at`, if that is by design. A leader without quorum steps
+/// down; see <https://etcd.io/docs/v3.5/op-guide/failures/#network-partition>.
 pub(crate) fn election(timeline: &Timeline, at: Offset) -> Option<&'static str> {
     let mut times = without_quorum(timeline).into_iter();
     times
         .any(|(from, to)| (from..=to.plus(AFTERMATH)).contains(&at))
-        .then_some("by design: a leader without a quorum steps down")
+        .then_some("by design: an etcd leader without a quorum steps down")
 }
 
-/// Why a node may have been not ready for a short time from this moment.
+/// Explains why a node was briefly not ready from the time `at`, if that is by design.
 pub(crate) fn missed_heartbeats(timeline: &Timeline, at: Offset) -> Option<&'static str> {
     let is_out = |node: &String| {
         was_out(timeline, node, &[Process::KubeApiserver, Process::Etcd], HEARTBEAT, Some(at))
     };
     (!timeline.control_planes.is_empty() && timeline.control_planes.iter().all(is_out))
-        .then_some("by design: no API server accepted its kubelet's heartbeats")
+        .then_some("by design: no API server accepted the kubelet's heartbeats")
 }
 
-/// The times of the faults that took a majority of etcd's members.
+/// The periods in which faults stopped so many etcd members that quorum was lost.
 fn without_quorum(timeline: &Timeline) -> Vec<(Offset, Offset)> {
     let planes = &timeline.control_planes;
     let ended: Vec<_> = hits(timeline)
@@ -76,8 +85,8 @@ fn without_quorum(timeline: &Timeline) -> Vec<(Offset, Offset)> {
     lasting.chain(at_once.map(|step| (step[0].began, step[0].since))).collect()
 }
 
-/// True if a fault on one of these components kept the node's API server from writing for at least this long, shortly
-/// before the moment `at`.
+/// Whether a fault on one of `components` prevented writes through the API server of `node` for `least` or
+/// longer, shortly before the time `at`.
 fn was_out(
     timeline: &Timeline,
     node: &str,
@@ -106,7 +115,7 @@ fn was_out(
             })
             .collect()
         }
-        // The suite has switched the probe off.
+        // The suite disables the write probe, so assume that the outage was as long as the fault.
         None => faults,
     };
     times.into_iter().any(|(from, to)| {

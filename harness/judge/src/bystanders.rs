@@ -1,9 +1,14 @@
-//! Bystanders: nodes, Leases, etcd members and containers that changed although no fault affected them.
+//! Finds side effects: changes of nodes, Leases, etcd members and containers that no fault targeted.
 //!
-//! Direct effects of a fault are left out: the readiness of a node whose kubelet, runtime, network or own control plane
-//! is a target (since Kubernetes 1.33, a control plane's kubelet uses the local API server), the Leases and leadership
-//! of a target process, and containers that the fault ends. Every other change after the first injection is reported,
-//! and fails the experiment unless Kubernetes makes it [`by_design`] or its suite expects it.
+//! Every such change after the first injection is reported. It fails the experiment, unless it is
+//! [`by_design`] or the suite lists it under `expects`.
+//!
+//! These direct effects of a fault are not reported:
+//!
+//! - The readiness of a node whose kubelet, container runtime, network, API server or etcd member is a
+//!   target. Since Kubernetes 1.33, the kubelet of a control plane node uses the local API server.
+//! - The Leases and the leadership of a targeted process.
+//! - The restart of a container that the fault terminates.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -33,16 +38,18 @@ struct Seen {
     from: Offset,
     to: Option<Offset>,
     description: String,
-    /// Why it is expected whatever the suite says.
+    /// Why the change is acceptable even if the suite does not expect it.
     excuse: Option<&'static str>,
 }
 
-/// A kubelet reports the state of its node every 10 s (nodeStatusUpdateFrequency).
+/// A healthy node is reported as ready again within this time. The kubelet checks its status every 10 s; see
+/// `NodeStatusUpdateFrequency` in
+/// <https://github.com/kubernetes/kubernetes/blob/master/pkg/kubelet/apis/config/v1beta1/defaults.go>.
 const REPORTED: Duration = Duration::from_secs(15);
 
-/// All unaffected things that changed after the first injection, in the order of time.
+/// All side effects after the first injection, in chronological order.
 pub(crate) fn bystanders(timeline: &Timeline, contention: Option<&Contention>) -> Vec<Bystander> {
-    // A plan that breaks nothing and expects nothing only observes.
+    // A plan without faults and without `expects` does not judge side effects.
     let observation = timeline.observation().filter(|_| timeline.plan.expects.is_some());
     let Some(fault) = timeline.fault().or(observation) else { return Vec::new() };
     let mut seen = nodes(timeline, fault);
@@ -68,16 +75,17 @@ impl Seen {
         let expected = listed || self.excuse.is_some();
         let contention = contention.filter(|contention| contention.led_to(self.from));
         let (verdict, cause, why) = if expects.is_none() {
-            (Verdict::Skipped, None, "the record does not say whether it was expected")
+            (Verdict::Skipped, None, "the record does not say whether the suite expected this change")
         } else if expected {
             (Verdict::Pass, None, self.excuse.filter(|_| !listed).unwrap_or("expected"))
         } else if let Some(contention) = contention {
             (Verdict::Inconclusive, Some(Cause::Spoiled), contention.description.as_str())
         } else if side == Side::Target {
-            let why = "no fault hit it itself, and the suite does not expect it";
+            let why =
+                "no fault targeted this component, and the suite does not list the change under `expects`";
             (Verdict::Fail, Some(Cause::Finding), why)
         } else {
-            let why = "no fault hit its node, and the suite does not expect it";
+            let why = "no fault targeted the node, and the suite does not list the change under `expects`";
             (Verdict::Fail, Some(Cause::Finding), why)
         };
         let detail = format!("{}; {why}", self.description);
@@ -99,25 +107,26 @@ impl Seen {
     }
 }
 
-/// True if an effect of a fault on the node matches.
+/// Whether a fault on `node` has an effect that matches the predicate.
 fn affected(timeline: &Timeline, node: &str, effect: impl Fn(&Effect) -> bool) -> bool {
     timeline.faults().any(|(number, step, trace)| {
         let is_hit =
             || timeline.requests.hits.iter().any(|(_, hit)| hit.step == number && hit.by.node == node);
         let is_target = |trace: &Trace| trace.targets.iter().any(|target| target == node) || is_hit();
-        // A declared effect concerns the cluster as a whole.
+        // A declared effect applies to the entire cluster.
         let is_declared = |one: &Effect| matches!(one, Effect::Declared(_));
         trace.is_some_and(|trace| step.has(|one| effect(one) && (is_target(trace) || is_declared(one))))
     })
 }
 
-/// `3.2 s after the fault`; `fault` is the beginning of an observation that has none.
+/// Formats a time, for example `3.2 s after the fault`. In a plan without faults, `fault` is the start of
+/// observation.
 fn after(timeline: &Timeline, at: Offset, fault: BoundedTime) -> String {
-    let what = if timeline.fault().is_some() { "the fault" } else { "the beginning" };
+    let what = if timeline.fault().is_some() { "the fault" } else { "the start of observation" };
     format!("{} after {what}", Span(at.since(fault.at)))
 }
 
-/// Nodes that became not ready although neither their kubelet nor what it depends on was a target.
+/// Nodes that became not ready, although no fault targeted their kubelet or its dependencies.
 fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
     let depends =
         [Process::Kubelet, Process::Containerd, Process::KubeApiserver, Process::Etcd].map(Process::program);
@@ -143,21 +152,22 @@ fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
         let has_left = lists.last().is_some_and(|(.., list)| list.iter().all(|state| state.name != *node));
         all.extend(spans.into_iter().map(|(from, to)| {
             let lasted = to.map_or_else(
-                || "and had not come back when observation ended".to_owned(),
-                |to| format!("for {}", Span(to.since(from))),
+                || "and had not recovered when observation ended".to_owned(),
+                |to| format!("and recovered {} later", Span(to.since(from))),
             );
             let description =
-                format!("node {node} was not ready from {} {lasted}", after(timeline, from, fault));
+                format!("node {node} became not ready {} {lasted}", after(timeline, from, fault));
             let is_brief = to.is_some_and(|to| to.since(from) <= REPORTED);
             let excuse = if is_operation && timeline.control_planes.contains(node) {
-                Some("the vendor's operation may restart it")
+                Some("the vendor operation may restart the node")
             } else if has_left && to.is_none() && !is_operation && !targets.contains(node) {
-                // For example by an autoscaler. This spoils the experiment, but a retry may reach a verdict.
-                Some("it was removed from the cluster")
+                // An autoscaler may have removed the node. This invalidates the result, but a retry may reach
+                // a verdict.
+                Some("the node was removed from the cluster")
             } else {
                 let thawed = old_state.as_ref().filter(|window| is_brief && window.contains(&from));
                 thawed
-                    .map(|_| "the thawed controller-manager still knew only old reports of the node")
+                    .map(|_| "kube-controller-manager resumed from its freeze with stale node heartbeats")
                     .or_else(|| by_design::missed_heartbeats(timeline, from).filter(|_| is_brief))
             };
             Seen { to, excuse, ..Seen::new(Change::NodeNotReady, node, node, from, description) }
@@ -166,14 +176,14 @@ fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
     all
 }
 
-/// Leases that another holder took although the process of the old one was not a target.
+/// Leases that changed their holder, although no fault targeted the previous holder.
 fn lease_moves(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
     let mut all = Vec::new();
     for (name, series) in leases(timeline) {
         let (mut last, mut moved): (Option<&str>, _) = (None, Offset::default());
         for (sent, done, holder) in lease_holders(series).filter(|(.., holder)| !holder.is_empty()) {
             if last.is_some_and(|before| before != holder) {
-                // A request sent before the last change was known may have been answered with the old holder.
+                // A request that was sent before the last change was observed may return the previous holder.
                 if sent < moved {
                     continue;
                 }
@@ -185,9 +195,9 @@ fn lease_moves(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
                 let now = holder_node(holder);
                 let after = after(timeline, done, fault);
                 let description = if now == before {
-                    format!("another instance on {now} took the lease {name} {after}")
+                    format!("another instance on {now} acquired the Lease {name} {after}")
                 } else {
-                    format!("the lease {name} moved from {before} to {now} {after}")
+                    format!("the Lease {name} moved from {before} to {now} {after}")
                 };
                 let excuse = by_design::lost_lease(timeline, name, before, Some(done));
                 all.push(Seen { excuse, ..Seen::new(Change::LeaseMoves, name, before, done, description) });
@@ -197,7 +207,8 @@ fn lease_moves(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
     all
 }
 
-/// Elections although the leader's process was not a target. Answers with an earlier term are only late.
+/// etcd elections that happened although no fault targeted the leader. Ignores late responses with an earlier
+/// term.
 fn elections(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
     let nodes = member_nodes(timeline);
     let mut leaders: Vec<(Offset, &str, u64)> = members(timeline)
@@ -221,8 +232,10 @@ fn elections(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
         if !affected(timeline, before, |effect| effect.hits(Process::Etcd.program())) {
             let now = member_node(&nodes, leader);
             let after = after(timeline, at, fault);
-            let description =
-                format!("etcd elected {now} (term {term}) after {before} (term {last}), {after}");
+            let description = format!(
+                "etcd elected {now} as leader (term {term}) {after}; the previous leader was {before} \
+                 (term {last})"
+            );
             let excuse = by_design::election(timeline, at);
             all.push(Seen { excuse, ..Seen::new(Change::LeaderMoves, before, before, at, description) });
         }
@@ -230,8 +243,8 @@ fn elections(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
     all
 }
 
-/// Containers that restarted: by the start times of their processes, the restart counts of the workload, and the containers
-/// before and after the fault.
+/// Untargeted containers that restarted. The sources are the process start times in the metrics, the restart
+/// counts of the canary pods, and the container IDs before and after the fault.
 fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
     let restart = |container: &str, node: &str, at: Offset, description: String| {
         let who = format!("{container} on {node}");
@@ -246,7 +259,7 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
     let mut all: Vec<Seen> = Vec::new();
     for (component, node, at) in readings::restarts(timeline).into_iter().filter(|(.., at)| *at > fault.low) {
         let program = component.process().program();
-        let description = format!("{program} on {node} had restarted by {}", after(timeline, at, fault));
+        let description = format!("{program} on {node} restarted (detected {})", after(timeline, at, fault));
         all.extend(restart(program, node, at, description));
     }
     let mut counts: BTreeMap<&str, u32> = BTreeMap::new();
@@ -258,7 +271,7 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
             let before = counts.insert(&pod.name, pod.restarts);
             if before.is_some_and(|before| pod.restarts > before) && done > fault.low {
                 let description = format!(
-                    "the pod {} on {node} was restarted by {}",
+                    "pod {} on {node} restarted (detected {})",
                     pod.name,
                     after(timeline, done, fault)
                 );
@@ -275,16 +288,18 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
             let old = before.iter().find(|old| old.pod == *pod && old.name == *name);
             let known = all.iter().any(|one| one.node == *node && one.container.as_ref() == Some(name));
             if old.is_some_and(|old| old.id != *id) && !known && !timeline.signalled.contains(pod) {
-                let description = format!("the container {name} of {pod} on {node} was replaced");
-                // client-go's default renew deadline is 10 s, and the last renewal may have been 5 s earlier (the retry
-                // period of CSI's controllers). For kube-vip, it is 3 s and 1 s.
+                let description = format!("container {name} of pod {pod} on {node} was replaced");
+                // The default renew deadline is 10 s (`LeaderElectionConfig` in
+                // <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>),
+                // and the last renewal may have been 5 s earlier (the retry period of CSI controllers).
+                // kube-vip uses 3 s and 1 s.
                 let may_exit = match name.as_str() {
                     "kube-vip" => silence.as_secs() >= 2,
-                    // Kubernetes' own components have rules of their own, and daemons hold no Lease.
+                    // `by_design` covers the core components, and DaemonSet pods hold no Lease.
                     other => silence.as_secs() >= 5 && !CONTAINERS.contains(&other) && !is_everywhere(other),
                 };
                 let excuse = may_exit
-                    .then_some("controllers exit if an API server does not let them renew their Leases");
+                    .then_some("controllers exit if an API outage prevents them from renewing their Leases");
                 let seen = restart(name, node, timeline.ended(), description);
                 all.extend(seen.map(|seen| Seen { excuse: excuse.or(seen.excuse), ..seen }));
             }
@@ -293,7 +308,7 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
     all
 }
 
-/// The longest time in which an API server, or all of them, accepted no write.
+/// The longest write outage of any API server or of the load balancer.
 fn longest_without_writes(timeline: &Timeline, fault: BoundedTime) -> Duration {
     let writes = |series: &&Series| matches!(series.stream.observation, Observation::ApiWrite { .. });
     let all = timeline.series.iter().filter(writes);

@@ -1,4 +1,5 @@
-//! CPU contention on the machine that the cluster runs on, which excuses a late cluster.
+//! Detects CPU contention on the cluster's host. A missed time limit that contention explains is Inconclusive
+//! instead of Fail.
 
 use std::time::Duration;
 
@@ -13,7 +14,7 @@ use recoup_model::{
 use super::outcome::AssertionOutcome;
 use crate::analysis::timeline::Timeline;
 
-/// The CPU usage between each two readings that overlap the time, and when these readings were made.
+/// The CPU usage, start and end of each interval between two readings that overlaps `from..to`.
 fn usage(
     timeline: &Timeline,
     from: Offset,
@@ -25,8 +26,8 @@ fn usage(
     usage.filter(move |(_, began, ended)| *ended > from && *began < to)
 }
 
-/// The CPU usage since the fault, or since the start of the baseline if nothing was broken, and the contention in it; none if
-/// there are too few readings.
+/// The host's CPU usage and contention since the fault, or since the start of the baseline if there was no
+/// fault. Both are `None` if there are too few readings.
 pub(crate) fn machine_use(timeline: &Timeline) -> (Option<MachineUse>, Option<Contention>) {
     let mut sum = Processors::default();
     let mut under_contention = Processors::default();
@@ -54,8 +55,8 @@ pub(crate) fn machine_use(timeline: &Timeline) -> (Option<MachineUse>, Option<Co
     (used, contention(used.as_ref(), &under_contention, timeline))
 }
 
-/// True if the cluster and recoup alone used up the machine before the fault. A cluster that uses it up only after the fault
-/// is not excused.
+/// Whether the cluster and recoup alone saturated the host's CPUs before the fault. If the cluster saturates
+/// them only after the fault, that does not count as contention.
 fn too_small(timeline: &Timeline) -> bool {
     let baseline = usage(timeline, timeline.started(), timeline.baseline_end());
     let used = baseline.fold(Processors::default(), |sum, (between, ..)| sum.plus(&between));
@@ -64,23 +65,23 @@ fn too_small(timeline: &Timeline) -> bool {
 
 /// Contention since the fault, which may have delayed the cluster.
 pub(crate) struct Contention {
-    /// When there was contention: the longest time by which it can have delayed anything.
+    /// The periods of contention. Their total duration is the longest delay that contention can explain.
     spans: Vec<(Offset, Offset)>,
-    /// It lasted for at least half of the time since the fault. Shorter contention does not excuse a cluster that is still
-    /// unhealthy after minutes.
+    /// Whether contention covered at least half of the time since the fault. Shorter contention does not
+    /// explain a cluster that is still unhealthy after minutes.
     pub(crate) lasting: bool,
     pub(crate) description: String,
 }
 
-/// The time before a change in which contention may have caused it. It is longer than a node's grace period and a Lease's
-/// duration.
+/// How far back contention counts as a possible cause of a side effect. This exceeds both a node's grace
+/// period and a Lease's duration.
 const LEAD: Duration = Duration::from_secs(60);
 
-/// For how long requests may still fail after contention: a Lease that expired in it is taken over, and a load balancer
-/// takes its servers back.
+/// How long requests may keep failing after contention. In this time, an expired Lease is taken over and a
+/// load balancer marks its backends as healthy again.
 const AFTERMATH: Duration = Duration::from_secs(15);
 
-/// The longest time for which contention keeps a running program from answering.
+/// The longest time for which contention is assumed to prevent a running process from responding.
 const LONGEST_STALL: Duration = Duration::from_secs(5);
 
 /// The contention since the fault, or throughout an observation, if there was any.
@@ -98,15 +99,16 @@ fn contention(
     let contended = used.contended.min(Span(observed));
     let description = if used.too_small {
         format!(
-            "this machine is too small or too slow for the cluster and its probes: less than a tenth of it \
-             was idle in the baseline, and for {} of the {} {since}: it may pass on a larger machine",
+            "this host is too small or too slow for the cluster and its probes: less than 10 % of its CPU \
+             time was idle in the baseline, and for {} of the {} {since}; the experiment may pass on a \
+             larger host",
             contended,
             Span(observed),
         )
     } else {
         format!(
-            "{} of this machine's CPU time for {} of the {} {since}, and left less \
-             than one processor idle: it may pass on a less busy machine",
+            "{} of this host's CPU time for {} of the {} {since}, and left less than one CPU idle; the \
+             experiment may pass on a less busy host",
             contenders(under_contention),
             contended,
             Span(observed),
@@ -117,7 +119,8 @@ fn contention(
     Some(Contention { spans, lasting: used.contended.0 * 2 >= observed, description })
 }
 
-/// Who took how much of the CPU time. Steal time is named if it is the larger part, because no list of processes shows it.
+/// Describes what competed for CPU time. Mentions steal time if it dominates, because a process list does not
+/// show it.
 fn contenders(used: &Processors) -> String {
     let percent = |ms| MachineUse::percent(used.permille(ms));
     let stolen = used.stolen_ms;
@@ -131,25 +134,26 @@ fn contenders(used: &Processors) -> String {
 }
 
 impl Contention {
-    /// True if it lasted for at least half of the [`LEAD`] before a moment.
+    /// Whether contention covered at least half of the [`LEAD`] before `moment`.
     pub(crate) fn led_to(&self, moment: Offset) -> bool {
         self.during(moment.minus(LEAD), moment) * 2 >= LEAD
     }
 
-    /// True if it or its [`AFTERMATH`] overlaps that time.
+    /// Whether contention or its [`AFTERMATH`] overlaps `from..to`.
     pub(crate) fn touches(&self, from: Offset, to: Offset) -> bool {
         !self.during(from.minus(AFTERMATH), to).is_zero()
     }
 
-    /// How long it lasted between two moments. Readings that overlap the time count in full, because it is unknown in which
-    /// part of them the contention was.
+    /// The duration of contention between `from` and `to`. Intervals that overlap partly count in full,
+    /// because the readings do not show when in an interval the contention occurred.
     fn during(&self, from: Offset, to: Offset) -> Duration {
         let inside = self.spans.iter().filter(|(began, ended)| *began < to && *ended > from);
         inside.map(|(began, ended)| ended.since(*began)).sum()
     }
 
-    /// As [`Contention::explains`], for the user's application: contention at most doubles its limit, or adds
-    /// [`LONGEST_STALL`] to a short one.
+    /// Like [`Contention::explains`], but for the user's application. The allowance is at most `limit` itself
+    /// or [`LONGEST_STALL`], whichever is longer. For example, with a limit of 20 s, contention can explain
+    /// 35 s but not 45 s.
     pub(crate) fn explains_application(&self, measure: Measure, limit: Span, time: (Offset, Offset)) -> bool {
         let (Measure::Measured { low: least, .. } | Measure::Censored { more_than: least }) = measure else {
             return false;
@@ -157,14 +161,15 @@ impl Contention {
         least.0 <= limit.0 + limit.0.max(LONGEST_STALL) && self.explains(measure, limit, time)
     }
 
-    /// True if a measurement might have stayed within its limit without contention. What never came is explained
-    /// only by contention for at least half of the wait.
+    /// Whether a measurement might have stayed within `limit` without contention. If the awaited event never
+    /// happened, contention must also cover at least half of the wait.
     pub(crate) fn explains(&self, measure: Measure, limit: Span, (from, to): (Offset, Offset)) -> bool {
         let time = self.during(from, to);
         match measure {
             _ if time.is_zero() => false,
             Measure::Measured { low, .. } => low.0.saturating_sub(time) <= limit.0,
-            // Observation ends soon after the limit, so any short contention would make up the difference.
+            // Observation stops soon after the limit, so even brief contention would otherwise explain the
+            // excess.
             Measure::Censored { more_than } => {
                 time * 2 >= more_than.0 && more_than.0.saturating_sub(time) <= limit.0
             }
@@ -192,14 +197,14 @@ pub(crate) fn excuse_milestone(
     result
 }
 
-/// Makes the result of an assertion inconclusive if a delayed cluster may have caused it. Lost writes or an old lease holder
-/// that acts are failures on any machine.
+/// Makes the result of an assertion inconclusive if contention may have caused it. Incorrect behaviour, such
+/// as lost writes or writes by a former leader, is a failure on any host.
 pub(crate) fn excuse(
     mut outcome: AssertionOutcome,
     assertion: &Assertion,
     contention: Option<&Contention>,
 ) -> AssertionOutcome {
-    // A result that is too close to a limit is retried like a worse one.
+    // A result that is too close to its limit to decide is retried like a failure.
     let against = match outcome.verdict {
         Verdict::Fail => true,
         Verdict::Inconclusive => outcome.cause == Cause::Finding,
@@ -221,9 +226,9 @@ pub(crate) fn excuse(
         Assertion::Gap(gap) => explained(gap.max),
         Assertion::ComesBack(back) => explained(back.within),
         Assertion::WatchesReturn(back) => explained(back.within),
-        // Whether nodes reach each other at all does not depend on the machine.
+        // Contention does not affect whether nodes can reach each other at all.
         Assertion::Mesh(mesh) => mesh.expect != MeshChange::OnlyZones,
-        // Even a short delay can make these fail, if it comes at the time that they are about.
+        // Even a short delay can fail these assertions, if it falls into the period that they measure.
         Assertion::Succeeds(_)
         | Assertion::SameLeader(_)
         | Assertion::SameHolder(_)

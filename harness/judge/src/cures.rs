@@ -1,4 +1,5 @@
-//! Cures: a safeguard that the cluster was read to lack, where the record shows the long outage that it shortens.
+//! Suggests fixes. A fix is a setting that the cluster lacks, and that would have shortened a long outage in
+//! the record.
 
 use std::time::Duration;
 
@@ -15,7 +16,9 @@ use recoup_model::{
 
 use crate::analysis::{outage::longest_since, timeline::Timeline};
 
-/// Longer than the renew deadline, so controllers that use this API server lose their leases.
+/// The default renew deadline. During a longer outage, controllers that use the API server lose their Leases.
+/// See `LeaderElectionConfig` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>.
 const LONG: Duration = Duration::from_secs(10);
 
 /// The longest time since the fault in which each API server accepted no write, by node.
@@ -30,7 +33,7 @@ fn write_outages(timeline: &Timeline) -> Vec<(&String, Duration)> {
     each.collect()
 }
 
-/// True if the safeguard is for an outage that this effect causes.
+/// Whether the safeguard shortens the outage that `effect` causes.
 fn is_for(safeguard: Safeguard, effect: &Effect) -> bool {
     match safeguard {
         // A frozen or slow member keeps its connections, so the API server would still use it.
@@ -41,7 +44,7 @@ fn is_for(safeguard: Safeguard, effect: &Effect) -> bool {
     }
 }
 
-/// The cures for outages of one API server while another one served.
+/// Suggests fixes for outages of one API server during which another API server was available.
 pub(crate) fn cures(timeline: &Timeline) -> Vec<Cure> {
     let outages = if timeline.plan.lacks.is_empty() { Vec::new() } else { write_outages(timeline) };
     let cure = |safeguard: &Safeguard| {

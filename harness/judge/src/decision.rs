@@ -1,4 +1,5 @@
-//! From the results of an experiment's conditions, and the doubts about the experiment itself, to its reasons.
+//! Decides the reasons and the verdict of an experiment, from the results of its conditions and its unmet
+//! preconditions.
 
 use recoup_model::{
     faults::Effect,
@@ -14,13 +15,13 @@ use super::{
 };
 use crate::analysis::{outage::outages, timeline::Timeline};
 
-/// The results of all conditions, each with its party.
+/// The results of all conditions, each attributed to the cluster or the application.
 struct Conditions {
     /// The milestones, assertions and enforced rules of the plan.
     own: Vec<Reason>,
     steps: Vec<Reason>,
     invariants: Vec<Reason>,
-    /// The application's pods, and bystanders.
+    /// The health of the application's pods, and side effects.
     others: Vec<Reason>,
 }
 
@@ -52,7 +53,7 @@ fn has_failed(reason: &&Reason) -> bool {
     reason.ground.verdict == Verdict::Fail
 }
 
-/// Gives the result its reasons, and so its verdict. `doubts` are the missing preconditions.
+/// Sets the reasons of `result`, which determine its verdict. `doubts` are the unmet preconditions.
 pub(crate) fn decide(
     result: &mut ExperimentResult,
     timeline: &Timeline,
@@ -63,7 +64,7 @@ pub(crate) fn decide(
     let plan = &timeline.plan;
     let conditions = Conditions::of(result, plan, state);
     let starved = contention.filter(|contention| contention.lasting);
-    // An unsteady application may have kept the fault from the cluster.
+    // If an unsteady application prevented the injection, the cluster was not tested either.
     for doubt in doubts.iter_mut().filter(|_| timeline.fault().is_some()) {
         doubt.ground.party = parties::of_doubt(plan, &doubt.ground.topic);
     }
@@ -78,14 +79,13 @@ pub(crate) fn decide(
         let findings = findings(&conditions, timeline).filter(is_application).map(besides);
         result.conclude(of_cluster.chain(doubts).chain(findings));
     } else {
-        // A busy machine may keep a cluster from a steady state. It makes recoup refuse no step.
+        // CPU contention can prevent a steady state, but it does not explain why recoup rejected a step.
         if timeline.fault().is_none()
             && doubts.iter().any(|one| matches!(one.kind(), Kind::Unsteady | Kind::LostAttempts))
             && let Some(machine) = result.machine.filter(MachineUse::was_contended)
         {
-            doubts.push(
-                Kind::BusyMachine.of("").spoiled(format!("the machine had no free CPU time: {machine}")),
-            );
+            doubts
+                .push(Kind::BusyMachine.of("").spoiled(format!("the host had no free CPU time: {machine}")));
         }
         result.conclude(in_doubt(&conditions, timeline, doubts, starved));
     }
@@ -94,10 +94,10 @@ pub(crate) fn decide(
     }
 }
 
-/// Every condition that did not hold.
+/// The reasons if all preconditions are met: every condition that did not hold.
 fn without_doubt(conditions: &Conditions, timeline: &Timeline, starved: Option<&Contention>) -> Vec<Reason> {
     let Conditions { own, steps, invariants, others } = conditions;
-    // An assertion of the suite about acknowledged writes takes the place of the invariant.
+    // A `noLostWrites` assertion in the suite replaces the equivalent invariant.
     let stated =
         own.iter().any(|one| one.kind() == Kind::NoLostWrites && one.ground.concerns(Party::Cluster));
     let invariants = invariants.iter().filter(|one| !stated || one.kind() != Kind::AcknowledgedWrites);
@@ -114,7 +114,7 @@ fn without_doubt(conditions: &Conditions, timeline: &Timeline, starved: Option<&
     if !reasons.iter().any(|one| one.ground.party == Some(Party::Application)) {
         reasons.extend(unrecovered(timeline));
     }
-    // If none of a party's own conditions could be tested, the experiment shows nothing about it.
+    // If all conditions of the cluster or of the application were skipped, report that party as untested.
     let is_untested = |party: Option<Party>| {
         let mut its = own.iter().chain(&reasons).filter(|one| one.ground.party == party);
         its.all(|one| one.ground.verdict == Verdict::Skipped)
@@ -123,7 +123,8 @@ fn without_doubt(conditions: &Conditions, timeline: &Timeline, starved: Option<&
     [reasons, untested].concat()
 }
 
-/// Only a broken invariant or a failed procedure decides, but the other findings are still reported.
+/// The reasons if a precondition is unmet. Only a violated invariant or a failed maintenance procedure can
+/// then fail the experiment. Other findings are reported as inconclusive.
 fn in_doubt(
     conditions: &Conditions,
     timeline: &Timeline,
@@ -134,7 +135,7 @@ fn in_doubt(
     let (mut broken, uncertain): (Vec<_>, Vec<_>) =
         failed.partition(|one| one.kind() != Kind::Leadership || are_thaws_known(timeline));
     if let Some(failure) = failed_procedure(timeline).filter(|_| starved.is_none()) {
-        // What is missing follows from it.
+        // The unmet preconditions are consequences of the failed procedure.
         doubts.clear();
         broken.push(failure);
     }
@@ -145,8 +146,8 @@ fn in_doubt(
     broken.into_iter().chain(doubts).chain(findings).collect()
 }
 
-/// The failures that a retry must not hide, whatever else was spoiled. An outage is one of them if it came after a steady
-/// state, and no node joined or left.
+/// The failures that a retry must not hide, even if the result is otherwise invalid. An outage counts only if
+/// it followed a steady state, and no node joined or left.
 fn findings(conditions: &Conditions, timeline: &Timeline) -> impl Iterator<Item = Reason> {
     let mut causes = unsteady(timeline);
     nodes_changed(timeline, &mut causes);
@@ -158,14 +159,15 @@ fn findings(conditions: &Conditions, timeline: &Timeline) -> impl Iterator<Item 
     conditions.others.iter().chain(outages).filter(has_failed).cloned().chain(unhealthy(timeline))
 }
 
-/// A finding that does not decide.
+/// Downgrades a finding to inconclusive. Other crates match the prefix that this adds.
 fn besides(mut finding: Reason) -> Reason {
     finding.ground.verdict = Verdict::Inconclusive;
     finding.text.insert_str(0, "besides, ");
     finding
 }
 
-/// A stream of the application that failed until observation ended. No assertion has objected, and yet that is no pass.
+/// Reports a stream of the application that was still failing when observation ended. This prevents a pass
+/// even if no assertion covers the stream.
 fn unrecovered(timeline: &Timeline) -> Option<Reason> {
     let app = timeline.plan.app.as_ref()?;
     timeline.series.iter().filter(|series| app.declares(&series.stream.name)).find_map(|series| {
@@ -173,7 +175,8 @@ fn unrecovered(timeline: &Timeline) -> Option<Reason> {
         let last = outages(&series.attempts).pop().filter(|one| one.to.is_none())?;
         let length = Span(last.length(timeline.ended()));
         let text = format!(
-            "the stream {name} had failed for {length} when observation ended; a `gap` assertion says how long it may"
+            "the stream {name} had been failing for {length} when observation ended; add a `gap` assertion \
+             to set the longest acceptable outage"
         );
         let reason = Kind::Gap.of(name).reason(Verdict::Inconclusive, Some(Cause::Finding), text);
         (length > timeline.plan.stable).then(|| reason.against(Some(Party::Application)))
@@ -186,7 +189,7 @@ fn unhealthy(timeline: &Timeline) -> Option<Reason> {
     Some(Kind::Health.of("").failed(text).against(parties::cluster(&timeline.plan)))
 }
 
-/// The procedure that recoup carried out and the cluster did not come through, with what was found.
+/// Reports a maintenance procedure that recoup executed, but that left the cluster in an unexpected state.
 fn failed_procedure(timeline: &Timeline) -> Option<Reason> {
     let (number, step, trace, (node, check, _, seen)) =
         timeline.faults().find_map(|(number, step, trace)| {
@@ -200,8 +203,9 @@ fn failed_procedure(timeline: &Timeline) -> Option<Reason> {
     })
 }
 
-/// A lease holder may write for a while after its thaw, and the time of that is unknown if a freeze ended by itself or
-/// its undo is not recorded.
+/// Whether the record shows when each frozen process resumed. The leadership invariant needs these times,
+/// because a leader may keep writing for a while after it resumes. A time is unknown if the freeze ended
+/// prematurely or its undo was not recorded.
 fn are_thaws_known(timeline: &Timeline) -> bool {
     let frozen = timeline.faults().filter(|(_, step, _)| step.has(Effect::freezes));
     frozen.filter_map(|(.., trace)| trace).all(|trace| {
@@ -210,7 +214,8 @@ fn are_thaws_known(timeline: &Timeline) -> bool {
     })
 }
 
-/// In an experiment that fails despite a doubt, the conditions that are in doubt must not read as failures.
+/// If an experiment fails despite an unmet precondition, downgrades the failed conditions that depend on the
+/// precondition to inconclusive.
 fn leave_undecided(result: &mut ExperimentResult, plan: &Plan, is_in_doubt: impl Fn(Option<Party>) -> bool) {
     let assertions =
         result.assertions.iter_mut().enumerate().filter(|(_, one)| one.kind() != Kind::NoLostWrites);

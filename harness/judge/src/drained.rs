@@ -1,4 +1,4 @@
-//! `drained`: pods that are not ready or being deleted get no new connections.
+//! `drained`: pods that are not ready or are terminating receive no new connections.
 
 use std::collections::BTreeSet;
 
@@ -24,7 +24,7 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
     for name in names {
         let serves = |pod: &PodState| pod.name == name && pod.serves();
         let leaves = |pod: &PodState| pod.name == name && !pod.serves();
-        // A pod that starts is not ready either, but it has no connections yet.
+        // Skip the pod's startup, during which it is not ready but has no connections to drain.
         let known = lists.iter().skip_while(|(.., pods)| !pods.iter().any(serves));
         let states: Vec<(Offset, Offset, bool)> =
             known.map(|(sent, done, pods)| (*sent, *done, pods.iter().any(leaves))).collect();
@@ -41,8 +41,8 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
                         Some(Observed::Served { pod }) if pod == name => {
                             let after = Span(attempt.sent.since(since));
                             return fail(format!(
-                                "{stream}: {name} got a new connection {after} after the API had shown it as not ready \
-                                 or terminating; at most {} allowed",
+                                "{stream}: pod {name} received a new connection {after} after the API \
+                                 reported it as not ready or terminating; at most {} allowed",
                                 settings.within
                             ));
                         }
@@ -52,8 +52,10 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
                 }
                 // An unready pod does not respond to its own node.
                 if failed >= FAILURES {
-                    unclear =
-                        Some(format!("{stream}: {failed} new connections failed, perhaps those to {name}"));
+                    unclear = Some(format!(
+                        "{stream}: {failed} new connections failed, possibly because they were routed to \
+                         pod {name}"
+                    ));
                 }
             }
             if answered >= MIN_ATTEMPTS {
@@ -70,7 +72,8 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
     let within = settings.within;
     if pods < steps {
         return Err(format!(
-            "{pods} pods were not ready or terminating for longer than {within}; each of {steps} steps needs one"
+            "only {pods} pods were not ready or terminating for longer than {within}, but each of the \
+             {steps} steps needs one such pod"
         ));
     }
     pass(format!("no new connection reached the {pods} pods that were not ready or terminating"))

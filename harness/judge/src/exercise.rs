@@ -1,4 +1,4 @@
-//! The condition of an `exercise`: each action has the expected consequences in time.
+//! Judges an `exercise` step. Each action must have its expected effects within the time limit.
 
 use recoup_model::{
     cluster::digest::Digest,
@@ -11,10 +11,10 @@ use recoup_model::{
 use super::{contention::Contention, outcome::AssertionOutcome};
 use crate::analysis::timeline::Timeline;
 
-/// So many differences are named.
+/// The maximum number of differences that a message lists.
 const NAMED: usize = 3;
 
-/// The first few differences, for people.
+/// Formats the first few differences for a message.
 pub(crate) fn describe(differences: &[Difference]) -> String {
     let mut named: Vec<String> = differences.iter().take(NAMED).map(ToString::to_string).collect();
     if differences.len() > NAMED {
@@ -23,7 +23,7 @@ pub(crate) fn describe(differences: &[Difference]) -> String {
     named.join("; ")
 }
 
-/// None if the step was not begun.
+/// Judges the exercise in `step`. Returns `None` if the step never started.
 pub(crate) fn outcome(
     timeline: &Timeline,
     step: u32,
@@ -46,7 +46,7 @@ pub(crate) fn outcome(
             failure(detail, exercise.within, (*began, *ended), contention)
         }
         None => AssertionOutcome::unknown(format!(
-            "only {done} of its {} actions were carried out",
+            "recoup completed only {done} of the exercise's {} actions",
             exercise.actions.len()
         )),
     })
@@ -67,14 +67,16 @@ fn failure(
     AssertionOutcome { measure: Some(measure), ..outcome }
 }
 
-/// The outcome if no `expect` was violated. It claims only what was compared.
+/// The result of an exercise that violated no `expect`. The message says how many actions were actually
+/// verified.
 fn completed(timeline: &Timeline, step: u32, exercise: &Exercise) -> AssertionOutcome {
     let mut compared = 0;
     for ((listings, _), action) in timeline.exercises.actions(step).zip(&exercise.actions) {
         let goal = action.goal_of_original(listings);
         let missed = goal.as_ref().map(|goal| goal.differences(listings)).unwrap_or_default();
         if !missed.is_empty() {
-            let detail = format!("the copy has not reached the state of its original: {}", describe(&missed));
+            let detail =
+                format!("the copy did not reach the state of the original object: {}", describe(&missed));
             return AssertionOutcome::new(Verdict::Inconclusive, detail);
         }
         let deleted = action.delete.as_ref().and_then(|object| listings.before.get(object));
@@ -86,18 +88,23 @@ fn completed(timeline: &Timeline, step: u32, exercise: &Exercise) -> AssertionOu
     let plan = &timeline.plan;
     match compared {
         0 => {
-            // A check runs such an exercise to learn what it should expect.
+            // A check runs an exercise without expectations to learn the expected state.
             let is_only_condition =
                 plan.assertions.is_empty() && plan.milestones.is_empty() && plan.screening.is_none();
             let verdict = if is_only_condition { Verdict::Inconclusive } else { Verdict::Skipped };
-            AssertionOutcome::new(verdict, format!("nothing was compared after {all}: add `expect`"))
+            AssertionOutcome::new(
+                verdict,
+                format!("recoup ran {all} but had nothing to verify: add `expect` to an action"),
+            )
         }
         _ if compared == exercise.actions.len() => {
             AssertionOutcome::new(Verdict::Pass, format!("the objects were as expected after {all}"))
         }
         _ => AssertionOutcome::new(
             Verdict::Pass,
-            format!("the objects were as expected after {compared} of {all}; the others have no `expect`"),
+            format!(
+                "the objects were as expected after {compared} of {all}; the other actions have no `expect`"
+            ),
         ),
     }
 }

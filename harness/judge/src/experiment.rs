@@ -1,4 +1,4 @@
-//! The judgement of one experiment, while it runs and afterwards.
+//! Judges one experiment, both while it runs and afterwards.
 
 use recoup_model::{
     cluster::{
@@ -54,19 +54,19 @@ pub fn judge(plan: &ResolvedPlan, fingerprint: &Fingerprint, records: &[Record])
 /// How long to wait for a milestone that was not seen.
 const UNSEEN: Span = Span::seconds(5);
 
-/// An experiment that is running or finished.
+/// Judges an experiment incrementally, as its records arrive.
 #[derive(Clone, Debug)]
 pub struct LiveJudge {
     pub(crate) timeline: Timeline,
     simulated: bool,
     instance: String,
     layout: Layout,
-    /// Why an observation fell short of what was asked for. What it did measure is valid.
+    /// Why an observation stopped short of what the user requested. Its measurements are still valid.
     shortfall: Option<String>,
 }
 
 impl LiveJudge {
-    /// An experiment without records.
+    /// Creates a judge for an experiment that has no records yet.
     pub fn new(plan: &ResolvedPlan, fingerprint: &Fingerprint) -> LiveJudge {
         LiveJudge {
             timeline: Timeline::new(plan, fingerprint),
@@ -87,33 +87,41 @@ impl LiveJudge {
         }
     }
 
-    /// The results of its request loads so far.
+    /// The results of the experiment's request loads so far.
     pub fn loads(&self) -> Vec<LoadResult> {
         load_results(&self.timeline)
     }
 
-    /// Why no fault may be injected yet: the baseline so far shows no steady state, or has too few samples. Empty if it is
-    /// good. The target nodes are not known yet, so `@target` matches nothing.
+    /// The reasons why the baseline shows no steady state yet, such as failures or too few samples. Empty if
+    /// recoup may inject a fault. The target nodes are not selected yet, so `@target` matches nothing.
     pub fn disturbances(&self) -> Vec<String> {
         unsteady(&self.timeline).into_iter().map(|reason| reason.text).collect()
     }
 
-    /// True if all faults are undone, all milestones have happened or cannot happen, no stream still fails, the
-    /// application is at rest, and all of this has lasted for the window of stability. Cheap while faults last.
+    /// Whether observation can stop. All of these conditions must have held for the stability window:
+    ///
+    /// - All faults are undone.
+    /// - Every milestone was reached or cannot be reached.
+    /// - No stream is failing.
+    /// - The application has settled.
+    ///
+    /// This is cheap to call while faults are active.
     pub fn settled(&self, now: Offset) -> bool {
         let timeline = &self.timeline;
         let plan = &timeline.plan;
-        // Nothing that is observed from now on can lead to a verdict.
+        // A rule that matched no request makes the experiment inconclusive, whatever happens later.
         if timeline.requests.has_missed_rule() {
             return true;
         }
-        // After an exercise, its objects have had their time, and the last check gives them more.
+        // An exercise already waited for its custom resources, and the final health check waits for them
+        // again.
         let is_exercised = matches!(plan.steps.last(), Some(Step::Exercise(_))) && plan.declared.is_empty();
         let application = &timeline.application;
         if !(application.is_at_rest(now) || (is_exercised && application.has_pods_at_rest(now))) {
             return false;
         }
-        // An attempt whose timeout is longer than the limit for slow answers is recorded later by the difference.
+        // A hanging attempt is recorded at its timeout, which may be later than its `slow` threshold. Allow
+        // for the difference.
         let scheduled = timeline.series.iter().filter(|series| !series.stream.observation.is_sequential());
         let waits = scheduled.map(|Series { stream, .. }| stream.rate.timeout.0 - stream.rate.patience());
         let now = now.minus(waits.max().unwrap_or_default());
@@ -131,7 +139,7 @@ impl LiveJudge {
         if now < latest.plus(plan.stable.0) {
             return false;
         }
-        // Whether a thawed lease holder stops writing is known only after its renew deadline.
+        // Whether a resumed leader stops writing is known only after its renew deadline.
         if leadership::watched_until(timeline).is_some_and(|until| now < until) {
             return false;
         }
@@ -141,7 +149,8 @@ impl LiveJudge {
                 Assertion::ComesBack(_) => verdict() != Verdict::Pass,
                 Assertion::WatchesReturn(settings) => awaits_watches(timeline, settings, now),
                 Assertion::Resumes(settings) => awaits_resumption(timeline, settings, now),
-                // It needs enough attempts after the recovery, and its first few may all fall into one slow moment.
+                // The assertion needs enough attempts after the recovery, because the first few may all be
+                // slow by chance.
                 Assertion::Slowdown(settings) if settings.during == Window::After => {
                     verdict() != Verdict::Pass
                 }
@@ -153,7 +162,8 @@ impl LiveJudge {
             && timeline.series.iter().all(|series| recovered(series, now, plan.stable))
     }
 
-    /// True while pods are ending. They may serve to the end of their grace period, so an outage may be yet to come.
+    /// Whether pods are terminating. They may serve requests until their grace period expires, so an outage
+    /// may still follow.
     pub fn has_terminating_pods(&self) -> bool {
         let timeline = &self.timeline;
         let mut traces = timeline
@@ -166,31 +176,33 @@ impl LiveJudge {
             })
     }
 
-    /// True if the faults can be undone early: the plan allows it, and every milestone that counts from them was
-    /// reached at least one window of stability ago.
+    /// Whether the faults can be undone early. The plan must allow this, and every milestone that is measured
+    /// from the fault must have been reached at least one stability window ago.
     pub fn reached(&self, now: Offset) -> bool {
         let timeline = &self.timeline;
         let plan = &self.timeline.plan;
         let Some(fault) = timeline.fault().filter(|_| plan.until_reached) else { return false };
         let longest = plan.steps.iter().filter_map(Step::duration).max().unwrap_or_default();
-        // Wait until half time, when the reference readings for the final evidence are taken.
+        // Wait for half of the fault's duration, when recoup takes the reference readings for the final
+        // evidence.
         let half = fault.at.plus(longest.0 / 2);
         let latest = || self.last_milestone(half, now, |one| one.since == Since::Fault);
         now >= half && latest().is_some_and(|latest| now >= latest.plus(plan.stable.0))
     }
 
-    /// True if the milestone of that name is reached, or there has been no outage to recover from for some time after
-    /// `from`.
+    /// Whether the named milestone was reached. A recovery milestone also counts as reached if no outage
+    /// appeared for a few seconds after `from`.
     pub fn has_reached(&self, milestone: &str, from: Offset, now: Offset) -> bool {
         let named = self.timeline.plan.milestones.iter().find(|one| one.name == milestone);
-        // A failure that has not happened is still awaited.
+        // Any other milestone, such as a failure, must actually be observed.
         if let Some(one) = named.filter(|one| !matches!(one.when, When::Succeeds(_) | When::Stable(_))) {
             return matches!(milestone_time::find(&self.timeline, one), Ok(MilestoneOutcome::At(_)));
         }
         self.last_milestone(from, now, |one| one.name == milestone).is_some()
     }
 
-    /// When the last of these milestones was reached, or `from` if that is later; none while one is still pending.
+    /// When the last milestone that `counts` was reached, or `from` if that is later. `None` while such a
+    /// milestone is pending.
     fn last_milestone(
         &self,
         from: Offset,
@@ -210,7 +222,7 @@ impl LiveJudge {
         Some(latest)
     }
 
-    /// The judgement of everything that is known so far.
+    /// Judges the experiment from the records so far.
     pub fn result(&self) -> ExperimentResult {
         let timeline = &self.timeline;
         let plan = &timeline.plan;
@@ -227,16 +239,17 @@ impl LiveJudge {
         }
         let (machine, contention) = machine_use(timeline);
         let contention = contention.as_ref();
-        // People may mend a game day's fault at any time, so it need not show for its whole duration.
+        // The team may repair a game day's fault at any time, so its effect need not persist for the planned
+        // duration.
         let evidence = if plan.gameday.is_some() { Vec::new() } else { gather(timeline) };
         let windows = windows(timeline);
         let milestones = plan.milestones.iter().map(|one| judge_milestone(timeline, one));
         let assertions = plan.assertions.iter().map(|one| assertion::check(timeline, one, contention));
         let state = crate::state::judge(timeline, contention);
         let notes = timeline.notes.iter().cloned();
-        let membership = membership(timeline)
-            .filter(|(_, matters)| !matters)
-            .map(|(members, _)| format!("etcd's member list does not match the control planes: {members}"));
+        let membership = membership(timeline).filter(|(_, matters)| !matters).map(|(members, _)| {
+            format!("etcd's member list does not match the control plane nodes: {members}")
+        });
         let mut result = ExperimentResult {
             id: plan.id.clone(),
             instance: self.instance.clone(),
@@ -294,8 +307,12 @@ impl LiveJudge {
     }
 }
 
-/// True if the last outage of the stream ended one window of stability ago. A pod that was replaced never answers
-/// again, and a node may be left without pods. A stream that never succeeded, as without the right to read, cannot recover.
+/// Whether the stream's last outage ended at least one stability window ago.
+///
+/// Also true for streams that may never recover:
+///
+/// - Streams to individual pods, because a pod may be replaced and a node may be left without pods.
+/// - Streams that never succeeded, for example for lack of RBAC permissions.
 fn recovered(series: &Series, now: Offset, stable: Span) -> bool {
     let observation = &series.stream.observation;
     if matches!(observation, Observation::Workload { to: Route::Pod, .. } | Observation::PodMesh { .. }) {
@@ -307,7 +324,7 @@ fn recovered(series: &Series, now: Offset, stable: Span) -> bool {
         || good(&series.attempts[last_bad..]) && now >= series.attempts[last_bad].sent.plus(stable.0)
 }
 
-/// All invariants. One that could not be checked is skipped.
+/// Checks all invariants. An invariant that cannot be checked has the verdict Skipped.
 fn invariants(timeline: &Timeline) -> Vec<AssertionResult> {
     let mut all: Vec<(Topic, Judged)> = vec![(Kind::AcknowledgedWrites.of(""), writes::invariant(timeline))];
     all.extend(watch::invariants(timeline));
@@ -318,7 +335,8 @@ fn invariants(timeline: &Timeline) -> Vec<AssertionResult> {
     all.into_iter().map(|(name, judged)| judged.unwrap_or_else(skipped).named(name)).collect()
 }
 
-/// What an observation has not measured at all. It has no baseline whose attempts would be counted.
+/// Describes the streams without any result in a plan without faults. Such a plan has no baseline check that
+/// would report them.
 fn unmeasured(result: &ExperimentResult, timeline: &Timeline) -> Option<String> {
     timeline.observation()?;
     if timeline.plan.screening.is_some() {
@@ -326,16 +344,20 @@ fn unmeasured(result: &ExperimentResult, timeline: &Timeline) -> Option<String> 
     }
     let silent = result.streams.iter().filter(|stream| stream.attempts == 0).map(|stream| &stream.name);
     if silent.clone().count() == result.streams.len() {
-        return Some("nothing was measured: no request has a result".to_owned());
+        return Some("nothing was measured: recoup recorded no completed request".to_owned());
     }
     let silent: Vec<&str> =
         silent.filter(|name| result.decisive.contains(name)).map(String::as_str).collect();
-    (!silent.is_empty()).then(|| format!("no request of {} has a result", silent.join(", ")))
+    (!silent.is_empty()).then(|| format!("recoup recorded no completed request for {}", silent.join(", ")))
 }
 
 fn describe_resent(timeline: &Timeline) -> Option<String> {
     let all: u64 = timeline.resent.values().sum();
-    (all > 0).then(|| format!("requests that a server had not processed (GOAWAY) were sent once more: {all}"))
+    (all > 0).then(|| {
+        format!(
+            "requests that recoup resent because the server had not processed them (HTTP/2 GOAWAY): {all}"
+        )
+    })
 }
 
 fn fault_windows(timeline: &Timeline, evidence: &[Evidence]) -> Vec<FaultWindow> {
@@ -378,7 +400,7 @@ fn stream_result(timeline: &Timeline, series: &Series, windows: &[WindowSpan]) -
     let good = count(Attempt::good);
     let failed = count(Attempt::bad);
     let mut outages = outages(&series.attempts);
-    // Disturbances of an earlier baseline came before the experiment.
+    // Ignore outages during a discarded baseline, which precedes the experiment.
     outages.retain(|outage| outage.to.is_none_or(|to| to > from));
     StreamResult {
         name: series.stream.name.clone(),

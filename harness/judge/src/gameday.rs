@@ -1,4 +1,5 @@
-//! The judgement of a game day. It is about the team: the cluster does not recover by itself, and people change it.
+//! Judges a game day. The verdict rates the team's repair, because the cluster does not recover by itself and
+//! people modify it.
 
 use std::time::Duration;
 
@@ -14,27 +15,27 @@ use crate::analysis::{
     timeline::{Series, Timeline},
 };
 
-/// A fault that no user has felt after this time leaves nothing to mend.
+/// If a fault causes no outage within this time, there is nothing to repair.
 const SYMPTOM_LIMIT: Duration = Duration::from_secs(120);
 
-/// How the users of a game day's cluster fare.
+/// The impact of a game day's fault on the cluster's users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Users {
-    /// They have an outage, or may soon have one.
+    /// Users have an outage, or may soon have one.
     Affected,
-    /// They had one, and have been served for the window of stability.
+    /// Users had an outage, but their requests have succeeded for the stability window since.
     Served,
-    /// The fault has not reached them.
+    /// The fault caused no outage.
     Unaffected,
 }
 
-/// Each of the users' streams with its outages since the fault.
+/// Each stream that represents users, with its outages since the fault.
 fn users(timeline: &Timeline, fault: Offset) -> Vec<(&Series, Vec<Outage>)> {
     decisive(timeline).into_iter().map(|series| (series, outages_since(&series.attempts, fault))).collect()
 }
 
 impl LiveJudge {
-    /// How the users fare, by the streams of the milestones.
+    /// The current impact on users, according to the streams of the milestones.
     pub fn users(&self, now: Offset) -> Users {
         let Some(fault) = self.timeline.fault() else { return Users::Affected };
         let all = users(&self.timeline, fault.low);
@@ -51,7 +52,7 @@ impl LiveJudge {
     }
 }
 
-/// Adds the debrief, and replaces the verdict on the cluster by that on the repair.
+/// Adds the debrief, and replaces the verdict on the cluster with a verdict on the repair.
 pub(crate) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scenario: &GameDay) {
     result.bystanders.clear();
     result.cures.clear();
@@ -69,7 +70,7 @@ pub(crate) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scena
     let undone = undos.clone().min();
     let all_undone = undos.max();
     let mended = timeline.remarks.iter().find(|(_, kind, _)| *kind == RemarkKind::Mended).map(|(at, ..)| *at);
-    // Afterwards, the faults are gone whatever the team has done.
+    // A recovery after recoup's own undo is not the team's repair.
     let mended = mended.filter(|at| all_undone.is_none_or(|undo| *at <= undo));
     let ends = all.iter().flat_map(|(_, outages)| outages).filter_map(Outage::end);
     let repaired =
@@ -104,11 +105,13 @@ pub(crate) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scena
         } else {
             "the time was up"
         };
-        reasons.push(Kind::Repair.of("").failed(format!("the cluster was not fixed when {until}")));
+        reasons.push(Kind::Repair.of("").failed(format!("the cluster was still not repaired when {until}")));
     }
     if !is_felt {
         reasons.push(
-            Kind::Unmeasured.of("").spoiled("the users' streams had no outage, so there was nothing to mend"),
+            Kind::Unmeasured
+                .of("")
+                .spoiled("the fault caused no outage for users, so there was nothing to repair"),
         );
     }
     result.conclude(reasons);

@@ -1,9 +1,11 @@
-//! `growth`: how much longer a new Service takes to answer when there are many others.
+//! `growth`: how the time until a new Service is reachable grows with the number of Services.
 //!
-//! A median has a 95 % confidence interval. The verdict is Fail if all of it exceeds the limit, and Pass if nothing of
-//! it does. If the last [`STUCK`] Services never answer, the verdict is Fail, and kube-proxy's own metrics show why: it
-//! is too slow, it gets no updates from the API server, or it is stuck. An ingress controller is stuck then.
-//! The verdict is also Fail if a Service that had answered a node no longer does.
+//! The verdict is Fail if the 95 % confidence interval of the median is entirely above the limit, and Pass if
+//! it is entirely within the limit. The verdict is also Fail in these cases:
+//!
+//! - The last [`STUCK`] Services never respond. kube-proxy's metrics show whether it is too slow, receives no
+//!   updates from the API server, or is stuck. An ingress controller is always reported as stuck.
+//! - A Service that a node could reach earlier stops responding.
 
 use std::{collections::BTreeSet, ops::RangeInclusive};
 
@@ -25,7 +27,8 @@ use super::{
 };
 use crate::analysis::{timeline::Timeline, windows::response_times};
 
-/// The number of unanswered Services that count as stuck. A single one may be due to one slow rule update.
+/// The number of consecutive unreachable Services that fails the assertion. A single one may be due to one
+/// slow rule sync.
 const STUCK: u32 = 2;
 
 /// Creating and measuring the last [`STUCK`] Services takes longer than this.
@@ -66,14 +69,14 @@ fn growth_on(timeline: &Timeline, node: &str) -> ServiceGrowth {
     }
 }
 
-/// kube-proxy's work between the reading for that number of Services and the previous reading.
+/// kube-proxy's work between the reading for `services` Services and the previous reading.
 fn proxy_use(timeline: &Timeline, node: &str, services: u32) -> Option<ProxyUse> {
     let readings = &timeline.proxies;
     let last = readings.iter().rposition(|(_, of, _)| *of == services)?;
     let ((from, _, before), (to, _, now)) = (readings.get(last.checked_sub(1)?)?, &readings[last]);
     let before = before.get(node)?;
     let now = now.get(node)?;
-    // Its counters begin at zero after a restart.
+    // A restart of kube-proxy resets its counters.
     let mean = |total: Span, earlier: Span, count: u64, less: u64| {
         let count = u32::try_from(count.checked_sub(less)?).ok()?;
         Some(Span(total.0.checked_sub(earlier.0)?.checked_div(count)?))
@@ -122,7 +125,8 @@ pub(crate) fn growth(timeline: &Timeline, settings: Growth) -> Judged {
     let nodes = service_growth(timeline);
     if let Some((service, services, on)) = &timeline.lost_service {
         let why = format!(
-            "{}: service-{service} no longer answered with {services} Services, although it had before and its pod did",
+            "{}: service-{service} stopped responding when the cluster had {services} Services, although \
+             its pod still responded",
             on.join(", ")
         );
         return Ok(AssertionOutcome::new(Verdict::Fail, why));
@@ -153,36 +157,41 @@ fn judge_node(
         let is_recent = |ago: &&Span| **ago < RECENT;
         let (state, seen) = match (synced.filter(|_| !behind_ingress), queued.as_ref().filter(is_recent)) {
             (None, _) if behind_ingress => ("is stuck", String::new()),
-            (None, _) => ("is stuck or too busy to answer", "; its metrics could not be read".to_owned()),
-            // Without changes, it syncs its rules only once an hour.
+            (None, _) => ("is stuck or too busy to respond", "; its metrics could not be read".to_owned()),
+            // Without changes, kube-proxy syncs its rules only once an hour.
             (Some(ago), None) => {
-                ("gets no updates from the API server", format!("; its last sync was {ago} ago"))
+                ("receives no updates from the API server", format!("; its last sync was {ago} ago"))
             }
             (Some(ago), Some(_)) if ago >= RECENT => ("is stuck", format!("; its last sync was {ago} ago")),
             (Some(ago), Some(_)) => ("is too slow", format!("; its last sync was {ago} ago")),
         };
         let why = format!(
-            "{who} {state}: the last {unanswered} new Services, created next to {last} others, did not answer within \
-             {ANSWER_LIMIT}{seen}"
+            "{who} {state}: with {last} existing Services, the last {unanswered} new Services did not \
+             respond within {ANSWER_LIMIT}{seen}"
         );
         return AssertionOutcome::new(Verdict::Fail, why);
     }
     let at = |services| stages.iter().find(|stage| stage.services == services).map(|stage| &stage.new);
     let (Some(none), Some(all)) = (at(0), at(count)) else {
-        return AssertionOutcome::unknown(format!("{node}: measured with up to {last} of {count} Services"));
+        return AssertionOutcome::unknown(format!(
+            "{node}: the measurement reached only {last} of {count} Services"
+        ));
     };
-    let what = if behind_ingress { "a changed Ingress takes effect" } else { "a new Service answers" };
+    let what = if behind_ingress { "a changed Ingress took effect" } else { "a new Service responded" };
     let mut detail = format!(
-        "{node}: {what} after {} with {count} others, after {} with none; at most {} allowed",
+        "{node}: {what} after {} with {count} other Services, and after {} with none; at most {} allowed",
         describe(all),
         describe(none),
         settings.within
     );
     let Some((low, high)) = interval(all) else {
-        return AssertionOutcome::unknown(format!("{detail}; a median needs {} Services", all.needs));
+        return AssertionOutcome::unknown(format!(
+            "{detail}; a confidence interval for the median needs {} measured Services",
+            all.needs
+        ));
     };
     if let Some(increase) = growth.describe().filter(|_| per_thousand.is_some_and(|seconds| seconds > 0.0)) {
-        detail += &format!("; per 1000 Services, it grows by {increase}");
+        detail += &format!("; per 1000 Services, the delay grows by {increase}");
     }
     if let Some(sync) = stages.last().and_then(|stage| stage.proxy?.sync).filter(|_| !behind_ingress) {
         detail += &format!("; {} syncs its rules in {sync}", growth.proxy());
@@ -198,7 +207,7 @@ fn judge_node(
     AssertionOutcome::new(verdict, detail)
 }
 
-/// The confidence interval of the median, in seconds; none with too few values.
+/// The confidence interval of the median in seconds, or `None` if there are too few values.
 fn interval(median: &Percentile) -> Option<(f64, f64)> {
     let high = match median.high? {
         Length::MoreThan { .. } => f64::INFINITY,

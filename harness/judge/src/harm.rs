@@ -1,4 +1,5 @@
-//! What the failed conditions of an experiment mean for the application. Nothing is excused here: each is a harm.
+//! Translates the failed conditions of an experiment into symptoms of the application. This module does not
+//! filter them: every failed condition of the application is a symptom.
 
 use recoup_model::{
     faults::{Difference, Step},
@@ -8,49 +9,49 @@ use recoup_model::{
 
 use super::LiveJudge;
 
-/// Something that a fault has done to the application.
+/// A symptom that the application showed after a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Harm {
-    /// What it is.
+    /// The type of symptom.
     pub kind: HarmKind,
-    /// What was measured.
+    /// A description of the measurement that shows the symptom.
     pub evidence: String,
-    /// The plan's assertion that has failed, if it is one.
+    /// The failed assertion, if the symptom comes from an assertion of the plan.
     pub assertion: Option<Assertion>,
 }
 
-/// The kinds of harm.
+/// The types of symptoms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants explain their fields")]
 pub enum HarmKind {
-    /// A replica has written after it had lost the lock.
+    /// A replica wrote to the API after it had lost the leader election lock.
     TwoLeaders,
-    /// It has repeated a failed request without a pause.
+    /// The application retried a failed request without backing off.
     RetryStorm,
-    /// It has fewer ready pods at the end.
+    /// The application had fewer ready pods at the end than before the fault.
     NotReady,
-    /// Its users had an outage.
+    /// Requests to the application failed for longer than allowed.
     Outage,
-    /// It has not opened its watch of that resource again.
+    /// The application did not reopen its watch of `resource`.
     LostWatch { resource: String },
-    /// It has stopped to send that regular request.
+    /// The application stopped sending a periodic `request`.
     StoppedRequest { request: String },
-    /// A webhook did not answer, so an action of the exercise was not possible.
+    /// A webhook did not respond, which blocked an action of the exercise.
     WebhookDown,
-    /// The action with that index had other consequences than expected.
+    /// The exercise action with the index `action` left objects in an unexpected state.
     Objects { action: usize, difference: Difference },
-    /// An object that should have stayed as it was has not.
+    /// An object changed that should have stayed unchanged.
     Untouched { difference: Difference },
-    /// It has created or deleted more objects than it should, whether or not it has mended that.
+    /// The application created or deleted too many objects, even if it corrected that later.
     Excess { limit: AtMost },
-    /// It has panicked, whether or not it has recovered.
+    /// The application panicked, even if it recovered.
     Panic,
-    /// The assertion with that name has failed.
+    /// Another assertion failed. `assertion` is its name.
     Other { assertion: String },
 }
 
 impl LiveJudge {
-    /// The harms that have failed the experiment with this result. A failure of the cluster is none.
+    /// The application's symptoms that made `result` a failure. Failures of the cluster are excluded.
     pub fn harms(&self, result: &ExperimentResult) -> Vec<Harm> {
         let failures = result.failures();
         let decides = |condition: &AssertionResult| {

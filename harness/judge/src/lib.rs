@@ -1,4 +1,4 @@
-//! The verdict on an experiment: a pure function of its record.
+//! Computes the verdict of an experiment as a pure function of its record.
 
 pub mod analysis;
 mod application;

@@ -1,8 +1,13 @@
 //! Results of request loads by stage and by second, and the highest load that the cluster sustains (`holdsUpTo`).
 //!
-//! A stage of a ramp does not hold if a changed Deployment misses its budget for convergence, if a Lease changes its holder or
-//! is not renewed in time, or if too many requests of the load are refused or fail. If an operation begins in one stage and
-//! fails in a later one, the later stage certainly does not hold, and for the earlier one it is unknown.
+//! The cluster fails a stage of a ramp in any of these cases:
+//!
+//! - A changed Deployment does not converge within its budget.
+//! - A Lease changes its holder or is not renewed in time.
+//! - Too many requests of the load are throttled or fail.
+//!
+//! If an operation begins in one stage and fails in a later stage, the later stage fails and the earlier
+//! stage is inconclusive.
 
 use std::collections::BTreeMap;
 
@@ -22,13 +27,15 @@ use crate::analysis::{
     timeline::{Series, Timeline, answers},
 };
 
-/// If a smaller share of the requests was sent on time, the generator failed, which says nothing about the cluster.
+/// The minimum share of requests that must be sent on time. Below it, the load generator failed, which says
+/// nothing about the cluster.
 pub(crate) const KEPT: f64 = 0.99;
 
-/// If a larger share of the requests was refused or failed, the rate is too high for the API servers.
+/// The maximum share of throttled or failed requests at a rate that the cluster sustains.
 const ERRORS: f64 = 0.01;
 
-/// How long a Lease may go without renewal if the record has no setting: client-go's default `LeaseDuration`.
+/// How long a Lease may go without renewal if the record has no setting. See the default `LeaseDuration` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>.
 const LEASE: Span = Span::seconds(15);
 
 pub(crate) fn load_results(timeline: &Timeline) -> Vec<LoadResult> {
@@ -43,7 +50,7 @@ fn load_result(timeline: &Timeline, step: u32, slices: &[Slice]) -> LoadResult {
     }
     let mut stages: Vec<LoadStage> = stages.values().map(|slices| stage(slices)).collect();
     let mut capacity = judge_stages(timeline, &mut stages);
-    // A flood is not meant to be served, so it has no rate that holds.
+    // A flood is meant to overload the API servers, so it has no sustained rate.
     let floods =
         timeline.faults().any(|(n, one, _)| n == step && matches!(one, Step::Load(load) if load.floods));
     if let (true, Some(capacity), Some(stage)) =
@@ -134,7 +141,7 @@ pub(crate) fn holds_up_to(timeline: &Timeline, settings: &HoldsUpTo) -> Judged {
     Ok(AssertionOutcome { cause, ..AssertionOutcome::new(verdict, detail) })
 }
 
-/// A condition that did not hold: the operation began at `from`, and had certainly failed at `sure`.
+/// A violated condition. The operation began at `from`, and had certainly failed at `sure`.
 struct Breach {
     from: Offset,
     sure: Offset,
@@ -149,7 +156,8 @@ pub(crate) fn settings(timeline: &Timeline) -> Option<&HoldsUpTo> {
     })
 }
 
-/// Judges each stage. The result is the highest sustained load, unless another fault may have been the cause.
+/// Judges each stage and returns the highest sustained load. Returns `None` if another fault may have caused
+/// failures.
 fn judge_stages(timeline: &Timeline, stages: &mut [LoadStage]) -> Option<Capacity> {
     let budget = settings(timeline).map(|settings| settings.convergence);
     let converge = timeline.series.iter().find(|s| matches!(s.stream.observation, Observation::Converge));
@@ -182,7 +190,8 @@ pub(crate) fn share(count: u64, of: u64) -> f64 {
     if of == 0 { 0.0 } else { count as f64 / of as f64 }
 }
 
-/// Too many requests of a stage were refused or failed: certain at the end of the first second with too many.
+/// Reports a stage in which too many requests were throttled or failed. The breach is dated to the end of the
+/// first second that exceeds the threshold.
 fn errors(timeline: &Timeline, stage: &LoadStage) -> Option<Breach> {
     if share(stage.throttled + stage.failures(), stage.sent) <= ERRORS {
         return None;
@@ -193,11 +202,11 @@ fn errors(timeline: &Timeline, stage: &LoadStage) -> Option<Breach> {
         share(failed, slice.sent) > ERRORS
     };
     let first = timeline.loads.values().flatten().filter(within).find(erring);
-    let mut parts = vec![format!("{} of {} requests were refused (429)", stage.throttled, stage.sent)];
+    let mut parts = vec![format!("{} of {} requests were throttled (HTTP 429)", stage.throttled, stage.sent)];
     parts.extend(stage.failed.iter().map(|(class, count)| format!("{count} failed ({class})")));
     let why = parts.into_iter().skip(usize::from(stage.throttled == 0)).collect::<Vec<_>>().join(", ");
     let from = first.map_or(stage.from, |slice| slice.from);
-    // Within the stage: its end is the start of the next one.
+    // Stay within the stage, because its end is also the start of the next stage.
     let sure = first.map_or(stage.from, |slice| Offset(slice.to.0.min(stage.to.0.saturating_sub(1))));
     Some(Breach { from, sure, why })
 }
@@ -226,7 +235,7 @@ fn judge_stage(stages: &[LoadStage], n: usize, converges: bool, breaches: &[Brea
         return (StageState::Unclear, format!("{}, but only in a later step of the ramp", breach.why));
     }
     if converges && stage.converged == 0 {
-        return (StageState::Unclear, "no Deployment was changed in this step".into());
+        return (StageState::Unclear, "recoup changed no Deployment at this rate".into());
     }
     (StageState::Held, String::new())
 }
@@ -250,11 +259,11 @@ fn lease_breaches(series: &Series, name: &str, limit: Span, found: &mut Vec<Brea
     let all = renewals(answers(series));
     for (n, now) in all.iter().enumerate() {
         if now.age() > limit.0 {
-            let why = format!("the lease {name} was not renewed for more than {limit}");
+            let why = format!("the Lease {name} was not renewed for more than {limit}");
             found.push(Breach { from: now.first, sure: now.first.plus(limit.0), why });
         }
         if let Some(next) = all.get(n + 1).filter(|next| next.holder != now.holder) {
-            let why = format!("the lease {name} changed its holder");
+            let why = format!("the Lease {name} changed its holder");
             found.push(Breach { from: now.last, sure: next.first, why });
         }
     }
@@ -266,16 +275,18 @@ fn capacity(stages: &[LoadStage]) -> Capacity {
     let rest = &stages[end..];
     let decided = rest.iter().find(|stage| stage.state != StageState::Unclear);
     let ceased = decided.filter(|stage| stage.state == StageState::Ceased);
-    let held = holds
-        .map_or_else(|| "does not hold even at the first rate".into(), |rate| format!("holds up to {rate}"));
+    let held = holds.map_or_else(
+        || "the cluster was not shown to sustain any rate".into(),
+        |rate| format!("the cluster sustained {rate}"),
+    );
     let words = if let Some(LoadStage { rate, because, .. }) = ceased {
-        format!("{held}, fails at {rate} because {because}")
+        format!("{held}; it failed at {rate} because {because}")
     } else if let Some(LoadStage { rate, because, .. }) = decided {
-        format!("{held}; higher rates could not be tested: at {rate} {because}")
+        format!("{held}; higher rates could not be tested: at {rate}, {because}")
     } else if let Some(LoadStage { rate, because, .. }) = rest.first() {
-        format!("{held}; unclear at {rate}: {because}")
+        format!("{held}; the result at {rate} is inconclusive: {because}")
     } else {
-        format!("{held}, the highest rate that was offered")
+        format!("{held}, the highest rate tested")
     };
     Capacity { holds, ceases: ceased.map(|stage| stage.rate), words }
 }

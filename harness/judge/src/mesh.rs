@@ -18,10 +18,10 @@ use crate::analysis::{
     windows::{response_times, windows},
 };
 
-/// A connection has changed if its median takes this many times as long as in the baseline. [`compare`] describes the
-/// confidence that this needs.
+/// A connection counts as changed if its median response time grows by this factor over the baseline.
+/// [`compare`] describes the required confidence.
 const SLOWER: Factor = Factor(300);
-/// Fewer failed requests may have met a single lost packet.
+/// The minimum number of failed requests that counts. A single lost packet can explain fewer failures.
 pub(crate) const FAILURES: u64 = 3;
 
 pub(crate) fn mesh(timeline: &Timeline, expect: MeshChange) -> Judged {
@@ -59,7 +59,7 @@ fn others_are_unchanged(timeline: &Timeline, may_change: &[String]) -> Judged {
                 few.push(name.as_str());
                 continue;
             }
-            // A worker may have no pods of the workload.
+            // A worker node may have no canary pods.
             _ => continue,
         };
         let fails = |window: &WindowResult| window.failed * 10 > window.failed + window.answered;
@@ -81,14 +81,14 @@ fn others_are_unchanged(timeline: &Timeline, may_change: &[String]) -> Judged {
             few[0]
         )),
         [] => pass(format!(
-            "none of {count} connections lost a tenth of its requests or took three times as long as before"
+            "none of {count} connections lost more than 10 % of its requests or became three times slower"
         )),
         changed => fail(format!("{} of {count} connections changed: {}", changed.len(), changed.join("; "))),
     }
 }
 
-/// One node cannot reach another if none of its requests was answered while the fault lasted. Requests that recoup lost
-/// do not count.
+/// Checks that only the connections between the two zones were cut. A connection counts as cut if none of its
+/// requests received a response during the fault. Attempts that recoup lost are ignored.
 fn zones_are_cut(timeline: &Timeline) -> Judged {
     let cut = timeline.plan.steps.iter().find_map(|step| match step.on() {
         Some(Target::Zones(zones)) => Some(zones),
@@ -116,7 +116,12 @@ fn zones_are_cut(timeline: &Timeline) -> Judged {
         match (is_cut, answered) {
             (true, 0) => apart += 1,
             // The fault is incomplete, which is not a failure of the cluster.
-            (true, _) => return Err(format!("{other} still answered {answered} of {all} requests of {one}")),
+            (true, _) => {
+                return Err(format!(
+                    "the partition was incomplete: {other} still responded to {answered} of {all} requests \
+                     from {one}"
+                ));
+            }
             (false, 0) => lost.push(format!("{one} to {other}")),
             (false, _) => joined += 1,
         }
@@ -125,8 +130,11 @@ fn zones_are_cut(timeline: &Timeline) -> Judged {
         _ if apart == 0 => Err(format!("{} and {} do not both have nodes", cut[0], cut[1])),
         [] => {
             let all = apart + joined;
-            pass(format!("{apart} of {all} connections between nodes were cut, those between the two zones"))
+            pass(format!(
+                "only the connections between the two zones were cut ({apart} of {all} connections between \
+                 nodes)"
+            ))
         }
-        lost => fail(format!("other nodes were cut off as well: {}", lost.join(", "))),
+        lost => fail(format!("connections outside the partition were cut as well: {}", lost.join(", "))),
     }
 }

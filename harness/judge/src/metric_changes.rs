@@ -1,4 +1,4 @@
-//! `metricMoves`: a component's own metric shows the fault.
+//! `metricMoves`: a Prometheus metric of a component increases during the fault.
 
 use recoup_model::{
     cluster::metrics::{Metric, Unit, find},
@@ -53,20 +53,22 @@ pub(crate) fn moves(timeline: &Timeline, settings: &MetricMoves) -> Judged {
     if !missing.is_empty() {
         return Err(format!("{detail}; {}", missing.join("; ")));
     }
-    // Growth that may be normal variation shows neither that the metric moved nor that it did not.
+    // An increase within the normal variation proves nothing either way.
     if found.iter().any(|one| one.ratio.is_some_and(|ratio| ratio >= factor)) {
-        return Err(format!("{detail}, beyond its usual variation"));
+        return Err(format!("{detail}, but the increase is within the metric's normal variation"));
     }
     if let Some(delay) = longest_delay(timeline)
         && found.iter().all(|one| cannot_show(one, factor, delay))
     {
         let delay = Unit::Seconds.write(delay);
-        return Err(format!("{detail}; a delay of {delay} alone cannot increase it that much"));
+        return Err(format!(
+            "{detail}; the injected delay of {delay} is too short to increase the metric that much"
+        ));
     }
     fail(detail)
 }
 
-/// The longest delay of a slow network in seconds, if there is any.
+/// The longest network delay that a step injects, in seconds.
 fn longest_delay(timeline: &Timeline) -> Option<f64> {
     let effects = timeline.plan.steps.iter().flat_map(|step| step.fault().effects());
     let delays = effects.filter_map(|effect| match effect {
@@ -99,7 +101,8 @@ fn longest_delay(timeline: &Timeline) -> Option<f64> {
     delays.max().filter(|delay| !delay.is_zero()).map(|delay| delay.as_secs_f64())
 }
 
-/// True if a time was already so long before the fault that the delay of a slow network cannot multiply it by the factor.
+/// Whether a latency metric was already so high before the fault that adding `delay` cannot multiply it by
+/// `factor`.
 fn cannot_show(one: &MetricMove, factor: f64, delay: f64) -> bool {
     one.unit == Unit::Seconds && one.before.is_some_and(|before| before * (factor - 1.0) > delay)
 }
@@ -116,9 +119,10 @@ fn strongest<'a>(moves: impl Iterator<Item = &'a MetricMove>) -> Option<&'a Metr
 
 fn describe_missing(node: &str, readings: usize, attempts: usize) -> String {
     match readings {
-        0 => format!("{node} answered none of {attempts} attempts to read its metrics"),
+        0 => format!("all {attempts} attempts to scrape the metrics on {node} failed"),
         _ => format!(
-            "{node} returned too few readings before or during the fault ({readings} readings of {attempts})"
+            "too few scrapes on {node} succeeded before or during the fault ({readings} of {attempts} in \
+             total)"
         ),
     }
 }
@@ -127,7 +131,7 @@ fn describe(one: &MetricMove, metric: &Metric) -> String {
     let value = |value: Option<f64>| value.map_or_else(|| "?".to_owned(), |value| one.unit.write(value));
     let ratio = one.ratio.map(|ratio| format!(" ({ratio:.1}x)")).unwrap_or_default();
     format!(
-        "{} on {}: {} {} before, {} during{ratio} ({})",
+        "{} on {}: {} {} before the fault, {} during the fault{ratio} ({})",
         one.component.process(),
         one.node,
         one.statistic,

@@ -1,4 +1,4 @@
-//! Milestones: measured in the record, with bounds, and compared with their budgets.
+//! Measures milestones and compares them with their budgets.
 
 use recoup_model::{
     plan::predict::Prediction,
@@ -18,7 +18,7 @@ pub(crate) fn judge_milestone(timeline: &Timeline, milestone: &Milestone) -> Mil
     let (start, missing) = match milestone.since {
         Since::Fault => (timeline.fault(), "no fault was injected"),
         Since::Undo => (timeline.undo(), "not every fault was undone"),
-        Since::Step(step) => (timeline.injection_of(step), "the step that it counts from injected nothing"),
+        Since::Step(step) => (timeline.injection_of(step), "the step in `since` injected no fault"),
     };
     let prediction = timeline.plan.predictions.get(&milestone.name).cloned();
     let Some(start) = start else {
@@ -29,7 +29,7 @@ pub(crate) fn judge_milestone(timeline: &Timeline, milestone: &Milestone) -> Mil
             measure: Measure::Unknown,
             verdict: Verdict::Inconclusive,
             cause: Some(Cause::Spoiled),
-            detail: format!("{missing}, so its time cannot be measured"),
+            detail: format!("{missing}, so the milestone cannot be measured"),
         };
     };
     let span = |later: Offset, earlier: Offset| Span(later.since(earlier));
@@ -68,7 +68,8 @@ pub(crate) fn judge_milestone(timeline: &Timeline, milestone: &Milestone) -> Mil
     }
 }
 
-/// Compares a measurement with the budget: the verdict, its reason, and its cause unless it passed.
+/// Compares a measurement with the budget. Returns the verdict, its reason, and the cause, which matters only
+/// if the milestone did not pass.
 fn compare(
     milestone: &Milestone,
     prediction: Option<&Prediction>,
@@ -76,7 +77,8 @@ fn compare(
 ) -> (Verdict, Option<String>, Cause) {
     let predicted = milestone.within == Some(Within::Predicted);
     if predicted && prediction.is_none() && measure != Measure::Unknown {
-        let why = "no interval is predicted for it on this cluster, so there is no budget to compare it with";
+        let why = "recoup cannot predict this milestone on this cluster, so it has no budget; set `within` \
+                   to a duration";
         return (Verdict::Inconclusive, Some(why.into()), Cause::Finding);
     }
     let prediction = prediction.filter(|_| predicted);
@@ -94,72 +96,76 @@ fn compare(
         && too_soon(milestone, prediction.low, measure)
     {
         let reason = format!(
-            "sooner than the settings allow ({prediction}): the fault or the measurement was not as expected"
+            "this is sooner than the cluster's settings allow ({prediction}), so the fault or the \
+             measurement did not work as expected"
         );
         return (Verdict::Inconclusive, Some(reason), Cause::Finding);
     }
-    // A missing or imprecise measurement is caused by recoup. A time that straddles its budget was measured.
+    // A missing or imprecise measurement invalidates the result. A time whose bounds straddle the budget is
+    // still valid.
     let imprecise = matches!(measure, Measure::Unknown | Measure::NotSeen { .. });
     let spoiled = imprecise && verdict == Verdict::Inconclusive;
     (verdict, reason, if spoiled { Cause::Spoiled } else { Cause::Finding })
 }
 
-/// True if even the upper bound is below the predicted interval.
+/// Whether even the upper bound of the measurement is below `least`.
 fn too_soon(milestone: &Milestone, least: Span, measure: Measure) -> bool {
     match measure {
         Measure::Measured { high, .. } => high < least,
-        // It took no longer than that, but may not have happened at all.
+        // An unobserved recovery took at most `resolution`. An unobserved failure may not have happened at
+        // all.
         Measure::NotSeen { resolution } => !milestone.when.is_failure() && resolution < least,
         Measure::Censored { .. } | Measure::Unknown => false,
     }
 }
 
-/// Fails only if even the more favourable bound misses the budget, which is the prediction if there is one.
+/// Compares the bounds of a measurement with the budget, or with the prediction if there is one. The verdict
+/// is Fail only if both bounds miss the budget.
 fn compare_bounds(
     milestone: &Milestone,
     prediction: Option<&Prediction>,
     measure: Measure,
 ) -> (Verdict, Option<String>) {
     let (within, name) = match (prediction, milestone.within) {
-        (Some(prediction), _) => (Some(prediction.high), "predicted end"),
+        (Some(prediction), _) => (Some(prediction.high), "predicted maximum"),
         (None, Some(Within::Span(span))) => (Some(span), "budget"),
         (None, _) => (None, "budget"),
     };
     let describe = |within: Span| match prediction {
-        Some(prediction) => format!("predicted is {prediction}"),
+        Some(prediction) => format!("the predicted range is {prediction}"),
         None => format!("the budget is {within}"),
     };
-    let too_early = |least: Span| (Verdict::Fail, Some(format!("no sooner than {least} was expected")));
+    let too_early = |least: Span| (Verdict::Fail, Some(format!("expected no sooner than {least}")));
     let unclear = |why: String| (Verdict::Inconclusive, Some(why));
     match (measure, within, milestone.at_least) {
         (Measure::Measured { low, .. }, Some(within), _) if low > within => {
             (Verdict::Fail, Some(describe(within)))
         }
         (Measure::Measured { value, .. }, Some(within), _) if value > within => {
-            unclear(format!("too close to the {name} of {within} to tell"))
+            unclear(format!("the measurement is too close to the {name} of {within} to decide"))
         }
         (Measure::Measured { high, .. }, _, Some(least)) if high < least => too_early(least),
         (Measure::Measured { value, .. }, _, Some(least)) if value < least => {
-            unclear(format!("too close to the minimum of {least} to tell"))
+            unclear(format!("the measurement is too close to the minimum of {least} to decide"))
         }
         (Measure::Censored { more_than }, Some(within), _) if more_than >= within => {
             (Verdict::Fail, Some(describe(within)))
         }
         (Measure::Censored { .. }, Some(within), _) => {
-            unclear(format!("observation ended before the {name} of {within}"))
+            unclear(format!("observation ended before the {name} of {within} had elapsed"))
         }
         (Measure::NotSeen { .. }, ..) if matches!(milestone.when, When::LastWrongAnswer(_)) => {
-            unclear("no pod of another Service responded, so no outdated route was tested".to_owned())
+            unclear("no pod of another Service responded, so no stale route was tested".to_owned())
         }
         (Measure::NotSeen { .. }, Some(within), _) if milestone.when.is_failure() => {
             (Verdict::Fail, Some(format!("expected within {within}")))
         }
         (Measure::NotSeen { resolution }, Some(within), _) if resolution > within => {
-            unclear(format!("the probes are too far apart for a budget of {within}"))
+            unclear(format!("the probe's attempts are too far apart to verify a budget of {within}"))
         }
         (Measure::NotSeen { resolution }, _, Some(least)) if resolution < least => too_early(least),
         (Measure::NotSeen { .. }, _, Some(least)) => {
-            unclear(format!("the probes are too far apart to compare it with {least}"))
+            unclear(format!("the probe's attempts are too far apart to verify the minimum of {least}"))
         }
         (Measure::Censored { .. }, None, _) | (Measure::Unknown, ..) => (Verdict::Inconclusive, None),
         (Measure::Measured { .. } | Measure::NotSeen { .. }, within, _) => {

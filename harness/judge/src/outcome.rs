@@ -1,4 +1,4 @@
-//! Results of assertions and invariants before they have a name.
+//! The results of assertions and invariants, and helpers that build them.
 
 use recoup_model::{
     result::{AssertionResult, Cause, Measure, Topic, Verdict},
@@ -6,12 +6,12 @@ use recoup_model::{
 };
 
 /// The reason for skipping a condition that depends on requests from recoup's pods on the nodes.
-pub(crate) const OUT_OF_REACH: &str = "not testable: recoup could not reach its pods on the nodes";
+pub(crate) const OUT_OF_REACH: &str = "not testable: recoup could not reach its prober pods on the nodes";
 
 /// The reason for an inconclusive result if requests were expected to fail, and did not.
 pub(crate) const WEAK_FAULT: &str = "the fault was too weak to test the cluster";
 
-/// The result of an assertion or invariant, or why the record does not show it.
+/// The result of an assertion or invariant, or an error if the record lacks the data to judge it.
 pub(crate) type Judged = Result<AssertionOutcome, String>;
 
 /// The result of an assertion or invariant.
@@ -19,13 +19,14 @@ pub(crate) struct AssertionOutcome {
     pub(crate) verdict: Verdict,
     pub(crate) detail: String,
     pub(crate) measure: Option<Measure>,
-    /// The time that was measured, if it is about a time.
+    /// The start and end of the measured period, if the result is about one.
     pub(crate) lasted: Option<(Offset, Offset)>,
     /// The time limit that applied, if it is not the assertion's usual one.
     pub(crate) limit: Option<Span>,
-    /// The application has done something wrong, which no delay explains.
+    /// Whether the application behaved incorrectly rather than slowly, so that CPU contention cannot explain
+    /// the result.
     pub(crate) is_wrong: bool,
-    /// The cause, if it did not pass.
+    /// The cause of the result. It is ignored unless the verdict is Fail or Inconclusive.
     pub(crate) cause: Cause,
 }
 
@@ -44,12 +45,12 @@ impl AssertionOutcome {
         }
     }
 
-    /// An inconclusive result for which the cluster is not the cause.
+    /// An inconclusive result that says nothing about the cluster, so recoup may retry the experiment.
     pub(crate) fn unknown(why: String) -> AssertionOutcome {
         AssertionOutcome { cause: Cause::Spoiled, ..AssertionOutcome::new(Verdict::Inconclusive, why) }
     }
 
-    /// The same result, caused by something between these moments.
+    /// Sets the period in which the cause of the result lies.
     pub(crate) fn about(self, from: Offset, to: Offset) -> AssertionOutcome {
         AssertionOutcome { lasted: Some((from, to)), ..self }
     }
@@ -69,7 +70,7 @@ pub(crate) fn fail(detail: impl Into<String>) -> Judged {
     Ok(AssertionOutcome::new(Verdict::Fail, detail))
 }
 
-/// The cluster did something that is neither a pass nor a fail.
+/// An inconclusive result that the cluster caused, and that counts as a finding.
 pub(crate) fn inconclusive(detail: impl Into<String>) -> Judged {
     Ok(AssertionOutcome::new(Verdict::Inconclusive, detail))
 }

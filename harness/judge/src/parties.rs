@@ -1,4 +1,5 @@
-//! Whether a condition is the cluster's or the application's. In a plan without `app`, nothing has a party.
+//! Attributes each condition to a *party*: the cluster or the application. A plan without `app` has no
+//! parties.
 
 use recoup_model::{
     plan::{App, Plan},
@@ -32,7 +33,7 @@ pub(crate) fn of_doubt(plan: &Plan, topic: &Topic) -> Option<Party> {
     (is_stream && plan.app.as_ref()?.declares(&topic.subject)).then_some(Party::Application)
 }
 
-/// The verdict on each party. That of a game day is about the team.
+/// The separate verdicts on the cluster and the application. A game day has none, because it rates the team.
 pub(crate) fn verdicts(result: &ExperimentResult, plan: &Plan) -> Option<AppVerdicts> {
     let app = plan.app.as_ref().filter(|_| plan.gameday.is_none())?;
     let is_own = |one: &Milestone| one.decides() && of_milestone(plan, one) == Some(Party::Application);

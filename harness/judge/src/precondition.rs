@@ -1,5 +1,5 @@
-//! Preconditions for a verdict on the cluster: it was healthy and in a steady state before, the fault took effect, and there
-//! are enough samples.
+//! Checks the preconditions for a verdict: the cluster was healthy and steady before the fault, the fault
+//! took effect, and there are enough samples.
 
 use std::collections::BTreeSet;
 
@@ -25,7 +25,7 @@ use crate::analysis::{
     timeline::{Series, Timeline, answers},
 };
 
-/// Everything that prevents a verdict.
+/// Returns a reason for each unmet precondition.
 pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason> {
     // If the experiment was aborted or never started, other reasons are only consequences.
     let leftovers = || {
@@ -38,13 +38,14 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     }
     if let Some(problems) = timeline.before.as_ref().filter(|problems| !problems.is_empty()) {
         return vec![
-            Kind::Unsteady
-                .of("")
-                .spoiled(format!("the cluster was not healthy before: {}", problems.join("; "))),
+            Kind::Unsteady.of("").spoiled(format!(
+                "the cluster was not healthy before the experiment: {}",
+                problems.join("; ")
+            )),
         ];
     }
     if timeline.observation().is_some() {
-        // `recoup observe` has no steps, so the whole observation is its baseline.
+        // `recoup observe` has no steps, so the entire observation is its baseline.
         if timeline.plan.steps.is_empty() || timeline.phases.contains_key(&Phase::Fault) {
             return too_many_lost(timeline).collect();
         }
@@ -56,8 +57,8 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     }
     if let Some((members, true)) = membership(timeline) {
         return vec![Kind::Membership.of("").spoiled(format!(
-            "no fault was injected, because the experiment depends on a majority of etcd's members, and the \
-             member list does not match the control planes: {members}"
+            "no fault was injected, because the experiment depends on etcd's quorum, and etcd's member \
+             list does not match the control plane nodes: {members}"
         ))];
     }
     if timeline.steps.is_empty() && !timeline.plan.steps.is_empty() {
@@ -71,10 +72,18 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     }
     let mut reasons = Vec::new();
     if timeline.before.is_none() && timeline.plan.screening.is_none() {
-        reasons.push(Kind::Unrecorded.of("").spoiled("the cluster's health before is not recorded"));
+        reasons.push(
+            Kind::Unrecorded
+                .of("")
+                .spoiled("the record has no health check of the cluster from before the fault"),
+        );
     }
     if timeline.after.is_none() && timeline.plan.screening.is_none() {
-        reasons.push(Kind::Unrecorded.of("").spoiled("the cluster's health afterwards is not recorded"));
+        reasons.push(
+            Kind::Unrecorded
+                .of("")
+                .spoiled("the record has no health check of the cluster from after the fault"),
+        );
     }
     effect(timeline, &mut reasons);
     for Evidence { step, check, seen, .. } in evidence.iter().filter(|evidence| !evidence.held) {
@@ -97,7 +106,7 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     reasons
 }
 
-/// The decisive streams in which recoup itself lost more than a tenth of the attempts.
+/// Reports each stream that the verdict depends on, and in which recoup lost more than 10 % of the attempts.
 fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = Reason> {
     decisive(timeline).into_iter().filter(|series| !is_only_awaited(timeline, series)).filter_map(|series| {
         // Ignore attempts of an earlier baseline, and those of a prober that the experiment froze or killed.
@@ -111,13 +120,15 @@ fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = Reason> {
         let lost = counted.iter().filter(|one| one.outcome == Outcome::Lost).count();
         let name = &series.stream.name;
         (lost * 10 > all).then(|| {
-            Kind::LostAttempts.of(name).spoiled(format!("{name}: recoup lost {lost} of {all} attempts"))
+            Kind::LostAttempts
+                .of(name)
+                .spoiled(format!("{name}: recoup could not measure {lost} of {all} attempts"))
         })
     })
 }
 
-/// True for an `object` stream that is read again, and of which only the recovery is timed. It cannot be read while the
-/// API is down, and the bounds of its milestones allow for that.
+/// Whether the series is an `object` stream that is readable again and is used only by `succeeds` milestones.
+/// Such a stream loses attempts while the API is down, and the bounds of its milestones allow for that.
 fn is_only_awaited(timeline: &Timeline, series: &Series) -> bool {
     let plan = &timeline.plan;
     let name = &series.stream.name;
@@ -129,7 +140,8 @@ fn is_only_awaited(timeline: &Timeline, series: &Series) -> bool {
         && !others.any(|pattern| pattern.fits(name, &[], &[]))
 }
 
-/// The differences between etcd's member list and the control planes, and whether they affect the experiment.
+/// The differences between etcd's member list and the control plane nodes, and whether they affect the
+/// experiment.
 pub(crate) fn membership(timeline: &Timeline) -> Option<(String, bool)> {
     let found = findings(timeline.membership.as_ref()?, &timeline.topology);
     let matters = majority::depends_on_majority(&timeline.plan, &timeline.topology);
@@ -157,7 +169,7 @@ fn decisive_patterns(timeline: &Timeline) -> Vec<Pattern> {
     patterns.chain(plan.assertions.iter().flat_map(Assertion::patterns)).collect()
 }
 
-/// When the experiment itself froze the stream's prober together with its node.
+/// The periods in which a step froze the node of the stream's prober.
 fn prober_frozen(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
     let Some(node) = prober_node(&series.stream.observation) else { return Vec::new() };
     let frozen = timeline.faults().filter(|(_, step, _)| step.has(|effect| *effect == Effect::NodeHangs));
@@ -169,7 +181,8 @@ fn prober_frozen(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> 
     spans.collect()
 }
 
-/// When the pods at the ends of the stream may have been missing, because the experiment itself had killed them.
+/// The periods in which the source or destination pod of the stream may have been missing, because a step had
+/// killed it.
 fn pods_killed(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
     if !matches!(series.stream.observation, Observation::PodMesh { .. }) {
         return Vec::new();
@@ -187,7 +200,8 @@ pub(crate) fn unsteady(timeline: &Timeline) -> Vec<Reason> {
     reasons
 }
 
-/// Changes of leadership that happen or begin in the baseline: later ones could not be attributed to the fault.
+/// Reports leadership changes that happen or begin in the baseline. After such a change, later changes cannot
+/// be attributed to the fault.
 fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     reasons.extend(super::requests::late_leaders(timeline));
     let from = timeline.started();
@@ -204,7 +218,7 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
             reasons.push(
                 Kind::Unsteady
                     .of(&series.stream.name)
-                    .spoiled(format!("the lease {name} changed its holder within the baseline: {all}")),
+                    .spoiled(format!("the Lease {name} changed its holder before the fault: {all}")),
             );
         }
     }
@@ -220,18 +234,25 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         }
     }
     if leaders.len() > 1 {
-        reasons.push(Kind::Unsteady.of("").spoiled("the raft leader changed within the baseline"));
+        reasons.push(Kind::Unsteady.of("").spoiled("the raft leader changed before the fault"));
     }
     if !without.is_empty() {
         let members = without.into_iter().collect::<Vec<_>>().join(", ");
         reasons.push(
-            Kind::Unsteady.of("").spoiled(format!("{members} knew no raft leader within the baseline")),
+            Kind::Unsteady
+                .of("")
+                .spoiled(format!("etcd on {members} reported no raft leader before the fault")),
         );
     }
 }
 
-/// Nodes that joined, left or were cordoned during the experiment. An operation of the cluster's vendor may replace nodes,
-/// but not leave fewer, and a cloud removes one that is switched off. Kubernetes itself cordons no node: somebody drains it.
+/// Reports nodes that joined, left or were cordoned during the experiment. Kubernetes itself cordons no node,
+/// so a cordon means that somebody else is draining it.
+///
+/// These changes are expected:
+///
+/// - A vendor operation may replace nodes, as long as their number does not drop.
+/// - A target node may be cordoned or leave, because a cloud provider removes a powered-off node.
 pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     let lists = node_lists(timeline);
     let (Some(&(.., first)), Some(&(.., last))) = (lists.first(), lists.last()) else { return };
@@ -255,8 +276,9 @@ pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     }));
 }
 
-/// A node whose kube-proxy does not follow Services has no stream through the Service. For a pattern with `*` the other nodes
-/// are sufficient, and a note names this one; a pattern that is about this node cannot be judged.
+/// Reports nodes that have no stream through the canary Service because their kube-proxy does not sync
+/// Services. This prevents a verdict only if a pattern selects that specific node. For a pattern with `*`,
+/// the other nodes are sufficient.
 fn unrouted(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     let is_there = |name: &str| timeline.series.iter().any(|series| series.stream.name == name);
     let targets = timeline.targets();
@@ -270,7 +292,7 @@ fn unrouted(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         if let Some(pattern) = decisive_patterns(timeline).iter().find(needs) {
             let pattern = &pattern.0;
             reasons.push(Kind::Unsteady.of(&name).spoiled(format!(
-                "{node} did not route to the Service before the fault, and {pattern} needs it"
+                "{node} did not route to the canary Service before the fault, so {pattern} cannot be judged"
             )));
         }
     }
@@ -280,10 +302,10 @@ fn unrouted(timeline: &Timeline, reasons: &mut Vec<Reason>) {
 fn effect(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     for (n, step, trace) in timeline.faults() {
         let key = step.key();
-        // The evidence of a rule without a hit says why.
+        // If a rule matched no request, its evidence explains why.
         let has_missed = timeline.requests.over.contains(&n);
         let Some(trace) = trace.filter(|trace| has_missed || !trace.injected.is_empty()) else {
-            reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}) was not carried out")));
+            reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}) was not executed")));
             continue;
         };
         for (node, check, effective, seen) in &trace.evidence {
@@ -297,21 +319,22 @@ fn effect(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         let shown = |node: &&String| trace.evidence.iter().any(|(other, ..)| other == *node);
         let unshown = trace.targets.iter().filter(|node| !shown(node));
         reasons.extend(unshown.map(|node| {
-            Kind::NoEffect
-                .of(key)
-                .spoiled(format!("step {n} ({key}): there is no evidence that it took effect on {node}"))
+            Kind::NoEffect.of(key).spoiled(format!(
+                "step {n} ({key}): there is no evidence that the fault took effect on {node}"
+            ))
         }));
         if trace.evidence.is_empty() && trace.targets.is_empty() {
             reasons.push(
                 Kind::NoEffect
                     .of(key)
-                    .spoiled(format!("step {n} ({key}): there is no evidence that it took effect")),
+                    .spoiled(format!("step {n} ({key}): there is no evidence that the fault took effect")),
             );
         }
     }
 }
 
-/// True if the suite asserts a `gap` of `0s`. A stream that loses attempts by itself cannot be held to that.
+/// Whether the suite asserts a `gap` of `0s` for the stream. That cannot be judged if the stream already
+/// fails without a fault.
 fn may_lose_nothing(timeline: &Timeline, series: &Series) -> bool {
     let targets = timeline.targets();
     timeline.plan.assertions.iter().any(|assertion| match assertion {
@@ -334,7 +357,8 @@ fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<Reason>) {
     let failed = inside.iter().filter(|attempt| matches!(attempt.outcome, Outcome::Bad(_))).count();
     let counted = inside.iter().filter(|attempt| attempt.good()).count() + bad;
     let expected = to.since(from).as_micros() / series.stream.rate.period.0.as_micros().max(1);
-    // A probe with one attempt a second has ten in a baseline of 10 s, of which the first and the last may be outside.
+    // At one attempt per second, a baseline of 10 s has ten attempts, but the first and the last may fall
+    // outside it.
     let wanted = if series.stream.observation.is_sequential() {
         1
     } else {
@@ -343,17 +367,18 @@ fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<Reason>) {
     let name = &series.stream.name;
     let mut unsteady = |text: String| reasons.push(Kind::Unsteady.of(name).spoiled(text));
     if timeline.plan.fails_at_first(&series.stream.observation) {
-        // Otherwise its first answer would not be the step's doing.
+        // The stream must fail at first, or its success cannot be attributed to a step.
         if counted > bad {
             unsteady(format!(
-                "{name}: it was answered before the first step, although it has `failsAtFirst`"
+                "{name}: an attempt succeeded before the first step, although the stream sets `failsAtFirst`"
             ));
         }
     } else if (counted as u128) < wanted.max(1) {
-        unsteady(format!("{name}: {counted} attempts before the fault, at least {wanted} are needed"));
+        unsteady(format!("{name}: only {counted} attempts before the fault, at least {wanted} are needed"));
     } else if failed > 0 && may_lose_nothing(timeline, series) {
         unsteady(format!(
-            "{name}: {failed} of {counted} attempts failed before the fault, although none may fail afterwards"
+            "{name}: {failed} of {counted} attempts failed before the fault, so a `gap` of 0s cannot be \
+             judged"
         ));
     } else if bad >= 2 && bad * 50 > counted {
         unsteady(format!("{name}: {bad} of {counted} attempts failed before the fault"));

@@ -1,4 +1,4 @@
-//! `oldProcessGone` and `comesBack`: the processes after the fault.
+//! `oldProcessGone` and `comesBack`: targeted processes exit and restart.
 
 use recoup_model::{
     faults::{Effect, Step},
@@ -9,7 +9,7 @@ use recoup_model::{
 use super::outcome::{AssertionOutcome, Judged, fail, pass};
 use crate::analysis::timeline::{Timeline, Trace};
 
-/// None of the processes that the fault hit still runs. A new one may still wait for its restart back-off.
+/// Checks that no targeted process is still running. Its replacement may still be in restart back-off.
 pub(crate) fn old_process_gone(timeline: &Timeline) -> Judged {
     let mut checked = 0;
     for (n, _, trace) in timeline.faults() {
@@ -19,7 +19,7 @@ pub(crate) fn old_process_gone(timeline: &Timeline) -> Judged {
             let now = trace.processes_after.iter().rfind(|(other, _)| other == node);
             let (_, now) = now.ok_or_else(|| format!("step {n}: {node} was not checked afterwards"))?;
             if let Some(old) = now.iter().find(|process| injection.processes.contains(&process.id)) {
-                return fail(format!("process {} on {node} is still the one that was hit", old.id.pid));
+                return fail(format!("the targeted process {} on {node} is still running", old.id.pid));
             }
             checked += 1;
         }
@@ -27,10 +27,11 @@ pub(crate) fn old_process_gone(timeline: &Timeline) -> Judged {
     if checked == 0 {
         return Err("no process is recorded as hit".into());
     }
-    pass(format!("none of the processes that were hit still runs (checked: {checked})"))
+    pass(format!("all targeted processes exited ({checked} checked)"))
 }
 
-/// When a step sent signals that end processes, by node. Processes that are held down return only after the undo.
+/// The node, start and end of each terminating signal that a step sent. Excludes processes that stay stopped
+/// until the undo.
 fn signals<'t>(step: &Step, trace: &'t Trace) -> Vec<(&'t str, Offset, Offset)> {
     let ends = step.has(|effect| matches!(effect, Effect::Ends { .. }));
     let injected = trace.injected.iter().filter(|_| ends);
@@ -53,7 +54,9 @@ pub(crate) fn comes_back(timeline: &Timeline, within: Span) -> Judged {
                 let more_than = Span(timeline.ended().since(*ended));
                 let verdict = if more_than > within { Verdict::Fail } else { Verdict::Inconclusive };
                 let measure = Measure::Censored { more_than };
-                let detail = format!("step {n}: back after {measure} on {node}; at most {within} allowed");
+                let detail = format!(
+                    "step {n}: restarting the process on {node} took {measure}; at most {within} allowed"
+                );
                 let outcome = AssertionOutcome::new(verdict, detail);
                 return Ok(AssertionOutcome { measure: Some(measure), ..outcome });
             };
@@ -66,7 +69,7 @@ pub(crate) fn comes_back(timeline: &Timeline, within: Span) -> Judged {
         }
         let gone = trace.processes_after.iter().find(|(_, processes)| processes.is_empty());
         if let Some((node, _)) = gone.filter(|_| !signals.is_empty()) {
-            return fail(format!("nothing runs on {node} at the end"));
+            return fail(format!("the process was not running on {node} at the end of the experiment"));
         }
     }
     let (value, low, high, node, seen) = longest.ok_or("no step of this experiment ends a process")?;
@@ -76,8 +79,9 @@ pub(crate) fn comes_back(timeline: &Timeline, within: Span) -> Judged {
         () if low > within => Verdict::Fail,
         () => Verdict::Inconclusive,
     };
-    let times = if count == 1 { "once".to_owned() } else { format!("{count} times, the slowest") };
-    let detail = format!("back {times} after {measure} on {node}; at most {within} allowed");
+    let restart =
+        if count == 1 { "the restart".to_owned() } else { format!("the slowest of {count} restarts") };
+    let detail = format!("{restart} took {measure} on {node}; at most {within} allowed");
     let lasted = Some((seen.minus(value.0), seen));
     Ok(AssertionOutcome { measure: Some(measure), lasted, ..AssertionOutcome::new(verdict, detail) })
 }

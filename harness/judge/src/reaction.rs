@@ -11,13 +11,14 @@ use recoup_model::{
 use super::{LiveJudge, contention::machine_use, requests};
 use crate::analysis::{application::History, exercise::Exercises};
 
-/// A kubelet reports within this time that a container has ended.
+/// The kubelet reports a terminated container within this time.
 const AFTER_HIT: Duration = Duration::from_secs(4);
-/// In a screening: the time for a client's first reaction to an answer.
+/// The time allowed for a client's first reaction to a response, in the first pass of a trial.
 const AFTER_ANSWER: Duration = Duration::from_millis(400);
-/// The time for a client's reaction to events that a rule has held back.
+/// The time allowed for a client's reaction to watch events that a rule delayed.
 const AFTER_EVENT: Duration = Duration::from_secs(1);
-/// The time for the retry of a write that failed or whose response was lost. Until then, everything may look as it should.
+/// The time allowed for the retry of a write that failed or whose response was lost. The objects may look
+/// correct until the retry.
 const RETRY: Duration = Duration::from_secs(12);
 /// The longest pause between two requests of one reconciliation.
 const BETWEEN_REQUESTS: Duration = Duration::from_millis(600);
@@ -33,24 +34,25 @@ impl LiveJudge {
         &self.timeline.exercises
     }
 
-    /// True while the application cannot work: its pods are not ready, or a rule holds a request of it back.
+    /// Whether the application cannot work, because its pods are not ready or a rule is delaying one of its
+    /// requests.
     pub fn is_hindered(&self, now: Offset) -> bool {
         !self.timeline.application.has_pods_at_rest(now) || requests::last_release(&self.timeline).is_none()
     }
 
-    /// True while a client sends one request after another. It may change nothing with them.
+    /// Whether a client is sending requests in quick succession, even if they change nothing.
     pub fn is_at_work(&self, now: Offset) -> bool {
         let latest_first = self.timeline.requests.exchanges.iter().rev();
         let mut recent = latest_first.take_while(|(answered, _)| now.since(*answered) < BETWEEN_REQUESTS);
         recent.any(|(_, exchange)| exchange.request.verb != "watch" && !exchange.request.is_bookkeeping())
     }
 
-    /// True if a rule has hit since that moment.
+    /// Whether a rule has matched a request since `moment`.
     pub fn has_hit_since(&self, moment: Offset) -> bool {
         self.timeline.requests.hits.last().is_some_and(|(at, _)| *at >= moment)
     }
 
-    /// True until a client has had the time to react to the last hit of a rule.
+    /// Whether a client may still be reacting to the latest match of a rule.
     pub fn awaits_reaction(&self, now: Offset) -> bool {
         let timeline = &self.timeline;
         let Some((at, hit)) = timeline.requests.hits.last() else { return false };
@@ -68,7 +70,8 @@ impl LiveJudge {
         let screening = timeline.plan.screening;
         let is_thorough = screening.is_none_or(|screening| screening.awaits_requeue);
         if let Some(Harm::Watches(WatchFault::Late(delay))) = harm {
-            // The events of the client's first writes are late too, and make it reconcile with a cache that lacks the later ones.
+            // The events for the client's first writes are delayed too. They trigger a reconciliation with a
+            // cache that lacks the later writes.
             let rounds = if is_thorough { 2 } else { 1 };
             return waited < (delay.0 + AFTER_EVENT) * rounds;
         }
@@ -91,7 +94,7 @@ impl LiveJudge {
         waited < if screening.is_some() { AFTER_ANSWER } else { AFTER_HIT }
     }
 
-    /// True if a busy machine would excuse that the application has not done in this time what it should within the limit.
+    /// Whether CPU contention would explain that a wait from `from` to `now` exceeded `limit`.
     pub fn excuses_wait(&self, from: Offset, now: Offset, limit: Span) -> bool {
         let waited = Measure::Censored { more_than: Span(now.since(from)) };
         machine_use(&self.timeline)

@@ -1,4 +1,4 @@
-//! Milestones compared with the limits of a baseline file.
+//! Compares milestones with the limits in a baseline file.
 
 use std::collections::BTreeMap;
 
@@ -11,10 +11,11 @@ use recoup_model::{
 
 use super::{contention::Contention, outcome::AssertionOutcome};
 
-/// A machine whose writes take this much longer before the fault is a slower one. A limit allows for less.
+/// The host counts as slower than the baseline's host if writes before the fault take this many times as
+/// long. The limits already allow for smaller differences.
 const SLOWER_MACHINE: f64 = 1.5;
 
-/// Adds the comparison to the result of an experiment whose cluster has passed. Any other verdict stands by itself.
+/// Adds the comparison to `result` if the cluster passed. Any other result is left unchanged.
 pub(crate) fn compare(
     result: &mut ExperimentResult,
     check: &RegressionCheck,
@@ -27,7 +28,8 @@ pub(crate) fn compare(
     }
     let wanted = check.limits.cluster;
     if cluster != wanted {
-        let why = format!("not comparable: the baseline is for {wanted}, and this is {cluster}");
+        let why =
+            format!("not comparable: the baseline was measured on {wanted}, but this cluster is {cluster}");
         return add(result, Kind::Baseline.of(""), AssertionOutcome::new(Verdict::Inconclusive, why), party);
     }
     let write = result.write_time();
@@ -45,7 +47,7 @@ pub(crate) fn compare(
         };
         outcomes.push((Kind::Baseline.of(name), AssertionOutcome { measure: Some(one.measure), ..outcome }));
     }
-    // A try that says nothing about one milestone is repeated as a whole.
+    // If any milestone could not be compared, this execution does not count towards confirming a regression.
     let is_open = |one: &AssertionOutcome| matches!(one.verdict, Verdict::Inconclusive | Verdict::Fail);
     let only_suspects = outcomes.iter().filter(|(_, one)| is_open(one)).count() == suspects.len();
     result.suspect =
@@ -63,11 +65,11 @@ fn add(result: &mut ExperimentResult, topic: Topic, outcome: AssertionOutcome, p
 
 enum Compared {
     Decided(AssertionOutcome),
-    /// Its time, and the reason for another try.
+    /// An unconfirmed regression: the measured time, and the reason to repeat the experiment.
     Suspect(Span, String),
 }
 
-/// One milestone of one try.
+/// One milestone in one execution of an experiment.
 struct Comparison<'a> {
     milestone: &'a MilestoneResult,
     limit: &'a Limit,
@@ -83,7 +85,8 @@ impl Comparison<'_> {
         let unknown = |why: String| Compared::Decided(AssertionOutcome::unknown(why));
         let baseline = format!("the baseline's limit of {limit} (median {median})");
         let time = match milestone.measure {
-            // The limit comes from such values too. Their lower bounds may be a second less, which would hide a regression.
+            // Compare the value, because the limit was derived from values too. The lower bound may be a
+            // second less, which would hide a regression.
             Measure::Measured { value, .. } if value > *limit => value,
             Measure::Censored { more_than } if more_than > *limit => more_than,
             Measure::Measured { .. } if milestone.verdict != Verdict::Skipped => {
@@ -102,7 +105,7 @@ impl Comparison<'_> {
         let earlier: Option<Vec<Span>> =
             check.suspects.iter().map(|one| one.milestones.get(name).copied()).collect();
         let Some(mut times) = earlier else {
-            return decided(Verdict::Pass, format!("{time}, but in an earlier try within {baseline}"));
+            return decided(Verdict::Pass, format!("{time}, but an earlier execution was within {baseline}"));
         };
         let lasted = (milestone.from, milestone.from.plus(time.0));
         if let Some(contention) = contention.filter(|one| one.explains(milestone.measure, *limit, lasted)) {
@@ -110,18 +113,22 @@ impl Comparison<'_> {
         }
         times.push(time);
         if times.len() < CONFIRMING_TRIES {
-            let why = format!("{time} is above {baseline}; {CONFIRMING_TRIES} such tries in a row fail");
+            let why = format!(
+                "{time} is above {baseline}; the experiment fails if this happens {CONFIRMING_TRIES} times \
+                 in a row"
+            );
             return Compared::Suspect(time, why);
         }
         let listed: Vec<String> = times.iter().map(Span::to_string).collect();
-        let slow = format!("{} in {} tries, each above {baseline}", listed.join(", "), times.len());
+        let slow = format!("{} in {} executions, each above {baseline}", listed.join(", "), times.len());
         match self.slower_machine(times) {
             Some(why) => decided(Verdict::Inconclusive, format!("not comparable: {why}; {slow}")),
             None => decided(Verdict::Fail, slow),
         }
     }
 
-    /// Says so if the machine is slower than the baseline's by enough to explain these times.
+    /// Returns an explanation if this host is so much slower than the baseline's host that it accounts for
+    /// `times`.
     fn slower_machine(&self, times: Vec<Span>) -> Option<String> {
         let writes = self.check.suspects.iter().filter_map(|one| one.write).chain(self.write);
         let now = median(writes)?;
@@ -129,7 +136,10 @@ impl Comparison<'_> {
         let factor = now.0.div_duration_f64(then.0);
         let explains = median(times)?.0.div_duration_f64(self.limit.limit.0) <= factor;
         (factor >= SLOWER_MACHINE && explains).then(|| {
-            format!("the machine may be slower than the baseline's, as writes before the fault took {now} instead of {then}")
+            format!(
+                "this host may be slower than the baseline's host, because writes before the fault took \
+                 {now} instead of {then}"
+            )
         })
     }
 }
@@ -147,8 +157,8 @@ mod tests {
     const LAYOUT: Layout =
         Layout { provider: ProviderKind::Kind, control_planes: 3, workers: Some(2), processors: Some(2) };
 
-    /// The results of tries with these times and this time of a write, against a limit of 3 s and writes of 10 ms, for as
-    /// long as they ask for another one.
+    /// Judges one execution per entry of `seconds`, for as long as the regression is unconfirmed. Writes take
+    /// `write` ms. The baseline has a limit of 3 s and writes of 10 ms.
     fn tries(seconds: &[u64], write: u64, cluster: Layout) -> Vec<ExperimentResult> {
         tries_of(
             |value| Measure::Measured { value, low: Span(value.0 / 2), high: value },

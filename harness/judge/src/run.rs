@@ -1,4 +1,4 @@
-//! The result of a whole run, from its record.
+//! Computes the result of a run from its record.
 
 use std::collections::BTreeMap;
 
@@ -12,41 +12,43 @@ use recoup_model::{
 
 use super::LiveJudge;
 
-/// The most trials of one experiment that are listed as not run. A run that repeats until Ctrl-C has thousands.
+/// The maximum number of repetitions of one experiment that are listed as not run. A run that repeats until
+/// Ctrl-C plans thousands.
 const LISTED_TRIALS: u32 = 100;
 
 /// Why a record cannot be judged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RecordError {
-    /// It has no lines.
+    /// The record has no lines.
     #[error("the record is empty")]
     Empty,
-    /// It does not begin with the start of a run.
+    /// The first event is not the start of a run.
     #[error(
-        "the record does not begin with the start of a run: it is not a record of recoup, or its beginning \
-         is missing"
+        "the record does not begin with the start of a run: either recoup did not write this file, or its \
+         first lines are missing"
     )]
     NoStart,
-    /// It was written by another version.
+    /// The record has a format that this version cannot read.
     #[error(
-        "the record has format {found}, this version of recoup reads formats 1 to {FORMAT}: use the version that wrote it ({recoup})"
+        "the record has format {found}, but this version of recoup reads formats 1 to {FORMAT}: use the \
+         version that wrote it ({recoup})"
     )]
     Format {
-        /// Its format.
+        /// The format of the record.
         found: u32,
-        /// The version of recoup that wrote it.
+        /// The version of recoup that wrote the record.
         recoup: String,
     },
     /// An experiment started without a cluster.
-    #[error("the experiment {0:?} began before a cluster was recorded")]
+    #[error("the record is invalid: experiment {0:?} began before a cluster was recorded")]
     NoCluster(String),
 }
 
 /// Judges every experiment of a record again.
 ///
 /// # Errors
-/// If it is not a record of a known format. A record that ends early is no error: its result is `incomplete`,
-/// and the experiments that it lacks are inconclusive.
+/// If the input is not a record of a known format. A truncated record is not an error: its result is
+/// `incomplete`, and the missing experiments are inconclusive.
 pub fn run_result(records: &[Record]) -> Result<RunResult, RecordError> {
     let mut results = ResultCollector::new(true);
     records.iter().try_for_each(|record| results.push(record))?;
@@ -56,7 +58,7 @@ pub fn run_result(records: &[Record]) -> Result<RunResult, RecordError> {
 /// Computes the results of a run from its records, one by one. Only the current experiment is held in memory.
 #[derive(Debug)]
 pub struct ResultCollector {
-    /// Ignore the results in the record.
+    /// Whether to judge every experiment again, ignoring the recorded results.
     again: bool,
     format: u32,
     run: Option<RunResult>,
@@ -65,18 +67,19 @@ pub struct ResultCollector {
     live: Option<LiveJudge>,
     /// Records of recoup's own resource usage, and of when it probed.
     used: Vec<Record>,
-    /// The ids of the experiments that the run was to carry out, once for each trial.
+    /// The IDs of the planned experiments, once per repetition.
     planned: Vec<String>,
-    /// The error that made the run give up.
+    /// The error that aborted the run.
     given_up: Option<String>,
-    /// The record has its last line.
+    /// Whether the record contains the end of the run.
     finished: bool,
     /// The time of the last record.
     last: Offset,
 }
 
 impl ResultCollector {
-    /// With `again`, every experiment is judged; otherwise only those without a recorded result.
+    /// Creates a collector. With `again`, it judges every experiment. Otherwise it judges only experiments
+    /// without a recorded result.
     pub fn new(again: bool) -> ResultCollector {
         ResultCollector {
             again,
@@ -95,7 +98,8 @@ impl ResultCollector {
     /// Adds the next record.
     ///
     /// # Errors
-    /// If the first one is not the start of a run of a known format, or an experiment starts without a cluster.
+    /// If the first record is not the start of a run of a known format, or an experiment starts without a
+    /// cluster.
     pub fn push(&mut self, record: &Record) -> Result<(), RecordError> {
         let Some(run) = &mut self.run else {
             return self.begin(record);
@@ -116,7 +120,8 @@ impl ResultCollector {
             }
             Event::ExperimentStarted { plan } => {
                 run.experiments.extend(self.live.take().map(cut));
-                // A retry replaces the spoiled attempt before it, unless the current rules see a finding in that one.
+                // A retry replaces the invalid result before it, unless this version of the judge sees a
+                // finding in that result.
                 if !plan.earlier.is_empty() {
                     let same = |last: &ExperimentResult| last.id == plan.id && last.trial == plan.trial;
                     run.experiments.pop_if(|last| last.spoiled() && same(last));
@@ -180,8 +185,8 @@ impl ResultCollector {
         Ok(())
     }
 
-    /// The result of the run. An experiment that is not finished is judged from its records so far, and those that a
-    /// run did not reach are inconclusive.
+    /// Returns the result of the run. An unfinished experiment is judged from its records so far. Experiments
+    /// that never started are inconclusive.
     ///
     /// # Errors
     /// If there were no records.
@@ -190,9 +195,9 @@ impl ResultCollector {
         run.experiments.extend(self.live.map(cut));
         let why = match (self.given_up, self.finished, run.incomplete) {
             (Some(error), ..) => Some(error),
-            (None, false, _) => Some("the record ends before it began".to_owned()),
-            (None, true, true) => Some("the run was interrupted before it began".to_owned()),
-            // The tests of recoup 0.1 list all experiments, also those that their filter left out.
+            (None, false, _) => Some("the record stops before this experiment began".to_owned()),
+            (None, true, true) => Some("the run was interrupted before this experiment began".to_owned()),
+            // Records from the tests of recoup 0.1 also list experiments that the test filter skipped.
             (None, true, false) => None,
         };
         if let Some(why) = why {
@@ -211,20 +216,20 @@ impl ResultCollector {
     }
 }
 
-/// The result of an experiment whose record ends early.
+/// Judges an experiment whose record is truncated.
 fn cut(mut open: LiveJudge) -> ExperimentResult {
     let timeline = &mut open.timeline;
-    timeline.aborted.get_or_insert_with(|| "the record ends before the experiment did".to_owned());
+    timeline.aborted.get_or_insert_with(|| "the record stops before the experiment finished".to_owned());
     open.result()
 }
 
-/// An inconclusive result for each planned trial that has none, in the planned order.
+/// An inconclusive result for each planned repetition that has no result, in the planned order.
 fn not_run(planned: &[String], ran: &[ExperimentResult], why: &str, at: Offset) -> Vec<ExperimentResult> {
     #[derive(Default)]
     struct Trials {
         planned: u32,
         ran: u32,
-        /// The number of the one that is looked at.
+        /// The number of the repetition that is being processed.
         current: u32,
     }
     let mut by_id: BTreeMap<&str, Trials> = BTreeMap::new();
@@ -238,7 +243,7 @@ fn not_run(planned: &[String], ran: &[ExperimentResult], why: &str, at: Offset) 
         trials.current += 1;
         let later = trials.planned - trials.current;
         let others = match trials.current.saturating_sub(trials.ran) {
-            LISTED_TRIALS if later > 0 => format!(", like the {later} repetitions after it"),
+            LISTED_TRIALS if later > 0 => format!(" (nor were the {later} later repetitions)"),
             1..=LISTED_TRIALS => String::new(),
             _ => return None,
         };
@@ -253,7 +258,7 @@ fn not_run(planned: &[String], ran: &[ExperimentResult], why: &str, at: Offset) 
     missing.collect()
 }
 
-/// The number of an experiment's next trial, which the record of a skipped experiment does not have.
+/// The number of an experiment's next repetition. The event for a skipped experiment does not include it.
 fn next(experiments: &[ExperimentResult], id: &str) -> u32 {
     experiments.iter().filter(|known| known.id == id).map(|known| known.trial).max().unwrap_or(0) + 1
 }

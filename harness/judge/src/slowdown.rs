@@ -1,9 +1,15 @@
 //! `slowdown`: how much longer responses take than in the baseline.
 //!
-//! Both percentiles have 95 % confidence intervals, which give an interval for their ratio. The verdict is Fail if the whole
-//! interval is above the factor, and Pass if none of it is. Otherwise it is Inconclusive, and so is a percentile with too few
-//! attempts for an interval (a p50 needs 6, a p90 36, a p99 368 in both windows). An increase of less than [`FLOOR`] does not
-//! count, whatever the ratio, and a baseline shorter than [`SHORTEST`] counts as that.
+//! The 95 % confidence intervals of the two percentiles yield an interval for their ratio. The verdict is
+//! Fail if that interval is entirely above the allowed factor, Pass if it is entirely within the factor, and
+//! otherwise Inconclusive.
+//!
+//! Special cases:
+//!
+//! - A percentile with too few attempts for an interval is Inconclusive. Each window needs 6 attempts for a
+//!   p50, 36 for a p90 and 368 for a p99.
+//! - An increase of less than [`FLOOR`] is ignored, whatever the ratio.
+//! - A baseline response time below [`SHORTEST`] is rounded up.
 
 use std::time::Duration;
 
@@ -20,12 +26,12 @@ use crate::analysis::{
     windows::{response_times, windows},
 };
 
-/// A smaller increase means nothing: a p99 that grows from 3 ms to 12 ms may be garbage collection or a lost time slice, and
-/// on an idle machine every baseline is that short.
+/// The smallest increase that counts. On an idle host, garbage collection or a missed time slice can raise a
+/// p99 from 3 ms to 12 ms.
 const FLOOR: Duration = Duration::from_millis(10);
 
-/// A shorter baseline is rounded up to this. A fault adds the same delay on a fast machine, where responses take 1 to 2
-/// ms, so the ratio would be meaningless there.
+/// A shorter baseline response time is rounded up to this. A fault adds the same delay on a fast host, where
+/// responses take 1 to 2 ms, so the ratio would be meaningless there.
 const SHORTEST: Duration = Duration::from_millis(5);
 
 pub(crate) fn slowdown(timeline: &Timeline, settings: &Slowdown) -> Judged {
@@ -58,7 +64,7 @@ fn name(window: Window) -> &'static str {
     }
 }
 
-/// Checks one percentile of one stream. Also gives its ratio, by which the worst is chosen.
+/// Checks one percentile of one stream. Also returns its ratio to the baseline, which ranks the results.
 fn check_percentile(
     series: &Series,
     percent: u8,
@@ -69,7 +75,7 @@ fn check_percentile(
     let stream = &series.stream.name;
     let (Some(base), Some(found)) = (before.percent(percent), later.percent(percent)) else {
         let missing = if before.percentiles.is_empty() { before.part } else { later.part };
-        let why = format!("{stream}: no attempt {} the fault", name(missing));
+        let why = format!("{stream}: no attempt was recorded {} the fault", name(missing));
         return (AssertionOutcome::unknown(why), f64::INFINITY);
     };
     let ratio = seconds(found.estimate) / seconds(base.estimate).max(1e-6);
@@ -89,15 +95,16 @@ fn check_percentile(
     if let Some((window, percentile)) = few {
         let needs = percentile.needs;
         detail += &format!(
-            "; too few attempts {} the fault ({}) for an interval: it takes {needs}, which come in {}",
+            "; too few attempts {} the fault ({}) for a confidence interval, which needs {needs} attempts \
+             ({} of observation)",
             name(window.part),
             window.answered + window.failed,
             Span(series.stream.rate.period.0 * needs)
         );
     } else if verdict == Verdict::Inconclusive {
-        detail += "; too near to tell";
+        detail += "; the measurement is too close to the limit to decide";
     }
-    // It is no finding if more attempts would give a verdict, or if the estimate itself is within the limit.
+    // The result is not a finding if more attempts would decide it, or if the estimate is within the limit.
     let within = ratio <= allowed(most, base);
     let cause = if few.is_some() || within { Cause::Spoiled } else { Cause::Finding };
     (AssertionOutcome { cause, ..AssertionOutcome::new(verdict, detail) }, ratio)
@@ -110,9 +117,11 @@ fn allowed(factor: Factor, base: &Percentile) -> f64 {
     factor.max(1.0 + FLOOR.as_secs_f64() / base)
 }
 
-/// Compares the confidence interval of the ratio with the factor. The errors of the two percentiles are independent, so their
-/// squares add up on the logarithmic scale (method of variance estimates recovery; Zou and Donner, 2008). The worst case of
-/// both would leave a ratio of 1.1 inconclusive although 3 is allowed.
+/// Compares the confidence interval of the ratio with the factor.
+///
+/// The errors of the two percentiles are independent, so their squares add up on the logarithmic scale
+/// (method of variance estimates recovery; Zou and Donner, 2008). Combining both worst cases instead could
+/// leave a ratio of 1.1 inconclusive although 3 is allowed.
 pub(crate) fn compare(factor: Factor, base: &Percentile, found: &Percentile) -> Verdict {
     // A failed attempt has only a lower bound.
     let upper = |length: Option<Length>| match length {
@@ -144,7 +153,7 @@ fn describe_ratio(base: Length, found: Length, ratio: f64) -> String {
     match (base, found) {
         (Length::Exactly { .. }, Length::Exactly { .. }) => format!("{ratio:.1} times as long"),
         (Length::Exactly { .. }, Length::MoreThan { .. }) => format!("more than {ratio:.1} times as long"),
-        _ => "no ratio".to_owned(),
+        _ => "the ratio is unknown".to_owned(),
     }
 }
 

@@ -1,5 +1,5 @@
-//! Conditions that steps bring with them: a drain is not blocked, pods end, a wait ends in time, and an exercise has
-//! its consequences.
+//! Judges the implicit conditions of steps: a drain is not blocked, deleted pods terminate, a `waitFor` does
+//! not time out, and an exercise has its expected effects.
 
 use recoup_model::{
     cluster::observation::FailureCause,
@@ -10,7 +10,8 @@ use recoup_model::{
 use super::{contention::Contention, exercise, outcome::AssertionOutcome};
 use crate::analysis::timeline::{MilestoneOutcome, Timeline, Trace};
 
-/// One result for each `drain` that has asked for evictions and for each `exercise`, and one for a `waitFor` that has expired.
+/// Returns a result for each `drain` that requested evictions, each `exercise`, each `waitFor` that timed
+/// out, and each step whose pods did not terminate.
 pub(crate) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -> Vec<AssertionResult> {
     let mut all = Vec::new();
     for (number, step) in (1..).zip(&timeline.plan.steps) {
@@ -24,7 +25,7 @@ pub(crate) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -
             }
             (Step::WaitFor(wait), _) if timeline.expired_wait == Some(number) => {
                 let detail = format!(
-                    "{:?} was not reached within {}, so the later steps were left out",
+                    "milestone {:?} was not reached within {}, so the later steps were skipped",
                     wait.milestone, wait.within
                 );
                 all.push(
@@ -35,8 +36,8 @@ pub(crate) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -
             _ => {}
         }
         if timeline.steps.get(&number).is_some_and(|trace| trace.gone == Some(MilestoneOutcome::Never)) {
-            let detail =
-                "its pods were still terminating when recoup stopped waiting, so an outage may have followed";
+            let detail = "the step's pods were still terminating when recoup stopped waiting, so it may \
+                          have missed a later outage";
             all.push(
                 AssertionOutcome::new(Verdict::Inconclusive, detail)
                     .named(Kind::Step.of(format!("{number} ({})", step.key()))),

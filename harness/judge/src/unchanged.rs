@@ -8,7 +8,7 @@ use super::{
 };
 use crate::analysis::timeline::Timeline;
 
-/// None if a listing is missing.
+/// The changes of the selected objects, or `None` if they were not listed both before and after the steps.
 pub(crate) fn differences(timeline: &Timeline, settings: &Unchanged) -> Option<Vec<Difference>> {
     Some(settings.differences(timeline.objects_before.as_ref()?, timeline.objects_after.as_ref()?))
 }
@@ -17,10 +17,10 @@ pub(crate) fn unchanged(timeline: &Timeline, settings: &Unchanged) -> Judged {
     let differences =
         differences(timeline, settings).ok_or("the objects were not listed before and afterwards")?;
     if !differences.is_empty() {
-        return fail(format!("at the end, {}", describe(&differences)));
+        return fail(format!("at the end of the experiment, {}", describe(&differences)));
     }
     match timeline.objects_before.iter().flat_map(|before| settings.selected(before)).count() {
-        0 => inconclusive("there was no such object before the first step"),
-        compared => pass(format!("nothing has changed in {}", count(compared, "object"))),
+        0 => inconclusive("no object matched the assertion before the first step"),
+        compared => pass(format!("{} stayed unchanged", count(compared, "object"))),
     }
 }

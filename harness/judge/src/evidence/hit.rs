@@ -1,4 +1,4 @@
-//! Faults by target node, and the evidence of them.
+//! Lists each fault per target node, and defines the evidence that a fault took effect.
 
 use std::time::Duration;
 
@@ -11,12 +11,13 @@ use crate::analysis::timeline::Timeline;
 pub(crate) struct Evidence {
     pub(crate) step: u32,
     pub(crate) check: String,
-    /// The check succeeded.
+    /// Whether the record shows the effect.
     pub(crate) held: bool,
     pub(crate) seen: String,
 }
 
-/// A request that was under way during the injection may still succeed; on a busy machine the next one may as well.
+/// How long requests may still succeed after an injection. A request may be in flight, and on a busy host the
+/// next request may succeed too.
 pub(crate) const SETTLES: Duration = Duration::from_secs(2);
 
 /// A fault on one of its target nodes.
@@ -37,7 +38,8 @@ pub(crate) struct Hit<'t> {
 }
 
 impl Hit<'_> {
-    /// For how long the fault was held: its `for`, or less if a test or a milestone ended it early.
+    /// How long the fault was active: its `for` value, or less if a test or a milestone ended the fault
+    /// early.
     pub(crate) fn hold(&self) -> Option<Duration> {
         let planned = self.step.duration()?.0;
         Some(self.until.map_or(planned, |until| until.since(self.since).min(planned)))

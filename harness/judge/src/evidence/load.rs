@@ -1,4 +1,4 @@
-//! Evidence of a request load: its requests were sent on schedule, and answered.
+//! Evidence of a request load: recoup sent the requests on schedule, and the API servers responded.
 
 use recoup_model::{faults::Step, plan::load_schedule::Schedule, record::load_slice::ON_TIME, time::Span};
 
@@ -8,8 +8,8 @@ use crate::{
     load::{KEPT, load_results, settings, share},
 };
 
-/// Every load kept its schedule and was answered. Above the rate of `holdsUpTo` the generator may fail, which the result of
-/// the load then says.
+/// Checks that every load stayed on schedule and received responses. The generator may fall behind above the
+/// rate that `holdsUpTo` requires; the result of the load reports that.
 pub(crate) fn loads(timeline: &Timeline) -> Vec<Evidence> {
     let wanted = settings(timeline).map(|settings| settings.rate);
     let results = load_results(timeline);
@@ -20,8 +20,8 @@ pub(crate) fn loads(timeline: &Timeline) -> Vec<Evidence> {
             |check: &str, held, seen| all.push(Evidence { step, check: check.to_owned(), held, seen });
         let planned = trace.seconds.unwrap_or_else(|| Schedule::new(load, 0).slices().len());
         let recorded = timeline.loads.get(&step).map_or(0, Vec::len);
-        let seen = format!("{recorded} of {planned} seconds are recorded");
-        push("all of its requests are accounted for", recorded == planned, seen);
+        let seen = format!("{recorded} of {planned} seconds were recorded");
+        push("all requests of the load are accounted for", recorded == planned, seen);
         let Some(result) = results.iter().find(|result| result.step == step) else { continue };
         // Count all stages up to and including the first one at or above the required rate.
         let top = wanted
@@ -30,15 +30,16 @@ pub(crate) fn loads(timeline: &Timeline) -> Vec<Evidence> {
         let (due, kept, answered) = counted.fold((0, 0, 0), |(due, kept, answered), stage| {
             (due + stage.due, kept + stage.on_time, answered + stage.answered)
         });
-        let seen = format!("{kept} of {due} were sent within {} of their scheduled time", Span(ON_TIME));
-        push("its requests were sent on schedule", share(kept, due) >= KEPT, seen);
-        push("they were answered", answered > 0, format!("{answered} good answers"));
+        let seen =
+            format!("{kept} of {due} requests were sent within {} of their scheduled time", Span(ON_TIME));
+        push("the requests were sent on schedule", share(kept, due) >= KEPT, seen);
+        push("the API servers responded", answered > 0, format!("{answered} successful responses"));
         if load.floods {
             let throttled: u64 = result.stages.iter().map(|stage| stage.throttled).sum();
             push(
-                "the API servers refused some of them",
+                "the API servers throttled some requests",
                 throttled > 0,
-                format!("{throttled} of {due} got the status 429"),
+                format!("{throttled} of {due} requests received HTTP 429"),
             );
         }
     }

@@ -1,7 +1,8 @@
-//! Evidence of a fault in the record itself, in addition to the checks on the node: the target had its role, and a component
-//! that was silenced stopped answering. One file per kind of evidence.
+//! Finds evidence in the record that a fault took effect, in addition to the checks on the node. For example,
+//! the target had the intended role, or a stopped component stopped responding. Each file covers one type of
+//! evidence.
 //!
-//! A healthy run always shows this evidence: each file says what its probes can miss.
+//! Evidence is required only where the probes cannot miss it. Each file explains what its probes can miss.
 
 pub(crate) mod hit;
 mod load;

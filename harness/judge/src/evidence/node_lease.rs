@@ -1,9 +1,10 @@
-//! Evidence of a silenced kubelet: it does not renew its node Lease for two renewal periods.
+//! Evidence that a kubelet was stopped or cut off: it did not renew its node Lease for two renewal periods.
 //!
-//! The revision of the Lease's key stays the same from shortly after the injection to the undo. The probe must also see
-//! that it changes at other times. A baseline of 10 s may contain no renewal, because there is one every 10.0 to 10.4 s, so a
-//! renewal after the undo is enough; only a longer time without any renewal before the fault counts against it. While
-//! quorum was lost nobody could be asked, and no evidence is required.
+//! The revision of the Lease must stay the same from shortly after the injection until the undo, and must
+//! change at some other time. Renewals are 10.0 to 10.4 s apart, so a baseline of 10 s may contain none. A
+//! renewal after the undo is then sufficient, unless the baseline was longer than two renewal periods.
+//!
+//! No evidence is required while etcd has no quorum, because the Lease cannot be read.
 
 use std::time::Duration;
 
@@ -23,13 +24,14 @@ use super::{
 };
 use crate::analysis::timeline::{Timeline, answers};
 
-/// A kubelet renews its Lease after a quarter of its duration of 40 s (`nodeLeaseDurationSeconds`), times 1 to 1.04.
+/// The kubelet renews its Lease after a quarter of `nodeLeaseDurationSeconds` (40 s), plus up to 4 % jitter.
+/// See <https://kubernetes.io/docs/reference/node/node-status/#heartbeats>.
 const RENEWAL: Duration = Duration::from_secs(10);
 
 /// True if the effect prevents the node's kubelet from renewing its Lease.
 ///
-/// A packet filter does so only on a worker, and only if it applies to all peers: a kubelet may reach the API through a load
-/// balancer that is no node, and one on a control plane through the node's own address.
+/// A packet filter counts only on a worker node, and only if it applies to all peers. A kubelet may reach the
+/// API through an external load balancer or, on a control plane node, through the node's own address.
 fn stops_renewal(effect: &Effect, control_plane: bool) -> bool {
     match effect {
         Effect::StaysDown { process, .. } | Effect::Hangs { process } | Effect::Disconnected { process } => {
@@ -76,15 +78,16 @@ pub(crate) fn stopped(timeline: &Timeline, losses: &[Loss]) -> Vec<Evidence> {
             && !quorum_lost
             && let Some((held, seen)) = check(timeline, &hit, from, to)
         {
-            let check = format!("the kubelet of {} did not renew its lease", hit.node);
+            let check = format!("the kubelet on {} stopped renewing its Lease", hit.node);
             all.push(Evidence { step: hit.number, check, held, seen });
         }
     }
     all
 }
 
-/// Whether the revision stayed the same between two moments and changed at another time. None if the Lease is not
-/// probed or was never read: without access to etcd, the kubeconfig's user needs permission to read it.
+/// Checks that the revision stayed the same between `from` and `to`, and changed at another time.
+///
+/// Returns `None` if the Lease was never read. Without access to etcd, reading it requires RBAC permissions.
 fn check(timeline: &Timeline, hit: &Hit<'_>, from: Offset, to: Offset) -> Option<(bool, String)> {
     let of_node = |o: &Observation| matches!(o, Observation::NodeLease { node } if node == hit.node);
     let series = timeline.series.iter().find(|series| of_node(&series.stream.observation))?;
@@ -98,15 +101,16 @@ fn check(timeline: &Timeline, hit: &Hit<'_>, from: Offset, to: Offset) -> Option
         return None;
     }
     let during: Vec<_> = revisions.iter().filter(|(sent, done, _)| *sent >= from && *done <= to).collect();
-    // With a failed member every third attempt fails; half of the scheduled ones always succeed.
+    // If one etcd member is down, every third attempt fails. At least half of the scheduled attempts still
+    // succeed.
     let wanted = to.since(from).as_micros() / series.stream.rate.period.0.as_micros().max(1) / 2;
     if (during.len() as u128) < wanted.max(2) {
-        return Some((false, format!("only {} answers while it lasted", during.len())));
+        return Some((false, format!("recoup read the Lease only {} times during the fault", during.len())));
     }
     let first = during[0].2;
     if let Some((_, done, other)) = during.iter().find(|(.., revision)| *revision != first) {
         let later = Span(done.since(hit.began));
-        let seen = format!("it was renewed (revision {other}) within {later} after the injection");
+        let seen = format!("the Lease was renewed (revision {other}) within {later} after the injection");
         return Some((false, seen));
     }
     let before: Vec<_> = revisions.iter().filter(|(_, done, _)| *done <= hit.began).collect();
@@ -118,9 +122,12 @@ fn check(timeline: &Timeline, hit: &Hit<'_>, from: Offset, to: Offset) -> Option
     };
     // Two periods and the jitter of both.
     if !renewed_before && (!renewed_after || watched > RENEWAL.mul_f64(2.1)) {
-        return Some((false, format!("it was not renewed before, in {}", Span(watched))));
+        return Some((
+            false,
+            format!("the Lease was not renewed in the {} before the fault either", Span(watched)),
+        ));
     }
     let lasted = Span(to.since(from));
     let answers = during.len();
-    Some((true, format!("the lease stayed at revision {first} for {lasted} ({answers} answers)")))
+    Some((true, format!("the Lease stayed at revision {first} for {lasted} ({answers} reads)")))
 }

@@ -1,8 +1,9 @@
 //! Evidence of a lost quorum: while a majority of the members was down, no member accepted a write.
 //!
-//! A put needs a majority, so no member can acknowledge one during that time. The first two seconds are left out, because a
-//! put that the majority had already accepted is still answered. If the members themselves were not probed, writes through
-//! each API server are used instead.
+//! etcd cannot accept writes without a majority; see
+//! <https://etcd.io/docs/v3.5/op-guide/failures/#majority-failure>. The first two seconds are ignored,
+//! because a put that the majority already accepted may still be acknowledged. If recoup did not probe the
+//! members directly, it uses the writes through each API server.
 
 use std::collections::BTreeMap;
 
@@ -22,7 +23,7 @@ use crate::analysis::{
     timeline::{Series, Timeline},
 };
 
-/// The minimum number of attempts.
+/// The minimum number of write attempts per stream while quorum is lost.
 const ENOUGH: usize = 10;
 
 /// A time during which a majority of the members was down.
@@ -65,10 +66,10 @@ fn takes_member(effect: &Effect, control_plane: bool) -> bool {
     }
 }
 
-/// When a majority was down. Killed members that restart by themselves are not counted, because the time of their return is
-/// unknown.
+/// The periods in which a majority of the etcd members was down. Killed members that restart automatically do
+/// not count, because the time of their return is unknown.
 pub(crate) fn losses(timeline: &Timeline) -> Vec<Loss> {
-    // Stops and returns in the order of time; a member that two steps stop is down until both are undone.
+    // Stops and returns in chronological order. A member that two steps stop is down until both are undone.
     let mut changes: Vec<(Offset, bool, u32, &str)> = Vec::new();
     for hit in hits(timeline) {
         let control_plane = timeline.control_planes.contains(hit.node);
@@ -108,7 +109,7 @@ pub(crate) fn lost(timeline: &Timeline, loss: &Loss) -> Evidence {
     }
     let mut all = 0;
     let mut taken = Vec::new();
-    let mut few = series.is_empty().then(|| "no probe wrote to the members".to_owned());
+    let mut few = series.is_empty().then(|| "no probe wrote to the etcd members".to_owned());
     for series in &series {
         let from = loss.from.plus(SETTLES);
         let during = series.attempts.iter().filter(|attempt| attempt.sent >= from && attempt.done <= loss.to);
@@ -116,12 +117,12 @@ pub(crate) fn lost(timeline: &Timeline, loss: &Loss) -> Evidence {
         let name = &series.stream.name;
         let count = counted.len();
         if count < ENOUGH {
-            few.get_or_insert(format!("only {count} attempts of {name} while it lasted"));
+            few.get_or_insert(format!("{name} made only {count} attempts during the fault"));
         }
         all += count;
         let acknowledged = counted.iter().filter(|attempt| attempt.answer().is_some()).count();
         if acknowledged > 0 {
-            taken.push(format!("{acknowledged} of {count} of {name} were acknowledged"));
+            taken.push(format!("{acknowledged} of {count} writes of {name} were acknowledged"));
         }
     }
     let held = few.is_none() && taken.is_empty();
@@ -130,5 +131,10 @@ pub(crate) fn lost(timeline: &Timeline, loss: &Loss) -> Evidence {
         Some(few) => few,
         None => format!("all {all} writes of {} streams failed", series.len()),
     };
-    Evidence { step: loss.step, check: "quorum was lost: no member accepted a write".to_owned(), held, seen }
+    Evidence {
+        step: loss.step,
+        check: "quorum was lost: no etcd member accepted a write".to_owned(),
+        held,
+        seen,
+    }
 }

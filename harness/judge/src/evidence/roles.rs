@@ -1,8 +1,9 @@
-//! Evidence of the target's role: by the last answers before the injection, the node had the role that the step names.
+//! Evidence that the target node had the role that the step selects, such as raft leader, just before the
+//! injection.
 //!
-//! The role may move between the choice of the target and the injection, and then another fault was injected than the
-//! intended one. The probes ask every 100 and 200 ms, so a healthy run always has recent answers, unless an earlier step
-//! prevented them. In that case the choice itself was based on older answers, and no evidence is required.
+//! The role may move between the selection of the target and the injection, so that the fault affects the
+//! wrong node. The probes poll every 100 and 200 ms, so there are normally recent responses. If an earlier
+//! step prevented them, the selection itself used older responses, and no evidence is required.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,7 +19,8 @@ use crate::analysis::{
     timeline::Timeline,
 };
 
-/// The maximum age of an answer. The probes' periods are far shorter, which leaves room for a few lost attempts.
+/// The maximum age of a response. The probes' periods are far shorter, which leaves room for a few lost
+/// attempts.
 const RECENT: Duration = Duration::from_secs(2);
 
 pub(crate) fn roles(timeline: &Timeline) -> Vec<Evidence> {
@@ -33,10 +35,10 @@ pub(crate) fn roles(timeline: &Timeline) -> Vec<Evidence> {
                 ("was the raft leader".to_owned(), check_raft(timeline, &hit, injected, true))
             }
             Some(Target::RaftFollower) => {
-                ("followed the raft leader".to_owned(), check_raft(timeline, &hit, injected, false))
+                ("was a raft follower".to_owned(), check_raft(timeline, &hit, injected, false))
             }
             Some(Target::LeaseHolder(lease)) => {
-                (format!("held the lease {lease}"), check_holder(timeline, lease, &hit, injected))
+                (format!("held the Lease {lease}"), check_holder(timeline, lease, &hit, injected))
             }
             _ => continue,
         };
@@ -46,16 +48,17 @@ pub(crate) fn roles(timeline: &Timeline) -> Vec<Evidence> {
             Err(_) if first != Some(hit.number) => continue,
             Err(why) => (false, why),
         };
-        let check = format!("{} {role} when it was hit", hit.node);
+        let check = format!("{} {role} when the fault was injected", hit.node);
         all.push(Evidence { step: hit.number, check, held, seen });
     }
     all
 }
 
-/// Whether the node had the role, with what was seen; none if the probe is disabled. An error if there was no recent answer.
+/// Whether the node had the role, and what recoup observed. `None` if the probe is disabled, and an error if
+/// there was no recent response.
 type Role = Result<Option<(bool, String)>, String>;
 
-/// The last recent status of each member before a moment, without those that did not answer.
+/// The last recent status of each etcd member before `at`. Omits members that did not respond.
 fn votes<'t, 's>(statuses: &'s [MemberStatus<'t>], at: Offset) -> BTreeMap<usize, &'s MemberStatus<'t>> {
     let recent = statuses.iter().filter(|status| status.done <= at && at.since(status.sent) <= RECENT);
     let mut last: BTreeMap<usize, &MemberStatus<'_>> = recent.map(|status| (status.member, status)).collect();
@@ -63,7 +66,7 @@ fn votes<'t, 's>(statuses: &'s [MemberStatus<'t>], at: Offset) -> BTreeMap<usize
     last
 }
 
-/// The leader that a majority of the answering members follows, and their number.
+/// The leader that a majority of the responding members follows, and the number of these followers.
 fn leader<'t>(votes: &BTreeMap<usize, &MemberStatus<'t>>) -> Option<(&'t str, usize)> {
     let named = || votes.values().filter_map(|status| status.answer.and_then(|(leader, _)| leader));
     let mut found = named().map(|leader| (leader, named().filter(|other| *other == leader).count()));
@@ -87,10 +90,10 @@ fn check_raft(timeline: &Timeline, hit: &Hit<'_>, injected: Offset, leads: bool)
         format!("{answers} of {count} members reported a leader within {span} before")
     })?;
     let leader_node = member_node(&nodes, led_by);
-    let mut seen = format!("{followers} of {count} members followed {leader_node}");
+    let mut seen = format!("{followers} of {count} etcd members reported {leader_node} as the leader");
     if let Some((before, _)) = leader(&votes(&statuses, hit.chosen)).filter(|(before, _)| *before != led_by) {
         let before = member_node(&nodes, before);
-        seen += &format!("; leadership moved from {before} between choice and injection");
+        seen += &format!("; leadership moved from {before} between target selection and injection");
     }
     if leads {
         return Ok(Some((leader_node == node, seen)));
@@ -107,9 +110,9 @@ fn check_holder(timeline: &Timeline, lease: &str, hit: &Hit<'_>, injected: Offse
         |at: Offset| lease_holders(series).rfind(|(sent, done, _)| *done <= at && at.since(*sent) <= RECENT);
     let (sent, _, holder) = holder_at(injected)
         .ok_or_else(|| format!("the lease was not read within {} before", Span(RECENT)))?;
-    let mut seen = format!("{holder} held it {} before", Span(injected.since(sent)));
+    let mut seen = format!("{holder} held the Lease {} before the injection", Span(injected.since(sent)));
     if let Some((.., before)) = holder_at(hit.chosen).filter(|(.., before)| *before != holder) {
-        seen += &format!("; it moved from {before} between choice and injection");
+        seen += &format!("; the Lease moved from {before} between target selection and injection");
     }
     Ok(Some((holder_node(holder) == hit.node, seen)))
 }

@@ -1,10 +1,14 @@
-//! Evidence that a component stopped answering: the API server or member at its own address, or the health port of the
-//! kubelet or kube-proxy.
+//! Evidence that a component stopped responding. recoup probes each API server and etcd member at its own
+//! address, and the kubelet and kube-proxy at their health ports.
 //!
-//! A probe is certain to see an outage only if that is longer than its period, or longer than period and timeout together if
-//! requests hang. So this evidence is required of faults that last longer, and of a killed API server, which needs seconds to
-//! answer again. Other killed components may be back before the next attempt: their failures are reported if they were seen,
-//! and the evidence on the node is sufficient.
+//! A probe is certain to detect an outage only if the outage exceeds the probe's period, plus its timeout if
+//! requests hang. This evidence is therefore required in two cases:
+//!
+//! - The fault is longer than that threshold.
+//! - The fault kills an API server, which needs seconds to start.
+//!
+//! Other killed components may be back before the next attempt. Their failures are reported if observed, but
+//! the evidence from the node is sufficient.
 
 use std::time::Duration;
 
@@ -21,18 +25,18 @@ use recoup_model::{
 use super::hit::{Evidence, Hit, hits};
 use crate::analysis::timeline::{Series, Timeline};
 
-/// Allows for attempts that a busy machine sends late.
+/// A margin for attempts that a busy host sends late.
 const SLACK: Duration = Duration::from_millis(500);
 
-/// An API server needs more than this from its start to its first answer: it first connects to etcd and fills its caches.
-/// Measured from SIGKILL to ready: 5.7 s.
+/// A lower bound of an API server's startup time, in which it connects to etcd and fills its caches. The
+/// measured time from SIGKILL to ready is 5.7 s.
 const API_SERVER_START: Duration = Duration::from_secs(2);
 
 struct Silenced {
     process: Process,
-    /// Requests hang instead of being refused.
+    /// Whether requests hang instead of failing with "connection refused".
     hangs: bool,
-    /// The minimum time for which it is silent; none if it may be back before the next attempt.
+    /// The minimum duration of the outage, or `None` if the component may be back before the next attempt.
     lasts: Option<Duration>,
 }
 
@@ -45,7 +49,7 @@ fn silenced(hit: &Hit<'_>) -> Vec<Silenced> {
             let api = *process == Process::KubeApiserver;
             vec![of(*process, false, api.then_some(API_SERVER_START))]
         }
-        // A graceful termination may take the whole time.
+        // A graceful shutdown may take as long as the fault.
         Effect::StaysDown { process, graceful, .. } => vec![of(*process, false, hold.filter(|_| !graceful))],
         // Health ports are probed from the node itself, which is down as well.
         Effect::NodeHangs | Effect::NodeStops => {
@@ -81,7 +85,7 @@ fn silenced(hit: &Hit<'_>) -> Vec<Silenced> {
     hit.step.fault().effects().iter().flat_map(each).collect()
 }
 
-/// True if the observation asks that component on that node directly.
+/// Whether the observation sends its requests directly to `process` on `node`.
 fn asks(observation: &Observation, process: Process, node: &str) -> bool {
     match observation {
         Observation::ApiRead { via: Endpoint::Node(via), .. }
@@ -103,7 +107,7 @@ pub(crate) fn silence(timeline: &Timeline) -> Vec<Evidence> {
             let streams = streams.filter(|s| asks(&s.stream.observation, silenced.process, hit.node));
             let found = check(&streams.collect::<Vec<_>>(), &silenced, &hit, first == Some(hit.number));
             all.extend(found.map(|(held, seen)| {
-                let check = format!("{} of {} stopped answering", silenced.process, hit.node);
+                let check = format!("{} on {} stopped responding", silenced.process, hit.node);
                 Evidence { step: hit.number, check, held, seen }
             }));
         }
@@ -111,7 +115,8 @@ pub(crate) fn silence(timeline: &Timeline) -> Vec<Evidence> {
     all
 }
 
-/// Whether the component was silent, with details; none if no failure was seen and the probes could have missed it.
+/// Whether the component stopped responding, and what recoup observed. `None` if no request failed, but the
+/// probes could have missed the outage.
 fn check(streams: &[&Series], silenced: &Silenced, hit: &Hit<'_>, first: bool) -> Option<(bool, String)> {
     let certain = |series: &&&Series| {
         let rate = &series.stream.rate;
@@ -123,14 +128,15 @@ fn check(streams: &[&Series], silenced: &Silenced, hit: &Hit<'_>, first: bool) -
         before.filter(|a| a.good() || a.bad()).take(1).any(|attempt| attempt.good())
     };
     let until = hit.until.unwrap_or(Offset(u64::MAX));
-    // A frozen process cannot answer: an answer shows that another process was frozen, or that the address is wrong.
+    // A frozen process cannot respond. A response shows that the wrong process was frozen, or that the
+    // address is wrong.
     let frozen = silenced.hangs && hit.until.is_some();
     let answers = streams.iter().flat_map(|series| &series.attempts).filter(|attempt| {
         frozen && attempt.answer().is_some() && attempt.sent >= hit.since.plus(SLACK) && attempt.done <= until
     });
     let answers = answers.count();
     if answers > 0 {
-        return Some((false, format!("{answers} requests were answered while it lasted")));
+        return Some((false, format!("the component responded to {answers} requests during the fault")));
     }
     let failed = streams.iter().filter(answered_before).filter_map(|series| {
         let bad = series.attempts.iter().filter(|a| a.bad() && a.done >= hit.began && a.sent <= until);
@@ -145,6 +151,6 @@ fn check(streams: &[&Series], silenced: &Silenced, hit: &Hit<'_>, first: bool) -
     if streams.iter().filter(certain).any(|series| answered_before(&series)) {
         return Some((false, "no request failed after the injection".into()));
     }
-    // An earlier step may have silenced it already, so this is an error only for the first step.
-    first.then(|| (false, "it was already unresponsive before the fault".into()))
+    // An earlier step may have stopped the component already, so this is an error only for the first step.
+    first.then(|| (false, "the component was already unresponsive before the fault".into()))
 }

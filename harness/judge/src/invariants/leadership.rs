@@ -1,11 +1,12 @@
-//! Leadership: two instances of a lease-holding component never act at once.
+//! Leadership: two instances of a leader-elected component never write at the same time.
 //!
-//! An instance may write while it holds the Lease. It may not if all answers about the Lease before and after the write name
-//! another holder, or if another instance has acted since this one was last named.
+//! An instance may write while it holds the Lease. A write is a violation if all reads of the Lease around it
+//! show another holder, or if another instance wrote since the writer was last seen as the holder.
 //!
-//! There is one exception, which is reported: a frozen holder continues after its thaw until it notices that its time is over.
-//! client-go checks this by its renew deadline and does not fence writes, so the old holder may write until then, but not
-//! later. Observation therefore continues until after that deadline. If it did not, the invariant is not checked.
+//! One exception is reported but tolerated: a frozen leader that resumes keeps writing until its renew
+//! deadline expires, because client-go does not fence writes. See the package comment of
+//! <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>. recoup
+//! therefore observes until after that deadline. If observation stops earlier, the invariant is skipped.
 
 use std::{ops::RangeInclusive, time::Duration};
 
@@ -26,21 +27,24 @@ use crate::{
     outcome::{Judged, fail, pass},
 };
 
-/// The precision of the times in the logs: a command on each node converts them to the run's clock, which takes a few hundred
-/// milliseconds on a busy machine. A Lease that nobody released is taken 13 s after its holder's last write at the earliest,
-/// so this hides nothing.
+/// The precision of timestamps in the audit logs. A command on each node converts them to the run's clock,
+/// which takes a few hundred milliseconds on a busy host. This tolerance hides no violation, because an
+/// unreleased Lease is taken over at least 13 s after its holder's last write.
 const CLOCKS: Duration = Duration::from_secs(1);
 
-/// After a longer time without answers about the Lease its holder is unknown. Shorter leases are not in use.
+/// If the Lease was not read for longer than this, its holder is unknown. Lease durations are not shorter in
+/// practice.
 const SILENCE: Duration = Duration::from_secs(5);
 
-/// client-go's default renew deadline of 10 s and a retry period of 2 s times 2.2, if the record has no settings.
+/// How long a resumed leader may keep writing if the record has no settings: the default renew deadline of 10
+/// s, plus 2.2 retry periods of 2 s. See `LeaderElectionConfig` and `JitterFactor` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>.
 const GRACE: Span = Span::millis(14_400);
 
-/// A holder writes its Lease every two seconds: one that wrongly continues is seen within this time.
+/// A leader renews its Lease every 2 s, so a former leader that keeps running is detected within this time.
 const SHOWS: Duration = Duration::from_secs(3);
 
-/// An API server carries out requests that waited while it was frozen within this time after its thaw.
+/// After a frozen API server resumes, it processes its queued requests within this time.
 const QUEUED: Duration = Duration::from_secs(5);
 
 /// One result for each Lease, or a single one if there are no logs.
@@ -106,11 +110,12 @@ fn check_lease(timeline: &Timeline, lease: &str, writes: &[ComponentWrite]) -> J
     let spans: Vec<String> = spans.map(|span| format!("{} writes by {}", span.len(), span[0].node)).collect();
     let mut detail = format!("{}, never two instances at once", spans.join(", then "));
     if waited > 0 {
-        detail += &format!("; {waited} more had waited in a frozen API server");
+        detail += &format!("; {waited} more writes had been queued in a frozen API server");
     }
     if let Some(last) = thawed.iter().max() {
         detail += &format!(
-            "; the thawed holder wrote {} times in the first {} after its thaw, which client-go allows for {}",
+            "; the frozen leader wrote {} times in the first {} after it resumed, which client-go allows \
+             for up to {}",
             thawed.len(),
             Span(*last),
             grace
@@ -119,7 +124,7 @@ fn check_lease(timeline: &Timeline, lease: &str, writes: &[ComponentWrite]) -> J
     pass(detail)
 }
 
-/// Until when a thawed holder must be observed; none if no holder was thawed.
+/// Until when recoup must observe a resumed leader, or `None` if no frozen leader resumed.
 pub(crate) fn watched_until(timeline: &Timeline) -> Option<Offset> {
     let leased = |program: &str| LEASES.contains(&program);
     let thaw = last_thaw(timeline, |_, program| program.is_none_or(leased))?;
@@ -128,7 +133,8 @@ pub(crate) fn watched_until(timeline: &Timeline) -> Option<Offset> {
     Some(thaw.plus(grace.0 + CLOCKS * 3 + SHOWS))
 }
 
-/// When a thawed controller-manager may act on what it knew before it was frozen. None if no holder of the Lease was frozen.
+/// The period in which a resumed kube-controller-manager may act on its stale cache. `None` if its leader was
+/// not frozen.
 pub(crate) fn acts_on_old_state(timeline: &Timeline, fault: BoundedTime) -> Option<RangeInclusive<Offset>> {
     let lease = Process::KubeControllerManager.program();
     let (holder, _) = holders(timeline, lease, fault).ok()?;
@@ -139,15 +145,16 @@ pub(crate) fn acts_on_old_state(timeline: &Timeline, fault: BoundedTime) -> Opti
     Some(thaw.minus(CLOCKS)..=thaw.plus(grace.0 + SHOWS))
 }
 
-/// The node, when the thaw began, and when it was over.
+/// The node, start and end of the undo of a freeze.
 type Thaw = (String, Offset, Offset);
 
-/// The end of the last matching thaw on a control plane. The program is none if the whole node was frozen.
+/// When the last matching freeze on a control plane node was undone. `matches` receives the name of the
+/// frozen binary, or `None` if the entire node was frozen.
 fn last_thaw(timeline: &Timeline, matches: impl Fn(&Thaw, Option<&str>) -> bool) -> Option<Offset> {
     let frozen = timeline.faults().filter_map(|(_, step, trace)| {
         let effects = step.fault().effects();
         let program = effects.iter().find_map(|effect| match effect {
-            // Writes of a disconnected holder wait in its connections.
+            // The writes of a disconnected leader stay queued in its connections.
             Effect::Hangs { process } | Effect::Disconnected { process } => Some(Some(process.program())),
             Effect::NodeHangs => Some(None),
             Effect::Ends { .. }
@@ -181,7 +188,7 @@ fn last_thaw(timeline: &Timeline, matches: impl Fn(&Thaw, Option<&str>) -> bool)
     thaws.map(|(_, (.., ended))| *ended).max()
 }
 
-/// How long after its thaw an instance wrote; none if it was not thawed.
+/// The time from the resumption of a frozen instance to its write, or `None` if the instance was not frozen.
 fn since_thaw(timeline: &Timeline, write: &ComponentWrite) -> Option<Duration> {
     let last = last_thaw(timeline, |(node, began, _), program| {
         *node == write.node
@@ -191,7 +198,8 @@ fn since_thaw(timeline: &Timeline, write: &ComponentWrite) -> Option<Duration> {
     Some(write.at.since(last))
 }
 
-/// Why an instance was not allowed to write; none if it was, or if that is unknown.
+/// Describes a write by an instance that did not hold the Lease. `None` if the instance held the Lease, or if
+/// the holder is unknown.
 fn intrusion(
     earlier: &[&ComponentWrite],
     write: &ComponentWrite,
@@ -201,7 +209,7 @@ fn intrusion(
     let high = write.at.plus(CLOCKS);
     let others = earlier.iter().filter(|other| other.node != write.node && other.at <= low);
     let other = others.max_by_key(|other| other.at);
-    // Ignore answers from before another instance acted.
+    // Ignore reads of the Lease that precede another instance's write.
     let counts = |answer: &&Answer<&str>| other.is_none_or(|other| answer.1 >= other.at);
     let before = answers.iter().filter(|(_, done, _)| *done <= low).max_by_key(|(_, done, _)| *done);
     let around = answers.iter().filter(|(sent, done, _)| *done > low && *sent < high);
@@ -210,13 +218,13 @@ fn intrusion(
     if near.iter().filter(|answer| counts(answer)).any(|(.., holder)| *holder == write.node) {
         return None;
     }
-    // During a longer silence the Lease could have been held unseen.
+    // During a longer gap between reads, the writer could have held the Lease unnoticed.
     let last = answers.iter().map(|(_, done, _)| *done).filter(|done| *done <= write.at).max()?;
     let next = answers.iter().map(|(sent, ..)| *sent).filter(|sent| *sent >= write.at).min()?;
     if next.since(last) > SILENCE {
         return None;
     }
-    // Without a named holder before and after the write it is unknown who held the Lease.
+    // The holder is known only if the reads before and after the write both show one.
     let known = near.iter().filter(|(.., holder)| !holder.is_empty()).count();
     if known < 2 {
         return None;
@@ -224,21 +232,22 @@ fn intrusion(
     let holder = after.2;
     let taken = other.map(|other| other.at).into_iter().chain(taken(answers, holder, write.at)).min();
     let later = taken.map_or_else(String::new, |at| {
-        format!(" {} after", Span(Duration::from_millis(write.at.since(at).as_millis() as u64)))
+        format!(" {} earlier", Span(Duration::from_millis(write.at.since(at).as_millis() as u64)))
     });
     Some(format!(
-        "{} wrote ({} {}) at {}{later} {holder} had taken over: it did not hold the lease then",
+        "{} wrote ({} {}) at {} without holding the Lease: {holder} had taken over{later}",
         write.node, write.verb, write.object, write.at
     ))
 }
 
-/// Since when the answers up to a moment have named this holder without interruption.
+/// Since when `holder` had held the Lease without interruption, according to the reads up to `at`.
 fn taken(answers: &[Answer<&str>], holder: &str, at: Offset) -> Option<Offset> {
     let before = answers.iter().rev().skip_while(|(_, done, _)| *done > at);
     before.take_while(|(.., named)| *named == holder).last().map(|(_, done, _)| *done)
 }
 
-/// True if the write's API server was thawed just before: the request may have been sent before the freeze.
+/// Whether the API server resumed from a freeze just before the write. The request may then have been sent
+/// before the freeze.
 fn had_waited(timeline: &Timeline, write: &ComponentWrite) -> bool {
     timeline.faults().any(|(_, step, trace)| {
         let frozen = step.has(|effect| *effect == Effect::Hangs { process: Process::KubeApiserver });

@@ -1,7 +1,9 @@
-//! Agreement: all etcd members have the same data, by their hashes at one revision after the experiment.
+//! Consistency: all etcd members have the same data, according to their hashes at one revision after the
+//! experiment.
 //!
-//! Hashes are comparable only if they cover the same revisions. Members compact at slightly different moments, so the
-//! engine asks again until they agree, and records its last try.
+//! Hashes are comparable only if they cover the same revisions. See `HashKVResponse` in
+//! <https://github.com/etcd-io/etcd/blob/v3.5.13/api/etcdserverpb/rpc.proto>. Members compact at slightly
+//! different times, so the engine retries until they agree, and records its last attempt.
 
 use recoup_model::{
     cluster::membership::{DataHash, Hashes},
@@ -13,7 +15,7 @@ use crate::{
     outcome::{Judged, fail, pass},
 };
 
-/// The result; none if no member was asked.
+/// Checks the invariant. Returns `None` if recoup requested no hashes.
 pub(crate) fn invariant(timeline: &Timeline) -> Option<(Topic, Judged)> {
     timeline.hashes.as_ref().map(|hashes| (Kind::MembersAgree.of(""), check(hashes)))
 }
@@ -28,7 +30,7 @@ fn check(hashes: &Hashes) -> Judged {
             let each: Vec<String> =
                 comparable().map(|(node, of)| format!("{:08x} on {node}", of.hash)).collect();
             return fail(format!(
-                "etcd's members have different data at revision {}: the hash is {}",
+                "the etcd members have different data at revision {}: the hash is {}",
                 one.revision,
                 each.join(", ")
             ));
@@ -40,7 +42,7 @@ fn check(hashes: &Hashes) -> Judged {
     match given[..] {
         [] | [_] => Err("there is only one member".to_owned()),
         [(_, first), ..] if given.iter().all(|(_, other)| *other == first) => pass(format!(
-            "{} members have the hash {:08x} at revision {}",
+            "{} etcd members have the same hash {:08x} at revision {}",
             given.len(),
             first.hash,
             first.revision
@@ -57,7 +59,8 @@ mod tests {
         result::Verdict,
     };
 
-    /// The verdict on members with these compacted revisions and hashes; none stands for one that does not answer.
+    /// The verdict for members with these compacted revisions and hashes. `None` is a member that does not
+    /// respond.
     fn verdict(members: [Option<(i64, u32)>; 3]) -> Option<Verdict> {
         let hashes = (0..).zip(members).map(|(n, given)| {
             let given = given.map(|(compacted, hash)| DataHash { compacted, revision: 90, hash });

@@ -1,5 +1,5 @@
-//! Invariants: conditions that apply to every experiment, regardless of timing. One file per invariant; each says when
-//! it cannot be checked.
+//! Invariants: conditions that apply to every experiment, regardless of timing. Each file has one invariant,
+//! and explains when it cannot be checked.
 
 pub(crate) mod leadership;
 pub(crate) mod members;

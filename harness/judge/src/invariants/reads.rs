@@ -1,7 +1,8 @@
-//! Linearizable reads: none returns less than a write that was acknowledged before the read began.
+//! Linearizable reads: a read reflects every write that was acknowledged before the read began. See
+//! <https://etcd.io/docs/v3.5/learning/api_guarantees/#linearizability>.
 //!
-//! A slot's number only grows, except that an attempt whose answer was lost may arrive late. That takes seconds, and a
-//! slot is used again only after minutes.
+//! The sequence number in a slot only grows. A write that timed out may still be applied seconds later, but
+//! it cannot overwrite a newer write, because a slot is reused only after minutes.
 
 use std::collections::BTreeMap;
 
@@ -17,14 +18,14 @@ use crate::{
     outcome::{Judged, fail, pass},
 };
 
-/// The result; none if no stream reads writes back.
+/// Checks the invariant. Returns `None` if no stream reads writes back.
 pub(crate) fn invariant(timeline: &Timeline) -> Option<(Topic, Judged)> {
     let mut observations = timeline.series.iter().map(|series| &series.stream.observation);
     let has_reads = observations.any(|one| matches!(one, Observation::ApiReadBack { .. }));
     has_reads.then(|| (Kind::LinearizableReads.of(""), check(timeline)))
 }
 
-/// The acknowledged writes that must not be lost, by endpoint and slot: when, and their numbers.
+/// The time and sequence number of each acknowledged write that must not be lost, by endpoint and slot.
 fn acknowledged(timeline: &Timeline) -> BTreeMap<(&Endpoint, u64), Vec<(Offset, u64)>> {
     let may_be_lost = declared_losses(timeline);
     let mut all = BTreeMap::<_, Vec<_>>::new();
@@ -56,7 +57,8 @@ fn check(timeline: &Timeline) -> Judged {
                 stale.push((
                     sent,
                     format!(
-                        "{name} at {sent} lacked write {wanted} through {writer}, acknowledged at {done}"
+                        "{name} at {sent} did not return write {wanted}, which {writer} had acknowledged \
+                         at {done}"
                     ),
                 ));
             }
@@ -64,9 +66,11 @@ fn check(timeline: &Timeline) -> Judged {
     }
     match stale.iter().min() {
         Some((_, first)) => {
-            fail(format!("{} of {checked} quorum reads were stale; first, {first}", stale.len()))
+            fail(format!("{} of {checked} quorum reads were stale; the first: {first}", stale.len()))
         }
         None if checked == 0 => Err("no read followed an acknowledged write".to_owned()),
-        None => pass(format!("{checked} quorum reads had the write that was acknowledged before they began")),
+        None => pass(format!(
+            "all {checked} quorum reads reflected the latest write that was acknowledged before they began"
+        )),
     }
 }

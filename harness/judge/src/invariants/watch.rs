@@ -1,8 +1,11 @@
 //! Watches: a watcher receives every change once and in order, or an error that its watch has expired.
 //!
-//! A watcher must have received every acknowledged write within the revisions that it has followed, as a change or by a list
-//! after an expiry. One that hangs or stays closed is late, but not known to be wrong. recoup waits for it after the last
-//! write, and the result is inconclusive if it still misses changes.
+//! See <https://etcd.io/docs/v3.5/learning/api_guarantees/#watch-apis> and
+//! <https://kubernetes.io/docs/reference/using-api/api-concepts/#efficient-detection-of-changes>.
+//!
+//! A watcher must receive every acknowledged write within the revisions that it followed, either as an event
+//! or through a relist after HTTP 410. A watch that hangs or stays closed is late, but not known to be wrong.
+//! recoup waits for it after the last write, and the result is inconclusive if events are still missing.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -44,7 +47,7 @@ pub(crate) fn invariants(timeline: &Timeline) -> Vec<(Topic, Judged)> {
     each.collect()
 }
 
-/// The acknowledged writes by revision: when, and by which stream.
+/// The time and the stream name of each acknowledged write, by revision.
 fn written(timeline: &Timeline) -> BTreeMap<u64, (Offset, &str)> {
     let mut written = BTreeMap::new();
     for series in &timeline.series {
@@ -61,12 +64,12 @@ fn written(timeline: &Timeline) -> BTreeMap<u64, (Offset, &str)> {
 
 #[derive(Default)]
 struct Watcher<'t> {
-    /// The revision of its first list: it receives only later changes.
+    /// The revision of the first list. The watcher receives only later changes.
     first: Option<u64>,
-    /// The last revision that it knows, by a change, a list or a bookmark.
+    /// The latest revision from an event, a list or a bookmark.
     known: u64,
     changes: BTreeSet<u64>,
-    /// Ranges of revisions that a list after an expiry covers: after the first, up to the second.
+    /// The revision ranges that relists cover. The start is exclusive and the end is inclusive.
     listed: Vec<(u64, u64)>,
     open: bool,
     expired: bool,
@@ -75,7 +78,7 @@ struct Watcher<'t> {
     closed: Option<(Offset, Option<&'t Failure>)>,
     twice: Vec<u64>,
     late: Vec<u64>,
-    /// Errors of the server.
+    /// Violations by the API server.
     wrong: Vec<String>,
     /// Contradictions in the record itself.
     warnings: Vec<String>,
@@ -87,14 +90,15 @@ impl<'t> Watcher<'t> {
             WatchEvent::Listed { revision } => self.listed(at, *revision),
             WatchEvent::Opened { after } => {
                 if self.first.is_none() {
-                    self.warnings.push(format!("it was opened at revision {after} without a list before"));
+                    self.warnings
+                        .push(format!("the watch was opened at revision {after} without a preceding list"));
                     self.first = Some(*after);
                     self.known = *after;
                 } else if *after != self.known {
                     let known = self.known;
                     self.warnings.push(format!(
-                        "at {at}, it continued from revision {after}, although it already knew revision \
-                         {known}"
+                        "at {at}, the watch resumed from revision {after}, although the watcher had \
+                         reached revision {known}"
                     ));
                 }
                 self.reopened += usize::from(self.closed.take().is_some());
@@ -102,15 +106,19 @@ impl<'t> Watcher<'t> {
             }
             WatchEvent::Changed { revisions } => {
                 if !self.open {
-                    self.warnings.push(format!("it received changes at {at} while it was closed"));
+                    self.warnings
+                        .push(format!("the watcher received events at {at} while its watch was closed"));
                 }
                 revisions.iter().for_each(|revision| self.changed(*revision));
             }
-            // All changes up to there have been sent.
+            // A bookmark promises that all changes up to its revision were sent. See
+            // <https://kubernetes.io/docs/reference/using-api/api-concepts/#watch-bookmarks>.
             WatchEvent::Bookmark { revision } => {
                 if *revision < self.known {
-                    self.wrong
-                        .push(format!("a bookmark went back from {} to {revision} at {at}", self.known));
+                    self.wrong.push(format!(
+                        "a bookmark went back from revision {} to {revision} at {at}",
+                        self.known
+                    ));
                 }
                 self.known = self.known.max(*revision);
             }
@@ -130,11 +138,13 @@ impl<'t> Watcher<'t> {
         match self.first {
             None => self.first = Some(revision),
             Some(_) if !self.expired => {
-                self.warnings.push(format!("it listed again at {at}, although its revision had not expired"));
+                self.warnings
+                    .push(format!("the watcher relisted at {at}, although its revision had not expired"));
             }
-            // The list is a quorum read: it must be newer than all earlier changes.
+            // The list is a quorum read, so it must not be older than any earlier event.
             Some(_) if revision < self.known => {
-                self.wrong.push(format!("a list went back from {} to {revision} at {at}", self.known));
+                self.wrong
+                    .push(format!("a list went back from revision {} to {revision} at {at}", self.known));
             }
             Some(_) => self.listed.push((self.known, revision)),
         }
@@ -170,8 +180,8 @@ impl<'t> Watcher<'t> {
             let ((at, by), count) = (written[first], missed.len());
             let named = list(&missed);
             wrong.push(format!(
-                "{count} acknowledged changes were never delivered: revision {named} (the first by {by} at \
-                 {at})"
+                "{count} acknowledged changes were never delivered: revision {named} (the first was \
+                 written by {by} at {at})"
             ));
         }
         for (revisions, what) in [(&self.twice, "delivered twice"), (&self.late, "delivered out of order")] {
@@ -180,7 +190,7 @@ impl<'t> Watcher<'t> {
             }
         }
         if !self.warnings.is_empty() {
-            // Apparent errors of the server may follow from those of the watcher itself.
+            // If recoup's watcher misbehaved, apparent violations by the server may be consequences of that.
             let all: Vec<&str> = self.warnings.iter().chain(&wrong).map(String::as_str).collect();
             let why = format!("the record contradicts itself: {}", all.join("; "));
             return Ok(AssertionOutcome::unknown(why));
@@ -195,8 +205,8 @@ impl<'t> Watcher<'t> {
         }
         if behind > 0 {
             return inconclusive(format!(
-                "{count} acknowledged changes were delivered once and in order, up to revision {}, and \
-                 {behind} later ones were not{ending}",
+                "{count} acknowledged changes were delivered once and in order, up to revision {}, but \
+                 {behind} later changes had not arrived{ending}",
                 self.known
             ));
         }
@@ -214,16 +224,16 @@ impl<'t> Watcher<'t> {
             ),
             times(
                 self.expiries,
-                "once with a new list, because its revision had expired",
-                "# times with a new list, because its revision had expired"
+                "with one relist after the revision expired",
+                "with # relists after the revision expired"
             ),
         ))
     }
 
     fn describe_ending(&self) -> String {
         match &self.closed {
-            Some((at, Some(failure))) => format!("; it has been closed since {at}: {failure}"),
-            Some((at, None)) => format!("; it has been closed since {at}"),
+            Some((at, Some(failure))) => format!("; the watch has been closed since {at}: {failure}"),
+            Some((at, None)) => format!("; the watch has been closed since {at}"),
             None => String::new(),
         }
     }

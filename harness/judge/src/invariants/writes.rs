@@ -1,8 +1,8 @@
-//! Acknowledged writes: each one can be read back afterwards, through every API server and every member.
+//! Durability: every acknowledged write can be read back afterwards, through every API server and every etcd
+//! member. See <https://etcd.io/docs/v3.5/learning/api_guarantees/#durability>.
 //!
-//! A stream of API writes uses [`SLOTS`] slots, so that it stays small however long a run is. A later write overwrites an
-//! earlier one in the same slot, and whether the earlier one was lost can no longer be checked: such writes are counted
-//! separately.
+//! A stream of API writes cycles through [`SLOTS`] slots, so that its data stays small in a long run. A write
+//! that a later write overwrote cannot be verified, and is counted separately.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ pub(crate) fn invariant(timeline: &Timeline) -> Judged {
 /// The acknowledged writes to one slot of a stream, or to one key.
 #[derive(Clone, Copy, Default)]
 struct Slot {
-    /// The highest number.
+    /// The highest sequence number.
     last: u64,
     writes: Count,
     /// The last write, which can be checked.
@@ -39,7 +39,7 @@ struct Slot {
 #[derive(Clone, Copy, Default)]
 struct Count {
     all: usize,
-    /// Those that were acknowledged between injection and undo.
+    /// The writes that were acknowledged between injection and undo.
     during: usize,
 }
 
@@ -63,7 +63,7 @@ impl Slot {
 
 type Slots<'t> = BTreeMap<&'t str, BTreeMap<u64, Slot>>;
 
-/// Writes through one kind of endpoint: API servers or members.
+/// The writes through one type of endpoint: API servers or etcd members.
 #[derive(Default)]
 struct Kind<'t> {
     /// The names of the endpoints through which writes are read back.
@@ -73,8 +73,10 @@ struct Kind<'t> {
 
 /// Checks that every acknowledged write can be read back through every API server or member.
 ///
-/// The slot of an API write must hold the highest acknowledged number or a later one, because an attempt without an answer
-/// may have been carried out. A put to etcd has its own key, which must exist.
+/// The slot of an API write must hold the highest acknowledged sequence number or a later one, because a
+/// write without a response may have been applied
+/// (<https://etcd.io/docs/v3.5/learning/api_guarantees/#operation-completed>). Each put to etcd has its own
+/// key, which must exist.
 pub(crate) fn check(timeline: &Timeline) -> Judged {
     let (during, word) = disruption(timeline);
     let may_be_lost = declared_losses(timeline);
@@ -129,7 +131,7 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
         return Err("no write was acknowledged".into());
     }
     if !lost.is_empty() {
-        return fail(format!("acknowledged writes are lost: {}", lost.join("; ")));
+        return fail(format!("acknowledged writes were lost: {}", lost.join("; ")));
     }
     let restored = restored_exactly(timeline);
     if let Some(Err(survivors)) = restored {
@@ -137,16 +139,17 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
     }
     let restored = restored.and_then(Result::ok).unwrap_or_default();
     if !unread.is_empty() {
-        // A write that a healthy cluster does not return may be lost: this is a finding.
+        // If a healthy cluster fails the read-back, writes may be lost, so this counts as a finding.
         return inconclusive(unread.join("; "));
     }
     if there.all == all {
         return pass(format!(
-            "{all} acknowledged writes, {during} of them {word}, are there through {endpoints} endpoints{restored}"
+            "{all} acknowledged writes, {during} of them {word}, were read back through {endpoints} \
+             endpoints{restored}"
         ));
     }
     let overwritten = format!(
-        "{} were overwritten by later ones of their stream and cannot be checked, {} of them {word}",
+        "{} writes, {} of them {word}, cannot be checked because later writes overwrote them",
         all - there.all,
         during - there.during
     );
@@ -157,13 +160,16 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
         ));
     }
     pass(format!(
-        "{} of {all} acknowledged writes, {} of them {word}, are there through {endpoints} endpoints; {overwritten}{restored}",
+        "{} of {all} acknowledged writes, {} of them {word}, were read back through {endpoints} endpoints; \
+         {overwritten}{restored}",
         there.all, there.during
     ))
 }
 
-/// The times of the steps that declare `writesLost`: from the start to the end of the undo, or else of the injection.
-/// For a restore, from its snapshot until the members were stopped.
+/// The periods in which steps that declare `writesLost` may lose writes.
+///
+/// A period extends from the start of the step to the end of its undo, or of its injection if it has no undo.
+/// For an etcd restore, it extends from the snapshot until the members were stopped.
 pub(super) fn declared_losses(timeline: &Timeline) -> Vec<(Offset, Offset)> {
     let declared = timeline
         .faults()
@@ -204,7 +210,8 @@ fn restored_exactly(timeline: &Timeline) -> Option<Result<String, String>> {
     })
 }
 
-/// From the first injection to the last undo, or to the end if there was no undo.
+/// The period from the first injection to the last undo, or to the end if there was no undo, and a phrase
+/// that describes it.
 fn disruption(timeline: &Timeline) -> ((Offset, Offset), &'static str) {
     let from = timeline.fault().map_or(timeline.ended(), |fault| fault.low);
     let undone = timeline.faults().filter_map(|(.., trace)| trace).flat_map(|trace| &trace.undone);
@@ -214,8 +221,8 @@ fn disruption(timeline: &Timeline) -> ((Offset, Offset), &'static str) {
     }
 }
 
-/// Describes the acknowledged writes that cannot be read through one endpoint, by stream. Slots that hold a later write, which
-/// was carried out but never acknowledged, are added to `replaced`.
+/// Describes the acknowledged writes that are missing when read through one endpoint, by stream. Adds a slot
+/// to `replaced` if it holds a later write that was applied but never acknowledged.
 fn missing<'t>(
     timeline: &Timeline,
     through: &str,
@@ -238,7 +245,10 @@ fn missing<'t>(
         }
         if let Some(first) = missing.iter().min() {
             let count = missing.len();
-            lost.push(format!("{count} of {stream}, number {first} first, are not there through {through}"));
+            lost.push(format!(
+                "{count} writes of {stream}, starting with write {first}, are missing when read through \
+                 {through}"
+            ));
         }
     }
     Ok(lost)

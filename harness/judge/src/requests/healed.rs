@@ -1,4 +1,4 @@
-//! `atMost` and `noPanic`: harm that the objects do not show at the end.
+//! `atMost` and `noPanic`: transient symptoms that the final state of the objects does not show.
 
 use recoup_model::{figure::count, suite::AtMost};
 
@@ -31,7 +31,7 @@ pub(crate) fn at_most(timeline: &Timeline, settings: &AtMost) -> Judged {
         .count();
     let what = settings.matching.title();
     let detail = format!(
-        "`{what}` was carried out {}{when}; at most {} allowed",
+        "the API server executed `{what}` {}{when}; at most {} allowed",
         count(applied, "time"),
         settings.count
     );
@@ -41,7 +41,7 @@ pub(crate) fn at_most(timeline: &Timeline, settings: &AtMost) -> Judged {
 pub(crate) fn no_panic(timeline: &Timeline) -> Judged {
     let logs = &timeline.requests.logs;
     if let Some((pod, panic)) = logs.iter().find_map(|log| Some((&log.pod, log.panic.as_ref()?))) {
-        return fail(format!("{pod} has logged a panic: {panic}"));
+        return fail(format!("{pod} logged a panic: {panic}"));
     }
     if let Some((pod, why)) = logs.iter().find_map(|log| Some((&log.pod, log.unread.as_ref()?))) {
         return Err(format!("the log of {pod} could not be read: {why}"));

@@ -1,4 +1,7 @@
-//! `noWritesWithoutLease`: a replica that has lost its lock writes no more.
+//! `noWritesWithoutLease`: a replica stops writing when it loses its leader election lock.
+//!
+//! client-go does not enforce this. See the package comment of
+//! <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -14,12 +17,13 @@ use crate::{
     outcome::{Judged, fail, inconclusive, pass},
 };
 
-/// A new container may write for this long before it stands for election, for example to register its webhooks.
+/// A new container may write for this long before it joins the leader election, for example to register its
+/// webhooks.
 const START: Duration = Duration::from_secs(10);
 
-/// A time in which a former holder was without the lock.
+/// A period in which a former leader did not hold the lock.
 struct Deposition<'t> {
-    /// Its last write of the lock, or its first attempt if the record has none.
+    /// The former leader's last write to the lock, or its first attempt if the record has no such write.
     renewal: &'t Exchange,
     successor: &'t Instance,
     from: Offset,
@@ -30,8 +34,8 @@ fn is_applied_to(exchange: &Exchange, lock: &Lock) -> bool {
     exchange.applied && exchange.request.is_write() && lock.is_subject_of(&exchange.request)
 }
 
-/// A request of the instance that held the lock before anybody has written it in this experiment. A rule for the holder
-/// shows which one that was.
+/// A request of the instance that held the lock before the first recorded write to the lock. A rule with
+/// `holderOf` identifies that instance.
 fn of_first_holder<'t>(timeline: &'t Timeline, lock: &Lock) -> Option<&'t Exchange> {
     let requests = &timeline.requests;
     let is_for_holder = |step: u32| match timeline.plan.rule(step).map(|rule| &rule.of) {
@@ -47,8 +51,10 @@ fn of_first_holder<'t>(timeline: &'t Timeline, lock: &Lock) -> Option<&'t Exchan
         .filter(|exchange| is_hit(exchange))
 }
 
-/// Only a holder can write a lock, so an instance has lost it when another one's write was applied. That lasts from that
-/// one's answer until the instance asks for the lock again with success.
+/// Finds the periods in which former leaders did not hold the lock.
+///
+/// Only the leader writes the lock, so an instance has lost it once another instance's write is applied. The
+/// period extends from the response to that write until the former leader acquires the lock again.
 fn depositions<'t>(timeline: &'t Timeline, lock: &Lock) -> Vec<Deposition<'t>> {
     let mut all: Vec<Deposition<'t>> = Vec::new();
     let mut last = of_first_holder(timeline, lock);
@@ -67,7 +73,7 @@ fn depositions<'t>(timeline: &'t Timeline, lock: &Lock) -> Vec<Deposition<'t>> {
     all
 }
 
-/// True if the write comes from another container than the one that has held the lock, and that one has just started.
+/// Whether the write comes from a newly started container, rather than from the container that held the lock.
 fn is_of_new_start(timeline: &Timeline, write: &Exchange, renewal: &Exchange) -> bool {
     let mut exchanges = timeline.requests.exchanges.iter().map(|(_, exchange)| exchange);
     let first = exchanges.find(|exchange| exchange.by == write.by && exchange.container == write.container);
@@ -81,11 +87,12 @@ pub(crate) fn no_writes_without_lease(timeline: &Timeline, lease: &str) -> Judge
     let lock = Lock::parse(&named).ok_or_else(|| format!("{named} names no lock"))?;
     let title = lock.title();
     let depositions = depositions(timeline, &lock);
-    // The last such write shows for how long there were two leaders.
+    // Report the last violating write, because it shows how long there were two leaders.
     for (_, write) in
         timeline.requests.exchanges.iter().rev().filter(|(_, exchange)| exchange.request.is_write())
     {
-        // A candidate may go on asking for the lock, and anybody may report Events and its own state.
+        // A candidate may keep trying to acquire the lock, and any replica may report Events and its own
+        // state.
         if write.request.is_bookkeeping() || lock.is_subject_of(&write.request) || write.is_about_sender() {
             continue;
         }
@@ -96,7 +103,7 @@ pub(crate) fn no_writes_without_lease(timeline: &Timeline, lease: &str) -> Judge
         });
         if let Some(deposition) = violated {
             return fail(format!(
-                "{} sent `{}` {} after {} had taken {title}",
+                "{} sent `{}` {} after {} had acquired {title}",
                 write.by.title(),
                 write.request,
                 Span(write.sent.since(deposition.from)),
@@ -106,7 +113,9 @@ pub(crate) fn no_writes_without_lease(timeline: &Timeline, lease: &str) -> Judge
     }
     require_all(timeline)?;
     if depositions.is_empty() {
-        return inconclusive(format!("no client behind the proxy took {title} from another one"));
+        return inconclusive(format!(
+            "no proxied client took over {title} from another client, so there is no former leader to check"
+        ));
     }
     let former: BTreeSet<String> =
         depositions.iter().map(|deposition| deposition.renewal.by.title()).collect();

@@ -1,4 +1,4 @@
-//! Assertions on the requests of the clients behind the proxy.
+//! Assertions on the API requests of the clients that connect through recoup's proxy.
 
 mod healed;
 mod lease;
@@ -23,11 +23,12 @@ use crate::analysis::{
     timeline::{Timeline, answers},
 };
 
-/// The default renew deadline of a leader, and one retry.
+/// A leader's default renew deadline plus one retry period. See `LeaderElectionConfig` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>.
 const GRACE: Span = Span::seconds(12);
 
-/// Leaders behind the proxy that have used half of their time for a renewal when the baseline ends. They had to connect
-/// again, and if they then lose their Leases, the fault is not the cause.
+/// Reports proxied leaders that used up half of their renew deadline by the end of the baseline. They had to
+/// reconnect through the proxy, so the fault would not be the cause if they lost their Leases.
 pub(crate) fn late_leaders(timeline: &Timeline) -> impl Iterator<Item = Reason> {
     let proxied = timeline.plan.proxied().into_iter().filter_map(|client| Some(client.process()?.program()));
     let proxied: Vec<&str> = proxied.collect();
@@ -41,18 +42,21 @@ pub(crate) fn late_leaders(timeline: &Timeline) -> impl Iterator<Item = Reason> 
     })
 }
 
-/// A relay that has ended lets its clients pass the proxy unseen. One on a node that is switched off ends with them.
+/// Reports relays that exited, because their clients then bypass the proxy. Ignores relays on a powered-off
+/// node, whose clients are down too.
 pub(crate) fn lost_relays(timeline: &Timeline) -> impl Iterator<Item = Reason> {
     let is_switched_off = |node: &&String| {
         let mut stops = timeline.faults().filter(|(_, step, _)| step.has(|one| *one == Effect::NodeStops));
         stops.any(|(.., trace)| trace.is_some_and(|trace| trace.targets.contains(node)))
     };
     timeline.requests.lost_relays.iter().filter(move |node| !is_switched_off(node)).map(|node| {
-        Kind::Unrecorded.of("").spoiled(format!("the relay on {node} ended, so its clients passed the proxy"))
+        Kind::Unrecorded.of("").spoiled(format!(
+            "recoup's relay on {node} exited, so the clients on that node bypassed the proxy"
+        ))
     })
 }
 
-/// When the last request was over that a rule has delayed; none while one is held back.
+/// When the last request that a rule delayed completed. `None` while a request is still being delayed.
 pub(crate) fn last_release(timeline: &Timeline) -> Option<Offset> {
     let requests = &timeline.requests;
     let is_delaying = |step: &u32| timeline.plan.rule(*step).is_some_and(|rule| rule.delay.is_some());
@@ -62,7 +66,7 @@ pub(crate) fn last_release(timeline: &Timeline) -> Option<Offset> {
     (over.clone().count() >= delayed).then(|| over.max().unwrap_or_default())
 }
 
-/// An error if requests are missing from the record, so that nothing follows from their absence.
+/// Returns an error if the record may lack requests. The absence of a request then proves nothing.
 fn require_all(timeline: &Timeline) -> Result<(), String> {
     let requests = &timeline.requests;
     if requests.has_overflowed {

@@ -1,4 +1,4 @@
-//! `resumes`: after the faults, the clients do again what they have done regularly.
+//! `resumes`: after the faults, the clients resume a watch or a periodic request.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -22,20 +22,21 @@ use crate::{
 };
 
 const NEVER: Offset = Offset(u64::MAX);
-/// Every watch ends now and then. One that ends this shortly before the end of observation had no time to return.
+/// A watch that closes this shortly before the end of observation is ignored, because the client had no time
+/// to reopen it. Watches close routinely.
 const LAST_MOMENT: Duration = Duration::from_secs(1);
 
-/// A time in which the clients did not do it.
+/// A period in which the clients lacked the watch or did not send the request.
 #[derive(Clone, Copy)]
 struct Absence<'t> {
     from: Offset,
-    /// [`NEVER`] while it lasts.
+    /// [`NEVER`] if the period is ongoing.
     to: Offset,
-    /// The instance that has stopped, if that is known.
+    /// The instance that stopped, if known.
     of: Option<&'t Instance>,
 }
 
-/// A watch, and until when it got events.
+/// A watch, and the time until which it could receive events.
 struct Watch<'t> {
     exchange: &'t Exchange,
     until: Offset,
@@ -48,7 +49,7 @@ impl Watch<'_> {
     }
 }
 
-/// When the last fault was over for the clients; none while one lasts.
+/// When the last fault stopped affecting the clients. `None` while a fault is active.
 fn end_of_faults(timeline: &Timeline) -> Option<Offset> {
     Some(timeline.undo().or(timeline.observation())?.at.max(last_release(timeline)?))
 }
@@ -59,7 +60,7 @@ fn matching<'t>(timeline: &'t Timeline, settings: &Resumes) -> impl Iterator<Ite
         .filter(|exchange| exchange.sent <= timeline.ended() && settings.matching.matches(&exchange.request))
 }
 
-/// Those that have lasted, or that a rule has ended.
+/// The matching watches that stayed open for at least [`HOLDS`], or that a rule terminated.
 fn watches<'t>(timeline: &'t Timeline, settings: &Resumes) -> Vec<Watch<'t>> {
     let requests = &timeline.requests;
     let ends_watch =
@@ -78,7 +79,7 @@ fn count_different<'a>(watches: impl Iterator<Item = &'a Watch<'a>>) -> usize {
     keys.len()
 }
 
-/// True if the pod that has sent the request is gone, or another container has taken the sender's place in it.
+/// Whether the pod that sent the request is gone, or its container was replaced.
 fn has_ended(timeline: &Timeline, sent: &Exchange) -> bool {
     let is_gone =
         timeline.application.now().is_some_and(|now| now.pods.iter().all(|pod| pod.name != sent.by.name));
@@ -94,7 +95,7 @@ fn has_ended(timeline: &Timeline, sent: &Exchange) -> bool {
     (is_gone && !sent.by.namespace.is_empty()) || first_requests.values().any(is_successor)
 }
 
-/// The times since `from` with too few open watches.
+/// The periods since `from` with too few open watches.
 fn without_watches<'t>(timeline: &'t Timeline, settings: &Resumes, from: Offset) -> Vec<Absence<'t>> {
     let watches = watches(timeline, settings);
     let mut wanted = settings.count as usize;
@@ -120,7 +121,7 @@ fn without_watches<'t>(timeline: &'t Timeline, settings: &Resumes, from: Offset)
     absences
 }
 
-/// The time from `from` until enough instances have had a success that no failure has followed.
+/// The period from `from` until enough instances sent the request successfully, with no later failure.
 fn without_requests<'t>(timeline: &'t Timeline, settings: &Resumes, from: Offset) -> Absence<'t> {
     let mut resumed: BTreeMap<&Instance, Offset> = BTreeMap::new();
     for exchange in matching(timeline, settings) {
@@ -142,12 +143,14 @@ fn absences<'t>(timeline: &'t Timeline, settings: &Resumes, from: Offset) -> Vec
     }
 }
 
-/// True while it may still resume in time, or a new watch has yet to show that it lasts.
+/// Whether the clients may still resume within the limit, or a new watch has not been open for long enough
+/// yet.
 pub(crate) fn awaits_resumption(timeline: &Timeline, settings: &Resumes, now: Offset) -> bool {
     end_of_faults(timeline).is_none_or(|from| awaits_resumption_since(timeline, settings, from, now))
 }
 
-/// The same for one fault that has ended at `from`, whatever other rules still wait for.
+/// Like [`awaits_resumption`], but for one fault that ended at `from`. Ignores other rules that are still
+/// active.
 pub(crate) fn awaits_resumption_since(
     timeline: &Timeline,
     settings: &Resumes,
@@ -169,7 +172,7 @@ pub(crate) fn awaits_resumption_since(
         })
 }
 
-/// The longest absence decides.
+/// Judges `resumes` by the longest interruption.
 pub(crate) fn resumes(timeline: &Timeline, settings: &Resumes) -> Judged {
     require_all(timeline)?;
     let from = end_of_faults(timeline).ok_or("the end of the fault is not recorded")?;
@@ -182,10 +185,12 @@ pub(crate) fn resumes(timeline: &Timeline, settings: &Resumes) -> Judged {
     let worst = absences
         .iter()
         .max_by_key(|absence| (length(absence) > within, absence.to == NEVER, length(absence)));
-    let Some(worst) = worst else { return pass(format!("no client lacked `{what}` after the fault's end")) };
+    let Some(worst) = worst else {
+        return pass(format!("`{what}` was not interrupted after the fault ended"));
+    };
     let time = length(worst);
     let who = worst.of.map_or_else(|| "the application".to_owned(), Instance::title);
-    let since = if worst.from == from { "the fault's end" } else { "that watch had ended" };
+    let since = if worst.from == from { "the fault ended" } else { "the previous watch closed" };
     let (measure, detail) = if worst.to == NEVER {
         (
             Measure::Censored { more_than: time },

@@ -15,13 +15,16 @@ use crate::{
     outcome::{Judged, fail, inconclusive, pass},
 };
 
-/// Long enough for the first ten retries of a back-off that doubles from 5 ms, as client-go's work queues have it.
+/// The window in which retries are counted. It spans about ten retries of a client-go work queue, whose
+/// back-off doubles from 5 ms. See `DefaultTypedControllerRateLimiter` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/util/workqueue/default_rate_limiters.go>.
 const WINDOW: Duration = Duration::from_secs(5);
 
 /// The sender, the request, and the object that it creates.
 type Subject<'t> = (&'t Instance, &'t ApiRequest, Option<u32>);
 
-/// A retry is a request whose predecessor, of the same instance and about the same object, has failed or was hit.
+/// Judges `noRetryStorm`. A request counts as a retry if the same instance's previous request for the same
+/// object failed or was matched by a rule.
 pub(crate) fn no_retry_storm(timeline: &Timeline, settings: &NoRetryStorm, fault: Offset) -> Judged {
     let requests = &timeline.requests;
     let mut series: BTreeMap<Subject<'_>, Vec<&(Offset, Exchange)>> = BTreeMap::new();
@@ -32,7 +35,7 @@ pub(crate) fn no_retry_storm(timeline: &Timeline, settings: &NoRetryStorm, fault
         requests.hit.contains_key(&one.id) || (*answered >= fault && one.has_failed())
     };
     let worst = series.iter().filter(|(_, all)| all.iter().any(|one| has_failed(one))).map(|(key, all)| {
-        // A request that was sent before the other one had failed is no reaction to that.
+        // A request that was sent before the previous request failed is not a retry.
         let retries = all.windows(2).filter(|pair| has_failed(pair[0]) && pair[1].1.sent >= pair[0].0);
         let mut times: Vec<Offset> = retries.map(|pair| pair[1].1.sent).collect();
         times.sort();
@@ -40,7 +43,7 @@ pub(crate) fn no_retry_storm(timeline: &Timeline, settings: &NoRetryStorm, fault
         (times.iter().enumerate().map(within).max().unwrap_or_default(), *key)
     });
     let Some((count, (by, request, _))) = worst.max_by_key(|(count, _)| *count) else {
-        return inconclusive("no request failed, so none had to be retried");
+        return inconclusive("no request failed, so retries were not tested");
     };
     let allowed = u64::from(settings.max.0) * WINDOW.as_secs() / 1000;
     let who = by.title();

@@ -1,4 +1,4 @@
-//! `watchesReturn`: a client opens the watches again that a fault has taken from it.
+//! `watchesReturn`: a client reopens the watches that a fault terminated.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -20,16 +20,20 @@ use crate::{
     outcome::{AssertionOutcome, Judged, inconclusive},
 };
 
-/// A watch that the server ends within this time has not returned: its revision was too old.
+/// The minimum lifetime of a successfully reopened watch. If the server closes a watch sooner, its
+/// `resourceVersion` was too old. See
+/// <https://kubernetes.io/docs/reference/using-api/api-concepts/#efficient-detection-of-changes>.
 pub(super) const HOLDS: Duration = Duration::from_secs(1);
-/// A watch that the server ends this long after the last undo is not the fault's: every watch ends after some minutes.
+/// A watch that the server closes more than this long after the last undo is not attributed to the fault.
+/// client-go's watches time out after 5 to 10 minutes anyway; see `defaultMinWatchTimeout` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/cache/reflector.go>.
 const AFTERMATH: Duration = Duration::from_secs(2);
 
-/// A watch that a fault has taken.
+/// A watch that a fault terminated.
 struct Loss<'t> {
     by: &'t Instance,
     request: &'t ApiRequest,
-    /// When it was open again.
+    /// When the client reopened the watch.
     back: Option<Offset>,
 }
 
@@ -50,7 +54,7 @@ fn losses<'t>(
     }
     let by_server = |one: &Exchange| requests.ends.get(&one.id).filter(|(_, by)| *by == EndedBy::Server);
     for (answered, one) in watches.iter().filter(|(_, one)| settings.matching.matches(&one.request)) {
-        // Only a watch that was open before the fault is known to be a lasting one.
+        // Only a watch that was open before the fault is known to be long-lived.
         let ended = by_server(one).map(|(at, _)| *at).filter(|_| one.sent < fault);
         let broken = ended.filter(|at| (fault..=undo.plus(AFTERMATH)).contains(at));
         if broken.is_some() || gone.contains(&one.id) {
@@ -69,7 +73,7 @@ fn losses<'t>(
         one.is_open_watch() && !gone.contains(&one.id) && !is_brief
     };
     let with_return = lost.into_iter().map(|((by, request), at)| {
-        // A replacement or a new leader may take its place. Their selectors may name their own pod or node.
+        // A replacement pod or a new leader may reopen the watch, with a selector for its own pod or node.
         let replaces = |one: &Exchange| match one.by == *by {
             true => one.request == *request,
             false => {
@@ -85,7 +89,7 @@ fn losses<'t>(
     with_return.collect()
 }
 
-/// True while a lost watch may still return in time.
+/// Whether a terminated watch may still be reopened within the limit.
 pub(crate) fn awaits_watches(timeline: &Timeline, settings: &WatchesReturn, now: Offset) -> bool {
     let (Some(fault), Some(undo)) = (timeline.fault(), timeline.undo()) else { return true };
     let stable = timeline.plan.stable.0;
@@ -94,7 +98,7 @@ pub(crate) fn awaits_watches(timeline: &Timeline, settings: &WatchesReturn, now:
         && losses(timeline, settings, fault.low, undo.at).iter().any(is_open)
 }
 
-/// The last watch to return decides. Its time counts from the last undo.
+/// Judges `watchesReturn` by the last watch to be reopened, measured from the last undo.
 pub(crate) fn watches_return(timeline: &Timeline, settings: &WatchesReturn, fault: Offset) -> Judged {
     require_all(timeline)?;
     let undo = timeline.undo().ok_or("the end of the fault is not recorded")?.at;
@@ -102,7 +106,7 @@ pub(crate) fn watches_return(timeline: &Timeline, settings: &WatchesReturn, faul
     let losses = losses(timeline, settings, fault, undo);
     let back = |loss: &Loss<'_>| loss.back.filter(|back| *back <= end);
     let Some(last) = losses.iter().max_by_key(|loss| back(loss).unwrap_or(Offset(u64::MAX))) else {
-        return inconclusive("no fault ended a watch, so none had to return");
+        return inconclusive("no fault terminated a watch, so reconnecting was not tested");
     };
     let who = last.by.title();
     let what = last.request;
@@ -115,12 +119,12 @@ pub(crate) fn watches_return(timeline: &Timeline, settings: &WatchesReturn, faul
     let (measure, detail) = match back(last) {
         Some(_) => (
             Measure::Measured { value: time, low: time, high: time },
-            format!("{who} had `{what}` back {time} after the fault's end{}", of("the last".to_owned())),
+            format!("{who} reopened `{what}` {time} after the fault ended{}", of("the last".to_owned())),
         ),
         None => (
             Measure::Censored { more_than: time },
             format!(
-                "{who} had not opened `{what}` again {time} after the fault's end{}",
+                "{who} had not reopened `{what}` {time} after the fault ended{}",
                 of(missing.to_string())
             ),
         ),
