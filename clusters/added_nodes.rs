@@ -1,4 +1,5 @@
-//! Adds nodes to a user's kind configuration. They get the settings of an existing node, but nothing that singles it out.
+//! Adds nodes to a user's kind configuration. A new node copies the settings of an existing node, except for
+//! node-specific ones such as its name, labels, taints and host ports.
 
 use std::path::Path;
 
@@ -11,18 +12,21 @@ use crate::{
 
 const INIT: &str = "InitConfiguration";
 const JOIN: &str = "JoinConfiguration";
-/// The fields of `nodeRegistration` and the kubelet's flags that are about one node.
+/// The `nodeRegistration` fields and kubelet flags that are specific to one node.
 const IDENTITY: [&str; 7] =
     ["name", "taints", "node-labels", "register-with-taints", "node-ip", "hostname-override", "provider-id"];
-/// Folders of which no two nodes can share any part.
+/// Directories that nodes must not share, not even in part.
 const DATABASES: [&str; 3] = ["/var/lib/etcd", "/var/lib/containerd", "/var/lib/kubelet/pods"];
-/// Folders that each node writes for itself. A file in them can be shared.
+/// Directories that each node writes to. Nodes can share single files in them, but not the directories.
 const OWN_FOLDERS: [&str; 4] = ["/etc/kubernetes/pki/etcd", MANIFESTS, "/etc/cni/net.d", "/var/log/pods"];
 const MANIFESTS: &str = "/etc/kubernetes/manifests";
 
 impl KindConfig {
-    /// The same with at least so many nodes; unchanged if it has them. Control planes are added up to an odd number,
-    /// because an even one tolerates no more failures. The name gets the numbers, so that it is another cluster's.
+    /// Returns a copy with at least these numbers of nodes. If nodes are added, the cluster name gets a
+    /// suffix such as `-3c2w`, so that it does not collide with the original cluster.
+    ///
+    /// Control plane nodes are added up to an odd number, because an even number of etcd members tolerates no
+    /// additional failure: <https://etcd.io/docs/v3.5/faq/#why-an-odd-number-of-cluster-members>.
     pub(crate) fn with_nodes(&self, control_planes: usize, workers: usize) -> KindConfig {
         let had_planes = self.of_role(Role::ControlPlane).count();
         let had_workers = self.of_role(Role::Worker).count();
@@ -32,7 +36,9 @@ impl KindConfig {
         if (planes, workers) == (had_planes, had_workers) {
             return config;
         }
-        // kind removes the taint of an only node. Pods that need its labels or host ports must still get there.
+        // Pods that need the labels or host ports of the original node must remain schedulable there, but
+        // kind removes the control plane taint only in single-node clusters:
+        // <https://github.com/kubernetes-sigs/kind/blob/main/pkg/cluster/internal/create/actions/kubeadminit/init.go>.
         if let [only] = &mut config.nodes[..]
             && (!only.labels.is_empty()
                 || !only.extra_port_mappings.is_empty()
@@ -67,8 +73,9 @@ impl KindConfig {
         self.nodes.iter().filter_map(Node::zone).min_by_key(count)
     }
 
-    /// A node like the first of its role, or else like the first control plane. kubeadm itself hands the
-    /// ClusterConfiguration and the KubeletConfiguration on to the nodes that join.
+    /// Builds a node modelled on the first node with this role, or else on the first control plane node. The
+    /// ClusterConfiguration and KubeletConfiguration need no copy, because kubeadm passes them to joining
+    /// nodes.
     fn new_node(&self, role: Role) -> Node {
         let model = self.of_role(role).next().or(self.nodes.first()).cloned().unwrap_or_default();
         let kind = if model.role == Role::Worker { JOIN } else { INIT };
@@ -77,7 +84,7 @@ impl KindConfig {
         };
         let mut merging = documents(&self.kubeadm_config_patches);
         let mut json = self.json_patches.clone();
-        // What the file says about all nodes that join applies by itself.
+        // Cluster-wide JoinConfiguration patches apply to the new node anyway.
         if merging.iter().any(|one| one["kind"] == JOIN) || json.iter().any(|one| one.kind == JOIN) {
             merging = Vec::new();
             json = Vec::new();
@@ -112,10 +119,11 @@ fn can_share(mounted: &Path) -> bool {
         && !DATABASES.iter().chain(&OWN_FOLDERS).any(|folder| Path::new(folder).starts_with(mounted))
 }
 
-/// `nodeRegistration` or a part of it without [`IDENTITY`]; none if nothing is left.
+/// Removes the [`IDENTITY`] entries from all or part of `nodeRegistration`. Returns `None` if nothing
+/// remains.
 fn without_identity(value: &Value) -> Option<Value> {
     let left: Value = match value {
-        // A flag, from v1beta4 on.
+        // Since kubeadm's v1beta4, a flag is a `{name, value}` object.
         Value::Object(flag) if flag.contains_key("value") => {
             return (!IDENTITY.iter().any(|name| value["name"] == *name)).then(|| value.clone());
         }
@@ -129,7 +137,8 @@ fn without_identity(value: &Value) -> Option<Value> {
     (left != json!({}) && left != json!([])).then_some(left)
 }
 
-/// What another node can join with of a patch of an Init- or JoinConfiguration.
+/// Converts a merge patch of an InitConfiguration or JoinConfiguration into a JoinConfiguration patch for
+/// another node. Returns `None` if the patch has no shareable settings.
 fn merge_patch_to_join(document: &Value) -> Option<Patch> {
     let shared =
         ["nodeRegistration", "patches"].into_iter().filter_map(|key| Some((key, document.get(key)?.clone())));
@@ -141,7 +150,7 @@ fn merge_patch_to_join(document: &Value) -> Option<Patch> {
     Some(Patch(patch.to_string()))
 }
 
-/// The same of a JSON patch.
+/// Like [`merge_patch_to_join`], for a JSON patch.
 fn json_patch_to_join(patch: JsonPatch) -> Option<JsonPatch> {
     let shared = |operation: &Value| {
         let mut path = operation["path"].as_str()?.split('/').skip(1);

@@ -1,7 +1,9 @@
 //! A user's kind configuration, which takes the place of a built-in profile.
 //!
-//! The types are those of kind's `v1alpha4`. kind refuses unknown fields too, but names no file, and finds a broken patch
-//! only after it has created the nodes.
+//! The types mirror kind's `v1alpha4` API:
+//! <https://github.com/kubernetes-sigs/kind/blob/main/pkg/apis/config/v1alpha4/types.go>. kind also rejects
+//! unknown fields, but its errors omit the file name, and it detects an invalid patch only after creating the
+//! nodes.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -27,7 +29,7 @@ use crate::{
 /// The repository of kind's own node images.
 const NODE_IMAGES: &str = "kindest/node";
 
-/// The patch with which the first control plane takes any pod, as the only node of a cluster does.
+/// A patch that removes the taint from the first control plane node, as kind does in a single-node cluster.
 pub(crate) const UNTAINTED: &str = "kind: InitConfiguration\nnodeRegistration: {taints: []}";
 
 /// A file for `kind create cluster --config`.
@@ -38,7 +40,8 @@ pub struct KindConfig {
     api_version: ApiVersion,
     #[serde(default)]
     pub(crate) name: Option<String>,
-    /// Control planes first. kind numbers the nodes of each role by themselves, so their names stay the same.
+    /// Sorted with control plane nodes first. kind numbers each role separately, so sorting changes no node
+    /// name.
     #[serde(default = "one_node", deserialize_with = "nodes")]
     pub(crate) nodes: Vec<Node>,
     #[serde(default, deserialize_with = "or_default")]
@@ -98,7 +101,9 @@ pub(crate) enum Role {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Mount {
-    /// Absolute. As in kind, a relative path starts at the current folder, not at the file's.
+    /// An absolute path. Like kind, recoup resolves a relative path against the working directory, not the
+    /// file's directory. See `planCreation` in
+    /// <https://github.com/kubernetes-sigs/kind/blob/main/pkg/cluster/internal/providers/docker/provision.go>.
     #[serde(deserialize_with = "absolute")]
     pub host_path: PathBuf,
     pub container_path: PathBuf,
@@ -188,20 +193,21 @@ impl TryFrom<String> for Patch {
 }
 
 impl Patch {
-    /// Split as kind splits them.
+    /// Parses the documents, split like `splitYAMLDocument` in
+    /// <https://github.com/kubernetes-sigs/kind/blob/main/pkg/internal/patch/resource.go>.
     pub fn documents(&self) -> Result<Vec<Value>, SuiteError> {
         let texts = self.0.split("\n---").filter(|text| !text.trim().is_empty());
         texts.map(|text| yaml::parse("patch", text)).collect()
     }
 
-    /// `kind` and `apiVersion` of each document; empty where it has none.
+    /// Returns the `kind` and `apiVersion` of each document. A missing field is an empty string.
     fn targets(&self) -> impl Iterator<Item = (String, String)> {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let documents = self.documents().unwrap_or_default().into_iter().filter(Value::is_object);
         documents.map(move |one| (text(&one["kind"]), text(&one["apiVersion"])))
     }
 
-    /// Its keys and values as JSON, without comments.
+    /// Returns the patch as JSON, which drops its comments.
     fn content(&self) -> String {
         Value::from(self.documents().unwrap_or_default()).to_string()
     }
@@ -216,15 +222,17 @@ fn nodes<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<Node>, D::Error> {
     nodes.sort_by_key(|node| node.role);
     match nodes.first().map(|node| node.role) {
         None => Ok(one_node()),
-        Some(Role::Worker) => Err(D::Error::custom("there is no control plane: add `- role: control-plane`")),
+        Some(Role::Worker) => {
+            Err(D::Error::custom("there is no control plane node: add `- role: control-plane`"))
+        }
         Some(_) if nodes.len() > limits::ENTRIES => {
-            Err(D::Error::custom(format!("there are more than the limit of {} nodes", limits::ENTRIES)))
+            Err(D::Error::custom(format!("the configuration exceeds the limit of {} nodes", limits::ENTRIES)))
         }
         Some(_) => Ok(nodes),
     }
 }
 
-/// For a section whose lines are all commented out.
+/// Treats `null` as the default value. A section is `null` if all its lines are commented out.
 fn or_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(from: D) -> Result<T, D::Error> {
     Ok(Option::deserialize(from)?.unwrap_or_default())
 }
@@ -237,10 +245,10 @@ impl KindConfig {
     /// Reads a file, within the limits for suite files.
     ///
     /// # Errors
-    /// The first problem, with its place.
+    /// Returns the first problem, with its location.
     pub fn read(file: &str) -> Result<KindConfig, SuiteError> {
         let unreadable = |error: std::io::Error| Problem::of_file(file, error.to_string());
-        // It is read several times, which a pipe does not allow.
+        // The file is read several times, which a pipe does not allow.
         if !fs::metadata(file).map_err(unreadable)?.is_file() {
             return Err(Problem::of_file(file, "this is not a regular file").into());
         }
@@ -251,12 +259,14 @@ impl KindConfig {
         yaml::parse(file, &yaml::decode(file, &bytes)?)
     }
 
-    /// Identifies the content, whatever the file's path, comments and layout. Kept clusters carry it.
+    /// Returns a hash of the content that ignores the file's path, comments and layout. Clusters store the
+    /// hash, so that later runs can decide whether to reuse them.
     pub fn digest(&self) -> String {
         hash(&serde_json::to_vec(self).unwrap_or_default())
     }
 
-    /// What it takes from this machine or runs on it with privileges, each as in `mounts /data`.
+    /// Describes the host paths that the configuration mounts, and the custom images that it runs as
+    /// privileged containers. For example: `mounts /data`.
     pub fn host_access(&self) -> Vec<String> {
         let is_kinds = |image: &&String| {
             let tag = image.trim_start_matches("docker.io/").strip_prefix(NODE_IMAGES);
@@ -272,7 +282,7 @@ impl KindConfig {
         all
     }
 
-    /// The fields with which it changes how Kubernetes behaves.
+    /// Returns the names of the fields with which the configuration changes the behaviour of Kubernetes.
     pub fn changes(&self) -> Vec<&'static str> {
         let Networking { disable_default_cni, kube_proxy_mode, .. } = self.networking;
         let patches_containerd =
@@ -318,7 +328,9 @@ impl KindConfig {
         Some(parse_minor(tag)).filter(|minor| tag.starts_with("v1.") && *minor > 0)
     }
 
-    /// Describes each patch that matches no document of the kubeadm configuration that kind has generated.
+    /// Describes each patch that matches no document of the generated kubeadm configuration. kind matches by
+    /// `kind` and `apiVersion`, and reports no error for other patches. See `KubeYAML` in
+    /// <https://github.com/kubernetes-sigs/kind/blob/main/pkg/internal/patch/kubeyaml.go>.
     pub(crate) fn ignored_patches(&self, generated: &str) -> BTreeSet<String> {
         let of_nodes = self.nodes.iter().flat_map(|node| &node.kubeadm_config_patches);
         let merging = self.kubeadm_config_patches.iter().chain(of_nodes).flat_map(Patch::targets);
@@ -330,11 +342,14 @@ impl KindConfig {
         let known: BTreeMap<String, String> = Patch(generated.to_owned()).targets().collect();
         let ignored = merging.chain(json).filter_map(|(kind, version)| match known.get(&kind) {
             Some(used) if version.is_empty() || version == *used => None,
-            Some(used) => Some(format!("the patch of {kind} for {version}, because this cluster has {used}: write it for that version")),
+            Some(used) => Some(format!(
+                "the {kind} patch for {version}, because this cluster uses {used}: rewrite the patch for \
+                 that version"
+            )),
             None if known.is_empty() => None,
             None => {
                 let kinds = Vec::from_iter(known.keys().map(String::as_str)).join(", ");
-                Some(format!("the patch with the kind {kind:?}: write one of {kinds}"))
+                Some(format!("the patch for the unknown kind {kind:?}: use one of {kinds}"))
             }
         });
         ignored.collect()
@@ -353,7 +368,7 @@ impl KindConfig {
 }
 
 impl Node {
-    /// Its zone, which is in `labels`, or in the kubelet's flag `node-labels`.
+    /// Returns the node's zone, from the kubelet flag `node-labels` or from `labels`.
     pub fn zone(&self) -> Option<String> {
         let patched = self.patches().find_map(|patch| {
             let content = patch.content();
@@ -370,7 +385,7 @@ impl Node {
 
 #[cfg(test)]
 impl KindConfig {
-    /// A configuration with these fields, from the third line on.
+    /// Parses a configuration with these fields, which start on line 3.
     pub(crate) fn example(fields: &str) -> Result<KindConfig, String> {
         let text = format!("kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n{fields}\n");
         yaml::parse("kind.yaml", &text).map_err(|error| error.to_string())
@@ -451,7 +466,7 @@ mod tests {
         let digest = read("featureGates: {A: true, B: false}").digest();
         assert_eq!(read("# gates\nfeatureGates:\n  B: false\n  \"A\": true").digest(), digest);
         assert_ne!(read("featureGates: {A: true, B: true}").digest(), digest);
-        assert_eq!(&digest[..8], "7e9b44aa", "kept clusters would not be reused");
+        assert_eq!(&digest[..8], "7e9b44aa", "existing clusters would not be reused");
     }
 
     #[test]
@@ -479,7 +494,7 @@ mod tests {
             ),
             (
                 "nodes: [kubeadmConfigPatches: ['{kind: Init, apiVersion: k/v3}']]",
-                Some("this cluster has k/v4"),
+                Some("this cluster uses k/v4"),
             ),
             ("kubeadmConfigPatches: ['{kind: Inti}']", Some("one of Cluster, Init")),
         ] {

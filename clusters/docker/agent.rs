@@ -10,12 +10,13 @@ use crate::{
     agent::{path, program},
 };
 
-/// The exit status of a command that Docker cannot start; the agent itself returns neither.
+/// The exit codes of a command that Docker cannot start. The agent itself never uses them.
 pub const NOT_STARTED: [i64; 2] = [126, 127];
-/// How often the agent is copied to a node for one request: another process may remove it at that moment.
+/// The maximum number of times that one request copies the agent. Another process may remove it concurrently.
 const COPIES: usize = 3;
-/// PATH SIZE: writes stdin to PATH by rename, if all of it arrives: Docker ends the stdin of a command whose caller has
-/// died. Removes other versions, unless a deadline may need them.
+/// A script with the arguments `PATH SIZE` that atomically writes stdin to PATH. It checks the size, because
+/// Docker closes stdin early if the caller dies. It removes other agent versions, unless a pending undo may
+/// need them.
 const COPY: &str = r#"
 folder=${1%/*} new=${1%/*}/new-agent.$$
 mkdir -p "$folder" || exit 1
@@ -29,8 +30,8 @@ cat > "$new" && [ "$(wc -c < "$new")" -eq "$2" ] && chmod 0755 "$new" && mv -f "
 done"#;
 
 impl Docker {
-    /// Runs the agent on a node and reads its answer, within `limit`. Its stdin stays open for as long as the caller
-    /// waits.
+    /// Runs the agent on a node and parses its response, within `limit`. The agent's stdin stays open while
+    /// the caller waits.
     pub async fn ask_agent<T: DeserializeOwned>(
         &self,
         limit: Duration,
@@ -49,7 +50,7 @@ impl Docker {
         };
         let output = succeeded(node, &argv, output)?;
         serde_json::from_slice(&output.stdout).map_err(|error| ClusterError::Command {
-            command: format!("calling the agent of {node} with {}", arguments[0]),
+            command: format!("the node agent's {} command on {node}", arguments[0]),
             status: error.to_string(),
             output: String::from_utf8_lossy(&output.stdout).into_owned(),
         })

@@ -21,11 +21,12 @@ use crate::ClusterError;
 
 const CLUSTER_LABEL: &str = "io.x-k8s.kind.cluster";
 const ROLE_LABEL: &str = "io.x-k8s.kind.role";
-/// Nodes that recoup creates have an empty file mounted below this folder, named by their token. kind cannot label
-/// containers, and a mount is there from a container's first moment on.
+/// Every node that recoup creates has a mount below this directory, named after the creation token. kind
+/// cannot label containers, and unlike a file, a mount exists from the moment the container is created.
 pub const TOKENS: &str = "/kind/recoup-made/";
 
-/// The network in which kind creates nodes. Like kind, ignores the variable if it is empty.
+/// Returns the Docker network in which kind creates nodes. Like kind, ignores the variable if it is empty:
+/// <https://github.com/kubernetes-sigs/kind/blob/main/pkg/cluster/internal/providers/docker/provider.go>.
 pub fn network_name() -> String {
     let named = env::var("KIND_EXPERIMENTAL_DOCKER_NETWORK").ok().filter(|name| !name.is_empty());
     named.unwrap_or_else(|| "kind".to_owned())
@@ -45,17 +46,18 @@ pub struct Container {
     pub name: String,
     pub id: String,
     pub cluster: String,
-    /// None for the load balancer in front of several control planes.
+    /// `None` for the load balancer in front of the control plane nodes.
     pub role: Option<NodeRole>,
-    /// On kind's network; unspecified (`0.0.0.0`) if it does not run.
+    /// The address on kind's network, or `0.0.0.0` if the container is not running.
     pub address: IpAddr,
-    /// On all other networks.
+    /// The addresses on all other networks.
     pub other_addresses: Vec<IpAddr>,
     pub image: String,
     /// True for a paused container as well.
     pub running: bool,
     pub paused: bool,
-    /// The token of [`crate::ClusterCreation`]; none if recoup did not create it, and for the load balancer.
+    /// The token of [`crate::ClusterCreation`]. `None` for the load balancer, and if recoup did not create
+    /// the node.
     pub token: Option<String>,
     pub created: SystemTime,
 }
@@ -72,7 +74,7 @@ pub fn load_balancer(containers: &[Container]) -> Option<&Container> {
     containers.iter().find(|container| container.role.is_none())
 }
 
-/// The token that recoup created a cluster with; none if recoup did not create it.
+/// Returns the creation token of a cluster, or `None` if recoup did not create it.
 pub fn token(containers: &[Container]) -> Option<&str> {
     containers.iter().find_map(|container| container.token.as_deref())
 }
@@ -100,7 +102,7 @@ impl Container {
         }
     }
 
-    /// None if it belongs to no kind cluster.
+    /// Converts an entry of Docker's list. Returns `None` if the container is not part of a kind cluster.
     fn read(summary: ContainerSummary) -> Option<Container> {
         let labels = summary.labels?;
         let role = match labels.get(ROLE_LABEL)?.as_str() {
@@ -112,7 +114,8 @@ impl Container {
         let networks = summary.network_settings.and_then(|settings| settings.networks).unwrap_or_default();
         let mut networks: Vec<_> = networks.into_iter().collect();
         let named = network_name();
-        // The cluster may have been created on another network. The order must be stable, or nodes would seem to move.
+        // The cluster may be on another network. The order must be stable, or node addresses would seem to
+        // change.
         networks.sort_by(|(a, _), (b, _)| (*a != named, a).cmp(&(*b != named, b)));
         let mut addresses = networks.into_iter().filter_map(|(_, endpoint)| {
             let parse = |text: Option<String>| text.and_then(|text| text.parse::<IpAddr>().ok());
@@ -139,13 +142,13 @@ impl Container {
 }
 
 impl Docker {
-    /// The containers of a cluster: control planes first, then workers, then the load balancer, each by number. Empty
-    /// if there is no such cluster.
+    /// Lists the containers of a cluster: control plane nodes, then workers, each in numerical order, then
+    /// the load balancer. The list is empty if the cluster does not exist.
     pub async fn containers(&self, cluster: &str) -> Result<Vec<Container>, ClusterError> {
         self.list_containers(format!("{CLUSTER_LABEL}={cluster}")).await
     }
 
-    /// The containers of all kind clusters by cluster, each list in the same order.
+    /// Lists the containers of all kind clusters by cluster name, in the order of [`Docker::containers`].
     pub async fn clusters(&self) -> Result<BTreeMap<String, Vec<Container>>, ClusterError> {
         let mut clusters: BTreeMap<String, Vec<Container>> = BTreeMap::new();
         for container in self.list_containers(CLUSTER_LABEL.to_owned()).await? {
@@ -159,7 +162,9 @@ impl Docker {
         let options = ListContainersOptionsBuilder::default().all(true).filters(&filters).build();
         let listed = self.engine.list_containers(Some(options)).await.map_err(failed("list containers"))?;
         let mut containers: Vec<Container> = listed.into_iter().filter_map(Container::read).collect();
-        // By length first: kind numbers nodes from the second on, without leading zeros.
+        // Sort by length first, because kind numbers nodes without leading zeros: worker, worker2, worker10.
+        // See `MakeNodeNamer` in
+        // <https://github.com/kubernetes-sigs/kind/blob/main/pkg/cluster/internal/providers/common/namer.go>.
         let order = |role: Option<NodeRole>| role.map_or(2, |role| role as u8);
         containers.sort_by(|a, b| {
             (order(a.role), a.name.len(), &a.name).cmp(&(order(b.role), b.name.len(), &b.name))

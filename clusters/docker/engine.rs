@@ -26,9 +26,9 @@ use tokio::{
 
 use crate::{ClusterError, subprocess};
 
-/// Time limit of a command in a node: a healthy one answers in 0.1 s, a node under load in seconds.
+/// Time limit of a command on a node. A healthy node responds in 0.1 s, and a node under load in seconds.
 pub const EXEC_LIMIT: Duration = Duration::from_secs(30);
-/// Time limit for the first answer of the engine.
+/// Time limit for the engine's first response.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -85,23 +85,23 @@ impl Docker {
     /// Connects to the engine at [`host`].
     ///
     /// # Errors
-    /// [`ClusterError::Missing`] if there is no engine to reach; another error if there is one that refuses or does not
-    /// answer in time.
+    /// Returns [`ClusterError::Missing`] if no engine is reachable. Returns another error if an engine
+    /// exists, but rejects the request or does not respond in time.
     pub async fn connect() -> Result<Docker, ClusterError> {
         Docker::connect_to(host()).await
     }
 
     async fn connect_to(host: &str) -> Result<Docker, ClusterError> {
         let missing = |error: &Error| {
-            // The outer errors do not say why, as in "client error (Connect)".
+            // Only the innermost error has the cause. The outer ones read like "client error (Connect)".
             let mut cause: &dyn StdError = error;
             while let Some(source) = cause.source() {
                 cause = source;
             }
             ClusterError::Missing {
-                missing: format!("docker does not answer ({cause})"),
-                remedy: "start the Docker engine, allow this user its socket (group `docker`), or select \
-                         another engine (`docker context use`, or DOCKER_HOST)"
+                missing: format!("cannot connect to Docker ({cause})"),
+                remedy: "start Docker, give this user access to its socket (the `docker` group), or select \
+                         another engine with `docker context use` or DOCKER_HOST"
                     .to_owned(),
             }
         };
@@ -109,20 +109,22 @@ impl Docker {
         let late = |_| ClusterError::TimedOut {
             waited: CONNECT_LIMIT,
             what: "the Docker engine".to_owned(),
-            last: "it accepts connections but does not answer".to_owned(),
+            last: "it accepts connections but does not respond".to_owned(),
         };
         match timeout(CONNECT_LIMIT, engine.negotiate_version()).await.map_err(late)? {
             Ok(engine) => Ok(Docker { engine }),
-            Err(error @ Error::DockerResponseServerError { .. }) => Err(failed("agree on a version")(error)),
+            Err(error @ Error::DockerResponseServerError { .. }) => {
+                Err(failed("negotiate the API version")(error))
+            }
             Err(error) => Err(missing(&error)),
         }
     }
 
     pub async fn info(&self) -> Result<SystemInfo, ClusterError> {
-        self.engine.info().await.map_err(failed("read its information"))
+        self.engine.info().await.map_err(failed("read the system information"))
     }
 
-    /// The id of an image of this machine; none if there is no such image.
+    /// Returns the ID of a local image, or `None` if the image does not exist.
     pub async fn image_id(&self, name: &str) -> Result<Option<String>, ClusterError> {
         if !self.has_image(name).await? {
             return Ok(None);
@@ -138,10 +140,11 @@ impl Docker {
         }
     }
 
-    /// Runs a command in a container. A command that exceeds the limit goes on in the container: Docker cannot end it.
+    /// Runs a command in a container. A command that exceeds the limit keeps running, because Docker cannot
+    /// kill an exec process.
     ///
     /// # Errors
-    /// If it could not be run or did not end in time; not for its exit status.
+    /// Fails if the command cannot be started or times out. A non-zero exit code is not an error.
     pub async fn exec(
         &self,
         container: &str,
@@ -155,7 +158,7 @@ impl Docker {
             .map_err(|_| ClusterError::TimedOut {
                 waited: limit,
                 what: format!("`{command}`"),
-                last: "it still runs".to_owned(),
+                last: "the command is still running".to_owned(),
             })?
             .map_err(failed(format!("run `{command}`")))
     }
@@ -183,8 +186,9 @@ impl Docker {
         let mut stderr = Vec::new();
         // Writes while reading: otherwise a command that produces output during its input would block on a full pipe.
         let feed = async {
-            // An open stdin is closed with `input`, when the command has ended or nobody waits for it.
-            // A command may end without reading everything: its exit status counts, not the broken pipe.
+            // An open stdin is closed when `input` is dropped: after the command exits, or on cancellation.
+            // A command may exit without reading all input, so ignore a broken pipe and rely on the exit
+            // code.
             if let Stdin::Bytes(bytes) = stdin
                 && input.write_all(&bytes).await.is_ok()
             {
@@ -209,7 +213,8 @@ impl Docker {
         Ok(Output { status: self.exit_status(&exec_id).await?, stdout, stderr })
     }
 
-    /// A command's streams can end a moment before the engine has noted its exit status.
+    /// Polls for a command's exit code, because its streams can close just before the engine records the
+    /// code.
     pub(super) async fn exit_status(&self, exec_id: &str) -> Result<i64, Error> {
         loop {
             let state = self.engine.inspect_exec(exec_id).await?;
@@ -235,7 +240,7 @@ impl Docker {
         self.run(container, &["cat", "--", path], Stdin::Closed).await
     }
 
-    /// Writes a file with mode 0644 by rename, so that no reader sees half of it.
+    /// Writes a file with mode 0644. The write is an atomic rename, so that no reader sees a partial file.
     pub async fn write_file(&self, container: &str, path: &str, bytes: &[u8]) -> Result<(), ClusterError> {
         const SCRIPT: &str =
             r#"cat > "$1.recoup-new" && chmod 644 "$1.recoup-new" && mv "$1.recoup-new" "$1""#;
@@ -243,8 +248,9 @@ impl Docker {
         self.run(container, &argv, Stdin::Bytes(bytes.to_vec())).await.map(drop)
     }
 
-    /// The files at a path of a container by name: that file, or the direct children of that folder. Empty if there is
-    /// no such path or container. Works on paused and stopped containers, and on images without any command.
+    /// Copies a file, or the files directly in a directory, out of a container, and returns names and
+    /// contents. The list is empty if the path or container does not exist. Also works on paused and stopped
+    /// containers, and on images without a shell.
     pub async fn copy_files(
         &self,
         container: &str,
@@ -320,7 +326,7 @@ pub fn succeeded(container: &str, argv: &[&str], output: Output) -> Result<Outpu
     })
 }
 
-/// The command line that does the same in a terminal.
+/// Returns the equivalent `docker exec` command line, for error messages.
 fn command_line(container: &str, argv: &[&str], stdin: bool) -> String {
     format!("docker exec {}{container} {}", if stdin { "-i " } else { "" }, subprocess::command_line(argv))
 }
@@ -338,9 +344,9 @@ mod tests {
         let socket = dir.path().join("docker.sock");
         let _accepts = UnixListener::bind(&socket).expect("a socket");
         let connected = Docker::connect_to(&format!("unix://{}", socket.display())).await;
-        let error = connected.map(drop).expect_err("it does not answer");
+        let error = connected.map(drop).expect_err("the engine does not respond");
         assert!(matches!(error, ClusterError::TimedOut { waited, .. } if waited == CONNECT_LIMIT), "{error}");
-        assert!(error.to_string().contains("accepts connections but does not answer"), "{error}");
+        assert!(error.to_string().contains("accepts connections but does not respond"), "{error}");
     }
 
     #[test]

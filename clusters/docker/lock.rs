@@ -1,8 +1,9 @@
-//! A cluster's lock: a file on each of its nodes, locked by a process in the node that lives as long as the connection
-//! to it. The kernel frees it when the harness dies, also by SIGKILL, without heartbeats or clocks.
+//! The lock of a kind cluster. On each node, a helper process holds a file lock for as long as recoup's
+//! connection to it stays open. The kernel therefore releases the lock when recoup dies, even by SIGKILL, and
+//! no heartbeats or clocks are needed.
 //!
-//! Every node has a lock because a fault may freeze or restart any of them. All processes lock the nodes in the same
-//! order, so if two start at once, one gets the first node and the other is refused.
+//! Every node is locked, because a fault may pause or restart any of them. All recoup processes lock the
+//! nodes in the same order, so if two start at once, one locks the first node and the other fails.
 
 use std::{
     collections::BTreeMap,
@@ -28,10 +29,11 @@ use super::{
 };
 use crate::{ClusterError, ClusterLock, Holder, agent};
 
-/// Takes the lock of a cluster on every node that runs.
+/// Acquires the cluster's lock on every running node.
 ///
 /// # Errors
-/// [`ClusterError::InUse`], [`ClusterError::NoSuchCluster`], or if no node can be asked.
+/// Returns [`ClusterError::InUse`] or [`ClusterError::NoSuchCluster`], or a node's error if no node is
+/// reachable.
 pub async fn take(
     docker: Docker,
     cluster: &str,
@@ -44,7 +46,7 @@ pub async fn take(
     Ok(Arc::new(lock))
 }
 
-/// Takes the lock of the kind cluster on this machine that has one of these nodes; none if there is no such cluster.
+/// Locks the local kind cluster that contains one of these nodes. Returns `None` if there is no such cluster.
 pub async fn take_by_nodes(
     wanted: &[Node],
     holder: &Holder,
@@ -69,12 +71,12 @@ struct Lock {
     cluster: String,
     holder: Holder,
     held: Mutex<BTreeMap<String, NodeLock>>,
-    /// The latest of all nodes.
+    /// When the previous holder released the lock: the latest time that any node reported.
     free_since: Mutex<Option<Instant>>,
 }
 
-/// One node's lock. When it is dropped, the connection closes, the process in the node ends, and the kernel frees the
-/// file.
+/// The lock on one node. Dropping it closes the connection, so the helper process exits and the kernel
+/// releases the file lock.
 struct NodeLock {
     _input: Pin<Box<dyn AsyncWrite + Send>>,
     /// The task that owns the read half of the connection.
@@ -121,7 +123,7 @@ impl ClusterLock for Lock {
                     self.held().clear();
                     return Err(error);
                 }
-                // This node is stopping or starting; the other nodes decide.
+                // This node is stopping or starting. The locks on the other nodes are sufficient.
                 Err(error) => failure = Some(error),
             }
         }
@@ -148,7 +150,7 @@ impl Lock {
         self.ask_agent(node).await?.ok_or_else(|| not_understood(node, b"nothing"))
     }
 
-    /// None if the node lacks the agent.
+    /// Runs the agent's `lock` command on a node. Returns `None` if the agent is not installed there.
     async fn ask_agent(&self, node: &str) -> Result<Option<NodeLock>, ClusterError> {
         let doing = || format!("lock {node}");
         let holder = serde_json::to_string(&self.holder).map_err(failed(doing()))?;
@@ -169,8 +171,8 @@ impl Lock {
         };
         let late = |_| ClusterError::TimedOut {
             waited: EXEC_LIMIT,
-            what: format!("the lock of {node}"),
-            last: "no answer".to_owned(),
+            what: format!("the lock on node {node}"),
+            last: "the node did not respond".to_owned(),
         };
         timeout(EXEC_LIMIT, read).await.map_err(late)?.map_err(failed(doing()))?;
         match serde_json::from_slice(&answer) {
@@ -194,8 +196,8 @@ impl Lock {
         }
     }
 
-    /// If all nodes are paused or stopped, nothing can be locked. A holder's file there then counts as the lock for as
-    /// long as its process may be alive.
+    /// Checks for another holder when all nodes are paused or stopped, so that none can be locked. A lock
+    /// file on a paused node counts as held unless its process is known to be dead.
     async fn check_paused_nodes(&self, containers: &[Container]) -> Result<(), ClusterError> {
         for node in nodes(containers).filter(|node| node.paused) {
             let Some((_, text)) = self.docker.copy_files(&node.name, LOCK).await?.into_iter().next() else {
@@ -206,13 +208,13 @@ impl Lock {
                 Some(true) => {}
                 Some(false) => return Err(ClusterError::in_use(&self.cluster, holder)),
                 None => {
-                    let by = holder.map_or_else(|| "somebody".to_owned(), |holder| holder.to_string());
+                    let by = holder.map_or_else(|| "another process".to_owned(), |holder| holder.to_string());
                     return Err(ClusterError::Missing {
                         missing: format!(
                             "every node of cluster {:?} is paused, and it is unknown whether {by} still uses it",
                             self.cluster
                         ),
-                        remedy: format!("if not, `docker unpause {}`", node.name),
+                        remedy: format!("if the cluster is unused, run `docker unpause {}`", node.name),
                     });
                 }
             }
@@ -224,7 +226,7 @@ impl Lock {
 fn not_understood(node: &str, answer: &[u8]) -> ClusterError {
     ClusterError::Command {
         command: format!("docker exec {node} flock -n {LOCK} true"),
-        status: "no lock".to_owned(),
-        output: format!("it said {:?}", String::from_utf8_lossy(answer).trim()),
+        status: "the lock was not acquired".to_owned(),
+        output: format!("the node agent printed {:?}", String::from_utf8_lossy(answer).trim()),
     }
 }

@@ -1,4 +1,4 @@
-//! Nodes that are Docker containers on this machine, whichever provider reaches their cluster.
+//! Access to nodes that are local Docker containers. Both the kind and the kubeconfig provider use it.
 
 mod agent;
 pub mod containers;

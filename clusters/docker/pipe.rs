@@ -16,7 +16,7 @@ use tokio::{
 use super::{Docker, engine::Output, failed, succeeded};
 use crate::ClusterError;
 
-/// Long enough for the images of a release, which have half a gigabyte.
+/// Long enough to copy the images of a Kubernetes release, which total about 500 MB.
 const LIMIT: Duration = Duration::from_secs(300);
 
 /// A container, and a command in it.
@@ -42,8 +42,8 @@ impl Docker {
         succeeded(from.0, from.1, Output { status, stdout: Vec::new(), stderr }).map(drop)
     }
 
-    /// Streams an image of this machine, as `docker save` writes it, into a command in each container. It is exported
-    /// only once, which costs Docker more than an import costs a node.
+    /// Streams a local image, in `docker save` format, into a command in each container. The image is
+    /// exported only once, because the export is more expensive than an import.
     pub async fn pipe_image(
         &self,
         image: &str,
@@ -80,7 +80,8 @@ impl Docker {
     }
 }
 
-/// A command that stops reading is passed over: its exit status says why.
+/// Writes the stream to all inputs. Ignores a command that stops reading, because its exit code reports the
+/// error.
 async fn copy_to_all(
     parts: impl Stream<Item = Result<Bytes, Error>>,
     inputs: &mut [impl AsyncWrite + Unpin],
@@ -98,8 +99,11 @@ async fn copy_to_all(
 }
 
 async fn in_time<T>(what: &str, work: impl Future<Output = Result<T, Error>>) -> Result<T, ClusterError> {
-    let late =
-        |_| ClusterError::TimedOut { waited: LIMIT, what: what.to_owned(), last: "it still runs".to_owned() };
+    let late = |_| ClusterError::TimedOut {
+        waited: LIMIT,
+        what: what.to_owned(),
+        last: "the transfer is still running".to_owned(),
+    };
     timeout(LIMIT, work).await.map_err(late)?.map_err(failed(what))
 }
 

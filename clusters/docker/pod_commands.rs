@@ -1,4 +1,5 @@
-//! Commands in pods, through agents that stay attached: a `docker exec` for each would cost more than most commands.
+//! Runs commands in pods through a pool of attached node agents. A `docker exec` per command would cost more
+//! than most commands do.
 
 use std::{
     collections::BTreeMap,
@@ -19,9 +20,10 @@ const POLL: Duration = Duration::from_millis(10);
 /// The agents of one node.
 #[derive(Default)]
 struct Agents {
-    /// Those that wait for a command, each with the time of its last answer.
+    /// The agents that are waiting for a command, each with the time of its last response.
     idle: Mutex<Vec<(Instant, Attached)>>,
-    /// Locked until a new one has answered. Docker cannot end a start, so on a starved node they would pile up.
+    /// Held until a new agent has responded. Docker cannot cancel an exec, so starting agents would otherwise
+    /// pile up on a CPU-starved node.
     starting: Arc<tokio::sync::Mutex<()>>,
 }
 
@@ -48,14 +50,14 @@ impl Agents {
             let start = tokio::spawn(async move {
                 let _starting = starting;
                 let agent = docker.attach(&node, &[path()?, "exec"], true).await.map_err(failed(DOING))?;
-                // It names no container, so nothing runs.
+                // An empty command runs nothing, and only confirms that the agent is ready.
                 agents.ask(agent, PodCommand::default()).await
             });
             start.await.map_err(failed(DOING))??;
         }
     }
 
-    /// Gives an agent a command. After its answer, it is idle.
+    /// Sends a command to an agent, and returns the agent to the idle pool after it responds.
     async fn ask(self: Arc<Self>, mut agent: Attached, command: PodCommand) -> Result<Ran, ClusterError> {
         let line = serde_json::to_string(&command).map_err(failed(DOING))? + "\n";
         agent.input.write_all(line.as_bytes()).await.map_err(failed(DOING))?;
@@ -72,12 +74,13 @@ impl Agents {
     }
 }
 
-/// The agents that run commands, by their nodes.
+/// The agent pools, by node name.
 #[derive(Default)]
 pub struct PodCommands(Mutex<BTreeMap<String, Arc<Agents>>>);
 
 impl PodCommands {
-    /// Runs a command once. Its agent ends it at its time limit, and is used again, even if nobody waits for that.
+    /// Runs a command once. Even if the caller cancels, the agent kills the command at its time limit and
+    /// returns to the pool.
     pub async fn run(&self, docker: &Docker, node: &str, command: &PodCommand) -> Result<Ran, ClusterError> {
         let agents = Arc::clone(
             self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(node.to_owned()).or_default(),

@@ -1,8 +1,11 @@
-//! The writes of lease-holding components, from the API servers' audit logs on the nodes.
+//! Reads the writes of leader-elected components from the API servers' audit logs on the nodes.
 //!
-//! In kubeadm's layout controller-manager and scheduler use their own node's API server, in Kubernetes 1.20 as in 1.36,
-//! so that the address of a request identifies the instance. A line is written when its request ends, without a buffer
-//! (mode `blocking`): with a killed API server at most the requests under way are lost.
+//! With kubeadm, the controller-manager and the scheduler use the API server on their own node (in both
+//! Kubernetes 1.20 and 1.36), so the source address of a request identifies the instance.
+//!
+//! The log is unbuffered, so killing an API server loses at most the requests in flight. See `ModeBlocking`,
+//! the default for log files, in
+//! <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/options/audit.go>.
 
 use std::{net::IpAddr, path::Path, time::Duration};
 
@@ -29,17 +32,19 @@ use crate::{
     kubernetes::{client::failure::observer, host::API_SERVER_MANIFEST},
 };
 
+/// The audit policy. [`is_enabled`] compares it byte by byte, including comments, so any edit disables the
+/// audit checks on existing clusters.
 const POLICY: &str = include_str!("audit-policy.yaml");
-/// The policy's path in a control plane.
+/// The policy's path on a control plane node.
 const POLICY_FILE: &str = "/etc/kubernetes/audit/policy.yaml";
-/// The folder with the logs in a control plane.
+/// The log directory on a control plane node.
 const LOGS: &str = "/var/log/kubernetes/audit";
 const LOG: &str = "/var/log/kubernetes/audit/audit.log";
-/// Size at which a new file is begun, in MiB: some 15,000 writes.
+/// The size at which the log is rotated, in MiB. That is about 15,000 writes.
 const FILE_MIB: u32 = 16;
 /// The number of rotated files that are kept.
 const KEPT: usize = 2;
-/// Time limit for a node's answer. All are asked at once.
+/// Time limit for a node's response. All nodes are queried concurrently.
 const READ_LIMIT: Duration = Duration::from_secs(15);
 
 /// The API server's flags, for kubeadm.
@@ -55,18 +60,18 @@ pub fn flags() -> Value {
 /// The API server's volumes; the fields are the same in all versions of kubeadm's configuration.
 pub fn volumes() -> [Value; 2] {
     [
-        // As long as the file is missing, the kubelet tries again.
+        // The kubelet retries the mount until the file exists.
         json!({"name": "recoup-audit-policy", "hostPath": POLICY_FILE, "mountPath": POLICY_FILE, "readOnly": true, "pathType": "File"}),
         json!({"name": "recoup-audit-log", "hostPath": LOGS, "mountPath": LOGS, "readOnly": false, "pathType": "DirectoryOrCreate"}),
     ]
 }
 
-/// Why a cluster of this profile cannot have recoup's audit log: an API server has only one policy, and recoup writes
-/// nothing into mounted folders.
+/// Returns the reason why a cluster of this profile cannot use recoup's audit log, if any. An API server has
+/// only one audit policy, and recoup never writes into the user's mounts.
 pub fn obstacle(profile: &Profile) -> Option<String> {
     let config = profile.kind_config.as_ref()?;
     if ["audit-log-", "audit-policy-file"].iter().any(|flag| config.patches_mention(flag)) {
-        return Some("has audit settings of its own".to_owned());
+        return Some("has its own audit settings".to_owned());
     }
     let planes = config.nodes.iter().filter(|node| node.role == Role::ControlPlane);
     let mut mounted = planes.flat_map(|node| &node.extra_mounts).map(|mount| &mount.container_path);
@@ -74,10 +79,10 @@ pub fn obstacle(profile: &Profile) -> Option<String> {
     covering.map(|path| format!("has a mount at {}", path.display()))
 }
 
-/// Writes the policy into control planes, before their API servers first start.
+/// Writes the policy to the control plane nodes, before their API servers first start.
 ///
-/// A kind mount is not used: a file on this machine could be deleted while the cluster lives on, and a Docker engine on
-/// another machine does not have it.
+/// A kind mount would not work: the file on the host could be deleted while the cluster exists, and a remote
+/// Docker engine would not have it.
 pub async fn install_policy(docker: &Docker, containers: &[Container]) -> Result<(), ClusterError> {
     let writes = control_planes(containers).map(|node| async move {
         docker.shell(&node.name, &format!("mkdir -p $(dirname {POLICY_FILE})")).await?;
@@ -104,7 +109,7 @@ pub async fn is_enabled(docker: &Docker, containers: &[Container]) -> bool {
 /// The components' recent writes, ordered by the time at which an API server received them.
 ///
 /// # Errors
-/// If a log cannot be read, does not go back so far, or has a write of an unknown instance.
+/// Fails if a log cannot be read, does not cover the period, or contains a write from an unknown instance.
 pub async fn read_writes(
     docker: &Docker,
     cluster: &Fingerprint,
@@ -124,7 +129,7 @@ pub async fn read_writes(
         Log::new(answer, began.elapsed()).map_err(failed)
     });
     let logs = try_join_all(read).await?;
-    // The nodes share one kernel and thus one clock: the fastest answer gives the most accurate time for all.
+    // The nodes share one kernel and thus one clock, so the fastest response gives the most accurate time.
     let now = logs.iter().min_by_key(|log| log.uncertainty).map(|log| log.asked).unwrap_or_default();
     let mut writes = Vec::new();
     for (log, node) in logs.iter().zip(&planes) {
@@ -147,9 +152,9 @@ pub async fn read_writes(
 /// The recent lines of one API server's log.
 #[derive(Debug, PartialEq)]
 struct Log {
-    /// The node's clock when the request was sent …
+    /// The estimated time on the node's clock when recoup sent the query.
     asked: Timestamp,
-    /// … plus or minus this.
+    /// The maximum error of `asked`, in either direction.
     uncertainty: Duration,
     /// The first line's time, if older ones may have been dropped.
     oldest: Option<Timestamp>,
@@ -157,7 +162,7 @@ struct Log {
 }
 
 impl Log {
-    /// Parses the node's answer; `took` is the duration of the request.
+    /// Parses the node's response. `took` is the duration of the request.
     fn new(answer: AuditLines, took: Duration) -> Result<Log, String> {
         let time = |micros| Timestamp::from_microsecond(micros).map_err(|error| error.to_string());
         let began = time(answer.began)?;
@@ -174,7 +179,8 @@ fn elapsed(since: Timestamp, now: Timestamp) -> Duration {
     Duration::try_from(now.duration_since(since)).unwrap_or_default()
 }
 
-/// A line of the log (audit.k8s.io/v1, level Metadata), and when the API server received its request.
+/// Parses an audit event (audit.k8s.io/v1, level Metadata) and the time when the API server received its
+/// request.
 fn parse_line(line: &str) -> Result<(Value, Timestamp), String> {
     let line: Value =
         serde_json::from_str(line).map_err(|error| format!("a line cannot be read: {error}"))?;
@@ -182,7 +188,7 @@ fn parse_line(line: &str) -> Result<(Value, Timestamp), String> {
     Ok((line, received.ok_or("a line has no time")?))
 }
 
-/// Parses a successful write and the time it was received; none if it is not a component's write.
+/// Parses a component's successful write and the time it was received. Returns `None` for other events.
 fn parse_write(
     line: &str,
     nodes: &[Node],
@@ -261,7 +267,7 @@ mod tests {
             object: "pods/binding default/web-1".into(),
         };
         assert_eq!(write, expected);
-        assert_eq!(read(&line(scheduler, "172.18.0.4", 409)), Ok(None), "what was refused was not done");
+        assert_eq!(read(&line(scheduler, "172.18.0.4", 409)), Ok(None), "a rejected write has no effect");
         let election = "kube-scheduler/v1.20.2 (linux/amd64) kubernetes/faecb19/leader-election";
         assert_eq!(read(&line(election, "172.18.0.4", 200)), Ok(None));
         assert_eq!(read(&line("kube-schedulers/v1", "172.18.0.4", 200)), Ok(None));

@@ -1,16 +1,18 @@
-//! The image that the installed kind uses for the load balancer in front of several control planes. kind has no option
-//! that prints it: the name is a constant in its program, and differs from release to release.
+//! Finds the image that the installed kind uses for the control plane's load balancer. kind has no option to
+//! print it. The name is a constant in the binary, and differs between releases.
 
 use std::{env, fs};
 
-/// The repositories of the images that kind has used since 0.27 (pkg/cluster/internal/loadbalancer/const.go).
+/// The image repositories that kind has used since 0.27. See `Image` in
+/// <https://github.com/kubernetes-sigs/kind/blob/main/pkg/cluster/internal/loadbalancer/const.go>.
 const REPOSITORIES: [&str; 2] = ["kindest/haproxy:", "envoyproxy/envoy:"];
 /// The maximum length of a tag.
 const LONGEST: usize = 60;
-/// A larger program is not kind (11 MiB today) and is not read.
+/// The maximum size of a binary to search. kind is about 11 MiB.
 const LARGEST: u64 = 256 << 20;
 
-/// The load balancer's image, read from the `kind` program in the PATH. None if that is a wrapper of the real one.
+/// Reads the load balancer's image from the `kind` binary in the PATH. Returns `None` if `kind` is a wrapper
+/// script.
 pub fn load_balancer_image() -> Option<String> {
     let path = env::var_os("PATH")?;
     let program = env::split_paths(&path).map(|folder| folder.join("kind")).find(|path| path.is_file())?;

@@ -1,5 +1,5 @@
-//! Deletes a cluster whose creator was killed: kind itself may still be working on it, and containers that it asked
-//! Docker for may still appear.
+//! Deletes a cluster whose creating process was killed. kind may still be running, and containers that it
+//! requested from Docker may still appear.
 
 use std::{path::Path, time::Duration};
 
@@ -17,21 +17,22 @@ use crate::{
     subprocess::{arguments, kill_group, pids},
 };
 
-/// Done when no new container appears for this long: Docker starts one within a second of the request.
+/// The deletion is complete when no new container appears for this long. Docker starts one within a second.
 const SETTLE_TIME: Duration = Duration::from_millis(1500);
-/// Time limit, also if kind hangs; a reaper or `recoup heal` tries again.
+/// The overall time limit, which also applies if kind hangs. The reaper or `recoup heal` retries later.
 pub const LIMIT: Duration = Duration::from_secs(60);
-/// Time limit of the last check, however late it begins.
+/// The minimum time for listing the containers, even after the overall limit.
 const CHECK_LIMIT: Duration = Duration::from_secs(5);
-/// Between two checks.
+/// The polling interval.
 const PERIOD: Duration = Duration::from_millis(250);
 
-/// A container younger than this may belong to a cluster that is being created on another machine or in another
-/// container, whose processes are not visible here; after that its creator has the cluster's lock.
+/// A container younger than this may belong to a cluster that is being created from another host or
+/// container, whose processes are not visible here. After this time, the creator holds the cluster's lock.
 const YOUNG: Duration = Duration::from_secs(20);
 
-/// Deletes the named cluster if it was created with the token, until no new container appears. Keeps a complete
-/// cluster unless `even_complete` is set, and always one with another token or none. `kind` gets the rest of `limit`.
+/// Deletes the cluster if it was created with `token`, and repeats that until no new container appears. Keeps
+/// a complete cluster unless `even_complete` is set. The `kind` callback receives the time that remains of
+/// `limit`.
 pub async fn discard(
     docker: &Docker,
     name: &str,
@@ -59,7 +60,7 @@ pub async fn discard(
             quiet_since = Instant::now();
         }
         let listed = timeout_at(deadline.max(Instant::now() + CHECK_LIMIT), docker.containers(name)).await;
-        let containers = listed.map_err(|_| expired(format!("docker does not answer{last_error}")))??;
+        let containers = listed.map_err(|_| expired(format!("Docker did not respond{last_error}")))??;
         if containers.is_empty() {
             if quiet_since.elapsed() >= SETTLE_TIME {
                 return Ok(result);
@@ -67,18 +68,18 @@ pub async fn discard(
         } else if token.is_empty() || containers::token(&containers) != Some(token) {
             // At first a cluster may consist of its load balancer alone, which has no token.
             if containers::nodes(&containers).next().is_some() || quiet_since.elapsed() >= SETTLE_TIME {
-                progress(format!("cluster {name} was not created by this run, and is kept"));
+                progress(format!("keeping cluster {name}, because this run did not create it"));
                 return Ok(Discarded::Foreign);
             }
         } else if !even_complete && is_complete(docker, &containers).await? {
-            progress(format!("cluster {name} is complete, and is kept"));
+            progress(format!("keeping cluster {name}, because it was created completely"));
             return Ok(Discarded::Complete);
         } else if Instant::now() >= deadline {
             let count = containers.len();
             return Err(expired(format!("{count} of its containers are still there{last_error}")));
         } else {
             progress(format!("deleting kind cluster {name} ({} containers)", containers.len()));
-            // A paused container does not die of a signal.
+            // A signal cannot kill a paused container.
             for paused in containers.iter().filter(|container| container.paused) {
                 docker.change_state(&paused.name, &NodeAction::Unpause).await?;
             }
@@ -86,9 +87,9 @@ pub async fn discard(
             let deleted = kind(left).delete(name).await;
             result = Discarded::Deleted;
             quiet_since = Instant::now();
-            // kind may have failed at a container that was just being created: the next check decides.
+            // kind may have failed on a container that was still being created, so check again.
             if let Err(error) = deleted {
-                progress(format!("trying again: {error}"));
+                progress(format!("retrying the deletion: {error}"));
                 last_error = format!("; {error}");
             }
         }
@@ -103,13 +104,13 @@ pub fn is_being_created(containers: &[Container], token: &str) -> bool {
     !creators(Path::new("/proc"), name, token).is_empty() || containers.iter().any(is_young)
 }
 
-/// Waits while an unfinished cluster is so new that its creator may be working on another machine, without the lock
-/// yet. The first process to lock the cluster may delete it.
+/// Waits while an unfinished cluster is younger than [`YOUNG`]. Its creator may run on another host and not
+/// hold the lock yet, and the first process to lock an unfinished cluster may delete it.
 pub async fn give_precedence_to_creator(docker: &Docker, name: &str) -> Result<(), ClusterError> {
     let containers = docker.containers(name).await?;
     let Some(token) = containers::token(&containers) else { return Ok(()) };
     let ages = containers.iter().filter_map(|container| container.created.elapsed().ok());
-    // None if Docker's clock is ahead.
+    // There is no age if Docker's clock is ahead of this host's.
     let left = ages.min().map_or(Duration::ZERO, |age| YOUNG.saturating_sub(age));
     if !left.is_zero()
         && creators(Path::new("/proc"), name, token).is_empty()
@@ -120,7 +121,7 @@ pub async fn give_precedence_to_creator(docker: &Docker, name: &str) -> Result<(
     Ok(())
 }
 
-/// Processes of kind that create the cluster with this token.
+/// Returns the PIDs of the kind processes that are creating the cluster with this token.
 fn creators(proc: &Path, name: &str, token: &str) -> Vec<u32> {
     pids(proc).into_iter().filter(|pid| is_creator(&arguments(proc, *pid), name, token)).collect()
 }

@@ -1,4 +1,4 @@
-//! The `kind` command. Each call has a time limit, after which it is killed with everything that it started.
+//! Runs the `kind` binary. Each call has a time limit, after which kind and its child processes are killed.
 
 use std::{
     env,
@@ -19,11 +19,12 @@ use crate::{
 
 /// Lines of a failed command that go into its error.
 const KEPT_LINES: usize = 3;
-/// The longest of these lines, in characters.
+/// The maximum length of each of these lines, in characters.
 const LONGEST: usize = 400;
 /// Time limit of read-only commands.
 const READ_LIMIT: Duration = Duration::from_secs(30);
-/// Five nodes took two minutes on two cores; kind itself waits four for kubeadm in each of three steps.
+/// Five nodes take two minutes on two cores. kind waits up to four minutes for kubeadm in each of three
+/// steps.
 const CREATE_LIMIT: Duration = Duration::from_secs(15 * 60);
 /// Deleting a cluster takes seconds, or a minute if Docker is busy.
 const DELETE_LIMIT: Duration = Duration::from_secs(3 * 60);
@@ -33,7 +34,7 @@ pub const SCRATCH: &str = "recoup-kind-";
 
 pub struct Kind {
     program: PathBuf,
-    /// A limit for each call, in addition to its own.
+    /// An upper bound on the time limit of every call.
     limit: Duration,
 }
 
@@ -44,23 +45,24 @@ impl Default for Kind {
 }
 
 impl Kind {
-    /// No call takes longer than `limit`.
+    /// Returns a runner whose calls each take at most `limit`.
     pub fn within(limit: Duration) -> Kind {
         Kind { program: PathBuf::from("kind"), limit }
     }
 
-    /// kind's version, as in `v0.27.0`.
+    /// Returns kind's version, for example `v0.27.0`.
     ///
     /// # Errors
-    /// [`ClusterError::Missing`] if there is no `kind` in the PATH, or if it is set to use another engine than Docker.
+    /// Returns [`ClusterError::Missing`] if `kind` is not in the PATH, or is configured for an engine other
+    /// than Docker.
     pub async fn version(&self) -> Result<String, ClusterError> {
         check_engine()?;
         let text = self.run(READ_LIMIT, &["version"], &mut |_| ()).await?;
         Ok(text.split_whitespace().nth(1).unwrap_or(text.trim()).to_owned())
     }
 
-    /// The kubeconfig of a cluster, for this machine or for containers in the nodes' network (`internal`). No file of the
-    /// user's is touched.
+    /// Returns a cluster's kubeconfig for use on this host or, with `internal`, in the nodes' Docker network.
+    /// Does not modify the user's kubeconfig.
     pub async fn kubeconfig(&self, cluster: &str, internal: bool) -> Result<String, ClusterError> {
         let internal = format!("--internal={internal}");
         self.run(READ_LIMIT, &["get", "kubeconfig", "--name", cluster, &internal], &mut |_| ()).await
@@ -70,7 +72,8 @@ impl Kind {
     /// run.
     ///
     /// # Errors
-    /// kind's own message, with the rest of its output in `kind.log`. Containers stay, so that their logs can be read.
+    /// Returns kind's error message, and saves its full output in `kind.log`. The containers are retained, so
+    /// that their logs can be read.
     pub async fn create(
         &self,
         cluster: &str,
@@ -80,7 +83,9 @@ impl Kind {
     ) -> Result<(), ClusterError> {
         let [config, kubeconfig] =
             ["kind.yaml", "kubeconfig"].map(|file| folder.join(file).display().to_string());
-        // No --wait: it waits for control planes only; recoup waits for all nodes.
+        // recoup waits for all nodes itself, because --wait covers only control plane nodes. See
+        // `waitForReady` in
+        // <https://github.com/kubernetes-sigs/kind/blob/main/pkg/cluster/internal/create/actions/waitforready/waitforready.go>.
         let arguments = ["create", "cluster", "--name", cluster, "--config", &config];
         let arguments = [&arguments[..], &["--kubeconfig", &kubeconfig, "--retain"]].concat();
         let mut prepared = Some(prepared);
@@ -90,7 +95,7 @@ impl Kind {
             if line.contains("✓ Preparing nodes")
                 && let Some(prepared) = prepared.take()
             {
-                // Nobody listens if the caller has given up.
+                // The receiver is gone if the caller was cancelled.
                 prepared.send(()).ok();
             }
             if let Some(step) = line.strip_prefix("✓ ") {
@@ -114,7 +119,7 @@ impl Kind {
         self.run(DELETE_LIMIT, &arguments, &mut |_| ()).await.map(drop)
     }
 
-    /// Exports the logs of a cluster's nodes into that folder and says where they are, or why there are none.
+    /// Exports the node logs to a directory. Returns a message with their location, or with the error.
     pub async fn export_logs(&self, cluster: &str, logs: &Path) -> String {
         let arguments = ["export", "logs", &logs.to_string_lossy(), "--name", cluster];
         let exported = self.run(EXPORT_LIMIT, &arguments, &mut |_| ()).await;
@@ -130,11 +135,12 @@ impl Kind {
                 )
             }
             Err(_) if any => format!("node logs, incomplete because kind failed: {}", logs.display()),
-            Err(error) => format!("no node logs: {error}"),
+            Err(error) => format!("could not save the node logs: {error}"),
         }
     }
 
-    /// Runs a command, passes on each line of its stderr, which is where kind reports, and returns its stdout.
+    /// Runs kind and returns its stdout. Passes each line of stderr, where kind reports progress, to
+    /// `on_line`.
     async fn run(
         &self,
         limit: Duration,
@@ -165,7 +171,7 @@ impl Kind {
     }
 }
 
-/// The first two numbers of kind's version, as in `v0.27.0`; none if it has another form.
+/// Parses the major and minor number of a kind version such as `v0.27.0`. Returns `None` for other formats.
 pub fn parse_release(version: &str) -> Option<(u32, u32)> {
     let mut parts = version.trim_start_matches('v').split(['.', '-']).map(|part| part.parse().ok());
     Some((parts.next()??, parts.next()??))
@@ -194,8 +200,8 @@ pub fn check_engine() -> Result<(), ClusterError> {
     }
 }
 
-/// The lines of kind's report that say what went wrong: its own error and those of the commands that it ran, without
-/// their logs and stack traces. If it has none, its last lines.
+/// Extracts the error lines of kind and its subcommands, without logs and stack traces. Falls back to the
+/// last lines of the output.
 fn summarize(lines: &[String]) -> String {
     let is_error = |line: &&String| {
         let line = line.trim_start_matches("Command Output:").trim_start().to_lowercase();

@@ -1,4 +1,4 @@
-//! kind's configuration of a cluster, from a profile. It is written as JSON, which is YAML.
+//! Renders a profile as a kind configuration. The output is JSON, which is valid YAML.
 
 use recoup_model::cluster::{configuration::names, topology::NodeRole};
 use serde_json::{Value, json};
@@ -14,16 +14,17 @@ use crate::{
 const PATCHED: &str = "ClusterConfiguration";
 /// The node label with the profile's name.
 const PROFILE_LABEL: &str = "recoup.dev/profile";
-/// etcd's quota in clusters of built-in profiles: used up within half a minute (suites/etcd/full-disk.yaml names the
-/// same), and more than the longest request load writes before the API servers compact (some 130 MB).
+/// etcd's quota for built-in profiles. It must match suites/etcd/full-disk.yaml. The quota can be exhausted
+/// within 30 s, but exceeds the roughly 130 MB that the longest request load writes between compactions.
 const ETCD_QUOTA: u64 = 256 << 20;
 
 /// The text for `kind create cluster --config`, with one of `images` for each node. Every node carries the token from
 /// the start, as the name of a mount.
 ///
-/// A user's patches stay as they are. kind applies the cluster's merge patches in their order, so recoup's comes first
-/// and yields to all others. A merge patch replaces lists, so recoup's volumes are appended by the very last patch: a
-/// JSON patch of the node.
+/// The user's patches are not modified. kind applies merge patches in order, so recoup's comes first and the
+/// user's can override it. A merge patch replaces lists, so recoup appends its volumes with a JSON patch on
+/// the node, which kind applies last. See `getKubeadmConfig` in
+/// <https://github.com/kubernetes-sigs/kind/blob/main/pkg/cluster/internal/create/actions/config/config.go>.
 pub fn render(cluster: &str, profile: &Profile, images: &[String], token: &str) -> String {
     let mut config = profile.kind_config.as_deref().cloned().unwrap_or_else(|| built_in(profile));
     config.kubeadm_config_patches.insert(0, Patch(patch(cluster, profile).to_string()));
@@ -34,7 +35,7 @@ pub fn render(cluster: &str, profile: &Profile, images: &[String], token: &str) 
     for (node, image) in config.nodes.iter_mut().zip(images) {
         node.image = Some(image.clone());
         node.extra_mounts.push(Mount {
-            // Every Docker host has /dev/null, also if it is a virtual machine.
+            // /dev/null exists on every Docker host, even in a virtual machine.
             host_path: "/dev/null".into(),
             container_path: format!("{TOKENS}{token}").into(),
             read_only: true,
@@ -47,7 +48,7 @@ pub fn render(cluster: &str, profile: &Profile, images: &[String], token: &str) 
     format!("{:#}\n", json!(config))
 }
 
-/// Warns of the user's patches that kind has left out without a word when it created the cluster.
+/// Returns a warning for each of the user's patches that kind silently ignored when it created the cluster.
 pub async fn patch_warnings(docker: &Docker, wanted: &ClusterRequest) -> Vec<String> {
     let Some(config) = wanted.profile.kind_config.as_ref().filter(|_| !wanted.adopt) else {
         return Vec::new();
@@ -58,10 +59,10 @@ pub async fn patch_warnings(docker: &Docker, wanted: &ClusterRequest) -> Vec<Str
         Ok(generated) => config
             .ignored_patches(&generated)
             .iter()
-            .map(|what| format!("warning: {file}: kind has ignored {what}"))
+            .map(|what| format!("warning: {file}: kind ignored {what}"))
             .collect(),
         Err(error) => {
-            vec![format!("warning: {file}: it is not known whether kind has applied its patches: {error}")]
+            vec![format!("warning: {file}: could not check whether kind applied the patches: {error}")]
         }
     }
 }
@@ -80,8 +81,8 @@ fn built_in(profile: &Profile) -> KindConfig {
     config
 }
 
-/// The client URLs of all members. Addresses are not known yet, so they have kind's names of the nodes, which Docker
-/// resolves and the members' certificates contain.
+/// Returns the client URLs of all etcd members. IP addresses are not known yet, so the URLs use the node
+/// names, which Docker resolves and the members' certificates include.
 fn member_urls(cluster: &str, profile: &Profile) -> String {
     let url = |number: usize| {
         let suffix = if number == 1 { String::new() } else { number.to_string() };
@@ -92,16 +93,18 @@ fn member_urls(cluster: &str, profile: &Profile) -> String {
 
 /// A patch of kubeadm's ClusterConfiguration.
 ///
-/// Without a version: kind up to 0.31 merges it into v1beta3 (v1beta2 for Kubernetes up to 1.22), where
-/// extraArgs is a map; kind from 0.32 on, which writes v1beta4 for Kubernetes 1.36 and newer,
-/// turns the map of an unversioned patch into v1beta4's list. A versioned one would fit only some of them.
+/// The patch has no `apiVersion`, so that it works with all supported versions:
+///
+/// - Up to 0.31, kind merges it into v1beta3 (v1beta2 up to Kubernetes 1.22), where `extraArgs` is a map.
+/// - Since 0.32, kind writes v1beta4 for Kubernetes 1.36 and newer, and converts the map into v1beta4's list.
 fn patch(cluster: &str, profile: &Profile) -> Value {
-    // Both components also listen on their node's address, and serve metrics without authentication: a scrape then
-    // needs neither a secret nor the API server, which would have to authenticate it. With a wildcard bind address,
-    // kubeadm leaves the probes' address to the kubelet.
+    // The controller-manager and the scheduler listen on their node's address and serve metrics without
+    // authentication. A scrape then needs no token, and works while the API server is down. With a wildcard
+    // bind address, kubeadm lets the kubelet choose the address for its probes.
     let mut arguments = json!({
         "bind-address": "0.0.0.0",
-        // The flag's default value, plus /metrics.
+        // The flag's default value, plus /metrics. See `AlwaysAllowPaths` in
+        // <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/options/authorization.go>.
         "authorization-always-allow-paths": "/healthz,/readyz,/livez,/metrics",
     });
     if let Some(election) = &profile.leader_election {
@@ -188,7 +191,7 @@ nodes:
         assert_eq!(node["extraMounts"][0]["hostPath"], "/data");
         assert_eq!(node["extraMounts"][1]["containerPath"], "/kind/recoup-made/t-1");
         assert_eq!(node["extraPortMappings"][0]["hostPort"], 8080);
-        assert_eq!(node["labels"], json!({}), "a path is no value of a label");
+        assert_eq!(node["labels"], json!({}), "a path is not a valid label value");
         assert_eq!(config["featureGates"]["A"], true);
         assert_eq!(config["runtimeConfig"]["api/all"], "true");
         assert_eq!(config["nodes"][1]["image"], "b");
@@ -243,7 +246,7 @@ nodes:
             let elected =
                 ["lease-duration", "renew-deadline", "retry-period"].map(|flag| duration(&patch, flag));
             assert_eq!(elected.map(Option::unwrap_or_default), ["5s", "3500ms", "1m"]);
-            assert_eq!(duration(&default, "lease-duration"), None, "Kubernetes' own");
+            assert_eq!(duration(&default, "lease-duration"), None, "the Kubernetes default applies");
         }
     }
 }

@@ -35,7 +35,8 @@ const HAPROXY: &str = "/usr/local/etc/haproxy/haproxy.cfg";
 /// The files that may describe Envoy's clusters.
 const ENVOY: [&str; 2] = ["/home/envoy/cds.yaml", "/home/envoy/envoy.yaml"];
 
-/// Reads all settings. One that cannot be read gets its documented default and an entry in `warnings`.
+/// Reads all settings. An unreadable setting falls back to its documented default, with an entry in
+/// `warnings`.
 pub async fn read(docker: &Docker, lb: &Server, containers: &[Container], kubernetes: &str) -> Configuration {
     let read_nodes = join_all(nodes(containers).map(|node| async move {
         let settings = docker.ask_agent(EXEC_LIMIT, &node.name, &["settings"]).await;
@@ -64,7 +65,8 @@ pub async fn read(docker: &Docker, lb: &Server, containers: &[Container], kubern
     config.balancer = balancer.map(|read| {
         read.unwrap_or_else(|why| {
             config.warnings.push(format!(
-                "the load balancer's configuration could not be read, HAProxy's defaults are used: {why}"
+                "the load balancer's configuration could not be read, so recoup assumes HAProxy's \
+                 defaults: {why}"
             ));
             Balancer::haproxy()
         })
@@ -72,7 +74,7 @@ pub async fn read(docker: &Docker, lb: &Server, containers: &[Container], kubern
     config
 }
 
-/// kube-proxy's `minSyncPeriod`; none if it is left to its default.
+/// Reads kube-proxy's `minSyncPeriod`. Returns `None` if the default applies.
 async fn read_proxy(lb: &Server) -> Result<Option<Duration>, String> {
     let map: ConfigMap = lb.read(PROXY, REQUEST_TIMEOUT).await.map_err(|failure| failure.to_string())?;
     let text = map.data.as_ref().and_then(|data| data.get("config.conf"));
@@ -113,7 +115,9 @@ async fn read_file(docker: &Docker, container: &str, path: &str) -> Result<Strin
     String::from_utf8(bytes).map_err(|error| format!("{path}: {error}"))
 }
 
-/// The settings of `haproxy.cfg`: kind writes only `timeout connect`, in milliseconds. The checks have HAProxy's defaults.
+/// Parses `timeout connect`, in milliseconds, from `haproxy.cfg`. kind leaves the timing of the health checks
+/// at HAProxy's defaults:
+/// <https://github.com/kubernetes-sigs/kind/blob/v0.27.0/pkg/cluster/internal/loadbalancer/config.go>.
 fn read_haproxy(text: &str) -> Balancer {
     let mut balancer = Balancer::haproxy();
     let connect = text.lines().find_map(|line| line.trim().strip_prefix("timeout connect "));
@@ -135,7 +139,7 @@ fn set_count(count: &mut Count, value: Option<u32>, source: &str) {
     }
 }
 
-/// The settings of Envoy's health checks; none if its file describes none.
+/// Parses the settings of Envoy's health check. Returns `None` if the file has no health check.
 fn read_envoy(text: &str) -> Option<Balancer> {
     let file: Value = yaml::parse("envoy.yaml", text).ok()?;
     let check = find(&file, "health_checks")?.as_array()?.first()?;
@@ -155,7 +159,7 @@ fn read_envoy(text: &str) -> Option<Balancer> {
     Some(balancer)
 }
 
-/// The first value of that key, however deep.
+/// Finds the first value with this key, at any depth.
 fn find<'v>(value: &'v Value, key: &str) -> Option<&'v Value> {
     match value {
         Value::Object(map) => map.get(key).or_else(|| map.values().find_map(|inner| find(inner, key))),

@@ -56,7 +56,7 @@ use crate::{
     },
 };
 
-/// The nodes' containers.
+/// Access to the nodes of a kind cluster, through their Docker containers.
 struct KindHosts {
     docker: Docker,
     nodes: KindNodes,
@@ -64,9 +64,9 @@ struct KindHosts {
     image: Archive,
     api: Arc<Api>,
     fingerprint: Fingerprint,
-    /// Why recoup can do less to these nodes than to others.
+    /// Warnings that explain why some nodes or capabilities are unavailable.
     restrictions: Vec<String>,
-    /// None if this machine knows nothing about the nodes' machine.
+    /// `None` if the nodes run on another kernel, whose CPU counters are not visible here.
     processors: Option<ProcessorMeter>,
 }
 
@@ -124,11 +124,11 @@ impl Hosts for KindHosts {
     }
 }
 
-/// Gives each node's container the address by which Kubernetes reaches the node: it may be on several networks. Packet
-/// filters for any other address would stop nothing.
+/// Sets each container's address to the node's InternalIP. A container may be on several Docker networks, and
+/// packet filters for any other address would have no effect.
 ///
 /// # Errors
-/// If Docker knows no such address, or only an IPv6 one.
+/// Fails if a node has no IPv4 InternalIP that Docker also reports for its container.
 fn choose_addresses(
     cluster: &str,
     containers: &mut [Container],
@@ -145,11 +145,12 @@ fn choose_addresses(
             let internal: Vec<String> = internal.iter().map(ToString::to_string).collect();
             let internal = internal.join(" and ");
             let address = node.address;
-            let what = format!("has nodes that Kubernetes reaches by {internal}, and recoup by {address}");
+            let what =
+                format!("has a node whose address is {internal} in Kubernetes, but {address} in Docker");
             let remedy = if only_ipv6 {
                 "use a cluster with IPv4 addresses; recoup does not support IPv6"
             } else {
-                "use a cluster whose nodes have not moved"
+                "use a cluster whose node addresses have not changed since it was created"
             };
             return Err(ClusterError::Unfit { name: cluster.to_owned(), what, remedy: remedy.to_owned() });
         }
@@ -168,7 +169,7 @@ async fn open_member(docker: &Docker, node: &Container) -> Result<Member, Cluste
     Member::open(&node.name, node.address, read).await
 }
 
-/// The API, through the load balancer if there is one, and the probers, as the cluster's administrator reaches them.
+/// Builds clients with admin credentials for the API (through the load balancer, if any) and for the probers.
 pub async fn open_api(
     docker: &Docker,
     cluster: &str,
@@ -179,7 +180,7 @@ pub async fn open_api(
     Ok((Server::new(Endpoint::Lb, &url, &tls)?, tls, NodeProber::of_administrator(&kubeconfig)?))
 }
 
-/// The same as the settings of a `kube::Client`.
+/// Returns a `kube::Config` with the cluster's admin credentials.
 pub async fn client_config(docker: &Docker, cluster: &str) -> Result<kube::Config, ClusterError> {
     let text = Kind::default().kubeconfig(cluster, network::join(docker).await?).await?;
     let unreadable = |error: KubeconfigError| ClusterError::Kubeconfig {
@@ -190,8 +191,8 @@ pub async fn client_config(docker: &Docker, cluster: &str) -> Result<kube::Confi
     kube::Config::from_custom_kubeconfig(kubeconfig, &KubeConfigOptions::default()).await.map_err(unreadable)
 }
 
-/// Connects to a healthy cluster, to each of its API servers and etcd members. `profile`, `image` and
-/// `kind_version` only go into its fingerprint. Ingresses get the class `ingress_class`, or the only or default one.
+/// Connects to each API server and etcd member of a healthy cluster. `profile`, `image` and `kind_version`
+/// are recorded in the fingerprint. Ingresses use `ingress_class`, or else the only or default IngressClass.
 pub async fn connect(
     docker: Docker,
     cluster: &str,
@@ -203,11 +204,11 @@ pub async fn connect(
     let (lb, tls, prober) = open_api(&docker, cluster).await?;
     let kind_nodes = KindNodes::connect(docker.clone(), cluster).await?;
     let mut listed: Vec<KubernetesNode> =
-        lb.list("/api/v1/nodes", REQUEST_TIMEOUT).await.map_err(while_doing("list its nodes"))?;
+        lb.list("/api/v1/nodes", REQUEST_TIMEOUT).await.map_err(while_doing("list the cluster's nodes"))?;
     let mut containers = docker.containers(cluster).await?;
     let has_container =
         |listed: &KubernetesNode| nodes(&containers).any(|node| node.name == name(&listed.metadata));
-    // A container whose node is unwell is a problem of the cluster's health.
+    // Skip only the nodes without a container. Any other unhealthy node must fail the health check.
     let foreign: Vec<_> = listed.iter().filter(|node| !has_container(node)).cloned().collect();
     let left_out = LeftOut::find(&foreign, has_container, jiff::Timestamp::now());
     left_out.remove_from(&mut listed);
@@ -242,10 +243,10 @@ pub async fn connect(
         capabilities.extend([Capability::KubeProxy, Capability::ProxyMode]);
     }
     let version: Info =
-        lb.read("/version", REQUEST_TIMEOUT).await.map_err(while_doing("read its version"))?;
+        lb.read("/version", REQUEST_TIMEOUT).await.map_err(while_doing("read the cluster's version"))?;
     let kubernetes = version.git_version;
     let system = lb.read::<Namespace>("/api/v1/namespaces/kube-system", REQUEST_TIMEOUT).await;
-    let system = system.map_err(while_doing("read its namespace kube-system"))?;
+    let system = system.map_err(while_doing("read the namespace kube-system"))?;
     let zone = |node: &str| {
         let found = listed.iter().find(|listed| name(&listed.metadata) == node)?;
         label(&found.metadata, ZONE).map(str::to_owned)
@@ -287,7 +288,7 @@ pub async fn connect(
     if meters.open {
         capabilities.push(Capability::Metrics);
     }
-    // The proxy image for the stand-in ingress controller, which only clusters that recoup created get.
+    // The proxy image for the stand-in ingress controller, which recoup deploys only on its own clusters.
     let balancer = Some(&*fingerprint.load_balancer).filter(|image| owned && *image != "none");
     let (ingress, unused) = ingress_class::find(&lb, ingress_class, balancer).await?;
     restrictions.extend(unused);
@@ -352,19 +353,19 @@ mod tests {
         chosen.map(|()| containers[0].address).map_err(|error| error.to_string())
     }
 
-    /// Regression: such a cluster was refused if the name of the other network sorted first.
+    /// The choice must not depend on which network's name sorts first.
     #[test]
     fn a_node_on_two_networks_has_the_address_that_kubernetes_uses() {
         for address in ["172.18.0.2", "10.5.0.2"] {
             assert_eq!(choose(&[address]), Ok(address.parse().unwrap()));
         }
-        assert_eq!(choose(&[]), Ok([172, 18, 0, 2].into()), "the API does not say");
+        assert_eq!(choose(&[]), Ok([172, 18, 0, 2].into()), "the node has no InternalIP");
     }
 
     #[test]
     fn a_cluster_with_unknown_addresses_or_only_ipv6_is_refused_with_the_reason() {
         let moved = choose(&["172.18.0.9"]).unwrap_err();
-        assert!(moved.contains("reaches by 172.18.0.9, and recoup by 172.18.0.2"), "{moved}");
+        assert!(moved.contains("172.18.0.9 in Kubernetes, but 172.18.0.2 in Docker"), "{moved}");
         assert!(!moved.contains("IPv6"), "{moved}");
         let ipv6 = choose(&["fc00:f853:ccd:e793::2"]).unwrap_err();
         assert!(ipv6.contains("recoup does not support IPv6"), "{ipv6}");

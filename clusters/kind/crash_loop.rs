@@ -1,5 +1,5 @@
-//! Notices a static pod that exits at every start while a cluster is created. kubeadm would wait four minutes for it,
-//! and then not say why. There is no API yet, so the containers' logs are read on the node.
+//! Detects a crash-looping static pod during cluster creation. kubeadm would wait four minutes for the pod,
+//! and then fail without the cause. The API server is not up yet, so the container logs are read on the node.
 
 use std::time::Duration;
 
@@ -10,13 +10,14 @@ use super::docker::Docker;
 use crate::ClusterError;
 
 const PERIOD: Duration = Duration::from_secs(2);
-/// The second restart comes 10 s after the first: what has not passed by then is no race between the components.
+/// The second restart comes 10 s after the first. A crash that persists until then is not a startup race.
 const RESTARTS: u32 = 2;
-/// A component that waits for another one in vain lives longer, and is not the cause.
+/// A component that runs longer than this probably timed out waiting for another one, and is not the cause.
 const SHORT_LIFE: SignedDuration = SignedDuration::from_secs(5);
 
-/// Prints `== PATH` and the beginning and end of the log of each restarted container that has ended. The links are listed
-/// before the tasks, or a container that starts in between would seem to have ended.
+/// Prints `== PATH` and the head and tail of the log of each restarted container that has exited. The links
+/// are listed before the tasks, because a container that starts in between would otherwise seem to have
+/// exited.
 const SCRIPT: &str = r#"links=$(ls /var/log/containers/*.log 2>/dev/null) || exit 0
 running=$(ctr --namespace k8s.io tasks list --quiet) || exit 0
 for link in $links; do
@@ -26,7 +27,7 @@ for link in $links; do
     echo "== $log" && head -n 200 "$log" && tail -n 1 "$log"
 done"#;
 
-/// Ends when a container on the node keeps exiting, with its own words.
+/// Waits until a container on the node is crash-looping, and returns an error that quotes its log.
 pub async fn watch(docker: &Docker, cluster: &str, node: &str) -> ClusterError {
     loop {
         sleep(PERIOD).await;
@@ -37,7 +38,7 @@ pub async fn watch(docker: &Docker, cluster: &str, node: &str) -> ClusterError {
     }
 }
 
-/// The first container in the output of [`SCRIPT`] that keeps exiting.
+/// Describes the first crash-looping container in the output of [`SCRIPT`].
 fn find(logs: &str, node: &str) -> Option<String> {
     format!("\n{logs}").split("\n== ").find_map(|log| {
         let mut lines = log.lines();
@@ -49,11 +50,11 @@ fn find(logs: &str, node: &str) -> Option<String> {
         let cause = lines.iter().map(|(_, text)| text).find(|text| !is_routine(text)).unwrap_or(last);
         let cause: String = cause.chars().take(400).collect();
         (restarts >= RESTARTS && ended.duration_since(*began) < SHORT_LIFE)
-            .then(|| format!("{container} on {node} exits at every start: {cause}"))
+            .then(|| format!("{container} on {node} crashes at every start: {cause}"))
     })
 }
 
-/// A line as the container runtime logs it: time, stream, a flag and the text.
+/// Parses a line in the CRI log format: timestamp, stream, tag and message.
 fn parse_line(line: &str) -> Option<(Timestamp, &str)> {
     let mut parts = line.splitn(4, ' ');
     Some((parts.next()?.parse().ok()?, parts.nth(2)?))
@@ -82,7 +83,7 @@ mod tests {
         let flag = [(1, "flag provided but not defined: -nope"), (1, "Usage:")];
         let waits =
             log("kube-apiserver", 2, &[(0, "I0101 starting"), (20, "F0101 context deadline exceeded")]);
-        let expected = "etcd on cp1 exits at every start: flag provided but not defined: -nope";
+        let expected = "etcd on cp1 crashes at every start: flag provided but not defined: -nope";
         assert_eq!(find(&(waits.clone() + &log("etcd", 2, &flag)), "cp1").as_deref(), Some(expected));
         assert_eq!(find(&(waits + &log("etcd", 1, &flag)), "cp1"), None, "it may yet start");
         let lines =

@@ -1,7 +1,8 @@
-//! Deadlines on this machine, which wake paused and stopped nodes: nothing on the node itself can do that.
+//! Timers on the host that unpause or start a node at a fault's deadline. A paused or stopped node cannot do
+//! that itself.
 //!
-//! A deadline is a file. The process that waits for its time checks that the file is still there, so removing the file
-//! cancels the deadline, and no process has to be found and killed.
+//! Each deadline has a file and a waiting process, which exits when the file disappears. Removing the file
+//! therefore cancels the deadline, and no process has to be found and killed.
 
 use std::{
     fs, io,
@@ -16,8 +17,9 @@ use recoup_model::action::NodeAction;
 use super::agent;
 use crate::ClusterError;
 
-/// FILE TOKEN DUE NODE AGENT ACTION VERB: unpauses or starts a node at the time DUE, unless its file is gone or belongs
-/// to a later deadline by then, and has the node remove its note of the pending undo.
+/// A script with the arguments `FILE TOKEN DUE NODE AGENT ACTION VERB`. At the time DUE, it unpauses or
+/// starts the node, and clears the node's note of the pending undo. It exits early if FILE is removed or gets
+/// another token.
 const WAKE: &str = r#"
 trap '' HUP INT
 while [ "$(date +%s)" -lt "$3" ]; do
@@ -35,14 +37,15 @@ done
 rm -f -- "$1"
 "#;
 
-/// The folder with the deadlines on this machine.
+/// The directory with the deadline files on this host.
 #[derive(Clone, Debug)]
 pub struct HostDeadlines {
     dir: PathBuf,
 }
 
 impl HostDeadlines {
-    /// The current user's folder, in the cache folder: a runtime folder is removed when the last session ends.
+    /// Uses the current user's cache directory. The runtime directory is unsuitable, because it is removed at
+    /// logout.
     pub fn of_this_user() -> io::Result<HostDeadlines> {
         let variable =
             |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
@@ -51,7 +54,7 @@ impl HostDeadlines {
         Ok(HostDeadlines { dir: cache.ok_or_else(unset)?.join("recoup/deadlines") })
     }
 
-    /// Starts a process that outlives this one and wakes the node after that time with `docker VERB`.
+    /// Starts a detached process that runs `docker VERB NODE` after the given time.
     pub fn set(&self, id: &str, after: Duration, node: &str, verb: &str) -> Result<(), ClusterError> {
         let file = self.dir.join(id);
         let failed = |source| ClusterError::File { path: file.display().to_string(), source };
@@ -70,7 +73,7 @@ impl HostDeadlines {
             .args(["-c", WAKE, "recoup-wake"])
             .arg(&file)
             .args([token.as_str(), &due, node, agent::path()?, &clear, verb])
-            // Signals to this process group must not reach it.
+            // Signals to recoup's process group must not reach the waiting process.
             .process_group(0)
             .stdin(Stdio::null())
             .stdout(Stdio::null())
@@ -82,7 +85,7 @@ impl HostDeadlines {
         })
     }
 
-    /// Cancels a deadline; false if that node has none of this name.
+    /// Cancels a deadline. Returns false if the node has no deadline with this ID.
     pub fn clear(&self, id: &str, node: &str) -> Result<bool, ClusterError> {
         let file = self.dir.join(id);
         if read_node(&file).as_deref() != Some(node) {

@@ -1,4 +1,4 @@
-//! Checks whether this machine can run kind clusters, and suggests a remedy for each problem.
+//! Checks whether this host can run kind clusters, and suggests a fix for each problem.
 
 use std::{fs, path::Path};
 
@@ -17,34 +17,36 @@ use super::{
 };
 use crate::{ClusterError, ClusterRequest, Profile};
 
-/// inotify instances of a node (5 nodes took 104), and of the rest of a machine.
+/// The inotify instances that one node needs (five nodes use 104). `INSTANCES_BESIDE` is for the rest of the
+/// host.
 const INSTANCES_PER_NODE: u64 = 21;
 const INSTANCES_BESIDE: u64 = 64;
-/// Watches are counted per file; kind's own advice is 524288, a stock kernel's least is 8192.
+/// The minimum number of inotify watches. A stock kernel allows at least 8192, and kind recommends 524288:
+/// <https://kind.sigs.k8s.io/docs/user/known-issues/#pod-errors-due-to-too-many-open-files>.
 const WATCHES: u64 = 65_536;
 /// Each probe connection needs a file descriptor; the usual limit is 1024.
 const OPEN_FILES: u64 = 1024;
 /// Memory of an idle node (5 nodes took 1.9 GiB), rounded up.
 const MEMORY_PER_NODE: u64 = 512 << 20;
-/// The same with room for an application, and for the machine's other work.
+/// Memory per node, with headroom for an application and for the host's other processes.
 const MEMORY_PER_WORKING_NODE: u64 = 1536 << 20;
-/// Three nodes at rest use a third of a core.
+/// Three idle nodes use a third of a core.
 const NODES_PER_CORE: u64 = 3;
 /// A stock kernel's limit of inotify instances.
 const DEFAULT_INSTANCES: u64 = 128;
-/// An image, and what five nodes write.
+/// The disk space for one node image and the data of five nodes.
 const DISK: u64 = 5 << 30;
 
-/// One finding.
+/// The result of one check of `recoup doctor`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[expect(missing_docs, reason = "fields whose names say what they are")]
 pub struct Check {
     pub name: String,
     pub ok: bool,
-    /// Without it no kind cluster of that profile can be used; otherwise only some experiments suffer.
+    /// Whether a failure rules out kind clusters of the profile. If false, it affects only some experiments.
     pub required: bool,
     pub found: String,
-    /// What to do; empty if nothing has to be done, or if `found` says it.
+    /// The suggested fix. Empty if the check passed, or if `found` includes the fix.
     pub remedy: String,
 }
 
@@ -69,7 +71,7 @@ impl Check {
     }
 
     fn unknown(name: &str) -> Check {
-        let found = "unknown: Docker runs on another kernel, and there is no node yet on which to check";
+        let found = "unknown: Docker uses a different kernel, and no node exists yet to check it from";
         Check::new(name, found).optional()
     }
 }
@@ -99,7 +101,7 @@ pub async fn doctor(wanted: &ClusterRequest) -> Vec<Check> {
     let found = format!("engine {engine}, API {}", docker.engine.client_version());
     let mut checks = vec![Check::new("docker", found), kind, agent];
     checks.push(match network::check(&docker).await {
-        Ok(()) => Check::new("network", "containers can be reached from here"),
+        Ok(()) => Check::new("network", "containers are reachable from this host"),
         Err(error) => Check::failed("network", &error),
     });
     checks.push(match node_image::choose(&docker, version.as_deref().unwrap_or_default(), wanted).await {
@@ -107,7 +109,7 @@ pub async fn doctor(wanted: &ClusterRequest) -> Vec<Check> {
             Check::new("node image", format!("{} ({})", choice.image, choice.because))
         }
         Ok(choice) => {
-            Check::new("node image", format!("{} is not on this machine; kind will fetch it", choice.image))
+            Check::new("node image", format!("{} is not available locally; kind will pull it", choice.image))
         }
         Err(error) => Check::failed("node image", &error),
     });
@@ -131,7 +133,7 @@ pub async fn resource_warnings(docker: &Docker, profile: &Profile) -> Vec<String
     failed.map(|Check { name, found, remedy, .. }| format!("WARNING: {name}: {found}; {remedy}")).collect()
 }
 
-/// How many clusters of a profile can work at once on Docker's machine; at least one.
+/// Returns how many clusters of a profile the Docker host can run at once, and at least one.
 pub async fn room_for(profile: &Profile) -> usize {
     let Ok(docker) = Docker::connect().await else { return 1 };
     let Ok(info) = docker.info().await else { return 1 };
@@ -154,31 +156,31 @@ fn is_supported(version: &str) -> bool {
 async fn check_load_balancer(docker: &Docker, version: &str) -> Check {
     let name = "load balancer image";
     let Some(image) = load_balancer_image() else {
-        let found = format!("not known for kind {version}; kind will fetch it if need be");
+        let found = format!("unknown for kind {version}; kind will pull it if necessary");
         return Check::new(name, found).optional();
     };
     match docker.has_image(&image).await {
         Ok(true) => Check::new(name, image),
-        Ok(false) => Check::new(name, format!("{image} is not on this machine; kind will try to fetch it"))
+        Ok(false) => Check::new(name, format!("{image} is not available locally; kind will try to pull it"))
             .optional()
             .unless(false, format!("`docker pull {image}`")),
         Err(error) => Check::failed(name, &error),
     }
 }
 
-/// The machine that runs the nodes. It is inspected from a node if there is one, else directly if it is local.
+/// The Docker host. It is inspected from inside a node if one is running, or else directly if it is local.
 struct Machine<'a> {
     docker: &'a Docker,
     info: SystemInfo,
     node: Option<Container>,
-    /// The nodes run on this machine.
+    /// Whether the nodes run on the same kernel as this process.
     here: bool,
 }
 
 /// A kernel feature for filtering or delaying packets.
 struct Ability {
     name: &'static str,
-    /// Tried in a network namespace of its own, which ends with the command.
+    /// A command that tests the feature. It runs in a temporary network namespace.
     trial: &'static str,
     module: &'static str,
     needed_for: &'static str,
@@ -214,7 +216,7 @@ impl<'a> Machine<'a> {
         let containers: Vec<Container> =
             docker.clusters().await.unwrap_or_default().into_values().flatten().collect();
         let node = nodes(&containers).find(|node| node.running && !node.paused).cloned();
-        // A virtual machine's kernel has another release.
+        // If Docker runs in a virtual machine, its kernel release differs from this host's.
         let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
         let here = release.trim() == info.kernel_version.as_deref().unwrap_or_default();
         Machine { docker, info, node, here }
@@ -227,9 +229,11 @@ impl<'a> Machine<'a> {
         let free = free.and_then(|text| read_number(&text, "MemAvailable:")).map(|kib| kib * 1024);
         let memory = self.info.mem_total.and_then(|bytes| u64::try_from(bytes).ok()).unwrap_or_default();
         let total = gib(memory);
-        let found = free.map_or(format!("{total} in all"), |free| format!("{} free of {total}", gib(free)));
-        let remedy =
-            format!("profile {profile} needs about {}: choose a smaller one, or free some", gib(needed));
+        let found = free.map_or(format!("{total} in total"), |free| format!("{} free of {total}", gib(free)));
+        let remedy = format!(
+            "profile {profile} needs about {}: choose a smaller profile, or free up memory",
+            gib(needed)
+        );
         let enough = free.unwrap_or(memory) >= needed;
         let mut checks = vec![Check::new("memory", found).unless(enough, remedy)];
 
@@ -239,7 +243,7 @@ impl<'a> Machine<'a> {
         {
             let name = format!("fs.inotify.{key}");
             let value = self.inotify_limit(key).await;
-            let remedy = "above the limit, kubelets crash although kind reports success";
+            let remedy = "if the limit is reached, kubelets crash although kind reports success";
             checks.push(value.map_or_else(
                 || Check::unknown(&name),
                 |value| {
@@ -254,8 +258,10 @@ impl<'a> Machine<'a> {
             checks.push(Check::new("open files", limit.to_string()).unless(limit >= OPEN_FILES, remedy));
         }
         checks.push(match self.free_disk().await {
-            Some(free) => Check::new("disk", format!("{} free", gib(free)))
-                .unless(free >= DISK, format!("free some: {} are needed (`docker system df`)", gib(DISK))),
+            Some(free) => Check::new("disk", format!("{} free", gib(free))).unless(
+                free >= DISK,
+                format!("free up disk space: a cluster needs {} (see `docker system df`)", gib(DISK)),
+            ),
             None => Check::unknown("disk"),
         });
         checks
@@ -304,7 +310,8 @@ impl<'a> Machine<'a> {
                 None => Check::unknown(name),
             });
         }
-        // Version 2 always has it; version 1 lists it among its controllers: name, hierarchy, groups, enabled.
+        // cgroup v2 always has a freezer. v1 lists it in /proc/cgroups: name, hierarchy, number of cgroups,
+        // enabled.
         if let Ok(controllers) = fs::read_to_string("/proc/cgroups")
             && self.here
         {
@@ -319,7 +326,7 @@ impl<'a> Machine<'a> {
         checks
     }
 
-    /// Whether the feature works, and how that was determined; none if unknown.
+    /// Whether the feature works, and how that was determined. Returns `None` if unknown.
     async fn try_ability(&self, ability: &Ability) -> Option<(bool, String)> {
         let Some(Container { name, .. }) = &self.node else {
             let module = ability.module;
@@ -330,18 +337,18 @@ impl<'a> Machine<'a> {
         };
         let argv = ["unshare", "--net", "sh", "-c", ability.trial];
         Some(match self.docker.exec(name, &argv, Stdin::Closed, EXEC_LIMIT).await {
-            Ok(output) if output.status == 0 => (true, format!("works (tried in {name})")),
+            Ok(output) if output.status == 0 => (true, format!("works (tested on {name})")),
             Ok(output) => {
                 let text = String::from_utf8_lossy(&output.stderr);
                 let first = text.lines().next().unwrap_or("no message").trim();
-                (false, format!("does not work in {name}: {first}"))
+                (false, format!("does not work on {name}: {first}"))
             }
             Err(error) => (false, error.to_string()),
         })
     }
 }
 
-/// Whether that module is loaded, built in, or on disk. None if this cannot be known.
+/// Whether that module is loaded, built in, or on disk. Returns `None` if unknown.
 fn find_module(name: &str) -> Option<bool> {
     if Path::new("/sys/module").join(name).exists() {
         return Some(true);
@@ -367,11 +374,13 @@ async fn check_clusters(docker: &Docker) -> Check {
     // recoup must not delete clusters that it did not create.
     let delete = ours
         .first()
-        .map(|ours| format!(": delete those that are not needed (`{}`)", Remedy::cluster_down(ours)));
-    Check::new("clusters", format!("recoup's: {}; others: {}", list(&ours), list(&others))).optional().unless(
-        ours.len() < 2 && others.is_empty(),
-        format!("each idle cluster uses half a core{}", delete.unwrap_or_default()),
-    )
+        .map(|ours| format!(": delete the clusters that you do not need (`{}`)", Remedy::cluster_down(ours)));
+    Check::new("clusters", format!("created by recoup: {}; others: {}", list(&ours), list(&others)))
+        .optional()
+        .unless(
+            ours.len() < 2 && others.is_empty(),
+            format!("each idle cluster uses half a core{}", delete.unwrap_or_default()),
+        )
 }
 
 /// The first number of the line that begins with `key`; `unlimited` counts as the maximum value.

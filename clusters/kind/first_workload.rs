@@ -1,5 +1,5 @@
-//! The workload of a new cluster, started while its nodes become Ready, so that the first experiment need not wait for
-//! it. That experiment checks everything, and does again what fails here.
+//! Starts the canary pods of a new cluster while its nodes become Ready, to save the first experiment time.
+//! This is best effort: that experiment verifies the setup, and repeats any step that failed here.
 
 use futures::future::try_join_all;
 use recoup_model::{
@@ -25,14 +25,14 @@ use crate::{
     },
 };
 
-/// Does what needs no Ready node: clears restart back-off, loads the image, and starts the probers, which use the
-/// nodes' network. Returns the other objects, to be applied when all nodes are Ready: otherwise all pods would land on
-/// the first Ready worker.
+/// Performs the steps that need no Ready node: clears the restart back-off, loads the image, and starts the
+/// probers, which use `hostNetwork`. Returns the remaining manifests. Apply them once all nodes are Ready, or
+/// all pods would be scheduled on the first Ready worker.
 pub async fn begin(docker: &Docker, cluster: &str) -> Result<(Server, Vec<Manifest>), ClusterError> {
     let containers = docker.containers(cluster).await?;
     let hosts = KindNodes::connect(docker.clone(), cluster).await?;
-    // The API server of a further control plane exits until its etcd member has joined, so its kubelet would delay the
-    // next restart.
+    // On a joining control plane node, the API server crashes until its etcd member has joined. Restart the
+    // kubelet to reset the resulting back-off.
     let restart = NodeAction::UnitRestart { unit: Unit::Kubelet };
     let joined = control_planes(&containers).skip(1);
     let restarts: Vec<_> = joined.map(|node| hosts.act(&node.name, &restart)).collect();

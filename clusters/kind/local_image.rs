@@ -1,5 +1,5 @@
-//! A user's image, copied from this machine into nodes. Its tag stays the same from build to build, so the copy has a
-//! label with the id of the original.
+//! Copies a user's local image to the nodes. The tag often stays the same between builds, so each copy is
+//! labelled with the ID of the original image.
 
 use futures::future::try_join_all;
 
@@ -11,11 +11,11 @@ use crate::ClusterError;
 
 const LABEL: &str = "recoup.dev/id";
 
-/// Copies the image into those of the nodes that do not have it as it is here.
+/// Copies the image to the nodes that lack this build of it.
 pub async fn load(docker: &Docker, nodes: &[&str], image: &str) -> Result<(), ClusterError> {
     let name = full_name(image);
     let id = docker.image_id(&name).await?.ok_or_else(|| ClusterError::Missing {
-        missing: format!("Docker has no image {image} on this machine"),
+        missing: format!("the image {image} does not exist in the local Docker engine"),
         remedy: "build or pull it first".to_owned(),
     })?;
     let filter = format!("name=={name:?},labels.{LABEL:?}=={id:?}");
@@ -35,7 +35,7 @@ pub async fn load(docker: &Docker, nodes: &[&str], image: &str) -> Result<(), Cl
     try_join_all(lacking.iter().map(|node| docker.run(node, &label, Stdin::Closed))).await.map(drop)
 }
 
-/// The name by which containerd knows an image: with its registry and its tag.
+/// Returns the fully qualified name that containerd uses for an image, with registry and tag.
 fn full_name(image: &str) -> String {
     let has_tag = image.rsplit('/').next().is_some_and(|last| last.contains(':'));
     let image = image.trim_start_matches("docker.io/");

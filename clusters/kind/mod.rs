@@ -1,4 +1,4 @@
-//! Real clusters of Docker containers, through the `kind` command and Docker's API.
+//! kind clusters, which recoup manages through the `kind` binary and the Docker API.
 
 mod audit;
 mod balancer_image;

@@ -1,14 +1,15 @@
-//! The names that kind can give a cluster.
+//! Validates the name of a kind cluster.
 
 use recoup_model::cluster::topology::NodeRole;
 
 use super::containers::role_name;
 use crate::{ClusterError, Profile};
 
-/// The length of a DNS label. Each container's name is its host name.
+/// The maximum length of a DNS label. Each container's name is also its hostname.
 const LONGEST: usize = 63;
 
-/// Refuses a name with which kind would fail halfway.
+/// Rejects a name with which kind would fail, possibly after creating some nodes. For the characters, see
+/// `validNameRE` in <https://github.com/kubernetes-sigs/kind/blob/main/pkg/internal/apis/config/validate.go>.
 pub fn check(name: &str, profile: &Profile) -> Result<(), ClusterError> {
     let refuse = |why: String| Err(ClusterError::Name { name: name.to_owned(), why });
     let is_alphanumeric = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
@@ -24,7 +25,7 @@ pub fn check(name: &str, profile: &Profile) -> Result<(), ClusterError> {
     let longest = LONGEST - suffix.len() - 1;
     if name.len() > longest {
         return refuse(format!(
-            "it has {} characters; use at most {longest}, because kind appends `-{suffix}` for a host name",
+            "it has {} characters; use at most {longest}, because kind appends `-{suffix}` to form a hostname",
             name.len()
         ));
     }

@@ -1,5 +1,6 @@
-//! Whether this process reaches the nodes' addresses. If Docker runs in a virtual machine (Docker Desktop, Rancher
-//! Desktop, Colima) or without root, only containers reach them, so recoup must run in a container.
+//! Checks whether this process can reach the nodes' IP addresses. With rootless Docker, or Docker in a
+//! virtual machine (Docker Desktop, Rancher Desktop, Colima), only containers can, so recoup must run in a
+//! container.
 
 use std::{
     collections::BTreeSet,
@@ -19,7 +20,7 @@ use super::{
 };
 use crate::ClusterError;
 
-/// For a connection to the engine's machine, which answers or refuses at once.
+/// Time limit for a connection to the Docker host, which normally succeeds or fails immediately.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
 
 struct OwnContainer {
@@ -27,8 +28,8 @@ struct OwnContainer {
     networks: BTreeSet<String>,
 }
 
-/// Finds the container in which this process runs; none if there is none, if it belongs to another engine, or if it has the
-/// network of the engine's machine.
+/// Finds the container in which this process runs. Returns `None` outside a container, and for a container
+/// that belongs to another engine or uses host networking.
 async fn own_container(docker: &Docker) -> Result<Option<OwnContainer>, ClusterError> {
     let mounts = fs::read_to_string("/proc/self/mountinfo").unwrap_or_default();
     let Some(id) = container_id(&mounts) else { return Ok(None) };
@@ -43,7 +44,8 @@ async fn own_container(docker: &Docker) -> Result<Option<OwnContainer>, ClusterE
     Ok((!networks.contains("host")).then_some(OwnContainer { id, networks }))
 }
 
-/// Connects the container in which this process runs to the nodes' network; false if it needs none.
+/// Connects recoup's own container to the nodes' network. Returns false if [`own_container`] finds no
+/// container.
 pub async fn join(docker: &Docker) -> Result<bool, ClusterError> {
     let Some(OwnContainer { id, networks }) = own_container(docker).await? else { return Ok(false) };
     let nodes = network_name();
@@ -58,7 +60,7 @@ pub async fn join(docker: &Docker) -> Result<bool, ClusterError> {
 /// Checks whether this process can reach the addresses of containers, before any is created.
 ///
 /// # Errors
-/// [`ClusterError::Missing`] if it cannot.
+/// Returns [`ClusterError::Missing`] if containers are unreachable.
 pub async fn check(docker: &Docker) -> Result<(), ClusterError> {
     let reaches = async {
         match reaches_container(docker).await {
@@ -71,14 +73,14 @@ pub async fn check(docker: &Docker) -> Result<(), ClusterError> {
     }
     Err(ClusterError::Missing {
         missing:
-            "containers cannot be reached from here: Docker runs in a virtual machine or without root, or a \
-                  firewall or VPN drops the packets"
+            "containers are not reachable from this host: Docker is rootless or runs in a virtual machine, \
+             or a firewall or VPN drops the packets"
                 .to_owned(),
         remedy: format!("run recoup in a container: `{}`", Remedy::Run(RunOn::InContainer)),
     })
 }
 
-/// Whether a container in the nodes' network answers; none if there is none.
+/// Whether a container in the nodes' network is reachable. Returns `None` if the network has no container.
 async fn reaches_container(docker: &Docker) -> Option<bool> {
     let network = docker.engine.inspect_network(&network_name(), None).await.ok()?;
     let mut addresses = network.containers?.into_values().filter_map(|one| one.ipv4_address);
@@ -86,7 +88,7 @@ async fn reaches_container(docker: &Docker) -> Option<bool> {
     Some(answers(address).await)
 }
 
-/// Whether there is an answer from this address, which may be a refusal.
+/// Whether this address responds to a TCP connection attempt. "Connection refused" counts as a response.
 async fn answers(address: IpAddr) -> bool {
     match timeout(CONNECT_LIMIT, TcpStream::connect((address, 1))).await {
         Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,
@@ -94,13 +96,14 @@ async fn answers(address: IpAddr) -> bool {
     }
 }
 
-/// Whether the gateway of Docker's default network is this machine or is reachable. True if there is no such network.
+/// Whether the gateway of Docker's default network is this host or is reachable. True if there is no such
+/// network.
 async fn reaches_gateway(docker: &Docker) -> bool {
     let network = docker.engine.inspect_network("bridge", None).await.ok();
     let settings = network.and_then(|network| network.ipam?.config).unwrap_or_default();
     let gateway = settings.into_iter().find_map(|one| one.gateway?.parse::<IpAddr>().ok());
     let Some(gateway) = gateway else { return true };
-    // Only an address of this machine can be bound. Another engine on this machine may have the same one.
+    // Only a local address can be bound. However, the address may belong to another engine on this host.
     if TcpListener::bind((gateway, 0)).is_ok() {
         let info = docker.info().await.unwrap_or_default();
         let is_rootless = info.security_options.iter().flatten().any(|option| option == "name=rootless");
@@ -109,8 +112,8 @@ async fn reaches_gateway(docker: &Docker) -> bool {
     answers(gateway).await
 }
 
-/// The ID of the container that has these mounts: Docker keeps its `/etc/hosts` in a folder of that name. The engine's
-/// host also has mounts from these folders, but not at `/etc/hosts`.
+/// Extracts the container ID from /proc/self/mountinfo. Docker mounts `/etc/hosts` from a directory named
+/// after the ID. The Docker host also has mounts from these directories, but not at `/etc/hosts`.
 fn container_id(mounts: &str) -> Option<&str> {
     let source = mounts.lines().find_map(|line| {
         let mut fields = line.split(' ').skip(3);
@@ -131,8 +134,8 @@ mod tests {
     use super::*;
     use crate::kind::example::engine;
 
-    /// What `recoup doctor` says of a Docker engine with this information and these containers, whose gateway is an address of
-    /// this machine.
+    /// Runs the check against a mock engine with this system information, these containers and a local
+    /// gateway.
     async fn check_reach(info: Value, containers: Value) -> Result<(), String> {
         let (mock, docker) = engine().await;
         let bridge = json!({ "IPAM": { "Config": [{ "Gateway": "127.0.0.1" }] } });
@@ -140,7 +143,7 @@ mod tests {
             ("/networks/bridge$", 200_u16, bridge),
             ("/networks/kind$", 200, json!({ "Containers": containers })),
             ("/info$", 200, info),
-            // This test's own container, if it runs in one, is another engine's.
+            // If this test runs in a container, that container belongs to another engine.
             ("/containers/.+/json$", 404, json!({ "message": "no such container" })),
         ] {
             let answer = ResponseTemplate::new(status).set_body_json(body);
@@ -153,7 +156,7 @@ mod tests {
     async fn an_engine_with_unreachable_containers_is_reported_with_a_remedy() {
         let debian = || json!({ "OperatingSystem": "Debian GNU/Linux 12" });
         assert_eq!(check_reach(debian(), json!({})).await, Ok(()));
-        // No host answers or refuses at a multicast address.
+        // A TCP connection to a multicast address never gets a response.
         let hidden = json!({ "a": { "IPv4Address": "224.0.0.1/24" } });
         let said = check_reach(debian(), hidden).await.unwrap_err();
         assert!(said.contains("a firewall or VPN drops the packets"), "{said}");
@@ -161,7 +164,7 @@ mod tests {
             [json!({ "OperatingSystem": "Docker Desktop" }), json!({ "SecurityOptions": ["name=rootless"] })]
         {
             let said = check_reach(info, json!({})).await.unwrap_err();
-            assert!(said.starts_with("containers cannot be reached from here"), "{said}");
+            assert!(said.starts_with("containers are not reachable from this host"), "{said}");
             assert!(said.contains("run recoup in a container"), "{said}");
         }
     }
@@ -173,7 +176,7 @@ mod tests {
             format!("640 632 254:1 /var/lib/docker/containers/{id}/{target} rw - ext4 /dev/root rw\n")
         };
         assert_eq!(container_id(&mount("hosts /etc/hosts")), Some(&*id));
-        // On the engine's machine.
+        // The mounts as the Docker host sees them.
         let shared = format!("mounts/shm /var/lib/docker/containers/{id}/mounts/shm");
         assert_eq!(container_id(&mount(&shared)), None);
         assert_eq!(container_id("22 28 0:21 / /proc rw,relatime - proc proc rw\n"), None);

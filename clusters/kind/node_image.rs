@@ -22,33 +22,33 @@ const IMAGE_VARIABLE: &str = "KIND_NODE_IMAGE";
 /// clusters/versions.yaml, without the kind release that `scripts/setup` downloads.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 pub struct Versions {
-    /// The version that is recommended to a machine without any node image.
+    /// The version that recoup recommends if the host has no node image.
     pub default: String,
-    /// All, oldest first.
+    /// All supported versions, oldest first.
     pub versions: Vec<Version>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Version {
-    /// As in `1.33`.
+    /// The minor version, for example `1.33`.
     pub kubernetes: String,
     /// The node image's name and tag.
     pub image: String,
     pub digest: String,
-    /// The kind release that it belongs to, as in `v0.33.0`.
+    /// The kind release that the image was built for, for example `v0.33.0`.
     pub kind: String,
 }
 
 impl Version {
-    /// Tag and digest: the image that kind promises.
+    /// Returns the image reference with tag and digest. A tag alone may be rebuilt for another kind release.
     pub fn pinned(&self) -> String {
         format!("{}@{}", self.image, self.digest)
     }
 }
 
 impl Versions {
-    /// The list that was compiled in.
+    /// Parses the embedded version list.
     pub fn load() -> Result<Versions, ClusterError> {
         yaml::parse("clusters/versions.yaml", VERSIONS).map_err(|error| ClusterError::Missing {
             missing: error.to_string(),
@@ -56,15 +56,15 @@ impl Versions {
         })
     }
 
-    /// The version of that name, written `1.33` or `v1.33`.
+    /// Looks up a version, written as `1.33` or `v1.33`.
     pub fn named(&self, name: &str) -> Result<&Version, ClusterError> {
         let wanted = name.strip_prefix('v').unwrap_or(name);
         self.versions.iter().find(|version| version.kubernetes == wanted).ok_or_else(|| {
             let known: Vec<&str> = self.versions.iter().map(|version| version.kubernetes.as_str()).collect();
             ClusterError::Missing {
-                missing: format!("there is no Kubernetes version {name:?} in clusters/versions.yaml"),
+                missing: format!("recoup has no default node image for Kubernetes version {name:?}"),
                 remedy: format!(
-                    "choose one of {}, or name a node image: `{}`",
+                    "choose one of {}, or specify a node image: `{}`",
                     known.join(", "),
                     Remedy::Run(RunOn::Image("IMAGE".to_owned()))
                 ),
@@ -76,20 +76,26 @@ impl Versions {
 /// A node image, and why it was chosen.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SelectedImage {
-    /// Its name, as `kind create cluster --image` takes it.
+    /// The image reference, as `kind create cluster --image` accepts it.
     pub image: String,
     /// The reason for the choice, as shown to the user, such as `--image`.
     pub because: String,
-    /// The image is on this machine. If not, the user named it, and kind may pull it.
+    /// Whether the image is available locally. If not, the user specified it, and kind may pull it.
     pub local: bool,
 }
 
-/// Chooses the node image of a new cluster: `--image`, else `--kubernetes`, else that of a kind configuration that has
-/// one for every node, else `KIND_NODE_IMAGE`, else the newest of versions.yaml that is on this machine and that this
-/// version of `kind` can create. Only an image that the user named by option or file may be fetched from a registry.
+/// Chooses the node image of a new cluster. The first of these sources applies:
+///
+/// 1. `--image`, then `--kubernetes`.
+/// 2. The kind configuration, if it has an image for every node.
+/// 3. `KIND_NODE_IMAGE`.
+/// 4. The newest local image from versions.yaml that this version of `kind` supports.
+///
+/// Only images from the first two sources may be pulled from a registry.
 ///
 /// # Errors
-/// [`ClusterError::Missing`] if there is none, or none of that version, or if it needs a newer kind.
+/// Returns [`ClusterError::Missing`] if there is no image, the version is unknown, or the image needs a newer
+/// kind.
 pub async fn choose(
     docker: &Docker,
     kind: &str,
@@ -100,7 +106,7 @@ pub async fn choose(
         (Some(choice), _) => choice,
         (None, Some([image, ..])) => {
             let local = docker.has_image(image).await?;
-            let because = "the configuration's".to_owned();
+            let because = "from the kind configuration".to_owned();
             SelectedImage { image: (*image).to_owned(), because, local }
         }
         (None, _) => find_default(docker, kind).await?,
@@ -109,7 +115,8 @@ pub async fn choose(
     Ok(choice)
 }
 
-/// The image that the kind configuration gives each node, unless an option replaces them all, as kind's `--image` does.
+/// Returns each node's image from the kind configuration. `--image` and `--kubernetes` override all of them,
+/// as kind's own `--image` does.
 pub fn configured(wanted: &ClusterRequest) -> Vec<Option<&str>> {
     let is_named = wanted.image.is_some() || wanted.version.is_some();
     match wanted.profile.kind_config.as_ref().filter(|_| !is_named) {
@@ -121,13 +128,13 @@ pub fn configured(wanted: &ClusterRequest) -> Vec<Option<&str>> {
 }
 
 impl SelectedImage {
-    /// The image of each node: its own, or this one.
+    /// Returns the image of each node: the one from the kind configuration, or else the selected image.
     pub fn of_nodes(&self, wanted: &ClusterRequest) -> Vec<String> {
         configured(wanted).into_iter().map(|own| own.unwrap_or(&self.image).to_owned()).collect()
     }
 }
 
-/// The image that `--image` or `--kubernetes` names, if one of them is given.
+/// Returns the image that `--image` or `--kubernetes` selects, if either is given.
 ///
 /// # Errors
 /// [`ClusterError::Missing`] if versions.yaml does not have that version.
@@ -149,14 +156,14 @@ pub async fn find_named(
     }))
 }
 
-/// The image for users who named none by option.
+/// Chooses the image if neither an option nor the kind configuration specifies one.
 async fn find_default(docker: &Docker, kind: &str) -> Result<SelectedImage, ClusterError> {
     if let Some(image) = std::env::var(IMAGE_VARIABLE).ok().filter(|image| !image.is_empty()) {
         if docker.has_image(&image).await? {
             return Ok(SelectedImage { image, because: IMAGE_VARIABLE.to_owned(), local: true });
         }
         return Err(ClusterError::Missing {
-            missing: format!("node image {image} ({IMAGE_VARIABLE}) is not on this machine"),
+            missing: format!("node image {image} ({IMAGE_VARIABLE}) is not available locally"),
             remedy: format!("`docker pull {image}`, or correct {IMAGE_VARIABLE}"),
         });
     }
@@ -168,8 +175,7 @@ async fn find_default(docker: &Docker, kind: &str) -> Result<SelectedImage, Clus
                 too_new = too_new.or(Some(error));
                 continue;
             }
-            let because =
-                format!("the newest of versions.yaml on this machine, Kubernetes {}", version.kubernetes);
+            let because = format!("the newest supported local image, Kubernetes {}", version.kubernetes);
             return Ok(SelectedImage { image, because, local: true });
         }
     }
@@ -178,7 +184,7 @@ async fn find_default(docker: &Docker, kind: &str) -> Result<SelectedImage, Clus
     }
     let default = versions.named(&versions.default)?;
     let mut remedy = format!(
-        "`docker pull {}` (with kind {} or newer), let kind fetch it (`{}`), or name one (`{}`)",
+        "run `docker pull {}` (needs kind {} or newer), let kind pull it (`{}`), or specify an image with `{}`",
         default.pinned(),
         default.kind,
         Remedy::Run(RunOn::Kubernetes(default.kubernetes.clone())),
@@ -186,16 +192,17 @@ async fn find_default(docker: &Docker, kind: &str) -> Result<SelectedImage, Clus
     );
     let others = docker.node_images().await?;
     if !others.is_empty() {
-        remedy.push_str(&format!(" or {IMAGE_VARIABLE} (here: {})", others.join(", ")));
+        remedy.push_str(&format!(" or {IMAGE_VARIABLE} (local images: {})", others.join(", ")));
     }
     Err(ClusterError::Missing {
-        missing: "no node image of clusters/versions.yaml is on this machine".to_owned(),
+        missing: "no node image of a supported Kubernetes version is available locally".to_owned(),
         remedy,
     })
 }
 
-/// Refuses a version of kind that cannot create a cluster from this image. The kubeadm of Kubernetes 1.36 and newer
-/// needs a configuration that kind writes since 0.32. An image whose tag is no version is accepted.
+/// Rejects a kind version that cannot create a cluster from this image. Kubernetes 1.36 and newer need a
+/// kubeadm configuration that only kind 0.32 and newer write. An image whose tag is not a version is always
+/// accepted.
 fn check_kind(kind: &str, image: &str) -> Result<(), ClusterError> {
     let name = image.split('@').next().unwrap_or_default();
     let minor = name.rsplit_once(":v").map_or(0, |(_, version)| parse_minor(version));
@@ -208,7 +215,7 @@ fn check_kind(kind: &str, image: &str) -> Result<(), ClusterError> {
     })
 }
 
-/// The version's image on this machine: by digest, or by tag alone if it was loaded from an archive.
+/// Finds the version's image locally: by digest, or by tag alone if it was loaded from an archive.
 pub async fn find_local(docker: &Docker, version: &Version) -> Result<Option<String>, ClusterError> {
     for name in [version.pinned(), version.image.clone()] {
         if docker.has_image(&name).await? {

@@ -1,4 +1,4 @@
-//! Actions on the nodes of a kind cluster, through Docker alone: they work with every API server down.
+//! Actions on the nodes of a kind cluster. They use only Docker, so they work while all API servers are down.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -19,10 +19,11 @@ use super::{
 };
 use crate::{ClusterError, Nodes};
 
-/// An uptime is read in hundredths of a second.
+/// The resolution of /proc/uptime.
 const UPTIME_RESOLUTION: Duration = Duration::from_millis(10);
-/// Makes Envoy connect anew for each health check: on a keep-alive connection, it does not notice that a server refuses new
-/// ones. `sed -i` renames the file into place, upon which Envoy reads it.
+/// Makes Envoy open a new connection for each health check. On a keep-alive connection, Envoy does not notice
+/// that a server rejects new connections. `sed -i` replaces the file by renaming, which makes Envoy reload
+/// it.
 const FRESH_CHECKS: &str = r"grep -q reuse_connection cds.yaml || sed -i 's/^\( *\)http_health_check:/\1reuse_connection: false\n&/' cds.yaml";
 
 /// The nodes of one kind cluster. Cheap to clone.
@@ -35,7 +36,7 @@ pub struct KindNodes {
 }
 
 impl KindNodes {
-    /// The nodes that the cluster has now.
+    /// Looks up the cluster's current nodes.
     pub async fn connect(docker: Docker, cluster: &str) -> Result<KindNodes, ClusterError> {
         let containers = docker.containers(cluster).await?;
         let names: BTreeSet<String> = nodes(&containers).map(|node| node.name.clone()).collect();
@@ -47,7 +48,7 @@ impl KindNodes {
         Ok(KindNodes { docker, names, envoy })
     }
 
-    /// The capabilities common to all nodes. Each node tests its own without side effects.
+    /// Returns the capabilities that all nodes share. Each node's agent detects them without side effects.
     pub async fn capabilities(&self) -> Result<Vec<Capability>, ClusterError> {
         let asked = self.names.iter().map(|node| self.docker.ask_agent(EXEC_LIMIT, node, &["capabilities"]));
         let found: Vec<Vec<Capability>> = try_join_all(asked).await?;
@@ -63,7 +64,7 @@ impl KindNodes {
         Ok(common)
     }
 
-    /// Has the node's agent carry out an action.
+    /// Performs an action through the node's agent.
     async fn ask_agent(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
         let json = serde_json::to_string(action).map_err(failed(action.name()))?;
         let limit = action.time_limit().unwrap_or(EXEC_LIMIT);
@@ -73,7 +74,8 @@ impl KindNodes {
         Ok(answer.report)
     }
 
-    /// The node's snapshot plus the deadlines on this machine. For a node that cannot answer, Docker's state is used.
+    /// Returns the node's snapshot, plus its deadlines on the host. For a paused or stopped node, reports the
+    /// container's state instead of the snapshot.
     async fn snapshot(&self, node: &str) -> Result<ActionReport, ClusterError> {
         let state = self.docker.state(node).await?;
         let mut report = match state {
@@ -87,14 +89,14 @@ impl KindNodes {
         };
         // Without the deadline folder there are no deadlines.
         let deadlines = HostDeadlines::of_this_user().map(|host| host.of_node(node)).unwrap_or_default();
-        let deadlines = deadlines.iter().map(|id| format!("deadline on the harness's machine: {id}"));
+        let deadlines = deadlines.iter().map(|id| format!("deadline on recoup's host: {id}"));
         report.snapshot.extend(deadlines);
         report.snapshot.sort();
         Ok(report)
     }
 
-    /// Sets a deadline for a node that will be paused or off by then: `docker VERB` on this machine wakes it, and the
-    /// node only notes the pending undo.
+    /// Sets a deadline for a node that will be paused or stopped by then. A process on the host runs `docker
+    /// VERB` at the deadline, and the node only records the pending undo.
     async fn set_host_deadline(
         &self,
         node: &str,
@@ -104,20 +106,19 @@ impl KindNodes {
         action: &NodeAction,
     ) -> Result<ActionReport, ClusterError> {
         let report = self.ask_agent(node, action).await?;
-        let no_folder =
-            |source| ClusterError::File { path: "the cache folder of this user".to_owned(), source };
+        let no_folder = |source| ClusterError::File { path: "the user's cache directory".to_owned(), source };
         HostDeadlines::of_this_user().map_err(no_folder)?.set(id, after.0, node, verb)?;
-        Ok(ActionReport { how: Some("process on the machine of the harness".to_owned()), ..report })
+        Ok(ActionReport { how: Some("process on recoup's host".to_owned()), ..report })
     }
 
-    /// Cancels a deadline, wherever it is.
+    /// Cancels a deadline, both on the host and on the node.
     async fn clear_deadline(
         &self,
         node: &str,
         id: &str,
         action: &NodeAction,
     ) -> Result<ActionReport, ClusterError> {
-        // Without the deadline folder there is no deadline on this machine.
+        // Without the deadline directory, there is no deadline on the host.
         let on_host = HostDeadlines::of_this_user().map_or(Ok(false), |host| host.clear(id, node))?;
         // A node that is paused or off keeps its note until it runs again.
         let state = self.docker.state(node).await?;
@@ -134,18 +135,19 @@ fn report_state(state: ContainerRun) -> ActionReport {
     ActionReport { paused: state.paused, stopped: !state.running, ..ActionReport::default() }
 }
 
-/// This machine's uptime; none on systems without /proc.
+/// Returns the host's uptime, or `None` on systems without /proc.
 fn uptime() -> Option<Duration> {
     let text = std::fs::read_to_string("/proc/uptime").ok()?;
     let seconds: f64 = text.split_whitespace().next()?.parse().ok()?;
     Duration::try_from_secs_f64(seconds).ok()
 }
 
-/// Converts the times of a wait on the node, which count from its beginning and its end, to times from when it was
-/// `asked` for and until it was `answered`, both by this machine's uptime.
+/// Adjusts the times in a wait's report for the round trip to the node. The agent measures from the start and
+/// to the end of the wait. The caller needs times relative to its request and the response, whose host
+/// uptimes are the other two arguments.
 ///
-/// If the node has the same uptime, because it is a container on this machine, the time in between is known and added.
-/// Otherwise the times still hold as bounds: the wait began after it was asked for and ended before its answer came.
+/// If the node is a container on this host, it shares the uptime, so the difference is known and added.
+/// Otherwise the times remain valid as bounds, because the wait lies between request and response.
 fn widen(answer: &mut Answer, asked: Option<Duration>, answered: Option<Duration>) {
     let began = answer.began.0;
     let ended = answer.ended.0;
@@ -189,7 +191,7 @@ impl Nodes for KindNodes {
                 Ok(ActionReport { changed: true, ..ActionReport::default() })
             }
             NodeAction::Maintain { task: Task::CloseApi } => {
-                // It needs no undo, because an upgraded cluster is never used again.
+                // This change needs no undo, because an upgraded cluster is never reused.
                 if let Some(envoy) = &self.envoy {
                     self.docker.shell(envoy, &format!("cd /home/envoy/ || exit; {FRESH_CHECKS}")).await?;
                 }
@@ -212,7 +214,8 @@ mod tests {
 
     #[test]
     fn times_of_the_same_uptime_are_compared_directly_and_others_stay_bounds() {
-        // It began after 10.10 s, missed the process 400 ms later, saw it 30 ms after that, and ended 10 ms later.
+        // The wait began at 10.10 s, missed the process 400 ms later, saw it after another 30 ms, and
+        // returned 10 ms later.
         let widened = |asked: Option<u64>, answered: Option<u64>, seen| {
             let waited = WaitReport { missed_after: Some(Span::millis(400)), seen_before: seen };
             let mut answer = Answer {
@@ -226,11 +229,11 @@ mod tests {
         };
         let seen = Some(Span::millis(10));
         assert_eq!(widened(Some(10_000), Some(10_600), seen), (Span::millis(490), Some(Span::millis(60))));
-        // Another machine's uptime, and none.
+        // The uptime of another host, and no uptime.
         for (asked, answered) in [(Some(5_000), Some(5_600)), (None, None)] {
             assert_eq!(widened(asked, answered, seen), (Span::millis(400), seen));
         }
-        assert_eq!(widened(Some(10_000), Some(10_600), None).1, None, "it did not come");
+        assert_eq!(widened(Some(10_000), Some(10_600), None).1, None, "the process never appeared");
     }
 
     #[test]

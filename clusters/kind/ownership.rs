@@ -15,20 +15,20 @@ use super::{
 };
 use crate::{ClusterError, NotedUndo, Profile, kubernetes::settings::certificates::first_address};
 
-/// The certificate that kubeadm creates for a control plane's etcd member.
+/// The certificate that kubeadm creates for the etcd member on a control plane node.
 const PEER_CERTIFICATE: &str = "/etc/kubernetes/pki/etcd/peer.crt";
 
-/// The file in every node of a cluster that recoup created.
+/// The marker file on every node of a cluster that recoup created.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ClusterOwner {
     pub profile: String,
-    /// The digest of the user's kind configuration; none for a built-in profile.
+    /// The digest of the user's kind configuration, or `None` for a built-in profile.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind_config: Option<String>,
     /// recoup's version.
     pub recoup: String,
-    /// All nodes were Ready once. If not, the creation was interrupted.
+    /// Whether all nodes became Ready. If false, the creation is in progress or was interrupted.
     pub complete: bool,
     /// Each node's address when the file was written. Empty if an older recoup wrote it.
     #[serde(default)]
@@ -51,7 +51,7 @@ impl ClusterOwner {
         ClusterOwner { kind_config, ..ClusterOwner::new(&profile.name, complete, containers) }
     }
 
-    /// What the cluster was created from, if that is not this profile.
+    /// Describes what the cluster was created from, if that differs from `profile`.
     pub fn other_origin(&self, profile: &Profile) -> Option<String> {
         let was = &self.profile;
         let is = &profile.name;
@@ -59,26 +59,26 @@ impl ClusterOwner {
             (None, None) if was == is => None,
             (Some(digest), Some(config)) if *digest == config.digest() => None,
             (Some(_), Some(_)) if was == is => {
-                Some(format!("{was} when that had other content or other added nodes"))
+                Some(format!("{was} with different content or a different number of added nodes"))
             }
             _ => Some(format!("profile {was}")),
         }
     }
 
     pub async fn write(&self, docker: &Docker, containers: &[Container]) -> Result<(), ClusterError> {
-        let text = serde_json::to_vec(self).map_err(failed("write the owner"))?;
+        let text = serde_json::to_vec(self).map_err(failed("write the ownership marker"))?;
         let writes = nodes(containers).map(|node| docker.write_file(&node.name, OWNED, &text));
         try_join_all(writes).await.map(drop)
     }
 
-    /// The file of the first node that has one.
+    /// Reads the marker file from the first node that has one.
     pub async fn read(
         docker: &Docker,
         containers: &[Container],
     ) -> Result<Option<ClusterOwner>, ClusterError> {
         for node in nodes(containers) {
             for (_, text) in docker.copy_files(&node.name, OWNED).await? {
-                // An unparsable file was not written by recoup: this is somebody else's cluster.
+                // An unparsable file was not written by recoup, so recoup does not own this cluster.
                 if let Ok(owner) = serde_json::from_slice(&text) {
                     return Ok(Some(owner));
                 }
@@ -88,8 +88,10 @@ impl ClusterOwner {
     }
 }
 
-/// The addresses that control planes had when somebody else's cluster was created: kubeadm has put them into the
-/// certificates of etcd's members, and kind changes only the manifests when a node gets another one.
+/// Reads the original addresses of the control plane nodes of an adopted cluster from etcd's peer
+/// certificates. When a node's address changes, kind updates the static pod manifests but not these
+/// certificates:
+/// <https://github.com/kubernetes-sigs/kind/blob/main/images/base/files/usr/local/bin/entrypoint>.
 pub async fn certified_addresses(
     docker: &Docker,
     containers: &[Container],
@@ -103,9 +105,9 @@ pub async fn certified_addresses(
     Ok(addresses)
 }
 
-/// Describes the running nodes whose address has changed since the cluster was created. Docker assigns addresses in the
-/// order in which containers start, so a Docker restart may swap them; a control plane's certificates and etcd's peers
-/// still name the old ones.
+/// Describes the running nodes whose address changed since the cluster was created. Docker assigns addresses
+/// in the order in which containers start, so a Docker restart may swap them. Certificates and etcd's peer
+/// URLs then still contain the old addresses.
 pub fn describe_moved_nodes(created: &BTreeMap<String, IpAddr>, containers: &[Container]) -> Option<String> {
     let moved = nodes(containers).filter(|node| node.running).filter_map(|node| {
         let old = created.get(&node.name).filter(|old| !node.has_address(**old))?;
@@ -115,17 +117,17 @@ pub fn describe_moved_nodes(created: &BTreeMap<String, IpAddr>, containers: &[Co
     (!moved.is_empty()).then(|| moved.join(", "))
 }
 
-/// Why a procedure has left the cluster in doubt, if one has.
+/// Returns the reason why the cluster is dirty, if a maintenance procedure marked it as unsafe to reuse.
 pub async fn doubt(docker: &Docker, containers: &[Container]) -> Result<Option<String>, ClusterError> {
     for node in control_planes(containers) {
         if let Some((_, why)) = docker.copy_files(&node.name, DOUBT).await?.pop() {
-            return Ok(Some(format!("is in doubt: {}", String::from_utf8_lossy(&why))));
+            return Ok(Some(format!("is marked as dirty: {}", String::from_utf8_lossy(&why))));
         }
     }
     Ok(None)
 }
 
-/// Whether every node of a cluster of recoup's was Ready once.
+/// Whether recoup created the cluster and saw all its nodes become Ready.
 pub async fn is_complete(docker: &Docker, containers: &[Container]) -> Result<bool, ClusterError> {
     Ok(ClusterOwner::read(docker, containers).await?.is_some_and(|owner| owner.complete))
 }
@@ -139,7 +141,8 @@ pub async fn keep(docker: &Docker, cluster: &str) -> Result<(), ClusterError> {
     }
 }
 
-/// The owner record that marks the cluster as complete; none if it already is, or if recoup did not create it.
+/// Returns the marker that declares the cluster complete. Returns `None` if the cluster is already complete,
+/// or if recoup did not create it.
 fn complete_owner(found: Option<ClusterOwner>, containers: &[Container]) -> Option<ClusterOwner> {
     token(containers)?;
     let owner = found.unwrap_or_else(|| ClusterOwner::new("", false, containers));
@@ -194,7 +197,7 @@ mod tests {
         assert_eq!(owner.other_origin(&file("./b.yaml", "featureGates: {A: true}")), None);
         assert_eq!(
             owner.other_origin(&file("./a.yaml", "")).unwrap(),
-            "./a.yaml when that had other content or other added nodes"
+            "./a.yaml with different content or a different number of added nodes"
         );
         let single = Profile::load("single").unwrap();
         assert_eq!(owner.other_origin(&single).unwrap(), "profile ./a.yaml");
@@ -205,7 +208,7 @@ mod tests {
         assert!(released.other_origin(&file("./a.yaml", "")).is_some());
     }
 
-    /// Regression: `recoup heal` deleted an adopted cluster.
+    /// Otherwise `recoup heal` would delete the adopted cluster.
     #[test]
     fn an_adopted_cluster_whose_creation_was_interrupted_counts_as_complete() {
         let node = Container::example("a", Some(NodeRole::ControlPlane), [172, 18, 0, 2]);

@@ -1,4 +1,4 @@
-//! CPU usage of the machine that a cluster's nodes run on, as far as it is visible from here.
+//! Measures the CPU usage of the host that runs a cluster's nodes, if this process runs on the same kernel.
 
 use std::{fs, path::Path};
 
@@ -23,7 +23,7 @@ pub struct ProcessorMeter {
 }
 
 impl ProcessorMeter {
-    /// None if the nodes run under another kernel than this process, whose counters say nothing about them.
+    /// Returns `None` if the nodes run on another kernel, because the local counters would not include them.
     pub async fn new(docker: &Docker, containers: &[Container]) -> Option<ProcessorMeter> {
         let there = docker.read_file(&containers.first()?.name, BOOT_ID).await.ok()?;
         if fs::read(BOOT_ID).ok()? != there {
@@ -34,7 +34,7 @@ impl ProcessorMeter {
         Some(ProcessorMeter { containers, runtime: RuntimeMeter::new(ids) })
     }
 
-    /// All counters now, without recoup's own. None if the kernel's cannot be read.
+    /// Reads all counters except recoup's own usage. Returns `None` if /proc/stat cannot be read.
     pub async fn read(&self, docker: &Docker) -> Result<Option<Processors>, ClusterError> {
         let Some(total) = total() else { return Ok(None) };
         let used = try_join_all(self.containers.iter().map(|name| docker.read_processor_ms(name))).await?;
@@ -44,21 +44,22 @@ impl ProcessorMeter {
 }
 
 impl Docker {
-    /// Processor time of a container's processes since it was started, in milliseconds.
+    /// Reads the CPU time that a container has used since it started, in milliseconds.
     async fn read_processor_ms(&self, container: &str) -> Result<u64, ClusterError> {
         let once = StatsOptionsBuilder::default().stream(false).one_shot(true).build();
         let mut answers = std::pin::pin!(self.engine.stats(container, Some(once)));
         let answer =
-            answers.next().await.transpose().map_err(failed(format!("read what {container} uses")))?;
+            answers.next().await.transpose().map_err(failed(format!("read the CPU usage of {container}")))?;
         let nanos = answer.and_then(|answer| answer.cpu_stats?.cpu_usage?.total_usage);
         nanos.map(|nanos| nanos / 1_000_000).ok_or_else(|| ClusterError::Missing {
-            missing: format!("{container}'s processor time in Docker's statistics"),
+            missing: format!("Docker reported no CPU usage for {container}"),
             remedy: "see `docker stats`".into(),
         })
     }
 }
 
-/// This machine's counters, the cluster's and recoup's own shares left at 0; none on systems without /proc/stat.
+/// Reads the host's CPU counters, with the shares of the cluster and of recoup set to 0. Returns `None` on
+/// systems without /proc/stat.
 pub fn total() -> Option<Processors> {
     sums(&fs::read_to_string("/proc/stat").ok()?)
 }

@@ -37,14 +37,14 @@ use crate::{
     },
 };
 
-/// kind clusters, through the `kind` command and its Docker engine.
+/// Provides kind clusters, through the `kind` binary and the Docker API.
 #[derive(Clone, Debug, Default)]
 pub struct KindProvider {
     /// See [`Provider::drivers`].
     pub drivers: Drivers,
 }
 
-/// The administrator of the cluster of that name.
+/// Supplies the admin kubeconfig of the cluster with this name.
 struct Administrator(String);
 
 #[async_trait]
@@ -55,13 +55,13 @@ impl KubeconfigSource for Administrator {
     }
 }
 
-/// What exists under a name.
+/// The state of the cluster with the requested name.
 enum Existing {
     Nothing,
     Usable {
         image: String,
     },
-    /// A cluster of recoup's that cannot be used any more.
+    /// A cluster that recoup created and must replace.
     Broken {
         why: String,
     },
@@ -88,8 +88,8 @@ impl Provider for KindProvider {
         network::check(&docker).await?;
         agent::program()?;
         if wanted.adopt {
-            // A node may be down because of another run, which has the lock, or of a dead one, whose faults are undone
-            // before the cluster is used.
+            // Do not check the nodes yet. One may be down because of another run that holds the lock, or
+            // because of a killed run whose faults will be undone before the cluster is used.
             let exists = !docker.containers(&wanted.name).await?.is_empty();
             return if exists { Ok(()) } else { Err(ClusterError::NoSuchCluster(wanted.name.clone())) };
         }
@@ -128,7 +128,8 @@ impl Provider for KindProvider {
                         }
                         (image, false)
                     }
-                    // On an unhealthy cluster, the effects of an earlier fault would be measured.
+                    // Replace an unhealthy cluster, or the experiment would measure the effects of an earlier
+                    // fault.
                     Err(why) if !wanted.adopt => {
                         (replace(&docker, wanted, &version, &why.to_string(), progress).await?, true)
                     }
@@ -143,7 +144,7 @@ impl Provider for KindProvider {
             Existing::Nothing => (create(&docker, wanted, &version, progress).await?, true),
         };
         config::patch_warnings(&docker, wanted).await.into_iter().for_each(progress);
-        // An adopted cluster has the nodes that it has.
+        // An adopted cluster has no profile, and is used with whatever nodes it has.
         let profile = if wanted.adopt { "" } else { &*wanted.profile.name };
         let class = wanted.ingress_class.as_deref();
         let mut cluster = connect::connect(docker, &wanted.name, profile, &image, &version, class).await?;
@@ -252,7 +253,7 @@ impl Provider for KindProvider {
     }
 }
 
-/// Whether a node notes that the cluster contains objects of recoup's.
+/// Whether any node has the marker file that says that recoup created API objects in the cluster.
 async fn has_objects(docker: &Docker, containers: &[Container]) -> Result<bool, ClusterError> {
     for node in nodes(containers) {
         if !docker.copy_files(&node.name, OBJECTS).await?.is_empty() {
@@ -277,7 +278,7 @@ async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Exist
         name: wanted.name.clone(),
         what,
         remedy: if wanted.adopt {
-            "leave out --kubernetes and --image: an adopted cluster is used as it is".to_owned()
+            "remove --kubernetes and --image, because an adopted cluster is used as it is".to_owned()
         } else {
             format!(
                 "choose another name (`{}`), or delete it first: `{}`",
@@ -300,7 +301,7 @@ async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Exist
             return Ok(Existing::Broken { why });
         }
     } else {
-        // recoup began to create it, and creates it again unless another process is still working on it.
+        // If recoup began to create the cluster, replace it, unless another process is still creating it.
         let token = token(&containers).or(owner.as_ref().map(|_| ""));
         let token = token.ok_or_else(|| ClusterError::Foreign { name: wanted.name.clone() })?;
         if cleanup_partial::is_being_created(&containers, token) {
@@ -309,7 +310,7 @@ async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Exist
         }
         return Ok(Existing::Broken { why: "its creation was interrupted".to_owned() });
     }
-    // Only an image that the user named must match: the newest image on this machine may have changed since.
+    // Only an image that the user specified must match. The newest local image may have changed since.
     let named = node_image::find_named(docker, wanted).await?.map(|choice| choice.image);
     let tag =
         |image: &str| image.split('@').next().unwrap_or_default().trim_start_matches("docker.io/").to_owned();
@@ -347,14 +348,14 @@ async fn replace(
     why: &str,
     progress: Progress<'_>,
 ) -> Result<String, ClusterError> {
-    // First, so that nothing is deleted if no new one could be created.
+    // Check the image first, so that the cluster is not deleted if no replacement can be created.
     node_image::choose(docker, kind, wanted).await?;
     let name = &wanted.name;
     progress(format!("replacing kind cluster {name} ({why})"));
-    progress(format!("keeping the node logs of kind cluster {name} before it is deleted"));
+    progress(format!("saving the node logs of kind cluster {name} before deleting it"));
     let logs = match scratch("logs") {
         Ok(folder) => Kind::default().export_logs(name, &folder.keep().join("logs")).await,
-        Err(error) => format!("no node logs: {error}"),
+        Err(error) => format!("could not save the node logs: {error}"),
     };
     progress(format!("kind cluster {name}: {logs}"));
     wanted.creation.begins(name).await?;
@@ -382,7 +383,8 @@ async fn create(
     if let Some(obstacle) = audit::obstacle(&wanted.profile) {
         let file = &wanted.profile.name;
         progress(format!(
-            "{file} {obstacle}, so recoup keeps no audit log, and cannot check that only lease holders write"
+            "{file} {obstacle}, so recoup cannot enable its audit log, and cannot check that only Lease \
+             holders write"
         ));
     }
     describe_outdated(docker, wanted).await.unwrap_or_default().into_iter().for_each(progress);
@@ -397,7 +399,8 @@ async fn create(
     }
 }
 
-/// Names the clusters that were created from other content of the same file. They take memory, and may hold its ports.
+/// Describes the clusters that were created from another version of the same kind configuration. They use
+/// memory, and may occupy its host ports.
 async fn describe_outdated(docker: &Docker, wanted: &ClusterRequest) -> Result<Vec<String>, ClusterError> {
     let mut found = Vec::new();
     if wanted.profile.kind_config.is_none() {
@@ -434,10 +437,11 @@ async fn try_create(
         progress(step);
     };
     let creating = kind.create(&wanted.name, folder.path(), &follow, prepared);
-    // On further control planes, API servers exit until their etcd members have joined.
+    // Watch only the first control plane node. On the others, API servers crash until their etcd members
+    // join.
     let first = format!("{}-control-plane", wanted.name);
     let crashing = has_started.run_until_cancelled(crash_loop::watch(docker, &wanted.name, &first));
-    // As early as possible, so that the cluster is marked as recoup's even if its creation is interrupted.
+    // Mark the cluster as recoup's as early as possible, in case its creation is interrupted.
     let marking = async {
         if are_prepared.await.is_ok() {
             let containers = docker.containers(&wanted.name).await?;
@@ -455,7 +459,7 @@ async fn try_create(
     created?;
     marked?;
     progress(format!("waiting for the nodes of {}", wanted.name));
-    // Without a pod network, no pod of the workload can start.
+    // Without a pod network, no canary pod can start.
     let begun = match wanted.profile.has_own_pod_network() {
         true => None,
         false => Some(first_workload::begin(docker, &wanted.name).await),
@@ -469,13 +473,13 @@ async fn try_create(
         None => Ok(()),
     };
     if let Err(error) = started {
-        tracing::debug!(%error, "the workload is left to the first experiment");
+        tracing::debug!(%error, "failed to deploy the canary pods; the first experiment will retry");
     }
     Ok(())
 }
 
-/// Keeps the logs of a cluster that could not be created, and kind's configuration, deletes what exists of the cluster,
-/// and adds to the error where the files are.
+/// Cleans up after a failed creation: saves the node logs and the kind configuration, deletes the partial
+/// cluster, and adds the file locations to the error.
 async fn clean_up_failed(
     docker: &Docker,
     wanted: &ClusterRequest,
@@ -483,7 +487,7 @@ async fn clean_up_failed(
     folder: TempDir,
     progress: Progress<'_>,
 ) -> ClusterError {
-    // Kept, so that the command in the message can be pasted.
+    // Keep the directory, so that the user can rerun the command in the message.
     let folder = folder.keep();
     let mut notes = format!("\nconfiguration: {}", folder.join("kind.yaml").display());
     // Nothing to delete if there is no container (with an unknown image, for instance), or if another process created a
@@ -497,7 +501,7 @@ async fn clean_up_failed(
         let logs = Kind::default().export_logs(&wanted.name, &folder.join("logs")).await;
         notes.push_str(&format!("\n{logs}"));
         if let Err(error) = Kind::default().delete(&wanted.name).await {
-            notes.push_str(&format!("\nwhat was created is still there: {error}"));
+            notes.push_str(&format!("\ncould not delete the partially created cluster: {error}"));
         }
     }
     error.with_notes(&notes)
@@ -515,7 +519,7 @@ mod tests {
     use super::*;
     use crate::kind::example::engine;
 
-    /// Regression: recoup waited for such a cluster until the time limit, and then reported "not Ready".
+    /// Otherwise recoup would wait for such a cluster until the time limit, and report only "not Ready".
     #[tokio::test]
     async fn an_adopted_cluster_with_swapped_node_addresses_is_refused_and_the_error_names_both() {
         let (mock, docker) = engine().await;

@@ -1,4 +1,4 @@
-//! Waits until every node of a cluster is Ready: kind returns as soon as the control planes are.
+//! Waits until every node of a cluster is Ready. kind itself can wait only for the control plane nodes.
 
 use std::time::Duration;
 
@@ -10,19 +10,20 @@ use super::{
 };
 use crate::{ClusterError, ClusterRequest, kubernetes::objects::waiting::wait_for};
 
-/// For a cluster that kind has just created. A node under load takes its time to start its pod network.
+/// The time limit for a new cluster. Under load, a node can be slow to start its pod network.
 pub const NEW: Duration = Duration::from_secs(300);
-/// For an existing cluster: a node that an earlier fault had cut off is Ready within a minute of its return.
+/// The time limit for an existing cluster. After a network partition, a node becomes Ready within a minute.
 pub const EXISTING: Duration = Duration::from_secs(90);
-/// Between checks.
+/// The polling interval.
 const PERIOD: Duration = Duration::from_secs(1);
 /// Prints `NAME STATUS MESSAGE` of every node that the API knows.
 const SCRIPT: &str = r#"kubectl --kubeconfig /etc/kubernetes/admin.conf --request-timeout 5s get nodes \
     -o jsonpath='{range .items[*]}{.metadata.name} {.status.conditions[?(@.type=="Ready")].status} {.status.conditions[?(@.type=="Ready")].message}{"\n"}{end}'"#;
-/// In the Ready condition of a node without a CNI plugin.
+/// Appears in the message of the Ready condition if the node has no CNI plugin.
 const NO_NETWORK: &str = "NetworkReady=false";
 
-/// Waits until the Ready condition of each node is true. If the pod network is the user's, a node may lack it.
+/// Waits until every node is Ready. With `disableDefaultCNI`, also accepts nodes that have no pod network
+/// yet.
 pub async fn wait(docker: &Docker, wanted: &ClusterRequest, limit: Duration) -> Result<(), ClusterError> {
     let cluster = &wanted.name;
     let needs_network = !wanted.profile.has_own_pod_network();
@@ -45,7 +46,7 @@ async fn find_unready(
 ) -> Result<Vec<String>, ClusterError> {
     let containers = docker.containers(cluster).await?;
     let mut answer = Err(ClusterError::NoSuchCluster(cluster.to_owned()));
-    // One API server may be down; each control plane asks through the load balancer or its own.
+    // One API server may be down, so run kubectl on each control plane node until it succeeds.
     for node in control_planes(&containers) {
         answer = docker.shell(&node.name, SCRIPT).await;
         if answer.is_ok() {

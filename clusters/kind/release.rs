@@ -1,4 +1,4 @@
-//! The release that a cluster is upgraded to: its programs and images, from another node image.
+//! Copies the binaries and images for a Kubernetes upgrade out of the target version's node image.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -16,19 +16,19 @@ use super::{
 };
 use crate::{ClusterError, kubernetes::objects::waiting::wait_for};
 
-/// The scratch container ends and is removed after this many seconds, even if recoup is killed.
+/// The scratch container exits and is removed after this many seconds, even if recoup is killed.
 const LIFE: &str = "600";
-/// Parts of the names of the images that every node needs.
+/// Name fragments of the images that every node needs.
 const EVERYWHERE: [&str; 3] = ["/kube-proxy:", "/coredns:", "/pause:"];
-/// The same for those of control planes.
+/// Name fragments of the images that only control plane nodes need.
 const CONTROL_PLANE: [&str; 4] =
     ["/kube-apiserver:", "/kube-controller-manager:", "/kube-scheduler:", "/etcd:"];
 const IMAGES: [&str; 3] = ["ctr", "--namespace=k8s.io", "images"];
 
-/// The node image of a version as in `1.34`, or the one with that name. It is pulled if this machine lacks it.
+/// Resolves a version such as `1.34`, or an image reference, to a node image. Pulls the image if necessary.
 ///
 /// # Errors
-/// If the version is not known, or the image cannot be had.
+/// Fails if the version is unknown or the image cannot be pulled.
 pub async fn find_release(wanted: &str) -> Result<String, ClusterError> {
     let docker = Docker::connect().await?;
     let image = if wanted.contains([':', '/']) {
@@ -90,15 +90,15 @@ async fn copy_from(docker: &Docker, scratch: &str, nodes: &BTreeSet<String>) -> 
             .collect();
         if !missing.is_empty() {
             let export = [&export[..], &missing].concat();
-            // Unpacked now, and not while the upgrade is measured.
+            // Unpack the images now, so that this does not count towards the measured upgrade.
             docker.pipe((scratch, &export), (node, &[&IMAGES[..], &["import", "-"]].concat())).await?;
         }
     }
     Ok(())
 }
 
-/// The command that writes images to stdout, given its help. Without `--local`, containerd 2 copies them in the
-/// background, and may exit before the end. containerd 1.6 does not know that option.
+/// Builds the command that exports images to stdout, based on its help text. Without `--local`, containerd 2
+/// copies in the background and may exit too early. containerd 1.6 does not have that option.
 fn export_command(help: &str) -> Vec<&'static str> {
     let local = help.contains("--local").then_some("--local");
     IMAGES.into_iter().chain(["export"]).chain(local).chain(["-"]).collect()

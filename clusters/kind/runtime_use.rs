@@ -1,5 +1,5 @@
-//! Processor time of the container runtime that runs the nodes: the engine, its containerd, and the shims of the
-//! nodes' containers, which start a process for each of recoup's commands on a node.
+//! Measures the CPU time of the container runtime that runs the nodes: dockerd, its containerd, and the shims
+//! of the nodes' containers. A shim starts a process for each command that recoup runs on a node.
 
 use std::{
     collections::BTreeMap,
@@ -8,20 +8,20 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-/// A kernel counts its processors' time in hundredths of a second (`USER_HZ`).
+/// The kernel reports CPU time in ticks of 10 ms (`USER_HZ`).
 pub const TICK_MS: u64 = 10;
 use crate::subprocess::{arguments, pids};
 
-/// Daemons that serve all containers, by the 15 characters of their names that the kernel keeps. Their own use counts,
-/// that of their ended children does not: a build in somebody else's container is one of these.
+/// The daemons that serve all containers, by `comm` name (at most 15 characters). Only their own CPU time
+/// counts. Their exited children are excluded, because those include unrelated work such as image builds.
 const DAEMONS: [&str; 3] = ["dockerd", "containerd", "docker-proxy"];
-/// A shim runs one container, whose identifier is among its arguments. Its ended children are the `runc` processes that
-/// start commands in it, and the commands, which are counted twice: they ran in the container, too. A shell of some
-/// milliseconds is little compared with the runtime that starts it.
+/// A shim runs one container, whose ID is among its arguments. Its exited children count too: the `runc`
+/// processes, and the commands that they started. The commands are also counted for the container, but their
+/// few milliseconds are small compared with the cost of `runc`.
 const SHIM: &str = "containerd-shim";
 
-/// Adds up the CPU time of the runtime's processes. Processes start and end, so the sum of their counters is not
-/// monotonic: instead, each one's usage since the last reading is added to a running total.
+/// Adds up the CPU time of the runtime's processes. Processes start and exit, so the sum of their counters is
+/// not monotonic. Instead, each process's usage since the last reading is added to a running total.
 pub struct RuntimeMeter {
     /// Identifiers of the nodes' containers.
     containers: Vec<String>,
@@ -30,9 +30,9 @@ pub struct RuntimeMeter {
 
 #[derive(Default)]
 struct Known {
-    /// By process and when it was started, in ticks.
+    /// The CPU ticks at the last reading, by PID and process start time.
     used: BTreeMap<(u32, u64), u64>,
-    /// In milliseconds; none before the first reading.
+    /// The running total in milliseconds, or `None` before the first reading.
     sum: Option<u64>,
 }
 
@@ -49,8 +49,9 @@ impl RuntimeMeter {
         RuntimeMeter { containers, known: Mutex::default() }
     }
 
-    /// Milliseconds since an arbitrary start: only differences are meaningful. None if the engine is not in the process
-    /// table; its usage then counts as that of other processes.
+    /// Returns the CPU time in milliseconds since an arbitrary start, so only differences are meaningful.
+    /// Returns `None` if the engine is not in the process table. Its usage is then attributed to other
+    /// processes.
     pub fn read(&self, proc: &Path) -> Option<u64> {
         let now = self.processes(proc);
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
@@ -70,7 +71,7 @@ impl RuntimeMeter {
         Some(sum)
     }
 
-    /// The runtime's processes with what they have used, in ticks.
+    /// Returns the CPU ticks of each of the runtime's processes.
     fn processes(&self, proc: &Path) -> BTreeMap<(u32, u64), u64> {
         pids(proc).into_iter().filter_map(|pid| self.process(proc, pid)).collect()
     }
@@ -99,7 +100,8 @@ fn in_this_namespace(status: &str) -> bool {
     numbers.is_none_or(|numbers| numbers.split_whitespace().count() == 1)
 }
 
-/// Fields 14 to 17 and 22. The program's name, in parentheses, may hold anything.
+/// Parses fields 14 to 17 and 22 of /proc/PID/stat. The command name, in parentheses, may contain any
+/// character.
 fn parse_stat(text: &str) -> Option<Stat> {
     let fields: Vec<&str> = text.rsplit_once(')')?.1.split_whitespace().collect();
     let number = |index: usize| fields.get(index)?.parse::<u64>().ok();
@@ -151,11 +153,11 @@ mod tests {
         assert_eq!(meter.read(table.0.path()), None, "there is no engine");
         table.set(10, "dockerd", "dockerd", "10", [100, 0, 7_000, 0]);
         table.set(11, "containerd-shim", &shim, "11", [10, 0, 100, 0]);
-        // Within a node, of somebody else's container, and no runtime at all.
+        // A runtime inside a node, the shim of an unrelated container, and an unrelated process.
         table.set(12, "containerd", "containerd", "12\t95", [0; 4]);
         table.set(13, "containerd-shim", "containerd-shim-runc-v2 -id 99", "13", [0; 4]);
         table.set(14, "cargo", "cargo build", "14", [0; 4]);
-        assert_eq!(meter.read(table.0.path()), Some(0), "what was before is of no interest");
+        assert_eq!(meter.read(table.0.path()), Some(0), "earlier usage is not counted");
         table.set(10, "dockerd", "dockerd", "10", [103, 2, 9_000, 0]);
         table.set(11, "containerd-shim", &shim, "11", [10, 0, 107, 0]);
         for pid in [12, 13, 14] {
@@ -164,7 +166,7 @@ mod tests {
             table.set(pid, comm.trim(), "containerd-shim-runc-v2 -id 99", numbers, [5_000, 0, 5_000, 0]);
         }
         assert_eq!(meter.read(table.0.path()), Some(120), "5 + 7 hundredths of a second");
-        // The counters of a shim disappear when it ends, and a new shim starts with its own.
+        // The counters of a shim disappear when it exits, and a new shim starts with its own.
         fs::remove_dir_all(table.0.path().join("11")).expect("removed");
         table.set(15, "containerd-shim", &shim, "15", [4, 0, 0, 0]);
         assert_eq!(meter.read(table.0.path()), Some(160), "it only grows");

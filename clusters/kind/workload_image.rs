@@ -1,5 +1,5 @@
-//! The workload's image: the node agent, which is also an HTTP server, packed here and loaded into the nodes. Nothing
-//! is pulled.
+//! Builds the image of the canary pods and loads it into the nodes, without a registry. The image contains
+//! only the node agent, which is also an HTTP server.
 
 use std::{io, time::Duration};
 
@@ -18,22 +18,22 @@ const REPOSITORY: &str = "recoup.local/workload";
 
 /// Reads an image from stdin. containerd unpacks it for the first pod, with the snapshotter that its pods use.
 pub(super) const IMPORT: [&str; 6] = ["ctr", "--namespace=k8s.io", "images", "import", "--no-unpack", "-"];
-/// Time limit for the copy of the workload's image.
+/// Time limit for importing the image on a node.
 const IMPORT_LIMIT: Duration = Duration::from_secs(120);
 
 /// An image that can be loaded into a node.
 pub struct Archive {
-    /// Its name with a tag made from its content.
+    /// The image name, with a tag derived from the content.
     pub name: String,
-    /// As `docker save` writes it.
+    /// The archive, in `docker save` format.
     pub content: Vec<u8>,
 }
 
 impl Archive {
-    /// The image of this build's workload.
+    /// Builds the image of the canary pods from the node agent.
     ///
     /// # Errors
-    /// If this build could not compile the program in it.
+    /// Fails if the node agent binary is unavailable.
     pub fn workload() -> Result<Archive, ClusterError> {
         let path = "image archive".to_owned();
         pack(&agent::program()?).map_err(|source| ClusterError::File { path, source })
@@ -53,11 +53,11 @@ impl Archive {
     pub(super) async fn remove(&self, docker: &Docker, node: &str) {
         let remove = ["ctr", "--namespace=k8s.io", "images", "rm", &self.name];
         let removed = docker.run(node, &remove, Stdin::Closed).await;
-        tracing::debug!(node, ok = removed.is_ok(), "the workload's image was removed");
+        tracing::debug!(node, ok = removed.is_ok(), "removed the image of the canary pods");
     }
 }
 
-/// Copies an image of this machine into a node that does not have it.
+/// Copies a local image to a node, unless the node already has it.
 pub async fn copy_image(docker: &Docker, node: &str, image: &str) -> Result<(), ClusterError> {
     // containerd knows images by their full names.
     let name = format!("docker.io/{}", image.trim_start_matches("docker.io/"));
@@ -74,7 +74,7 @@ async fn is_loaded(docker: &Docker, node: &str, name: &str) -> bool {
     String::from_utf8_lossy(&found).lines().any(|line| line == name)
 }
 
-/// A docker-archive of one layer with one file. The same program gives the same bytes.
+/// Builds a Docker archive with one layer that contains the binary. The output is reproducible.
 fn pack(program: &[u8]) -> io::Result<Archive> {
     let mut layer = Builder::new(Vec::new());
     append(&mut layer, WORKLOAD_PROGRAM, 0o755, program)?;

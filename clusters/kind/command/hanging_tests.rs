@@ -1,4 +1,4 @@
-//! A `kind` that never ends and starts a process that never ends either.
+//! Tests with a fake `kind` that hangs, as does its child process.
 
 use std::{fs, path::Path, time::Instant};
 
