@@ -1,4 +1,4 @@
-//! Connects by a kubeconfig, and finds out by trial which nodes and API servers its user can see.
+//! Connects through a kubeconfig, and probes which nodes and API servers its user can access.
 
 use std::{sync::Arc, time::Duration};
 
@@ -39,16 +39,16 @@ use crate::{
 /// Time limit of the first request of each kind.
 pub(super) const FIRST: Duration = Duration::from_secs(10);
 
-/// What a kubeconfig leads to.
+/// A connection to the cluster of a kubeconfig, with the details that recoup discovered.
 pub(super) struct Reached {
-    /// With all nodes, also those that experiments leave out.
+    /// Lists all nodes, including those that experiments skip.
     pub fingerprint: Fingerprint,
     pub left_out: LeftOut,
     /// The architecture of the usable nodes, if recoup's image is for another one.
     foreign: Option<String>,
     /// The namespace in which the user may read.
     pub namespace: String,
-    /// The server of the kubeconfig, and API servers by their own addresses.
+    /// Clients for the kubeconfig's server, and for each directly reachable API server.
     pub api: Api,
     /// What cannot be observed, each with the reason.
     pub not_testable: Vec<String>,
@@ -56,16 +56,16 @@ pub(super) struct Reached {
     pub notes: Vec<String>,
 }
 
-/// The certificates that a kubeconfig leads to: its user's own, that of the server, and those that the nodes serve, if
-/// they can be reached from here.
+/// Reads the user's client certificate, the server's certificate, and the serving certificates of all nodes
+/// that are reachable from this host.
 ///
 /// # Errors
-/// If the kubeconfig cannot be used, or the server does not answer.
+/// Fails if the kubeconfig is unusable or the server does not respond.
 pub async fn read_certificates(options: &KubeconfigOptions) -> Result<Vec<Certificate>, ClusterError> {
     let target = options.read().await?;
     let now = Timestamp::now();
     let own = target.client_certificate_expires();
-    let own = own.map(|expires| describe("this machine", target.place.clone(), expires, now));
+    let own = own.map(|expires| describe("this host", target.place.clone(), expires, now));
     let (host, port) = host_and_port(&target.config.cluster_url);
     let served = match target.proxy {
         None => read_port(host, host, port, now).await,
@@ -74,7 +74,7 @@ pub async fn read_certificates(options: &KubeconfigOptions) -> Result<Vec<Certif
     let is_expired = own.iter().chain(&served).any(|one| one.days_left < 0);
     let nodes = match connect(options, None).await {
         Ok(found) => found.fingerprint.nodes,
-        // The expired certificate is the cause, and it is what the user is looking for.
+        // The expired certificate caused the error, so report the certificate instead.
         Err(_) if is_expired => Vec::new(),
         Err(error) => return Err(error),
     };
@@ -101,7 +101,8 @@ pub(super) async fn connect(
     };
     match found.api.lb.read::<Info>("/version", FIRST).await {
         Ok(version) => found.fingerprint.kubernetes = version.git_version,
-        // Some managed clusters hide the version from ordinary users; the server has still answered.
+        // Some managed clusters hide the version from unprivileged users. A rejection still shows that the
+        // server is reachable.
         Err(failure) if failure.class == FailureClass::Rejected => {}
         Err(failure) => return Err(target.unreachable(&failure)),
     }
@@ -139,7 +140,7 @@ fn notes(target: &Target) -> Vec<String> {
     if let Some(proxy) = &target.proxy {
         let proxy = proxy.uri().host().unwrap_or_default();
         notes.push(format!(
-            "requests went through the proxy {proxy}: its outages and delays are in the figures"
+            "requests went through the proxy {proxy}, so the measurements include its outages and latency"
         ));
     }
     notes
@@ -151,13 +152,14 @@ impl Reached {
         self.fingerprint.nodes.iter().filter(|node| !self.left_out.has(&node.name)).cloned().collect()
     }
 
-    /// Says so if the nodes cannot run the image that this recoup saves.
+    /// Returns a warning if the nodes' architecture differs from that of the image that this recoup binary
+    /// saves.
     pub fn warn_of_architecture(&self) -> Option<String> {
         let other = self.foreign.as_deref()?;
         Some(format!("the nodes need an image for {other}, and {}", architecture::advise(other)))
     }
 
-    /// The nodes. An API server without etcd still has them in its cache.
+    /// Lists the nodes. Falls back to the API server's watch cache, which works while etcd is down.
     async fn list_nodes(&self) -> Result<Vec<ApiNode>, Failure> {
         match self.api.lb.list("/api/v1/nodes", FIRST).await {
             Err(failure) if failure.class != FailureClass::Rejected => {
@@ -188,7 +190,7 @@ impl Reached {
                     .nodes
                     .sort_by_key(|node| (node.role != NodeRole::ControlPlane, node.name.clone()));
                 if fingerprint.with_role(NodeRole::ControlPlane).next().is_none() {
-                    self.not_testable.push("control-plane nodes: the API lists none".into());
+                    self.not_testable.push("control plane nodes: the API server lists none".into());
                 }
             }
             Err(failure) => self.not_testable.push(format!("nodes: {}", failure.message)),
@@ -212,7 +214,7 @@ impl Reached {
         });
         let given = &target.config.cluster_url;
         let others: Vec<(String, i32)> = addresses.filter(|(ip, port)| !leads_to(given, ip, *port)).collect();
-        // Concurrently: each unreachable server takes the whole time limit.
+        // Probe concurrently, because each unreachable server takes the full timeout.
         let tried = others.iter().map(|(ip, port)| self.find_server(target, client, ip, *port));
         let tried = join_all(tried).await;
         let mut unreachable = Vec::new();
@@ -230,7 +232,7 @@ impl Reached {
         }
     }
 
-    /// One API server, if it answers.
+    /// Connects directly to one API server, and checks that it responds.
     async fn find_server(
         &self,
         target: &Target,
@@ -250,7 +252,7 @@ impl Reached {
         answer.map(|_| server).map_err(|failure| failure.message)
     }
 
-    /// The node with that address, else the address.
+    /// Returns the name of the node with this IP address, or the address itself if no node has it.
     fn name_of(&self, ip: &str) -> String {
         let nodes = &self.fingerprint.nodes;
         let node = nodes.iter().find(|node| node.address.to_string() == ip);

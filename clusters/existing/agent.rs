@@ -1,4 +1,5 @@
-//! Access to the nodes of any cluster through privileged pods: recoup's node agent as a service (harness/node).
+//! Access to the nodes of any cluster, through a privileged DaemonSet that runs recoup's node agent
+//! (harness/node).
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -58,7 +59,7 @@ pub struct AgentHosts {
 }
 
 impl AgentHosts {
-    /// Finds the agents that a killed run left on the nodes; none if their key is missing.
+    /// Finds the agents that a killed run left on the nodes. Returns `None` if their key is missing.
     pub async fn find(lb: &Server, nodes: Vec<Node>, minor: u32) -> Result<Option<AgentHosts>, ClusterError> {
         read_key(lb).await?.map(|key| AgentHosts::new(&key, nodes, minor)).transpose()
     }
@@ -68,7 +69,7 @@ impl AgentHosts {
         Ok(AgentHosts { client, key: hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), nodes, minor })
     }
 
-    /// The nodes whose agents answer.
+    /// Returns the nodes whose agents respond.
     pub async fn answering(&self) -> Vec<Node> {
         let asked = self.nodes.iter().map(|node| self.run(&node.name, &["true"]));
         let answers = self.nodes.iter().zip(join_all(asked).await);
@@ -81,10 +82,11 @@ impl AgentHosts {
         lb.delete(manifests::agent_key_path(), REQUEST_TIMEOUT).await
     }
 
-    /// Puts an agent on every node, in place of those that a killed run left, and waits until all of them answer.
+    /// Deploys an agent on every node, and waits until all agents respond. Replaces any agents of a killed
+    /// run.
     ///
     /// # Errors
-    /// Within seconds, with the error from admission, the kubelets or the network.
+    /// Fails within seconds with the error from admission control, a kubelet or the network.
     pub async fn start(
         lb: &Server,
         image: &Image,
@@ -101,10 +103,10 @@ impl AgentHosts {
         AgentHosts::new(&key, nodes, minor)?.wait(lb, deadline).await
     }
 
-    /// The same agents, on the nodes that the cluster has now. Waits for those on new nodes.
+    /// Returns a handle for the cluster's current nodes, after waiting for the agents on new nodes.
     ///
     /// # Errors
-    /// As [`AgentHosts::start`].
+    /// Fails like [`AgentHosts::start`].
     pub async fn follow(&self, lb: &Server, nodes: Vec<Node>) -> Result<AgentHosts, ClusterError> {
         let client = self.client.clone();
         let key = self.key.clone();
@@ -113,12 +115,12 @@ impl AgentHosts {
         hosts.wait(lb, Instant::now() + START_LIMIT).await
     }
 
-    /// Waits until all agents answer.
+    /// Waits until all agents respond.
     async fn wait(self, lb: &Server, deadline: Instant) -> Result<AgentHosts, ClusterError> {
         let ask = || {
             try_join_all(self.nodes.iter().map(|node| self.run(&node.name, &["true"])).collect::<Vec<_>>())
         };
-        let answers = wait_for("recoup's agents on the nodes to answer", deadline, ask);
+        let answers = wait_for("recoup's node agents to respond", deadline, ask);
         Diagnosis::new(lb, &[], &self.nodes).during(answers).await??;
         Ok(self)
     }
@@ -126,7 +128,7 @@ impl AgentHosts {
     async fn run(&self, node: &str, argv: &[&str]) -> Result<String, ClusterError> {
         let found = self.nodes.iter().find(|known| known.name == node);
         let found = found.ok_or_else(|| ClusterError::NoSuchNode(node.to_owned()))?;
-        let doing = || format!("`{}` by the agent on {node}", argv.join(" "));
+        let doing = || format!("run `{}` through the node agent on {node}", argv.join(" "));
         let failed = || while_doing(doing());
         let address = SocketAddr::new(found.address, AGENT_PORT);
         let nonce = self.client.get(address, "/nonce", COMMAND_LIMIT).await.map_err(failed())?;
@@ -146,10 +148,10 @@ impl AgentHosts {
 
     async fn ask<T: DeserializeOwned>(&self, node: &str, arguments: &[&str]) -> Result<T, ClusterError> {
         let text = self.run(node, &[[agent::path()?].as_slice(), arguments].concat()).await?;
-        parse(text.as_bytes()).map_err(while_doing(format!("read what the agent on {node} says")))
+        parse(text.as_bytes()).map_err(while_doing(format!("parse the response of the node agent on {node}")))
     }
 
-    /// The pending undos recorded on the nodes. Fails if a node cannot be asked.
+    /// Reads the pending undos that are recorded on the nodes. Fails if any node is unreachable.
     pub async fn noted_undos(&self) -> Result<Vec<NotedUndo>, ClusterError> {
         let read = self.nodes.iter().map(|node| async move {
             let text = self.run(&node.name, &["sh", "-c", NOTES, "notes", NOTED_UNDOS]).await?;
@@ -158,7 +160,7 @@ impl AgentHosts {
         Ok(try_join_all(read).await?.concat())
     }
 
-    /// What can be done to every node.
+    /// Returns the capabilities that all nodes share.
     pub async fn capabilities(&self) -> Result<Vec<Capability>, ClusterError> {
         let asked = self.nodes.iter().map(|node| self.ask::<Vec<Capability>>(&node.name, &["capabilities"]));
         let found = try_join_all(asked).await?;
@@ -177,7 +179,8 @@ impl AgentHosts {
         Ok(common)
     }
 
-    /// The etcd members on the control planes; none if one of them cannot be asked.
+    /// Opens a client for the etcd member on each control plane node. Returns an empty list if any of them
+    /// fails.
     pub async fn members(&self) -> Vec<Member> {
         let planes = self.nodes.iter().filter(|node| node.role == NodeRole::ControlPlane);
         let opened = planes.map(|node| async move {
@@ -200,7 +203,7 @@ fn parse_notes(node: &str, text: &str) -> Vec<NotedUndo> {
     notes.filter_map(|note| NotedUndo::read(node, note[0], note[1].as_bytes())).collect()
 }
 
-/// The key of the agents on the cluster, if there are any.
+/// Reads the agents' HMAC key from its Secret. Returns `None` if no agents are deployed.
 async fn read_key(lb: &Server) -> Result<Option<String>, ClusterError> {
     match lb.read::<Secret>(manifests::agent_key_path(), REQUEST_TIMEOUT).await {
         Ok(secret) => {

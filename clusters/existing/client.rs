@@ -1,4 +1,4 @@
-//! Requests to an API server as a kubeconfig describes it, on a kept or on a new connection.
+//! An API client that is configured by a kubeconfig. It sends requests on keep-alive or new connections.
 
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -50,12 +50,12 @@ use crate::{
 
 type Service = BoxCloneSyncService<Request<Full<Bytes>>, Response<Incoming>, AnyError>;
 
-/// The certificates that the servers at one address have shown, in the order in which they were first seen.
+/// The certificates that the servers behind one address presented, in the order of first appearance.
 #[derive(Clone, Default)]
 struct Certificates(Arc<Mutex<Vec<String>>>);
 
 impl Certificates {
-    /// Remembers the certificate of a new connection by the beginning of its SHA-256.
+    /// Records the certificate of a new connection as a prefix of its SHA-256 hash.
     fn add<T>(&self, stream: &MaybeHttpsStream<T>) {
         let MaybeHttpsStream::Https(tls) = stream else { return };
         let (_, session) = tls.inner().get_ref();
@@ -68,7 +68,7 @@ impl Certificates {
     }
 }
 
-/// A server with the user's credentials.
+/// A client for one server address, with the user's credentials.
 #[derive(Clone)]
 pub(super) struct ApiClient {
     base: Uri,
@@ -95,15 +95,15 @@ impl ApiClient {
             Ok(Ok(made)) => made.map_err(|error| failed(&target.place, error)),
             Ok(Err(_)) => Err(failed(&target.place, "the client's thread panicked")),
             Err(_) => Err(unusable(format!(
-                "the credential plugin `{}` did not answer within {}; run it by hand to see what it \
-                 waits for",
+                "the credential plugin `{}` did not finish within {}; run it manually to see what it \
+                 is waiting for",
                 target.plugin.as_deref().unwrap_or_default(),
                 Span(PLUGIN_LIMIT)
             ))),
         }
     }
 
-    /// Connects at the first request. May run the user's credential plugin, and wait for it.
+    /// Builds a client, which connects on its first request. May block on the user's credential plugin.
     fn new(target: &Target) -> Result<ApiClient, AnyError> {
         let credentials = Credentials::new(&target.config)?;
         let mut config = target.config.clone();
@@ -114,11 +114,12 @@ impl ApiClient {
         ApiClient::open(target, tls_of(&config)?, credentials)
     }
 
-    /// A client of one API server by its own address, as the same user. Runs no credential plugin.
+    /// Returns a client with the same credentials for the address of a single API server. Runs no credential
+    /// plugin.
     pub fn with_address(&self, target: &Target, url: Uri) -> Result<ApiClient, AnyError> {
         let mut target = target.clone();
         target.config.cluster_url = url;
-        // Every API server's certificate is for this name, whatever its address.
+        // Every API server's certificate is valid for this name, regardless of the server's address.
         target.config.tls_server_name = Some("kubernetes.default.svc".to_owned());
         let mut tls = self.tls.clone();
         // TLS sessions are cached by that name, and no server resumes another server's sessions.
@@ -172,9 +173,11 @@ impl Requests for ApiClient {
         }
         let service = if conn == Conn::New { self.new.clone() } else { self.kept.clone() };
         let answer = service.oneshot(request).await.map_err(|error| from_chain(&*error))?;
-        // Expired credentials are the observer's failure: the server works.
+        // Expired credentials count as a failure of recoup, because the server itself works.
         match answer.status() {
-            StatusCode::UNAUTHORIZED => Err(observer("401 Unauthorized: the credentials are not accepted")),
+            StatusCode::UNAUTHORIZED => {
+                Err(observer("401 Unauthorized: the API server rejected the credentials"))
+            }
             _ => Ok(answer),
         }
     }

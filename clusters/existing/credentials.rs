@@ -20,14 +20,15 @@ use crate::kubernetes::client::failure::observer;
 
 /// Time limit of a credential plugin.
 pub(super) const PLUGIN_LIMIT: Duration = Duration::from_secs(30);
-/// Time between two renewals. kube asks a credential plugin again when its token is valid for less than a minute.
+/// Time between renewals. kube reruns a credential plugin once its token expires in less than a minute.
 const PERIOD: Duration = Duration::from_secs(5);
 
 pub(super) type AnyError = Box<dyn Error + Send + Sync>;
-/// The newest header, or why there is none.
+/// The result of a renewal.
 type Header = Result<HeaderValue, String>;
 
-/// None for users that have only a client certificate, or nothing.
+/// The latest `Authorization` header. Holds `None` if the user has only a client certificate, or no
+/// credentials.
 #[derive(Clone)]
 pub(super) struct Credentials(Option<watch::Receiver<Option<Header>>>);
 
@@ -61,7 +62,7 @@ impl Credentials {
         self.0.is_some()
     }
 
-    /// The header for a request; none if the user has none.
+    /// Returns the header for a request, or `None` if the user does not authenticate with a header.
     pub async fn header(&self) -> Result<Option<HeaderValue>, Failure> {
         let Some(headers) = &self.0 else { return Ok(None) };
         let mut headers = headers.clone();
@@ -71,7 +72,7 @@ impl Credentials {
     }
 }
 
-/// The newest header, which is renewed until the last receiver is dropped.
+/// Spawns a task that renews and publishes the header until the last receiver is dropped.
 fn keep_renewed<F>(mut renew: impl FnMut() -> F + Send + 'static) -> watch::Receiver<Option<Header>>
 where
     F: Future<Output = Header> + Send + 'static,
@@ -80,7 +81,7 @@ where
     tokio::spawn(async move {
         while !sender.is_closed() {
             let renewed = timeout(PLUGIN_LIMIT, renew()).await.unwrap_or_else(|_| {
-                Err(format!("the credential plugin did not answer within {}", Span(PLUGIN_LIMIT)))
+                Err(format!("the credential plugin did not finish within {}", Span(PLUGIN_LIMIT)))
             });
             match renewed {
                 // The old header may be valid for another minute. If not, the server rejects it.

@@ -1,4 +1,4 @@
-//! The manifests of a watch that runs in the cluster.
+//! The manifests that run `recoup watch` inside a cluster.
 
 use std::collections::BTreeMap;
 
@@ -7,36 +7,36 @@ use serde_json::{Value, json};
 
 use crate::kubernetes::rights::Rights;
 
-/// The name of its namespace, service account, roles, Deployment, Service and Secret.
+/// The name of the namespace, ServiceAccount, roles, Deployment, Service and Secret.
 pub const NAME: &str = "recoup-watch";
-/// The port of its metrics.
+/// The port that serves the Prometheus metrics.
 pub const PORT: u16 = 9300;
-/// Enough for an undo that waits for the API, in seconds.
+/// The pod's `terminationGracePeriodSeconds`: long enough for an undo that has to wait for the API server.
 const GRACE: u32 = 180;
 
-/// A watch as a Deployment.
+/// The settings of a Deployment that runs `recoup watch`.
 pub struct WatchDeployment<'a> {
     /// The image of recoup.
     pub image: &'a str,
-    /// Its arguments.
+    /// The container's arguments.
     pub words: Vec<String>,
     /// The files in `/suites`, by name.
     pub files: BTreeMap<String, String>,
     /// Environment variables, which go into a Secret.
     pub secrets: BTreeMap<&'a str, &'a str>,
-    /// What its experiments need.
+    /// The RBAC permissions that the experiments need.
     pub rights: Rights,
-    /// The most that its records take up, in bytes.
+    /// The maximum total size of the run records, in bytes.
     pub max_size: u64,
 }
 
 impl WatchDeployment<'_> {
-    /// All of its objects as one text, for `kubectl apply`.
+    /// Renders all objects as multi-document YAML for `kubectl apply`.
     pub fn manifests(self) -> String {
         let WatchDeployment { image, words, files, secrets, mut rights, max_size } = self;
         rights.add(Some(NAME), "configmaps", None, &["get"]);
         rights.add(Some(NAME), "configmaps", Some("state"), &["patch"]);
-        // Other content gives other pods.
+        // The hash goes into the pod template, so that changed files or secrets trigger a rollout.
         let version = hash::stable(0, &json!([files, secrets]).to_string());
         let mut all = vec![
             json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAME } }),
@@ -66,7 +66,7 @@ fn deployment(image: &str, words: &[String], version: u64, max_size: u64) -> Val
         "envFrom": [{ "secretRef": { "name": NAME } }],
         "ports": [{ "name": "metrics", "containerPort": PORT }],
         "readinessProbe": { "tcpSocket": { "port": "metrics" } },
-        // No limit of CPU time: throttled probes would look like a slow cluster.
+        // No CPU limit, because throttled probes would look like a slow cluster.
         "resources": { "requests": { "cpu": "250m", "memory": "100Mi" }, "limits": { "memory": "512Mi" } },
         "securityContext": { "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] } },
         "volumeMounts": [{ "name": "suites", "mountPath": "/suites" }, { "name": "runs", "mountPath": "/runs" }],
@@ -74,7 +74,8 @@ fn deployment(image: &str, words: &[String], version: u64, max_size: u64) -> Val
     let annotations = json!({
         "recoup.dev/configuration": format!("{version:x}"), "prometheus.io/scrape": "true", "prometheus.io/port": PORT.to_string(),
     });
-    // A pod that exceeds it is evicted, and a round is written before older ones are deleted.
+    // Leave headroom: exceeding `sizeLimit` evicts the pod, and a round is written before older ones are
+    // deleted.
     let room = format!("{}Mi", max_size.div_ceil(1 << 20) + 100);
     let pod = json!({
         "serviceAccountName": NAME, "terminationGracePeriodSeconds": GRACE, "enableServiceLinks": false,

@@ -9,10 +9,10 @@ use serde_json::Value;
 use super::credentials::AnyError;
 use crate::kubernetes::client::tls::identity;
 
-/// kube's settings, except that the kubeconfig's own client certificate is loaded by [`identity`]. May run the user's
-/// credential plugin, whose certificate has precedence.
+/// Builds the TLS settings as kube does, but loads the kubeconfig's client certificate with [`identity`]. May
+/// run the user's credential plugin, whose certificate takes precedence.
 pub(super) fn tls_of(config: &Config) -> Result<ClientConfig, AnyError> {
-    // The key is a secret that only serialisation exposes.
+    // kube wraps the key in a secret type, which only serialisation exposes.
     let user = serde_json::to_value(&config.auth_info)?;
     let (Some(certificate), Some(key)) = (read(&user, "client-certificate")?, read(&user, "client-key")?)
     else {
@@ -31,7 +31,7 @@ pub(super) fn tls_of(config: &Config) -> Result<ClientConfig, AnyError> {
     Ok(tls)
 }
 
-/// The text in the user's `FIELD-data`, else in the file that `FIELD` names.
+/// Decodes the user's `FIELD-data`, or else reads the file at the path in `FIELD`.
 fn read(user: &Value, field: &str) -> Result<Option<Vec<u8>>, String> {
     if let Some(data) = user[format!("{field}-data")].as_str() {
         let data = Value::from(data.split_whitespace().collect::<String>());
@@ -59,7 +59,7 @@ mod tests {
         let field = [0xa0, 3, 2, 1, 2];
         let at = der.windows(field.len()).position(|bytes| bytes == field).unwrap();
         der.drain(at..at + field.len());
-        // The lengths of the two sequences around it.
+        // Correct the lengths of the two enclosing DER sequences.
         der[at - 1] -= 5;
         let length = u16::try_from(der.len() - 4).unwrap();
         der[2..4].copy_from_slice(&length.to_be_bytes());

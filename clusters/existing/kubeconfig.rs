@@ -17,14 +17,15 @@ use crate::{
     kubernetes::{client::http::authority, objects::helm, settings::certificates::first_expiry},
 };
 
-/// Where a pod has the files of its service account.
+/// The directory with a pod's service account files. See `InClusterConfig` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/rest/config.go>.
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 
-/// Which kubeconfig, and which of its contexts.
+/// Selects a kubeconfig and one of its contexts.
 #[derive(Clone, Debug, Default)]
 pub struct KubeconfigOptions {
-    /// The file; by default those of the variable `KUBECONFIG`, merged, else `~/.kube/config`, else the pod's service
-    /// account.
+    /// The kubeconfig file. By default, recoup uses the first that exists of: the merged files in
+    /// `KUBECONFIG`, `~/.kube/config`, and the pod's service account.
     pub file: Option<PathBuf>,
     /// The context; by default the current one.
     pub context: Option<String>,
@@ -36,9 +37,9 @@ pub(super) struct Target {
     pub context: String,
     /// The file or files, for messages.
     pub place: String,
-    /// Everything about server and user.
+    /// The settings of the context's cluster and user.
     pub config: Config,
-    /// The proxy on the way to the server, with its user and password.
+    /// The proxy through which the server is reached, with its credentials.
     pub proxy: Option<Intercept>,
     /// The user's credential plugin, as a command line.
     pub plugin: Option<String>,
@@ -70,7 +71,8 @@ impl KubeconfigOptions {
             _ => false,
         };
         let kubeconfig = match (kubeconfig, host) {
-            // In a pod, as kubectl does it. A file that cannot be read may name another cluster.
+            // Like kubectl, fall back to the in-cluster configuration. Do so only if the file is missing,
+            // because an unreadable file may point to another cluster.
             (Err(error), Some(host)) if is_missing(&error) => {
                 place = SERVICE_ACCOUNT.to_owned();
                 let port = env::var("KUBERNETES_SERVICE_PORT").unwrap_or_else(|_| "443".to_owned());
@@ -89,7 +91,7 @@ impl KubeconfigOptions {
             })?;
         let undefined = |by: &str, kind: &str, name: &str, known: &str| {
             unusable(format!(
-                "{place}: {by} names the {kind} {name:?}, which is not defined; defined are: {known}"
+                "{place}: {by} refers to the {kind} {name:?}, which is not defined; available: {known}"
             ))
         };
         let by = if self.context.is_some() { "the command line" } else { "`current-context`" };
@@ -115,15 +117,15 @@ impl KubeconfigOptions {
             if info.username.is_some() {
                 return Err(refused(
                     "username",
-                    "Kubernetes has no password authentication since 1.19; use a token or a client certificate",
+                    "Kubernetes 1.19 removed password authentication; use a token or a client certificate",
                 ));
             }
             if let Some(exec) = &info.exec {
                 if matches!(exec.interactive_mode, Some(ExecInteractiveMode::Always)) {
                     return Err(refused(
                         "exec.interactiveMode",
-                        "`Always` needs a person at the terminal; log in first and use a plugin mode without prompts, or \
-                         a service account's token",
+                        "`Always` needs an interactive terminal; log in first and use a plugin mode without \
+                         prompts, or use a service account token",
                     ));
                 }
                 let command = exec.command.clone().unwrap_or_default();
@@ -145,7 +147,7 @@ impl KubeconfigOptions {
                 );
             }
         }
-        // As kubectl does it.
+        // Like kubectl, accept a server address without a scheme.
         let servers = kubeconfig.clusters.iter_mut().filter_map(|one| one.cluster.as_mut()?.server.as_mut());
         servers.filter(|server| !server.contains("://")).for_each(|server| server.insert_str(0, "https://"));
         let options = KubeConfigOptions { context: Some(context.clone()), ..KubeConfigOptions::default() };
@@ -153,10 +155,11 @@ impl KubeconfigOptions {
         let config = config.map_err(|error| failed(&place, error))?;
         let refused = || {
             unusable(format!(
-                "{place}: `proxy-url` or HTTPS_PROXY: recoup can use proxies with http:// or socks5://"
+                "{place}: `proxy-url` or HTTPS_PROXY: recoup supports only http:// and socks5:// proxies"
             ))
         };
-        // kube keeps no password of a proxy, and compares `NO_PROXY` with the proxy's own address.
+        // Resolve the proxy here, because kube drops its password and matches `NO_PROXY` against the proxy's
+        // address.
         let proxy = match proxy_url.filter(|url| !url.is_empty()) {
             Some(url) => {
                 let proxy = Matcher::builder().all(url).build().intercept(&config.cluster_url);
@@ -193,7 +196,7 @@ impl Target {
         first_expiry(&text?)
     }
 
-    /// Why the server cannot be used, and what to do.
+    /// Builds the error for a failed connection to the server, with a suggested fix.
     pub fn unreachable(&self, failure: &Failure) -> ClusterError {
         let expired = self.client_certificate_expires().filter(|end| *end < Timestamp::now());
         let has_answered = !matches!(failure.class, FailureClass::Refused | FailureClass::Timeout);
@@ -212,8 +215,9 @@ impl Target {
     }
 }
 
-/// Merges the files of a list as kubectl does it: a file that does not exist is left out, and the first `current-context` with
-/// a name counts.
+/// Merges a list of kubeconfig files as kubectl does. Missing files are skipped, and the first non-empty
+/// `current-context` wins. See `ClientConfigLoadingRules.Load` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/clientcmd/loader.go>.
 fn merge_files(files: &OsStr) -> Result<Kubeconfig, KubeconfigError> {
     env::split_paths(files).filter(|file| file.exists()).try_fold(Kubeconfig::default(), |merged, file| {
         let mut next = Kubeconfig::read_from(file)?;
@@ -236,7 +240,8 @@ fn service_account(directory: &str, host: &str, port: &str) -> Result<Kubeconfig
     ))
 }
 
-/// The proxy of the environment for this server. There is none for an address of this machine, as in kubectl.
+/// Returns the proxy that environment variables select for this server. Like kubectl, uses no proxy for
+/// loopback addresses.
 fn proxy_of(server: &Uri, environment: &Matcher) -> Option<Intercept> {
     let host = server.host()?.trim_matches(['[', ']']);
     let is_local = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback());

@@ -1,5 +1,6 @@
-//! The lock of a cluster that is known by its kubeconfig: a Lease in recoup's namespace, which its holder renews. The
-//! nodes of a kind cluster on this machine are locked as well, so that a run that uses the cluster's name is refused.
+//! The lock of a cluster that is reached through a kubeconfig: a Lease in recoup's namespace, which the
+//! holder renews. For a local kind cluster, the nodes are locked as well, to exclude runs that select the
+//! cluster by name.
 
 use std::{
     sync::{
@@ -35,21 +36,23 @@ use crate::{
     },
 };
 
-/// The holder has died if it does not renew the Lease for this long.
+/// The holder is considered dead if it does not renew the Lease for this long.
 const DURATION: Duration = Duration::from_secs(30);
-/// Time between renewals. They fail while the API is down, which is harmless: nobody else can take the Lease then.
+/// Time between renewals. A renewal may safely fail during an API outage, because no other process can
+/// acquire the Lease then.
 const RENEWAL: Duration = Duration::from_secs(10);
-/// Between two reads of another process's Lease.
+/// The polling interval for a Lease that another process holds.
 const LOOK: Duration = Duration::from_secs(2);
 
 fn path() -> String {
     format!("/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases")
 }
 
-/// Takes the lock. Waits for a Lease that nobody renews to expire.
+/// Acquires the lock. If a Lease exists but is not being renewed, waits for it to expire.
 ///
 /// # Errors
-/// [`ClusterError::InUse`] if another process renews it; or the API's failure.
+/// Returns [`ClusterError::InUse`] if another process is renewing the Lease, or the error of a failed
+/// request.
 pub async fn take(
     lb: Server,
     cluster: &str,
@@ -60,8 +63,9 @@ pub async fn take(
     let deadline = Instant::now() + DURATION;
     let new_namespace = !namespace::claim(&lb, NAMESPACE, deadline).await?;
     namespace::manifest(NAMESPACE).apply(&lb, deadline).await?;
-    let failed = || while_doing("lock the cluster by a Lease");
-    // The wait for the namespace says nothing about a Lease that another process has created since.
+    let failed = || while_doing("lock the cluster with a Lease");
+    // Restart the timer, because another process may have created its Lease during the wait for the
+    // namespace.
     let deadline = Instant::now() + DURATION;
     let identity = serde_json::to_string(holder).unwrap_or_default();
     let mut seen: Option<Lease> = None;
@@ -70,7 +74,7 @@ pub async fn take(
             Ok(()) => break,
             Err(failure) if failure.status == Some(409) => {}
             Err(failure) => {
-                // Without the lock, no run reaches the clean-up that removes the namespace.
+                // Without the lock, the run never reaches the cleanup that deletes the namespace.
                 if new_namespace {
                     remove_namespace(&lb).await;
                 }
@@ -112,7 +116,7 @@ pub async fn take(
 
 async fn remove_namespace(lb: &Server) {
     if let Err(failure) = lb.delete(namespace::manifest(NAMESPACE).path, REQUEST_TIMEOUT).await {
-        tracing::warn!(%failure, "the namespace {NAMESPACE} is still on the cluster");
+        tracing::warn!(%failure, "failed to delete the namespace {NAMESPACE}");
     }
 }
 
@@ -122,7 +126,7 @@ fn unless_in_use<T>(locked: Result<T, ClusterError>) -> Result<Option<T>, Cluste
         Ok(lock) => Ok(Some(lock)),
         Err(error @ ClusterError::InUse { .. }) => Err(error),
         Err(error) => {
-            tracing::warn!(%error, "the cluster's nodes are not locked");
+            tracing::warn!(%error, "failed to lock the cluster's nodes");
             Ok(None)
         }
     }
@@ -140,7 +144,7 @@ async fn create(lb: &Server, identity: &str) -> Result<(), Failure> {
     lb.call(Conn::Reused, Call::post(path(), &lease), REQUEST_TIMEOUT).await.map(drop)
 }
 
-/// Renews the Lease; false if another process has it by now, or has removed it with the namespace.
+/// Renews the Lease. Returns false if another process acquired it, or deleted it along with the namespace.
 async fn renew(lb: &Server, identity: &str) -> bool {
     let spec = json!({ "spec": { "renewTime": now() } }).to_string();
     let call = Call::patch(format!("{}/recoup", path()), MERGE, spec);
@@ -159,7 +163,7 @@ async fn keep_renewed(lb: Arc<Server>, identity: String, held: Arc<AtomicBool>) 
         sleep(RENEWAL).await;
         if !renew(&lb, &identity).await {
             held.store(false, Ordering::Relaxed);
-            // Renewing the Lease of another process would hide that this process has died.
+            // Stop here: renewing another process's Lease would keep it valid after that process dies.
             return;
         }
     }
@@ -171,7 +175,7 @@ struct Lock {
     identity: String,
     held: Arc<AtomicBool>,
     renewing: AbortHandle,
-    /// For a kind cluster on this machine.
+    /// The additional lock on the nodes of a local kind cluster.
     on_nodes: Option<Arc<dyn ClusterLock>>,
     /// recoup's namespace was created for the Lease.
     new_namespace: bool,
@@ -187,14 +191,14 @@ impl ClusterLock for Lock {
         if let Some(lock) = &self.on_nodes {
             unless_in_use(lock.renew().await)?;
         }
-        // The Lease may have expired unnoticed while this machine was asleep.
+        // The Lease may have expired unnoticed while this host was suspended.
         if self.held.load(Ordering::Relaxed) && renew(&self.lb, &self.identity).await {
             return Ok(());
         }
         self.held.store(false, Ordering::Relaxed);
         Err(ClusterError::Missing {
-            missing: format!("the Lease recoup in namespace {NAMESPACE}, which this run held"),
-            remedy: "run again; another process has removed or taken it".to_owned(),
+            missing: format!("this run lost its cluster lock, the Lease recoup in namespace {NAMESPACE}"),
+            remedy: "another process deleted or acquired the Lease; start the run again".to_owned(),
         })
     }
 
@@ -203,7 +207,7 @@ impl ClusterLock for Lock {
     }
 
     async fn clean_up(&self) {
-        // Another process may have the Lease by now.
+        // Another process may hold the Lease by now.
         if self.new_namespace && self.held.load(Ordering::Relaxed) {
             remove_namespace(&self.lb).await;
         }
@@ -213,7 +217,7 @@ impl ClusterLock for Lock {
 impl Drop for Lock {
     fn drop(&mut self) {
         self.renewing.abort();
-        // Another process may have the Lease by now.
+        // Another process may hold the Lease by now.
         if !self.held.load(Ordering::Relaxed) {
             return;
         }

@@ -1,4 +1,4 @@
-//! Clusters that exist already and of which recoup has nothing but a kubeconfig.
+//! Existing clusters, which recoup reaches only through a kubeconfig.
 
 mod access;
 mod agent;

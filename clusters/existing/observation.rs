@@ -1,4 +1,5 @@
-//! Prepares `recoup observe`: connects to the cluster, deploys the workload if one is requested, and chooses the streams.
+//! Prepares `recoup observe`: connects to the cluster, deploys the canary pods if requested, and chooses the
+//! streams.
 
 use std::{path::Path, sync::Arc, time::Duration};
 
@@ -43,7 +44,7 @@ const FIRST_CONNECTIONS: usize = 9;
 /// should use less than a tenth of a CPU core.
 const SLOW_PERIOD: Duration = Duration::from_secs(1);
 
-/// What is to be observed.
+/// The options of `recoup observe`.
 #[derive(Clone, Debug)]
 pub struct ObservationOptions {
     /// The kubeconfig.
@@ -52,19 +53,19 @@ pub struct ObservationOptions {
     pub namespace: Option<String>,
     /// Whether to watch objects and apply the rules to them.
     pub checks_state: bool,
-    /// Write nothing.
+    /// Whether to skip all streams that write to the cluster.
     pub read_only: bool,
-    /// Addresses outside of the Kubernetes API, as of an application's ingress.
+    /// URLs outside the Kubernetes API to probe, such as an application's ingress.
     pub urls: Vec<String>,
-    /// Streams of the user's own.
+    /// The streams that the user declared.
     pub declared: Streams,
-    /// The image of recoup's workload, which the nodes must be able to pull; without it there is no workload.
+    /// The image of the canary pods, which the nodes must be able to pull. Without it, no pods are deployed.
     pub workload_image: Option<String>,
     /// How often each probe stream sends a request, and its time limit.
     pub rate: Rate,
 }
 
-/// A cluster with what can be observed of it.
+/// A connected cluster, with the streams and watches that are possible on it.
 pub struct Observed {
     /// The probe streams that will run.
     pub streams: Vec<Stream>,
@@ -76,15 +77,15 @@ pub struct Observed {
     pub notes: Vec<String>,
     cluster: Arc<KubernetesCluster>,
     is_read_only: bool,
-    /// Held while there is a workload: no other process runs experiments on the cluster meanwhile.
+    /// Held while canary pods are deployed, so that no other process runs experiments on the cluster.
     lock: Option<Arc<dyn ClusterLock>>,
 }
 
-/// Connects, and tries each probe once. If interrupted, returns fewer streams.
+/// Connects, and runs each probe once. If interrupted, returns fewer streams.
 ///
 /// # Errors
-/// If the kubeconfig cannot be used, the server does not answer, a requested workload cannot be deployed, or a declared
-/// stream does not work.
+/// Fails if the kubeconfig is unusable, the server does not respond, the canary pods cannot be deployed, or a
+/// declared stream does not work.
 pub async fn observe(
     options: &ObservationOptions,
     interrupted: &CancellationToken,
@@ -98,9 +99,10 @@ pub async fn observe(
     let (mut cluster, lock, fixture) = match &options.workload_image {
         Some(image) => place_workload(reached, image, interrupted).await?,
         None => {
-            not_testable.push("how soon pods start: no image was given (--workload-image)".into());
+            not_testable.push("pod startup time: --workload-image was not given".into());
             if options.urls.is_empty() && options.declared.is_empty() {
-                not_testable.push("a workload: neither --url nor --workload-image was given".into());
+                not_testable
+                    .push("requests to a workload: neither --url nor --workload-image was given".into());
             }
             (KubernetesCluster::by_api(reached.api, reached.fingerprint, reached.left_out)?, None, None)
         }
@@ -118,7 +120,7 @@ pub async fn observe(
         cluster.observer.substitutes = Some(Substitutes::new(first, unrouted.clone()));
     }
     let declared = streams::streams(&options.declared, &cluster.fingerprint.nodes, &unrouted);
-    // Also the nodes that the workload leaves out are observed.
+    // Observe all nodes, including those without canary pods.
     cluster.fingerprint.nodes = all;
     cluster.observer.guest_of = Some(namespace);
     let cluster = Arc::new(cluster);
@@ -132,15 +134,15 @@ pub async fn observe(
     Ok(found)
 }
 
-/// Refuses declared streams that lack something on this machine, or that the other options rule out.
+/// Rejects declared streams that conflict with other options, or whose local inputs are missing.
 fn check_declared(options: &ObservationOptions) -> Result<(), ClusterError> {
     for (name, stream) in &options.declared {
         let why = if stream.is_from_workers() && options.workload_image.is_none() {
-            "the workers send it, which needs recoup's pods there: add --workload-image"
+            "its requests are sent from the worker nodes, which needs recoup's pods there: add --workload-image"
         } else if stream.reconcile.is_some() && options.read_only {
-            "it changes an object: leave out --read-only"
+            "it modifies an object: remove --read-only"
         } else if stream.exec.is_some() && options.read_only {
-            "its command may change something: leave out --read-only"
+            "its command may modify the cluster: remove --read-only"
         } else {
             continue;
         };
@@ -150,7 +152,7 @@ fn check_declared(options: &ObservationOptions) -> Result<(), ClusterError> {
     check_local_inputs(&options.declared)
 }
 
-/// Deploys the workload from an image that the nodes can pull. There is no fixture if this is interrupted.
+/// Deploys the canary pods from an image that the nodes can pull. Returns no fixture if interrupted.
 async fn place_workload(
     reached: Reached,
     image: &str,
@@ -175,7 +177,7 @@ async fn place_workload(
     placed
 }
 
-/// The streams of the workload, as far as they can be observed.
+/// Returns the streams that use the canary pods and that the cluster supports.
 fn workload_streams(cluster: &KubernetesCluster, unrouted: &[String], rate: Rate) -> Vec<Stream> {
     let on = RateSpec { enabled: Some(true), ..RateSpec::default() };
     let probes = ProbeSpecs { convergence: on, scheduling: on, ..ProbeSpecs::default() };
@@ -193,7 +195,8 @@ impl Observed {
         Arc::clone(&self.cluster) as Arc<dyn Observer>
     }
 
-    /// Restores what streams have changed, and removes their objects and the workload. Returns a message for each leftover.
+    /// Restores the fields that streams changed, and deletes the streams' objects and the canary pods.
+    /// Returns a message for each leftover.
     pub async fn clean_up(&self) -> Vec<String> {
         let cluster = &self.cluster;
         let mut left = cluster.observer.declared.restore().await;
@@ -240,7 +243,7 @@ impl Observed {
         Ok(())
     }
 
-    /// Watches each resource in the whole cluster or, if the user may not do that, in the user's namespace.
+    /// Watches each resource cluster-wide or, if RBAC does not allow that, in the user's namespace.
     async fn choose_watches(&mut self) {
         let watches = self.cluster.object_watches();
         let namespace = self.cluster.observer.guest_of.as_deref().unwrap_or("default");
@@ -260,7 +263,7 @@ impl Observed {
             let scope =
                 if is_partial { format!(" outside the namespace {namespace}") } else { String::new() };
             self.not_testable.push(format!(
-                "the state of objects{scope}: recoup may not list and watch {}",
+                "the state of objects{scope}: recoup has no permission to list and watch {}",
                 names.join(", ")
             ));
         }
@@ -273,7 +276,7 @@ impl Observed {
         for text in urls {
             let url: reqwest::Url = text.parse().map_err(|error| ClusterError::Missing {
                 missing: format!("--url {text:?} is not a URL ({error})"),
-                remedy: "write it as in https://shop.example.com/healthz".into(),
+                remedy: "use a full URL, for example https://shop.example.com/healthz".into(),
             })?;
             let port = url.port().map(|port| format!(":{port}")).unwrap_or_default();
             let mut name = format!("{}{port}", url.host_str().unwrap_or_default());
@@ -300,7 +303,7 @@ impl Observed {
         Ok(timeout(FIRST, asked).await.map_err(|_| timed_out(FIRST))??.version() == Version::HTTP_2)
     }
 
-    /// Adds the built-in streams that the user has the rights for, and those of the `urls`.
+    /// Adds the built-in streams that the user's RBAC permissions allow, and a stream for each of the `urls`.
     async fn choose_streams(&mut self, options: &ObservationOptions, urls: Vec<Observation>) {
         let rate = options.rate;
         let mut wanted: Vec<Observation> = Vec::new();
@@ -316,7 +319,7 @@ impl Observed {
             }
         }
         if options.read_only {
-            self.not_testable.push("writes: left out by --read-only".into());
+            self.not_testable.push("writes: skipped because of --read-only".into());
         }
         wanted.extend(urls);
         wanted.extend(self.leases().await.into_iter().map(|name| Observation::Lease { name }));
@@ -340,13 +343,13 @@ impl Observed {
                     continue;
                 }
                 Ok(Answer::Containers(found)) if found.is_empty() => {
-                    self.not_testable.push(format!("{stream}: the API shows no pods of the control plane"));
+                    self.not_testable.push(format!("{stream}: the API server lists no control plane pods"));
                     continue;
                 }
                 _ => {}
             }
             let period = match &observation {
-                // A list of 50 nodes has some 500 kB.
+                // A list of 50 nodes is about 500 kB.
                 Observation::Nodes => SLOW_PERIOD * u32::try_from(nodes.div_ceil(50)).unwrap_or(u32::MAX),
                 Observation::Lease { .. }
                 | Observation::ControlPlane
@@ -363,7 +366,7 @@ impl Observed {
                 "the server does not offer HTTP/2: keep-alive connections use HTTP/1.1, one request at a time each"
                     .into(),
             ),
-            Err(_) => self.notes.push("it is unknown which version of HTTP keep-alive connections use".into()),
+            Err(_) => self.notes.push("could not determine the HTTP version of keep-alive connections".into()),
         }
     }
 
@@ -381,7 +384,7 @@ impl Observed {
                 names
             }
             Err(failure) => {
-                self.not_testable.push(format!("leases of the control plane: {}", failure.message));
+                self.not_testable.push(format!("control plane Leases: {}", failure.message));
                 Vec::new()
             }
         }

@@ -1,4 +1,5 @@
-//! Experiments on a cluster that is known by its kubeconfig: everything that needs no access to its nodes' machines.
+//! The provider for a cluster that is reached through a kubeconfig. Faults on nodes need the optional node
+//! agents.
 
 use std::{sync::Arc, time::Duration};
 
@@ -45,11 +46,11 @@ use crate::{
     },
 };
 
-/// What to do if no agent answers.
-const AGENTS_AGAIN: &str = "the nodes undo faults by themselves after their deadlines; to make sure, start new \
-                            agents with --workload-image";
+/// The suggested fix if no agent responds.
+const AGENTS_AGAIN: &str = "each node undoes its faults automatically at their deadlines; to make sure, \
+                            start new node agents with --workload-image";
 
-/// One cluster by its kubeconfig. It is never created and never deleted.
+/// Provides the single cluster of a kubeconfig context. Never creates or deletes a cluster.
 #[derive(Clone, Default)]
 pub struct ExistingProvider {
     kubeconfig: KubeconfigOptions,
@@ -58,28 +59,29 @@ pub struct ExistingProvider {
     drivers: Drivers,
     /// Set once the agents are started.
     agents: Arc<Mutex<Option<Arc<AgentHosts>>>>,
-    /// The agents for undos, or why there are none; set by the first lookup.
+    /// The cached result of looking for the agents that perform undos.
     left: Arc<OnceCell<Result<Option<Arc<AgentHosts>>, NoAgents>>>,
 }
 
-/// Why no agent can be asked, and what to do.
+/// The reason why no agent is reachable, and the suggested fix.
 type NoAgents = (String, String);
 
 impl ExistingProvider {
-    /// The cluster of a context. `image` is the workload's, which the cluster's nodes can pull; without one there is no
-    /// workload. `node_agent` puts a privileged agent on every node, which needs that image.
+    /// Creates the provider for a context. `image` is the image of the canary pods, which the nodes must be
+    /// able to pull. Without it, no canary pods are deployed. `node_agent` deploys a privileged agent from
+    /// the same image on every node.
     pub fn new(kubeconfig: KubeconfigOptions, image: Option<String>, node_agent: bool) -> ExistingProvider {
         ExistingProvider { kubeconfig, image, node_agent, ..ExistingProvider::default() }
     }
 
-    /// Lets these drivers run.
+    /// Allows these drivers to run.
     #[must_use]
     pub fn with_drivers(self, drivers: Drivers) -> ExistingProvider {
         ExistingProvider { drivers, ..self }
     }
 
-    /// The agents on the cluster's usable nodes; starts them at the first call. None if agents
-    /// are disabled.
+    /// Returns the agents on the cluster's usable nodes, and starts them on the first call. Returns `None` if
+    /// agents are disabled.
     async fn agents(&self, cluster: &Reached) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
         let lb = &cluster.api.lb;
         let nodes = cluster.usable_nodes();
@@ -93,11 +95,11 @@ impl ExistingProvider {
                 let image = Image { name, pulled: true };
                 let minor = parse_minor(&cluster.fingerprint.kubernetes);
                 let started = AgentHosts::start(lb, &image, nodes, &cluster.left_out, minor).await;
-                // Otherwise later runs would look for these agents.
+                // Remove agents that failed to start, or later runs would look for them.
                 if started.is_err()
                     && let Err(error) = AgentHosts::remove(lb).await
                 {
-                    tracing::warn!(%error, "recoup's agents are still on the cluster");
+                    tracing::warn!(%error, "failed to remove recoup's node agents from the cluster");
                 }
                 started?
             }
@@ -116,8 +118,8 @@ impl ExistingProvider {
         access::connect(&self.kubeconfig, None).await
     }
 
-    /// The agents of this process or, before it has any, those that a killed run left. No new agent can start on a node
-    /// whose kubelet that run stopped.
+    /// Returns the agents that this process started, or else those that a killed run left behind. The old
+    /// agents matter because no new agent can start on a node whose kubelet the killed run stopped.
     async fn agents_for_undos(&self, cluster: &str) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
         self.check_name(cluster)?;
         let started = self.agents.lock().await.clone();
@@ -127,7 +129,7 @@ impl ExistingProvider {
         // Cached: every undo needs the agents, and a lookup may take minutes.
         let found = self.left.get_or_init(|| self.find_agents(cluster)).await.clone();
         found.map_err(|(why, remedy)| ClusterError::Missing {
-            missing: format!("access to the nodes of {cluster} ({why})"),
+            missing: format!("cannot access the nodes of {cluster} ({why})"),
             remedy,
         })
     }
@@ -138,7 +140,7 @@ impl ExistingProvider {
         let Reached { api, fingerprint, left_out, .. } = &cluster;
         let mut nodes = cluster.usable_nodes();
         let minor = parse_minor(&fingerprint.kubernetes);
-        // A killed run may be why a kubelet is silent. Its agent still answers then.
+        // A kubelet may have stopped reporting because of a killed run. The agent on its node still responds.
         let silent: Vec<Node> =
             fingerprint.nodes.iter().filter(|node| left_out.is_silent(&node.name)).cloned().collect();
         if !silent.is_empty()
@@ -149,8 +151,8 @@ impl ExistingProvider {
         // Without this check, every undo would count as done because its node seems not to exist.
         if nodes.is_empty() {
             let remedy =
-                "try again when the API answers; the kubeconfig's user must be allowed to list nodes";
-            return Err(("the API lists none".to_owned(), remedy.to_owned()));
+                "try again when the API server responds; the kubeconfig's user must be allowed to list nodes";
+            return Err(("the API server lists no nodes".to_owned(), remedy.to_owned()));
         }
         match AgentHosts::find(&api.lb, nodes, minor).await.map_err(again)? {
             Some(left) if !self.node_agent || !left.answering().await.is_empty() => Ok(Some(Arc::new(left))),
@@ -202,7 +204,7 @@ impl ExistingProvider {
         }
         if agents.is_some() {
             let nodes = api.lb.list::<KubernetesNode>("/api/v1/nodes", REQUEST_TIMEOUT).await;
-            let nodes = nodes.map_err(while_doing("list its nodes"))?;
+            let nodes = nodes.map_err(while_doing("list the cluster's nodes"))?;
             configuration.warnings.extend(restrict_dual_stack(&mut capabilities, &nodes));
         }
         if members.is_empty() {
@@ -308,24 +310,25 @@ impl Provider for ExistingProvider {
 
     /// Pending undos exist only on nodes that have had an agent.
     async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
-        // Nodes may have joined or left since this process has started its agents.
+        // Nodes may have joined or left since this process started its agents.
         let are_started = self.agents.lock().await.is_some();
         if are_started {
             self.agents(&self.reach(cluster).await?).await?;
         }
         match self.agents_for_undos(cluster).await? {
             Some(agents) => agents.noted_undos().await.map_err(|error| ClusterError::Missing {
-                missing: format!("an answer of recoup's agents on {cluster} ({error})"),
+                missing: format!("recoup's node agents on {cluster} did not respond ({error})"),
                 remedy: AGENTS_AGAIN.to_owned(),
             }),
             None => Ok(Vec::new()),
         }
     }
 
-    /// Never none: there is at least the lock that `recoup heal` holds.
+    /// Never returns `None`, because at least the Lease that `recoup heal` holds must be removed.
     async fn remove_leftover_objects(&self, cluster: &str) -> Result<Option<Vec<String>>, ClusterError> {
         let reached = self.reach(cluster).await?;
-        // Leftovers of a killed `observe`. Most users who may not delete them could not have written them either.
+        // These are leftovers of a killed `recoup observe`. A failure is only logged, because a user who
+        // cannot delete them usually could not have created them either.
         if let Err(left) = remove_guest_objects(&reached.api.lb, &reached.namespace).await {
             tracing::warn!("{left}");
         }
@@ -339,7 +342,8 @@ impl Provider for ExistingProvider {
     }
 
     async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError> {
-        // Not `NoSuchCluster`: what is in a cluster is not gone because no kubeconfig is named.
+        // Do not return `NoSuchCluster`: callers would conclude that the objects are gone, although only the
+        // kubeconfig is missing.
         self.check_name(cluster).map_err(|_| without_kubeconfig(cluster))?;
         let client = super::client::ApiClient::for_target(&self.kubeconfig.read().await?).await?;
         Ok(Arc::new(ObjectApi::of_server(Arc::new(client)).with_kubeconfig(self.kubeconfig.clone())))
@@ -352,9 +356,9 @@ impl Provider for ExistingProvider {
 
 fn without_kubeconfig(cluster: &str) -> ClusterError {
     ClusterError::Missing {
-        missing: format!("the kubeconfig of {cluster}"),
+        missing: format!("recoup needs the kubeconfig of {cluster}"),
         remedy: format!(
-            "name its context, and its kubeconfig if that is not the default one: `{}`",
+            "pass its context, and the kubeconfig file unless it is the default one: `{}`",
             Remedy::HealContext(cluster.to_owned())
         ),
     }
@@ -372,7 +376,7 @@ impl Nodes for ReachableNodes {
         match self.provider.agents_for_undos(&self.cluster).await {
             Ok(Some(agents)) => agents.act(node, action).await,
             Ok(None) => Err(ClusterError::Missing {
-                missing: format!("an agent on {node}"),
+                missing: format!("no node agent is running on {node}"),
                 remedy: AGENTS_AGAIN.to_owned(),
             }),
             Err(ClusterError::NoSuchCluster(cluster)) => Err(without_kubeconfig(&cluster)),
@@ -392,7 +396,7 @@ mod tests {
 
     use super::*;
 
-    /// A cluster with this API server. Its kubeconfig is in the directory.
+    /// Returns a provider for this mock API server, and the directory with its kubeconfig.
     fn provider(server: &MockServer) -> (ExistingProvider, TempDir) {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("kubeconfig");
@@ -417,7 +421,7 @@ mod tests {
         assert!(deleted.any(|request| request.url.path() == "/api/v1/namespaces/default/configmaps"));
     }
 
-    /// Regression: after a machine was replaced, no further experiment of the run could begin.
+    /// Experiments must be able to start after a node was replaced during the run.
     #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn agents_are_asked_on_the_nodes_that_the_cluster_has_now() {
@@ -487,7 +491,7 @@ mod tests {
         assert_eq!(found.lease_duration, Setting::new(Duration::from_secs(60), "the Lease kube-scheduler"));
     }
 
-    /// Returns the cluster, and what was said while it was obtained.
+    /// Obtains the cluster, and returns it with the progress messages.
     async fn obtain(provider: &ExistingProvider, class: Option<&str>) -> (Arc<dyn Cluster>, String) {
         let said = std::sync::Mutex::new(Vec::<String>::new());
         let mut wanted = ClusterRequest::new("ha", None).unwrap();
@@ -522,7 +526,7 @@ mod tests {
         ResponseTemplate::new(200).set_body_json(json!({ "items": nodes.collect::<Vec<_>>() }))
     }
 
-    /// The cluster of this server, and the warning of its architecture. Connects to no node.
+    /// Opens the cluster of this server without connecting to a node. Also returns the architecture warning.
     async fn open(server: &MockServer) -> (KubernetesCluster, Option<String>) {
         let (provider, _dir) = provider(server);
         let reached = provider.reach("it").await.unwrap();
