@@ -25,16 +25,16 @@ pub(super) const READ: Duration = ms(4);
 const WRITE: Duration = ms(10);
 /// A new connection costs two more round trips and a handshake.
 const CONNECT: Duration = ms(6);
-/// Kept connections through the load balancer: quorum reads, cached reads and writes have one each.
+/// IDs of the keep-alive connections. Quorum reads, cached reads and writes each use their own.
 const READS: u8 = 0;
 const CACHED_READS: u8 = 1;
 const WRITES: u8 = 2;
 
 /// One request to an API server.
 pub(super) struct Call {
-    /// A control plane, or none for the load balancer.
+    /// The index of a control plane node, or `None` for the load balancer.
     pub(super) via: Option<usize>,
-    /// Which of the keep-alive connections it uses; none opens one of its own.
+    /// The keep-alive connection to use, or `None` to open a new connection.
     pub(super) kept: Option<u8>,
     pub(super) request: Request,
     pub(super) latency: Duration,
@@ -49,7 +49,7 @@ impl SimCluster {
         }
     }
 
-    /// Sends one request. `answer` gets the model and the API server's index at the time of the response.
+    /// Sends one request. The callback builds the response from the model and the API server's index.
     pub(super) async fn call<T>(
         &self,
         call: Call,
@@ -108,7 +108,7 @@ impl SimCluster {
         self.call(call, write).await
     }
 
-    /// A write of the harness's own through the load balancer.
+    /// Sends one of recoup's own writes through the load balancer.
     pub(super) async fn change(
         &self,
         limit: Duration,
@@ -118,7 +118,7 @@ impl SimCluster {
         self.call(call, |world, _| change(world)).await
     }
 
-    /// A quorum read through the API servers in turn.
+    /// Sends a quorum read, choosing the API server round-robin.
     async fn read_in_turn<T>(
         &self,
         attempt: Attempt,
@@ -163,7 +163,7 @@ impl SimCluster {
         self.read_in_turn(attempt, states).await
     }
 
-    /// The workload's pods, read through a control plane, or through the load balancer if there is none.
+    /// Lists the canary pods through a control plane node, or through the load balancer if `via` is `None`.
     pub(super) async fn read_pods(
         &self,
         via: Option<usize>,

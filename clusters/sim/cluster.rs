@@ -53,15 +53,15 @@ pub const CAPABILITIES: &[Capability] = &[
 #[derive(Clone)]
 pub struct SimCluster {
     fingerprint: Fingerprint,
-    /// As of the creation of this handle.
+    /// The settings at the time when this handle was created.
     configuration: Configuration,
     world: Arc<Mutex<World>>,
-    /// When it was handed out; the model began [`timing::WARM_UP`] before.
+    /// When the cluster was created. The model's clock started [`timing::WARM_UP`] earlier.
     created: Instant,
 }
 
 impl SimCluster {
-    /// A new, running cluster of that topology: the `number`th of its provider.
+    /// Creates a running cluster. `number` distinguishes it from the provider's other clusters.
     pub fn new(wanted: &ClusterRequest, number: u64) -> SimCluster {
         let nodes = name_nodes(&wanted.name, &wanted.profile);
         let single = wanted.profile.count(NodeRole::ControlPlane) == 1;
@@ -74,7 +74,7 @@ impl SimCluster {
             kubernetes: format!("v1.{}.0", timing::MINOR),
             etcd: "3.5.21".into(),
             runtime: "SIMULATED".into(),
-            // Another version of the model gives other figures for the same seed.
+            // The model's version, because another version yields different measurements for the same seed.
             kind: "recoup-sim/2".into(),
             load_balancer: if single { "none" } else { "SIMULATED haproxy" }.into(),
             image: "SIMULATED".into(),
@@ -83,7 +83,7 @@ impl SimCluster {
             nodes,
         };
         let mut configuration = wanted.profile.configuration(timing::MINOR);
-        // The documented defaults are the model's own times.
+        // The model uses the documented defaults.
         let settings = configuration.settings.values_mut();
         settings.for_each(|setting| setting.source = "the simulation's model".to_owned());
         let world = Arc::new(Mutex::new(world));
@@ -94,14 +94,14 @@ impl SimCluster {
     pub(super) fn reconnect(&self) -> SimCluster {
         let mut cluster = self.clone();
         for (component, (_, lease)) in ELECTED.into_iter().enumerate() {
-            // The first control plane stands for all.
+            // The first control plane node represents all of them.
             let election = self.lock_world().election_of(component, 0);
             cluster.configuration.elections.insert(lease.to_owned(), election);
         }
         cluster
     }
 
-    /// The ground truth: what happened since the cluster was handed out, with offsets from then.
+    /// Returns the ground truth: the model's events, with their times since the cluster was created.
     pub fn truth(&self) -> Vec<(Duration, Truth)> {
         let since = |(at, truth): &(Duration, Truth)| Some((at.checked_sub(timing::WARM_UP)?, truth.clone()));
         self.lock_world().truth.iter().filter_map(since).collect()
@@ -112,14 +112,14 @@ impl SimCluster {
         self.lock_world().phantom_members.push(member);
     }
 
-    /// The model as it is now.
+    /// Locks the model, and advances it to the current time.
     pub(super) fn lock_world(&self) -> MutexGuard<'_, World> {
         let mut world = self.world.lock().unwrap_or_else(PoisonError::into_inner);
         world.advance(timing::WARM_UP + self.created.elapsed());
         world
     }
 
-    /// Waits for `latency`, and then until `step` has an answer: it is asked again at every tick of the model.
+    /// Waits for `latency`, then calls `step` at every tick until it returns a result or `limit` elapses.
     pub(super) async fn answer<T>(
         &self,
         latency: Duration,
@@ -150,16 +150,16 @@ impl SimCluster {
         found.ok_or_else(|| observer(format!("there is no node {name:?}")))
     }
 
-    /// A control plane's index.
+    /// Returns the index of a control plane node.
     pub(super) fn plane(&self, name: &str) -> Result<usize, Failure> {
         let node = self.node(name)?;
         match self.fingerprint.nodes[node].role {
             NodeRole::ControlPlane => Ok(node),
-            NodeRole::Worker => Err(observer(format!("{name} is not a control plane"))),
+            NodeRole::Worker => Err(observer(format!("{name} is not a control plane node"))),
         }
     }
 
-    /// The control plane for this attempt number, round-robin.
+    /// Chooses the control plane node for an attempt number, round-robin.
     pub(super) fn turn(&self, number: u64) -> usize {
         let planes = self.fingerprint.with_role(NodeRole::ControlPlane).count().max(1);
         usize::try_from(number).unwrap_or(0) % planes
@@ -210,7 +210,7 @@ impl Observer for SimCluster {
             Observation::Mesh { from, to } => self.ask_node(from, to, attempt).await,
             Observation::PodMesh { from, to } => self.ask_pod(from, to, attempt).await,
             Observation::Health { node, component } => self.check_health(node, *component, attempt).await,
-            other => Err(observer(format!("the simulation has no {}", other.stream()))),
+            other => Err(observer(format!("the simulation does not support the stream {}", other.stream()))),
         }
     }
 }
@@ -283,7 +283,7 @@ impl Cluster for SimCluster {
                     if !std::mem::replace(&mut opened, true) {
                         tell(WatchEvent::Opened { after: known });
                     }
-                    // A member that was down may lag behind the member that was asked before.
+                    // A member that was down may lag behind the member that served the previous request.
                     let up_to = world.revision(server).max(known);
                     let changes = &world.raft.changes;
                     let from = changes.partition_point(|revision| *revision <= known);
@@ -308,7 +308,7 @@ impl Cluster for SimCluster {
         Ok(writes.map(|(at, write)| AuditedWrite { ago: world.now - *at, ..write.clone() }).collect())
     }
 
-    /// Its time is virtual: it cannot be starved.
+    /// Always `None`: the simulation runs on virtual time, so CPU contention cannot affect it.
     async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
         Ok(None)
     }
@@ -321,7 +321,7 @@ impl Cluster for SimCluster {
             let ended = slots.chain(pods.map(|pod| (pod.name.as_str(), &pod.container)));
             let recent = ended.filter_map(|(name, slot)| {
                 let ago = world.now - slot.recent_end(world.now)?;
-                Some(format!("a container of {name} ended {} ago", Span(ago)))
+                Some(format!("a container of {name} exited {} ago", Span(ago)))
             });
             let recent: Vec<String> = recent.collect();
             (!recent.is_empty()).then(|| (node.name.clone(), recent.join(", ")))
@@ -388,11 +388,11 @@ impl Cluster for SimCluster {
                 problems.push(format!("etcd member {} has no leader", node.name));
             }
             if !world.api_ready(index) {
-                problems.push(format!("the api server on {} is not ready", node.name));
+                problems.push(format!("the API server on {} is not ready", node.name));
             }
-            // A standby that is down shows nowhere else.
+            // No other check detects a standby instance that is down.
             for (process, _) in ELECTED.iter().filter(|(process, _)| world.pid(index, *process).is_none()) {
-                problems.push(format!("{process} on {} does not run", node.name));
+                problems.push(format!("{process} on {} is not running", node.name));
             }
         }
         for ((_, name), lease) in ELECTED.iter().zip(&world.leases) {

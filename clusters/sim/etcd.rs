@@ -17,12 +17,12 @@ use crate::Attempt;
 const READ: Duration = ms(2);
 const WRITE: Duration = ms(6);
 
-/// A member's id: made up, but as stable as a real one.
+/// Returns a made-up but stable member ID.
 pub(super) fn id(member: usize) -> String {
     format!("{:016x}", 0x8e9e_05c5_2164_694d_u64.rotate_left(u32::try_from(member).unwrap_or(0) * 8))
 }
 
-/// Whether a member answers at all; none while it hangs.
+/// Connects to a member. Returns `None` while the connection hangs.
 fn reach(world: &World, member: usize) -> Option<Result<(), Failure>> {
     if !world.reaches(Party::Observer, Party::Node(member), CLIENT) || world.frozen(member, Process::Etcd) {
         return None;
@@ -80,7 +80,7 @@ impl SimCluster {
         self.ask_member(self.plane(member)?, WRITE, timeout, write).await
     }
 
-    /// The members are asked in turn.
+    /// Reads the revision of a node's Lease, choosing the member round-robin.
     pub(super) async fn node_lease(&self, node: &str, attempt: Attempt) -> Result<Observed, Failure> {
         let node = self.node(node)?;
         let member = self.turn(attempt.number);

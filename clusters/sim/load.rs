@@ -1,4 +1,4 @@
-//! Request load on the simulated API servers, which answer any number of requests in the same time.
+//! Request load on the simulated API servers, whose latency does not depend on the load.
 
 use std::{collections::BTreeMap, ops::Range, time::Duration};
 
@@ -13,10 +13,10 @@ use super::{
 };
 use crate::{ClusterError, LoadRequest, LoadTarget, ServiceTarget};
 
-/// As many objects as a load generator on a real cluster creates before its first request.
+/// The number of objects that a load creates before its first request, the same as on a real cluster.
 pub(super) const STANDING: u64 = 32;
 const LIMIT: Duration = Duration::from_secs(60);
-/// Its keep-alive connections are not those of the probes.
+/// The ID of the load's keep-alive connections, which are separate from those of the probes.
 const CONNECTION: u8 = 3;
 
 #[async_trait]

@@ -1,10 +1,11 @@
-//! Simulated clusters: a deterministic model of the control plane under tokio's clock. Nothing that comes from here is
-//! evidence about any real cluster; every fingerprint says so.
+//! Simulated clusters: a deterministic model of the control plane that runs on tokio's clock. Simulated
+//! results prove nothing about a real cluster, and every fingerprint is marked accordingly.
 //!
-//! The model has processes, leases, raft, kubelets, pods, kube-proxy's routes and the load balancer. It has no physics:
-//! processor time, disks, packet delays and the capacity of API servers. Experiments that need those are skipped.
+//! The model covers processes, Leases, Raft, kubelets, pods, kube-proxy's routes and the load balancer. It
+//! does not cover CPU time, disks, packet delays or API server capacity. Experiments that need those are
+//! skipped.
 //!
-//! Under a paused clock (`#[tokio::test(start_paused = true)]`) minutes pass in milliseconds; under a running one the
+//! With a paused clock (`#[tokio::test(start_paused = true)]`), minutes pass in milliseconds. Otherwise the
 //! model runs in real time.
 
 mod api;

@@ -1,4 +1,4 @@
-//! Actions on simulated nodes, with the reports that a kind node gives.
+//! Actions on simulated nodes. They return the same reports as on kind nodes.
 
 use std::{cell::Cell, time::Duration};
 
@@ -26,7 +26,7 @@ impl Nodes for SimCluster {
         let node = self.node(name).map_err(|_| ClusterError::NoSuchNode(name.to_owned()))?;
         let cluster = self.clone();
         let sent = action.clone();
-        // As with `docker exec`: what was sent is carried out whether or not anybody still waits for the answer.
+        // As with `docker exec`, the action is performed even if the caller stops waiting for the response.
         let carried_out = tokio::spawn(async move {
             sleep(HALF_EXEC).await;
             let report = match &sent {
@@ -39,14 +39,14 @@ impl Nodes for SimCluster {
         let report = carried_out.await.unwrap_or_else(|error| Err(error.to_string()));
         report.map_err(|output| ClusterError::Command {
             command: format!("{} on {name}", action.name()),
-            status: "not carried out".into(),
+            status: "not performed".into(),
             output,
         })
     }
 }
 
 impl SimCluster {
-    /// Polls at every tick until a process has appeared or ended.
+    /// Polls at every tick until a process has started or exited.
     async fn await_process(&self, node: usize, wait: &ProcessWait) -> Result<ActionReport, String> {
         let began = Instant::now();
         let mut waited = WaitReport::default();
@@ -69,7 +69,8 @@ impl SimCluster {
                     return Ok(report);
                 }
             } else if looked.is_zero() || looked >= wait.within.0 {
-                // On a node that is paused meanwhile, the wait goes on when it is thawed.
+                // If the node is paused during the wait, polling continues until it is unpaused or the time
+                // is up.
                 return seen;
             }
             sleep(timing::TICK).await;
@@ -83,7 +84,7 @@ fn states<'a>(running: impl IntoIterator<Item = &'a Running>) -> Vec<ProcessStat
     running.into_iter().map(state).collect()
 }
 
-/// Carries out an action; an undo that finds nothing to do says that nothing was changed.
+/// Performs an action. An undo with nothing to do reports `changed: false`.
 pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result<ActionReport, String> {
     if world.nodes[node].paused && !works_while_paused(action) {
         let name = &world.nodes[node].name;
@@ -186,14 +187,14 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         NodeAction::DeadlineClear { id } => {
             report.changed = world.nodes[node].deadlines.remove(id).is_some();
         }
-        other => return Err(format!("the simulation does not have this: {}", other.name())),
+        other => return Err(format!("the simulation does not support {}", other.name())),
     }
     report.paused = world.nodes[node].paused;
     world.note_changes();
     Ok(report)
 }
 
-/// Adds a packet filter, in place of those that have its tag already.
+/// Adds a packet filter, replacing any filters with the same tag.
 fn add_filter(world: &mut World, node: usize, rule: DropRule, only_of: Option<Process>) {
     let filters = &mut world.nodes[node].filters;
     filters.retain(|filter| filter.rule.tag != rule.tag);
@@ -219,7 +220,7 @@ fn release(world: &mut World, node: usize, process: Process) -> Result<bool, Str
     Ok(held)
 }
 
-/// Ends a pod's process and prevents its restart; true if it was not held already.
+/// Terminates a pod's process and prevents its restart. Returns true unless the pod was already held.
 fn hold(
     world: &mut World,
     node: usize,
@@ -230,7 +231,7 @@ fn hold(
     let now = world.now;
     let slot = world.slot(node, process)?;
     if by == HoldMethod::Runtime && slot.running.is_none() && slot.held.is_none() {
-        return Err(format!("no {process} runs on this node: there is nothing to hold down"));
+        return Err(format!("{process} is not running on this node, so it cannot be held down"));
     }
     let changed = slot.held.is_none();
     slot.held = slot.held.or(Some(by));
@@ -243,7 +244,7 @@ fn hold(
     Ok(changed)
 }
 
-/// Everything that a fault may leave behind, a line each, sorted.
+/// Lists all node state that a fault could leave behind, as sorted lines.
 fn snapshot(world: &World, index: usize) -> Vec<String> {
     let node = &world.nodes[index];
     let mut lines: Vec<String> = node.deadlines.keys().map(|id| format!("recoup's deadline: {id}")).collect();

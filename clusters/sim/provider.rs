@@ -71,7 +71,7 @@ impl ClusterLock for SimLock {
 }
 
 impl SimProvider {
-    /// The cluster of that name, with access to its ground truth.
+    /// Returns the cluster with this name as its concrete type, which exposes the ground truth.
     pub fn cluster(&self, name: &str) -> Option<Arc<SimCluster>> {
         self.state().clusters.get(name).map(|made| Arc::clone(&made.cluster))
     }
@@ -104,11 +104,11 @@ impl Provider for SimProvider {
 
     fn lacks(&self, profile: &Profile) -> Option<String> {
         let mut lacking = profile.kind_config.as_ref()?.changes();
-        lacking.extend((profile.count(NodeRole::Worker) == 0).then_some("pods on control planes"));
+        lacking.extend((profile.count(NodeRole::Worker) == 0).then_some("pods on control plane nodes"));
         let what = lacking.join(", ");
         let file = &profile.name;
         (!lacking.is_empty())
-            .then(|| format!("it needs a real cluster: the simulation does not have the {what} of {file}"))
+            .then(|| format!("it needs a real cluster: the simulation does not support {what} in {file}"))
     }
 
     async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError> {
@@ -140,14 +140,14 @@ impl Provider for SimProvider {
                 }
                 sleep(Duration::from_secs(1)).await;
             }
-            progress(format!("SIMULATED cluster {name} does not become healthy, and is replaced"));
+            progress(format!("replacing simulated cluster {name}, because it did not become healthy"));
         }
         progress(format!("creating simulated cluster {name} (seed {seed})"));
         wanted.creation.begins(name).await?;
         let mut state = self.state();
         state.made += 1;
         let cluster = Arc::new(SimCluster::new(wanted, state.made));
-        // The holder of the name's lock also holds the lock of the new cluster.
+        // The new cluster inherits the lock of the cluster that it replaces.
         let (lock, freed) = state.clusters.remove(name).map(|old| (old.lock, old.freed)).unwrap_or_default();
         let token = wanted.creation.token.clone();
         let made = Made { cluster: Arc::clone(&cluster), token, complete: true, lock, freed };
@@ -158,7 +158,7 @@ impl Provider for SimProvider {
     async fn delete(&self, name: &str, progress: Progress<'_>) -> Result<(), ClusterError> {
         self.find(name)?;
         self.state().clusters.remove(name);
-        progress(format!("SIMULATED cluster {name} is deleted"));
+        progress(format!("deleted simulated cluster {name}"));
         Ok(())
     }
 

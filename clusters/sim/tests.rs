@@ -63,13 +63,13 @@ async fn failures_are_detected_and_recovered_within_the_configured_times() {
     }
 }
 
-/// The next scheduler may acquire the lease. Regression: one scheduler in forty renewed the lease that it had just
-/// released, because a renewal was due within 50 ms.
+/// A terminating scheduler must not renew the Lease that it just released, even if a renewal is due in the 50
+/// ms before it exits.
 #[tokio::test(start_paused = true)]
 async fn a_released_lease_is_acquired_and_not_renewed() {
     for turn in 0..60 {
         let cluster = SimCluster::new(&wanted("ha", 3), 1);
-        // A renewal comes every 2 s: every moment between two of them, 35 ms apart.
+        // Renewals are 2 s apart. Cover that interval in steps of 35 ms.
         sleep(Duration::from_millis(35 * turn)).await;
         let holder = cluster.lock_world().holder(1).unwrap();
         let began = cluster.lock_world().now;

@@ -1,4 +1,4 @@
-//! The workload and the probes' own Deployment and pods, as the nodes see them.
+//! Deploys the simulated canary pods, and performs the probes that involve pods.
 
 use std::time::Duration;
 
@@ -22,16 +22,16 @@ use crate::{Attempt, ClusterError, Fixture};
 /// How long a fixture may take, by [`crate::Cluster::fixture`]'s contract.
 const FIXTURE: Duration = timing::secs(120);
 const LATENCY: Duration = ms(2);
-/// The answer of another node or pod.
+/// The response from another node or pod.
 const CONNECTED: Observed = Observed::Connected { after: Span(ms(1)) };
 
-/// The prober on a node does not answer: there is no sample, whatever the workload does.
+/// Whether recoup cannot reach the prober on a node. There is then no sample, even if the canary pods work.
 fn has_no_prober(world: &World, node: usize) -> bool {
     world.nodes[node].paused || !world.reaches(Party::Observer, Party::Node(node), PROBER_PORT)
 }
 
 impl SimCluster {
-    /// Deploys the workload afresh, and waits until it serves through every node's routes.
+    /// Redeploys the canary pods, and waits until every node can reach them through the Service.
     pub(super) async fn deploy(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         let began = Instant::now();
         let replicas = workload.replicas as usize;
@@ -39,7 +39,7 @@ impl SimCluster {
             world.toleration =
                 workload.toleration_seconds.map_or(timing::TOLERATION, |s| timing::secs(s.into()));
             world.raft.written.clear();
-            // No experiment asks for those of an earlier one, and a watch runs thousands.
+            // Drop the history of earlier experiments, because `recoup watch` runs thousands of them.
             world.raft.changes.clear();
             world.writes.clear();
             world.pods.iter_mut().for_each(|pod| pod.deleting = true);
@@ -49,9 +49,9 @@ impl SimCluster {
             // The next experiment opens new connections through the load balancer.
             world.kept.retain(|(via, _), _| via.is_some());
         };
-        let mut last = "the API does not take the deployment".to_owned();
+        let mut last = "the API server did not accept the Deployment".to_owned();
         let ready = async {
-            // As on a real cluster: the load balancer may lead to a server that is still starting.
+            // As on a real cluster, the load balancer may pick a server that is still starting.
             while let Err(failure) = self.change(FIXTURE, deploy).await {
                 if began.elapsed() >= FIXTURE {
                     return Err(failure);
@@ -68,10 +68,10 @@ impl SimCluster {
             .await
         };
         if ready.await.is_err() {
-            let what = "the workload to serve".into();
+            let what = "the canary pods to serve requests".into();
             return Err(ClusterError::TimedOut { waited: began.elapsed(), what, last });
         }
-        // The pod that each node's direct probe asks from now on.
+        // Fix the pod that each node's direct probe will target.
         let world = &mut *self.lock_world();
         for (index, node) in world.nodes.iter_mut().enumerate() {
             node.own_pod = world.pods.iter().find(|pod| pod.node == Some(index)).map(|pod| pod.number);
@@ -79,7 +79,7 @@ impl SimCluster {
         Ok(Fixture::default())
     }
 
-    /// Once a deleted pod is gone, creates one of another Service with its number.
+    /// Waits until a deleted pod is gone, then creates a pod of another Service with the same IP address.
     pub(super) async fn give_address(&self, old: &PodState, limit: Duration) -> Result<(), Failure> {
         let number: u32 =
             old.ip.as_ref().and_then(|ip| ip.rsplit('.').next()?.parse().ok()).unwrap_or_default();
@@ -137,7 +137,7 @@ impl SimCluster {
         self.answer(LATENCY, timeout, |world| {
             let node = &world.nodes[from];
             if has_no_prober(world, from) {
-                return failed(FailureClass::Observer, "the node's prober does not answer");
+                return failed(FailureClass::Observer, "the node's prober did not respond");
             }
             let own = match to {
                 Route::Pod => node.own_pod,
@@ -158,12 +158,13 @@ impl SimCluster {
             };
             let Some(own) = own else {
                 return match to {
-                    Route::Pod => failed(FailureClass::Observer, "no pod of the workload ran on this node"),
-                    Route::Service => failed(FailureClass::Refused, "the service has no endpoints"),
+                    Route::Pod => failed(FailureClass::Observer, "no canary pod ran on this node"),
+                    Route::Service => failed(FailureClass::Refused, "the Service has no endpoints"),
                 };
             };
             let Some(pod) = world.pods.iter().find(|pod| pod.number == own) else {
-                // No pod has this address: direct requests from its node are refused, all others time out.
+                // No pod has this address. Direct requests from its node fail immediately, and all others
+                // time out.
                 return if to == Route::Pod {
                     failed(FailureClass::Refused, "no route to host")
                 } else {
@@ -194,7 +195,7 @@ impl SimCluster {
         let to = self.node(to)?;
         self.answer(LATENCY, attempt.timeout, |world| {
             if has_no_prober(world, from) {
-                return failed(FailureClass::Observer, "the node's prober does not answer");
+                return failed(FailureClass::Observer, "the node's prober did not respond");
             }
             let reached = world.reaches(Party::Node(from), Party::Node(to), PROBER_PORT);
             (reached && !world.nodes[to].paused).then_some(Ok(CONNECTED))
@@ -202,7 +203,7 @@ impl SimCluster {
         .await
     }
 
-    /// Has a pod of the workload on one node ask one on another.
+    /// Sends a request from a canary pod on one node to a canary pod on another node.
     pub(super) async fn ask_pod(&self, from: &str, to: &str, attempt: Attempt) -> Result<Observed, Failure> {
         let from = self.node(from)?;
         let to = self.node(to)?;
@@ -213,10 +214,10 @@ impl SimCluster {
             };
             let works = |pod: &Pod| pod.container.running.as_ref().is_some_and(|run| !run.stopped);
             let (Some(asking), Some(asked)) = (on(from), on(to)) else {
-                return failed(FailureClass::Observer, "no pod of the workload runs on this node");
+                return failed(FailureClass::Observer, "no canary pod is running on this node");
             };
             if has_no_prober(world, from) || !works(asking) {
-                return failed(FailureClass::Observer, "the node's pod does not answer");
+                return failed(FailureClass::Observer, "the node's canary pod did not respond");
             }
             let reached = world.reaches(Party::Node(from), Party::Node(to), WORKLOAD_PORT);
             (reached && !world.nodes[to].paused && works(asked)).then_some(Ok(CONNECTED))
@@ -234,7 +235,7 @@ impl SimCluster {
         let process = component.process();
         self.answer(LATENCY, attempt.timeout, |world| {
             if has_no_prober(world, node) {
-                return failed(FailureClass::Observer, "the node's prober does not answer");
+                return failed(FailureClass::Observer, "the node's prober did not respond");
             }
             match world.running(node, process).filter(|run| world.now >= run.ready) {
                 None => failed(FailureClass::Refused, "connection refused"),
@@ -245,12 +246,12 @@ impl SimCluster {
     }
 }
 
-/// Why the workload does not yet serve through every node; none if it does.
+/// Returns the reason why some node cannot reach the canary pods yet, or `None` if all nodes can.
 fn missing(world: &World, replicas: usize) -> Option<String> {
     if world.pods.iter().any(|pod| pod.deleting) {
-        return Some("pods of an earlier experiment are still there".into());
+        return Some("pods of an earlier experiment are still terminating".into());
     }
-    // A controller-manager that has just begun may not have published them yet.
+    // A controller-manager that just started may not have published the endpoints yet.
     let published = |pod: &&Pod| pod.ready && world.endpoints.contains(&pod.number);
     let ready = world.pods.iter().filter(published).count();
     if ready != replicas {

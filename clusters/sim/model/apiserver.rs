@@ -1,4 +1,5 @@
-//! API servers, each on its own node's etcd member, the load balancer in front of them, and how a request ends.
+//! Models the API servers, their load balancer, and the results of requests. Each API server uses the etcd
+//! member on its own node.
 
 use std::time::Duration;
 
@@ -11,14 +12,14 @@ use super::{Party, World, timing};
 
 pub const PORT: u16 = 6443;
 
-/// An API server's own state; gone with its process.
+/// The in-memory state of an API server, which is reset when it restarts.
 #[derive(Debug, Default)]
 pub struct ApiServer {
-    /// It has read everything once: it listens, and answers from its cache.
+    /// Whether the server has filled its watch cache and started listening.
     initialised: bool,
-    /// Its watch cache knows nothing of what came before this revision.
+    /// The oldest revision in the watch cache.
     pub cache_from: u64,
-    /// Since when its etcd check fails.
+    /// When the server's etcd health check started failing.
     pub etcd_lost: Option<Duration>,
 }
 
@@ -26,17 +27,17 @@ pub struct ApiServer {
 #[derive(Debug)]
 pub struct Backend {
     up: bool,
-    /// Checks in a row that contradict `up`.
+    /// The number of consecutive health checks that contradict `up`.
     streak: u32,
     check_at: Duration,
 }
 
-/// What is asked of an API server.
+/// The type of a request to an API server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// From the watch cache.
+    /// A read that is served from the watch cache.
     Cached,
-    /// Needs etcd: quorum reads and writes.
+    /// A quorum read or a write, which needs etcd.
     Quorum,
 }
 
@@ -44,14 +45,14 @@ pub enum Request {
 #[derive(Clone, Copy, Debug)]
 pub struct Connection {
     pub backend: usize,
-    /// The process at the other end; none while connecting.
+    /// The PID of the API server, or `None` while connecting.
     pid: Option<u32>,
     dialled: Duration,
-    /// When it was answered last.
+    /// When the last response arrived.
     heard: Duration,
 }
 
-/// The answer of a request that has failed.
+/// Builds the result of a failed request.
 pub fn failed<T>(class: FailureClass, message: &str) -> Option<Result<T, Failure>> {
     Some(Err(Failure::new(class, message)))
 }
@@ -68,8 +69,8 @@ impl World {
         self.works(node, Process::KubeApiserver) && self.listens(node) && self.has_quorum(node)
     }
 
-    /// Some API server answers a node's kubelet or kube-proxy: on a control plane its own one (Kubernetes 1.33 and newer),
-    /// else one behind the load balancer.
+    /// Whether a node's kubelet and kube-proxy can reach a ready API server. Control plane nodes use their
+    /// local server (Kubernetes 1.33 and newer), and workers use the load balancer.
     pub fn api_answers(&self, node: usize) -> bool {
         let balanced = |backend: &usize| {
             self.backends.get(*backend).is_none_or(|backend| backend.up)
@@ -82,7 +83,7 @@ impl World {
         }
     }
 
-    /// A tick: API servers start, and notice whether etcd answers.
+    /// Runs one tick, in which API servers initialise and check whether etcd responds.
     pub fn run_api_servers(&mut self) {
         let leader = self.leader();
         for node in 0..self.planes {
@@ -100,7 +101,7 @@ impl World {
         }
     }
 
-    /// A tick: the load balancer's checks.
+    /// Runs one tick of the load balancer's health checks.
     pub fn run_balancer(&mut self) {
         for server in 0..self.backends.len() {
             if self.now < self.backends[server].check_at {
@@ -128,7 +129,7 @@ impl World {
         }
     }
 
-    /// Connects to a control plane, or to the next one that the load balancer considers up.
+    /// Connects to the control plane node `via`, or else to the load balancer's next healthy backend.
     fn dial(&mut self, via: Option<usize>) -> Option<Connection> {
         let count = self.backends.len().max(1);
         let mut turns = (self.next_backend..self.next_backend + count).map(|turn| turn % count);
@@ -138,8 +139,8 @@ impl World {
         Some(Connection { backend, pid: None, dialled: self.now, heard: self.now })
     }
 
-    /// The state of an observer's request that was sent at `asked`: none while it has no answer. `via` is a control
-    /// plane, or none for the load balancer.
+    /// Polls a request that was sent at `asked`. Returns `None` while it is pending. `via` is a control plane
+    /// node, or `None` for the load balancer.
     pub fn ask(
         &mut self,
         connection: &mut Option<Connection>,
@@ -168,12 +169,12 @@ impl World {
             }
         }
         let Some(mut open) = (*connection).or_else(|| self.dial(via)) else {
-            return failed(FailureClass::Reset, "the load balancer has no server up");
+            return failed(FailureClass::Reset, "the load balancer has no healthy backend");
         };
         *connection = Some(open);
         let backend = open.backend;
         if open.pid.is_none() {
-            // A frozen process's kernel still completes the handshake of TCP, but TLS never answers.
+            // The kernel completes the TCP handshake for a frozen process, but the TLS handshake hangs.
             let hangs = self.frozen(backend, Process::KubeApiserver);
             let reachable = self.reaches(from, Party::Node(backend), PORT);
             open.pid = self
@@ -199,7 +200,7 @@ impl World {
         answer
     }
 
-    /// An API server's request to its member.
+    /// Polls an API server's request to its etcd member.
     fn ask_etcd(&self, node: usize, asked: Duration) -> Option<Result<usize, Failure>> {
         let unavailable = |why: &str| {
             failed(FailureClass::Unavailable, &format!("rpc error: code = Unavailable desc = {why}"))
@@ -213,7 +214,7 @@ impl World {
         }
     }
 
-    /// The state of a quorum request to a running member.
+    /// Polls a quorum request to a running member. Returns `None` while it is pending.
     pub fn etcd_answer(&self, member: usize, asked: Duration) -> Option<Result<usize, Failure>> {
         if self.has_quorum(member) {
             return Some(Ok(member));

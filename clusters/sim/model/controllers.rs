@@ -1,4 +1,4 @@
-//! What controller-manager, scheduler and kube-proxy do about nodes, pods and endpoints.
+//! Models how the controller-manager, the scheduler and kube-proxy reconcile nodes, pods and endpoints.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ impl World {
         ));
     }
 
-    /// A tick of the controllers and of the scheduler, if an instance holds the lease.
+    /// Runs one tick of the controller-manager and the scheduler, each only if it has a leader.
     pub fn run_controllers(&mut self) {
         if let Some(manager) = self.active(MANAGER) {
             if self.now >= self.monitor_at {
@@ -39,7 +39,7 @@ impl World {
     }
 
     fn monitor_nodes(&mut self, manager: usize) {
-        // A new controller-manager knows no node's health: every grace period starts again.
+        // A new leader has not seen any heartbeats yet, so every grace period restarts.
         let since = self.electors[manager][MANAGER].works_from;
         for node in 0..self.nodes.len() {
             let silent = self.now > self.nodes[node].renewed.max(since) + timing::NODE_GRACE;
@@ -48,7 +48,8 @@ impl World {
                 self.log(MANAGER, manager, "patch", format!("nodes/status {}", self.nodes[node].name));
             }
         }
-        // If no node is ready, the controller suspects its own connection and taints none (full disruption).
+        // If no node is ready, the controller assumes a problem with its own connection, and taints no node
+        // (full disruption).
         let all = self.nodes.iter().all(|node| node.ready != Ready::True);
         for node in 0..self.nodes.len() {
             let taint = match self.nodes[node].ready {
@@ -113,7 +114,7 @@ impl World {
         }
     }
 
-    /// Gives each pod without a node the worker with the fewest pods of its kind.
+    /// Binds each pending pod to the worker with the fewest pods of the same owner.
     fn schedule(&mut self, scheduler: usize) {
         for index in 0..self.pods.len() {
             if self.pods[index].node.is_some() || self.pods[index].deleting {
@@ -145,7 +146,7 @@ impl World {
         self.works(node, process) && self.api_answers(node) && !self.is_disconnected(node, process)
     }
 
-    /// A tick: kube-proxies follow the endpoints, at most once per [`timing::PROXY_SYNC`].
+    /// Runs one tick, in which each kube-proxy syncs its rules, at most once per [`timing::PROXY_SYNC`].
     pub fn run_proxies(&mut self) {
         for node in 0..self.nodes.len() {
             let behind = self.nodes[node].routes != self.endpoints

@@ -1,4 +1,4 @@
-//! Kubelets: node leases and conditions, and the pods of the workload.
+//! Models the kubelets, which renew node Leases, report conditions and run the canary pods.
 
 use recoup_model::action::Process;
 
@@ -19,7 +19,7 @@ pub enum Owner {
     /// The small Deployment of the convergence probe.
     Converge,
     Schedule,
-    /// Another Service.
+    /// The pod belongs to another Service.
     Other,
 }
 
@@ -28,7 +28,7 @@ pub enum Owner {
 pub struct Pod {
     pub name: String,
     pub owner: Owner,
-    /// The last part of its address.
+    /// The last octet of the pod's IP address.
     pub number: u32,
     pub node: Option<usize>,
     pub ready: bool,
@@ -38,7 +38,7 @@ pub struct Pod {
 }
 
 impl World {
-    /// A pod that waits for a scheduler.
+    /// Creates a pending pod.
     pub fn create_pod(&mut self, name: String, owner: Owner) {
         self.next_pod += 1;
         self.pods.push(Pod {
@@ -53,7 +53,7 @@ impl World {
         });
     }
 
-    /// A tick: kubelets renew their node leases and reconcile their pods.
+    /// Runs one tick, in which kubelets renew their node Leases and reconcile their pods.
     pub fn run_kubelets(&mut self) {
         for node in 0..self.nodes.len() {
             let renews = self.now >= self.nodes[node].renew_at;

@@ -1,4 +1,5 @@
-//! Leader election of controller-manager and scheduler, as client-go's leaderelection.go does it.
+//! Models the leader election of the controller-manager and the scheduler. See `tryAcquireOrRenew` in
+//! <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
 
 use std::time::Duration;
 
@@ -17,15 +18,15 @@ pub struct Lease {
     pub renewed: Duration,
 }
 
-/// One candidate's own state; gone with its process.
+/// The in-memory state of one candidate, which is reset when it restarts.
 #[derive(Clone, Debug, Default)]
 pub struct Elector {
     identity: String,
     next: Duration,
     leading: bool,
-    /// From when its controllers act.
+    /// When the candidate's controllers start working, after it acquired the Lease.
     pub works_from: Duration,
-    /// Since when it cannot renew.
+    /// When the leader's renewals started failing.
     failing: Option<Duration>,
 }
 
@@ -37,7 +38,7 @@ impl World {
         self.electors[node][component] = Elector { identity, next, ..Elector::default() };
     }
 
-    /// A tick: every candidate whose retry period is over tries to acquire or to renew.
+    /// Runs one tick. Each candidate whose retry period has passed attempts to acquire or renew its Lease.
     pub fn run_electors(&mut self) {
         for (component, (process, _)) in ELECTED.into_iter().enumerate() {
             for node in 0..self.planes {
@@ -68,7 +69,7 @@ impl World {
         }
         let failing = (elector.leading && !success).then(|| elector.failing.unwrap_or(now));
         elector.failing = failing;
-        // A holder renews on time; the others wait for up to 2.2 times as long.
+        // The leader renews without jitter. Other candidates wait up to 2.2 times as long.
         let most = retry.mul_f64(if elector.leading { 1.0 } else { timing::JITTER });
         elector.next = now + self.dice.between(retry, most);
         if success {
@@ -80,7 +81,7 @@ impl World {
         }
     }
 
-    /// `ReleaseOnCancel`: the scheduler empties its lease when it is asked to end.
+    /// Models `ReleaseOnCancel`: on SIGTERM, the scheduler clears the holder of its Lease.
     pub fn release(&mut self, component: usize, node: usize) {
         if self.holder(component) == Some(node) && self.api_ready(node) {
             self.leases[component] = Lease { holder: String::new(), renewed: self.now };

@@ -1,4 +1,4 @@
-//! Who can talk to whom: packet filters of the nodes.
+//! Models the packet filters on the nodes, which determine connectivity.
 
 use std::cell::Cell;
 
@@ -18,14 +18,14 @@ pub enum Party {
 #[derive(Debug)]
 pub struct Filter {
     pub rule: DropRule,
-    /// It drops nothing but this component's packets to and from API servers.
+    /// If set, the rule drops only this component's traffic to and from API servers.
     pub only_of: Option<Process>,
     pub packets: Cell<u64>,
 }
 
 impl World {
-    /// Whether packets on that TCP port pass between the two parties. Dropped packets are counted, as in a kernel. No
-    /// rule covers the loopback device.
+    /// Whether packets on this TCP port pass between two parties. Counts dropped packets, as iptables does.
+    /// No rule applies to loopback traffic.
     pub fn reaches(&self, a: Party, b: Party, port: u16) -> bool {
         a == b || (self.lets_through(a, b, port) && self.lets_through(b, a, port))
     }

@@ -9,13 +9,13 @@ use super::{Truth, World, timing};
 #[derive(Debug)]
 pub struct Running {
     pub id: ProcessId,
-    /// When it finishes starting.
+    /// When the process finishes starting.
     pub ready: Duration,
     /// SIGSTOP was sent.
     pub stopped: bool,
-    /// Since when it is frozen: it is stopped, or its node is paused.
+    /// When the process was frozen, either by SIGSTOP or because its node was paused.
     pub frozen: Option<Duration>,
-    /// When it exits, once it has been asked to.
+    /// When the process will exit, if it received SIGTERM.
     pub ends: Option<Duration>,
 }
 
@@ -23,15 +23,17 @@ pub struct Running {
 #[derive(Debug, Default)]
 pub struct Slot {
     pub running: Option<Running>,
-    /// How its restart is prevented: through its manifest (for a unit, through systemd), or through its runtime.
+    /// How a fault prevents the restart: through the manifest (systemd, for a unit), or through the container
+    /// runtime.
     pub held: Option<HoldMethod>,
-    /// When its kubelet ends it: its manifest was changed or moved aside, or its pod was deleted.
+    /// When the kubelet will stop the process, because its manifest was changed or moved, or its pod was
+    /// deleted.
     pub removed_at: Option<Duration>,
-    /// When the last process ended.
+    /// When the last process exited.
     pub exited: Option<Duration>,
-    /// When its kubelet starts it again.
+    /// When the kubelet will start the next process.
     pub start_at: Duration,
-    /// The kubelet's back-off: how many exits it remembers.
+    /// The number of exits that count towards the kubelet's restart back-off.
     ends: u32,
 }
 
@@ -59,7 +61,7 @@ impl Slot {
         self.exited.filter(|at| self.ends > 0 && now - *at <= timing::BACK_OFF_RESET)
     }
 
-    /// Forgets the back-off: the kubelet or the manifest is new.
+    /// Resets the back-off, as a kubelet restart or a manifest change does.
     pub fn forget_back_off(&mut self, now: Duration) {
         self.ends = 0;
         self.start_at = self.start_at.min(now + timing::NOTICE);
@@ -73,7 +75,7 @@ impl Slot {
     }
 }
 
-/// From a process's start to its work: an API server fills its caches first.
+/// Returns the startup time of a process. An API server takes longest, because it fills its caches first.
 fn start_up(process: Process) -> Duration {
     if process == Process::KubeApiserver { timing::secs(5) } else { timing::ms(700) }
 }
@@ -107,7 +109,7 @@ impl World {
         self.running(node, process).is_some_and(|run| run.frozen.is_none() && self.now >= run.ready)
     }
 
-    /// A new process on a node. Its start counts in ticks of Linux: hundredths of a second.
+    /// Creates a process on a node. Its start time is in Linux clock ticks of 10 ms.
     pub fn new_process(&mut self, node: usize, start_up: Duration) -> Running {
         self.nodes[node].next_pid += 7;
         let started = u64::try_from(self.now.as_millis() / 10).unwrap_or(0);

@@ -1,6 +1,7 @@
-//! etcd's members: who leads, who follows, and what was written.
+//! Models etcd's Raft cluster: leader election and committed writes.
 //!
-//! Messages take no time, and what a majority has agreed on is kept once: the model cannot lose an acknowledged write.
+//! Messages have no latency, and all members share one copy of the committed data. The model therefore cannot
+//! lose an acknowledged write.
 
 use std::time::Duration;
 
@@ -15,22 +16,22 @@ const PEER: u16 = 2380;
 
 #[derive(Clone, Debug, Default)]
 pub struct Member {
-    /// The leader that it follows, possibly itself.
+    /// The leader that this member follows, which may be itself.
     pub leader: Option<usize>,
     pub term: u64,
-    /// The revision up to which it knows everything.
+    /// The latest revision that this member has applied.
     pub revision: u64,
-    /// When it last heard from a leader, or began to wait for one.
+    /// When this member last received a heartbeat, or began to wait for one.
     heard: Duration,
-    /// It starts an election after this time without a leader.
+    /// The randomised election timeout.
     timeout: Duration,
 }
 
-/// What the members have agreed on.
+/// The members and their committed state.
 #[derive(Debug, Default)]
 pub struct Raft {
     pub members: Vec<Member>,
-    /// Elected in this term; it may have lost its majority since.
+    /// The leader of the current term, which may have lost its quorum since.
     leader: Option<usize>,
     pub term: u64,
     revision: u64,
@@ -45,19 +46,19 @@ impl World {
         self.works(peer, Process::Etcd) && self.reaches(Party::Node(member), Party::Node(peer), PEER)
     }
 
-    /// The members that can reach this member, including itself; none unless they are a majority.
+    /// The members that can reach this member, including itself. `None` unless they form a quorum.
     fn majority(&self, member: usize) -> Option<impl Iterator<Item = usize> + use<'_>> {
         let linked = move || (0..self.planes).filter(move |peer| self.linked(member, *peer));
         let enough = self.works(member, Process::Etcd) && linked().count() * 2 > self.planes;
         enough.then(linked)
     }
 
-    /// The member that leads with a majority behind it.
+    /// Returns the leader, if it has a quorum.
     pub fn leader(&self) -> Option<usize> {
         self.raft.leader.filter(|leader| self.majority(*leader).is_some())
     }
 
-    /// Whether reads and writes through that member are answered.
+    /// Whether this member can serve quorum reads and writes.
     pub fn has_quorum(&self, member: usize) -> bool {
         self.follows(member, self.leader())
     }
@@ -74,7 +75,7 @@ impl World {
         self.raft.leader = self.raft.leader.filter(|leader| *leader != node);
     }
 
-    /// A tick: heartbeats, resignations and elections.
+    /// Runs one tick: delivers heartbeats, lets an isolated leader step down, and holds elections.
     pub fn run_raft(&mut self) {
         let leader = self.leader();
         self.follow(leader);
@@ -96,7 +97,8 @@ impl World {
         }
     }
 
-    /// Delivers the leader's heartbeats. A member that gets none for an election timeout has no leader.
+    /// Delivers the leader's heartbeats. A member loses its leader after an election timeout without
+    /// heartbeats.
     fn follow(&mut self, leader: Option<usize>) {
         for member in 0..self.planes {
             let follows = self.follows(member, leader);
@@ -123,7 +125,7 @@ impl World {
         self.follow(self.leader());
     }
 
-    /// SIGTERM: the most advanced peer takes over at once.
+    /// Models the leadership transfer on SIGTERM: the most up-to-date peer becomes leader immediately.
     pub fn hand_over(&mut self, node: usize) {
         let peers = self.majority(node).filter(|_| self.raft.leader == Some(node));
         let next = peers.and_then(|peers| {
@@ -134,7 +136,7 @@ impl World {
         }
     }
 
-    /// Commits a write through that member, which has a quorum, and gives its revision.
+    /// Commits a write, and returns its revision. The caller must have checked for a quorum.
     pub fn commit(&mut self) -> u64 {
         self.raft.revision += 1;
         self.raft.revision
@@ -150,13 +152,13 @@ impl World {
         revision
     }
 
-    /// What streams of that kind wrote: the highest number by stream and slot.
+    /// Returns the highest number by stream and slot, for the streams with this name prefix.
     pub fn written(&self, prefix: &str) -> ReadBack {
         let streams = self.raft.written.iter().filter(|(stream, _)| stream.starts_with(prefix));
         streams.map(|(stream, slots)| (stream.clone(), slots.clone())).collect()
     }
 
-    /// The revision up to which a member knows everything.
+    /// Returns the latest revision that a member has applied.
     pub fn revision(&self, member: usize) -> u64 {
         if self.has_quorum(member) { self.raft.revision } else { self.raft.members[member].revision }
     }

@@ -1,4 +1,4 @@
-//! What faults change of a node's settings: drop-ins of units and flags of static pods.
+//! Models the node settings that faults can change: systemd drop-ins and static pod flags.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -14,7 +14,7 @@ use super::{ELECTED, World, timing};
 pub type Settings = BTreeMap<String, String>;
 
 impl World {
-    /// When systemd starts a unit that has ended; none if `Restart=no`.
+    /// Returns when systemd will restart a unit that exited, or `None` with `Restart=no`.
     pub fn unit_starts(&self, node: usize, process: Process) -> Option<Duration> {
         let settings = self.nodes[node].drop_ins.get(&process);
         let never = settings.is_some_and(|all| all.get("Restart").is_some_and(|value| value == "no"));
@@ -22,7 +22,7 @@ impl World {
         (!never).then_some(exited + timing::RESTART_SEC)
     }
 
-    /// The leader election of the component on that node, with its flags.
+    /// Returns the leader election settings of a component on a node, including overridden flags.
     pub fn election_of(&self, component: usize, node: usize) -> Election {
         let (process, lease) = ELECTED[component];
         let mut election = self.elections[lease].clone();
@@ -39,8 +39,8 @@ impl World {
         election
     }
 
-    /// Overrides a static pod's flags; none restores them. The kubelet then restarts the pod. A flag that the model
-    /// does not know is refused, because it would silently have no effect.
+    /// Overrides a static pod's flags, or restores them if `flags` is `None`. The kubelet then restarts the
+    /// pod. Rejects flags that are not modelled, because they would silently have no effect.
     pub fn set_flags(
         &mut self,
         node: usize,
@@ -53,7 +53,7 @@ impl World {
             elected && known.contains(&flag.as_str()) && value.parse::<Span>().is_ok()
         };
         if let Some((flag, value)) = flags.into_iter().flatten().find(|(flag, value)| !models(flag, value)) {
-            return Err(format!("the simulation does not have --{flag}={value} of {process}"));
+            return Err(format!("the simulation does not support --{flag}={value} for {process}"));
         }
         let now = self.now;
         let all = &mut self.nodes[node].flags;

@@ -24,26 +24,27 @@ use super::{
 };
 use crate::{AuditedWrite, Profile};
 
-/// Ground truth events of the model, for tests that compare them with measurements; each names its node.
+/// A ground truth event of the model, which tests compare with measurements. The first field is the node's
+/// name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Truth {
-    /// A component's process began.
+    /// A component's process started.
     ProcessStarted(String, Process),
-    /// A component's process ended.
+    /// A component's process exited.
     ProcessEnded(String, Process),
-    /// The raft leader ended, froze or lost its majority.
+    /// The Raft leader exited, froze or lost its quorum.
     LeaderLost(String),
-    /// A raft leader has a majority behind it.
+    /// A member became the Raft leader and has a quorum.
     LeaderElected(String),
-    /// The holder of that Lease ended, froze or lost it.
+    /// The holder of the named Lease exited, froze or lost the Lease.
     HolderLost(String, String),
-    /// A candidate has taken that Lease.
+    /// A candidate acquired the named Lease.
     HolderAcquired(String, String),
     /// The Node object's Ready condition became False or Unknown.
     NodeNotReady(String),
 }
 
-/// A node: what runs on it, and what the API knows of it.
+/// The state of a node's processes, and of its Node object.
 #[derive(Debug, Default)]
 pub struct Node {
     pub name: String,
@@ -51,70 +52,73 @@ pub struct Node {
     pub paused: bool,
     pub slots: BTreeMap<Process, Slot>,
     pub filters: Vec<Filter>,
-    /// Drop-ins of units.
+    /// The systemd drop-ins, by unit.
     pub drop_ins: BTreeMap<Process, Settings>,
-    /// Flags of static pods that were given other values.
+    /// The overridden flags, by static pod.
     pub flags: BTreeMap<Process, Settings>,
-    /// Undos that the node carries out by itself, by name: when, of which step, and what.
+    /// The undos that the node performs automatically, by ID: the due time, the step number and the action.
     pub deadlines: BTreeMap<String, (Duration, u32, NodeAction)>,
     pub next_pid: u32,
     pub ready: Ready,
-    /// Its taint with the time it was added.
+    /// The key of the node's taint, and when the taint was added.
     pub tainted: Option<(&'static str, Duration)>,
-    /// When its kubelet renewed its lease last, which revision that made, and when it does so next.
+    /// When the kubelet last renewed the node's Lease.
     pub renewed: Duration,
     pub lease_revision: u64,
     pub renew_at: Duration,
-    /// The pods that kube-proxy's rules lead to, by number, and when they were changed last.
+    /// The numbers of the pods that kube-proxy's rules route to, as of `synced`.
     pub routes: Vec<u32>,
     pub synced: Duration,
-    /// The pod that ran on it when the workload was deployed.
+    /// The canary pod that was on this node after the fixture was deployed.
     pub own_pod: Option<u32>,
 }
 
 #[derive(Debug, Default)]
 pub struct World {
-    /// Since the model's own start, which is [`timing::WARM_UP`] before the cluster is handed out.
+    /// The time since the model started, which is [`timing::WARM_UP`] before the cluster was created.
     pub now: Duration,
     pub next_tick: Duration,
     pub dice: SplitMix64,
-    /// Control planes first.
+    /// The nodes, with control plane nodes first.
     pub nodes: Vec<Node>,
-    /// How many control planes there are: API servers, members and candidates have their nodes' indexes.
+    /// The number of control plane nodes. API servers, etcd members and candidates share the index of their
+    /// node.
     pub planes: usize,
     pub raft: Raft,
     pub apis: Vec<ApiServer>,
-    /// The load balancer's servers; none with a single control plane.
+    /// The load balancer's backends. Empty with a single control plane node.
     pub backends: Vec<Backend>,
     pub next_backend: usize,
-    /// Keep-alive connections of observers by control plane (none for the load balancer) and kind of request.
+    /// recoup's keep-alive connections, by control plane node (`None` for the load balancer) and connection
+    /// ID.
     pub kept: BTreeMap<(Option<usize>, u8), Connection>,
     pub leases: [Lease; 2],
     pub electors: Vec<[Elector; 2]>,
-    /// By Lease, without changed flags.
+    /// The leader election settings by Lease name, without overridden flags.
     pub elections: BTreeMap<String, Election>,
     pub monitor_at: Duration,
     pub pods: Vec<Pod>,
     pub next_pod: u32,
-    /// Requested pods of the workload, and of the convergence probe's Deployment.
+    /// The desired number of canary pods. `converged` is the same for the convergence probe's Deployment.
     pub replicas: usize,
     pub converged: usize,
-    /// The workload's ready pods, by number.
+    /// The numbers of the ready canary pods.
     pub endpoints: Vec<u32>,
     /// Which endpoints a node routes its own connections to.
     pub routing: Routing,
-    /// How long the workload tolerates a node that is not ready.
+    /// How long the canary pods tolerate a node that is not ready.
     pub toleration: Duration,
     /// The number of objects that load generators have created and not removed.
     pub load_objects: u64,
-    /// The undos that are noted in the API, by name.
+    /// The pending undos that are recorded in the API, by ID.
     pub notes: BTreeMap<String, recoup_model::actions::ApiNote>,
-    /// The two components' writes, except for leader election, as API servers log them, with their time; since the last fixture.
+    /// The audit log since the last fixture: the writes of the controller-manager and the scheduler, except
+    /// for leader election.
     pub writes: Vec<(Duration, AuditedWrite)>,
     /// Members that etcd lists and that do not exist.
     pub phantom_members: Vec<ListedMember>,
     pub truth: Vec<(Duration, Truth)>,
-    /// The nodes of the raft leader and of the leases' holders, as they were noted last.
+    /// The nodes of the Raft leader and the two Lease holders, as of the last [`World::note_changes`].
     known: [Option<usize>; 3],
 }
 
@@ -123,7 +127,7 @@ impl World {
     pub fn new(profile: &Profile, nodes: &[topology::Node], seed: u64) -> World {
         let planes = profile.count(NodeRole::ControlPlane);
         let node = |(index, node): (usize, &topology::Node)| {
-            // Static pods run on control planes only.
+            // Static pods run only on control plane nodes.
             let processes = &Process::ALL[if index < planes { 0 } else { 4 }..];
             let slots = processes.iter().map(|process| (*process, Slot::default())).collect();
             let name = node.name.clone();
@@ -172,7 +176,7 @@ impl World {
         self.truth.push((self.now, truth));
     }
 
-    /// Notes who leads and who holds the leases, after whatever may have changed it.
+    /// Records a ground truth event if the Raft leader or a Lease holder changed.
     pub fn note_changes(&mut self) {
         for (index, now) in [self.leader(), self.holder(0), self.holder(1)].into_iter().enumerate() {
             let before = std::mem::replace(&mut self.known[index], now);
@@ -193,7 +197,8 @@ impl World {
         }
     }
 
-    /// Runs the undos that nodes carry out by themselves. Nothing runs on a paused node; it is thawed from outside.
+    /// Runs the undos whose deadlines have passed. On a paused node, only the unpause runs, because the host
+    /// performs it.
     fn run_deadlines(&mut self) {
         for node in 0..self.nodes.len() {
             let Node { deadlines, paused, .. } = &self.nodes[node];
@@ -204,7 +209,7 @@ impl World {
             if let Some((_, _, undo)) = self.nodes[node].deadlines.remove(&id)
                 && let Err(why) = crate::sim::nodes::act(self, node, &undo)
             {
-                tracing::warn!(%why, "a deadline's undo was not carried out");
+                tracing::warn!(%why, "an undo failed at its deadline");
             }
         }
     }
