@@ -12,43 +12,43 @@ use crate::ClusterError;
 /// Actions on the nodes of a cluster.
 #[async_trait]
 pub trait Nodes: Send + Sync {
-    /// Carries out one action on one node, without the Kubernetes API.
+    /// Performs one action on one node, without using the Kubernetes API.
     ///
     /// # Errors
-    /// If the node cannot be reached or the action fails; the message has the command and its output.
+    /// Fails if the node is unreachable or the action fails. The message includes the command and its output.
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError>;
 }
 
 /// Actions on the objects of a cluster's API.
 #[async_trait]
 pub trait Objects: Send + Sync {
-    /// Carries out one action. A request that fails is not repeated, except by an action that waits.
+    /// Performs one action. Failed requests are not retried, except by actions that wait for a condition.
     ///
     /// # Errors
-    /// Why the API did not carry it out, in its own words.
+    /// Returns the failure of the request, with the API server's message.
     async fn request(&self, action: &ApiAction) -> Result<ApiReport, Failure>;
 
-    /// What the latest action is doing, or what it waits for and why; for people.
+    /// Describes for the user what the latest action is doing, or what it is waiting for and why.
     fn activity(&self) -> Option<String> {
         None
     }
 
-    /// The resource of a kind, which is written as for kubectl.
+    /// Looks up the API resource of a kind, which may be spelled as kubectl accepts it.
     ///
     /// # Errors
-    /// If the cluster has no such kind, or does not say.
+    /// Fails if the cluster has no such kind, or if API discovery fails.
     async fn resource_of(&self, kind: &str) -> Result<ResourceName, Failure> {
-        Err(Failure::new(FailureClass::Observer, format!("the resource of {kind} is not known")))
+        Err(Failure::new(FailureClass::Observer, format!("cannot look up the API resource of {kind}")))
     }
 }
 
-/// A kind of objects, as roles name it.
+/// An API resource, as RBAC rules refer to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResourceName {
-    /// Its API group; empty for the core group.
+    /// The API group. Empty for the core group.
     pub group: String,
-    /// As in `deployments`.
+    /// The plural name, for example `deployments`.
     pub plural: String,
-    /// Whether its objects are in namespaces.
+    /// Whether the resource is namespaced.
     pub namespaced: bool,
 }

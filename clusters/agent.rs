@@ -1,4 +1,4 @@
-//! The node agent (`harness/node`), which is embedded in this program.
+//! The node agent (`harness/node`), which is embedded in the recoup binary.
 
 use std::{borrow::Cow, env, fs, sync::OnceLock};
 
@@ -7,13 +7,14 @@ use ring::digest::{SHA256, digest};
 
 use crate::ClusterError;
 
-/// The program as this build compiled it.
+/// The agent binary that build.rs compiled.
 static PROGRAM: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/recoup-node"));
-/// Names a static Linux build of harness/node to use instead.
+/// The environment variable with the path of a static Linux build of harness/node to use instead.
 pub(crate) const OVERRIDE: &str = "RECOUP_NODE_BIN";
-/// The first bytes of a program for Linux.
+/// The magic number of a Linux executable.
 const ELF: &[u8] = b"\x7fELF";
-/// The architectures of Kubernetes: the number in an ELF header, the name in images and labels, and that of `uname -m`.
+/// The architectures of Kubernetes nodes, each with its ELF `e_machine` value, its name in images and node
+/// labels, and its name in `uname -m`.
 const ARCHITECTURES: [(u16, &str, &str); 5] = [
     (62, "amd64", "x86_64"),
     (183, "arm64", "aarch64"),
@@ -22,10 +23,11 @@ const ARCHITECTURES: [(u16, &str, &str); 5] = [
     (243, "riscv64", "riscv64"),
 ];
 
-/// The node agent: a static program for Linux, which also delays packets (`hold`) and is the workload (`serve`).
+/// Returns the node agent, a static Linux binary. The same binary delays packets (`hold`) and runs in the
+/// canary pods (`serve`).
 ///
 /// # Errors
-/// [`ClusterError::Missing`] if `RECOUP_NODE_BIN` names something else.
+/// Returns [`ClusterError::Missing`] if `RECOUP_NODE_BIN` points to a file that is not a Linux binary.
 pub fn program() -> Result<Cow<'static, [u8]>, ClusterError> {
     let program = match env::var(OVERRIDE) {
         Ok(path) if !path.is_empty() => {
@@ -35,20 +37,21 @@ pub fn program() -> Result<Cow<'static, [u8]>, ClusterError> {
     };
     if !program.starts_with(ELF) {
         return Err(ClusterError::Missing {
-            missing: format!("{OVERRIDE} names a file that is no program for Linux"),
-            remedy: "name the program recoup-node of an unpacked release archive, or unset it".to_owned(),
+            missing: format!("{OVERRIDE} points to a file that is not a Linux binary"),
+            remedy: "set it to the recoup-node binary of an unpacked release archive, or unset it".to_owned(),
         });
     }
     Ok(program)
 }
 
-/// The architecture that the agent, and so recoup's image, is for, as in `arm64`. Without an agent, this machine's.
+/// Returns the architecture of the agent and thus of recoup's image, for example `arm64`. Falls back to the
+/// host's architecture if there is no agent.
 pub fn architecture() -> &'static str {
     static FOUND: OnceLock<&str> = OnceLock::new();
     FOUND.get_or_init(|| architecture_of(&program().unwrap_or_default()))
 }
 
-/// The architecture in a program's ELF header, or else this machine's.
+/// Reads the architecture from a binary's ELF header. Falls back to the host's architecture.
 pub(crate) fn architecture_of(program: &[u8]) -> &'static str {
     let number = match program.strip_prefix(ELF).and_then(|header| header.get(..16)) {
         // The header states its own byte order.
@@ -60,7 +63,8 @@ pub(crate) fn architecture_of(program: &[u8]) -> &'static str {
     named.or(own).map_or(env::consts::ARCH, |(_, name, _)| *name)
 }
 
-/// What `uname -m` and the files of a release call an architecture.
+/// Returns the name of an architecture in `uname -m` and in release archives, for example `aarch64` for
+/// `arm64`.
 pub(crate) fn machine(architecture: &str) -> &str {
     let found = ARCHITECTURES.iter().find(|(_, name, _)| *name == architecture);
     found.map_or(architecture, |(.., machine)| *machine)

@@ -1,4 +1,4 @@
-//! What an experiment sees of the user's application.
+//! The interface through which an experiment reads the state and logs of the user's application.
 
 use std::collections::BTreeSet;
 
@@ -15,7 +15,8 @@ use recoup_model::{
 /// The user's application during one experiment.
 #[async_trait]
 pub trait Application: Send + Sync {
-    /// Its state now. The first answer settles which parts it has.
+    /// Reads the application's current state. The first successful call determines which objects belong to
+    /// it.
     async fn state(&self) -> Result<ApplicationState, Failure>;
 
     /// Like [`Application::state`], but takes the pods from a watch while that is up to date.
@@ -23,29 +24,32 @@ pub trait Application: Send + Sync {
         self.state().await
     }
 
-    /// The namespaces of the objects and pods that the plan names.
+    /// Returns the namespaces of the objects and pods that the plan refers to.
     async fn namespaces(&self) -> BTreeSet<String> {
         BTreeSet::new()
     }
 
-    /// The data that a change would destroy and that recoup did not create, as a sentence; none if there is none.
+    /// Describes, in a sentence, the user's data that a change would destroy. Returns `None` if only data
+    /// that recoup created is at risk.
     async fn endangered(&self, hazard: &Hazard) -> Result<Option<String>, Failure>;
 
-    /// The lines that a pod of the last state has logged since a moment. They may contain secrets.
+    /// Returns the lines that a pod from the latest state logged after a given time. They may contain
+    /// secrets.
     async fn log_since(&self, _pod: &ApplicationPod, _since: Timestamp) -> Result<Vec<String>, Failure> {
-        Err(Failure::answered(501, "this cluster has no logs".to_owned()))
+        Err(Failure::answered(501, "this cluster does not provide pod logs".to_owned()))
     }
 
-    /// Keeps the logs of the running containers from being deleted, where the nodes can be reached.
+    /// Protects the logs of the running containers from deletion, if recoup has access to the nodes.
     async fn hold_logs(&self) {}
 
-    /// Keeps the logs of these pods, which have just changed or cannot be seen.
+    /// Saves the logs of these pods, which just changed or are no longer visible in the API.
     async fn save_logs(&self, _pods: &[ApplicationPod]) {}
 
     /// Removes what [`Application::hold_logs`] and [`Application::save_logs`] have put on the nodes.
     async fn release_logs(&self) {}
 
-    /// Logs, events and statuses of the application and of these components, without the values of Secrets.
+    /// Collects logs, events and statuses of the application and of these components. Secret values are
+    /// redacted.
     async fn collect(&self, _components: &[Component]) -> Collected {
         Collected::default()
     }
@@ -56,28 +60,28 @@ pub trait Application: Send + Sync {
 pub struct Component {
     /// The name of the container or the unit.
     pub name: String,
-    /// The node.
+    /// The node that the component runs on.
     pub node: String,
 }
 
 /// The log of a container with all its restarts, or the events of some objects.
 #[derive(Clone, Debug)]
 pub struct Log {
-    /// Whose it is.
+    /// The container or objects that the lines belong to.
     pub of: String,
-    /// False for a component.
+    /// True for a log of the application, false for a log of a cluster component.
     pub is_application: bool,
-    /// The lines, in the order of their times.
+    /// The lines, in chronological order.
     pub lines: Vec<(Timestamp, String)>,
 }
 
-/// See [`Application::collect`].
+/// The diagnostics that [`Application::collect`] returns.
 #[derive(Clone, Debug, Default)]
 pub struct Collected {
-    /// Those of the application come first.
+    /// The logs, starting with the application's.
     pub logs: Vec<Log>,
     /// The `status` of each object, as JSON. No `spec` is kept, because it may contain passwords.
     pub statuses: String,
-    /// What could not be read, or was left out.
+    /// Describes each item that could not be read or was omitted.
     pub missing: Vec<String>,
 }

@@ -1,5 +1,5 @@
-//! Compiles the node agent (harness/node) into a static Linux program, which becomes part of recoup itself. No image is
-//! pulled, and no other build step is needed.
+//! Compiles the node agent (harness/node) into a static Linux binary, which is embedded in recoup. No image
+//! is pulled, and no other build step is needed.
 
 use std::{
     env, fs, io,
@@ -13,7 +13,7 @@ const REMOVED_VARIABLES: [&str; 5] =
     ["CARGO_BUILD_TARGET", "CARGO_TARGET_DIR", "RUSTC_WORKSPACE_WRAPPER", "RUSTC_WRAPPER", "RUSTFLAGS"];
 const MANIFEST: &str = include_str!("agent.toml");
 const ACTION_MANIFEST: &str = "package = { name = 'recoup-action', edition = '2024' }\nfeatures.schema = []\ndependencies.serde.workspace = true\n";
-/// Names an agent that was compiled elsewhere.
+/// The environment variable with the path of a prebuilt agent.
 const PREBUILT: &str = "RECOUP_NODE_BIN";
 
 fn main() -> io::Result<()> {
@@ -22,11 +22,12 @@ fn main() -> io::Result<()> {
     if env::var_os("DOCS_RS").is_some() {
         return fs::write(embedded, []);
     }
-    // Beside the folders of all build scripts, so that checks, lints and builds with other features share one agent.
+    // A sibling of the build scripts' output directories, so that `cargo check`, clippy and builds with other
+    // features share one agent.
     let workspace =
         out.ancestors().find(|folder| folder.ends_with("build")).unwrap_or(&out).join("recoup-agent");
     write_workspace(&workspace)?;
-    // The nodes are containers of this machine, so they have its architecture.
+    // The nodes are containers on the host that runs recoup, so they have the same architecture.
     let arch = variable("CARGO_CFG_TARGET_ARCH")?;
     let host = variable("HOST")?;
     let musl = format!("{arch}-unknown-linux-musl");
@@ -52,7 +53,7 @@ fn main() -> io::Result<()> {
     }
     println!(
         "cargo::error=the node agent could not be compiled for Linux: run `rustup target add {musl}` and build again, or \
-         set {PREBUILT} to the absolute path of the program recoup-node from a release archive"
+         set {PREBUILT} to the absolute path of the recoup-node binary from a release archive"
     );
     Ok(())
 }
@@ -61,7 +62,7 @@ fn variable(name: &str) -> io::Result<String> {
     env::var(name).map_err(|error| io::Error::other(format!("{name}: {error}")))
 }
 
-/// Copies the agent's sources, and the nearest lock file, which is that of the checkout or of this package.
+/// Copies the agent's sources and the nearest Cargo.lock, which belongs to the checkout or to this package.
 fn write_workspace(workspace: &Path) -> io::Result<()> {
     for (name, folder) in [("DEP_RECOUP_NODE_SOURCE", "src"), ("DEP_RECOUP_NODE_ACTION_SOURCE", "action/src")]
     {
@@ -81,7 +82,8 @@ fn write_workspace(workspace: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Makes `to` a copy of `from`. Unchanged files keep their times, so that cargo does not compile them again.
+/// Makes `to` a copy of `from`. Unchanged files keep their modification times, so that cargo does not
+/// rebuild.
 fn mirror(from: &Path, to: &Path) -> io::Result<()> {
     if from.is_file() {
         let content = fs::read(from)?;
@@ -101,11 +103,12 @@ fn mirror(from: &Path, to: &Path) -> io::Result<()> {
 fn compile(workspace: &Path, target: &str, flags: &[&str]) -> io::Result<PathBuf> {
     let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
     flags.push("-Ctarget-feature=+crt-static".into());
-    // The agent's file name on a node contains its hash, which must not depend on a folder.
+    // The agent's file name on a node contains its hash, which must not depend on local paths.
     flags.extend(env::var("CARGO_HOME").map(|home| format!("--remap-path-prefix={home}=")));
     let to = workspace.join("target");
     let run = |options: &[&str]| {
-        // It runs in this package's folder, where it finds the settings of a project that has vendored its crates.
+        // cargo runs in this package's directory, so that it finds the settings of a project with vendored
+        // crates.
         let mut cargo = Command::new(variable("CARGO")?);
         for name in REMOVED_VARIABLES {
             cargo.env_remove(name);
@@ -124,7 +127,8 @@ fn compile(workspace: &Path, target: &str, flags: &[&str]) -> io::Result<PathBuf
         let text = String::from_utf8_lossy(&output.stderr);
         Err(io::Error::other(text.lines().find(|line| line.starts_with("error")).unwrap_or("cargo failed")))
     };
-    // This build has just fetched the dependencies, though perhaps in other versions, or not for that target.
+    // Start offline, because the outer build just fetched the dependencies. That can fail if it fetched other
+    // versions, or for another target.
     run(&["--offline"]).or_else(|_| {
         fs::remove_file(workspace.join("Cargo.lock")).ok();
         run(&["--offline"]).or_else(|_| run(&[]))

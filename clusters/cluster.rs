@@ -1,4 +1,4 @@
-//! What an experiment sees of a cluster, whatever its provider.
+//! The interface through which an experiment uses a cluster, independent of its provider.
 
 use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
@@ -39,33 +39,34 @@ pub struct Attempt {
     pub timeout: Duration,
 }
 
-/// The workload and probe helpers that an experiment finds in place.
+/// The result of deploying the canary pods and probers before an experiment.
 #[derive(Clone, Debug, Default)]
 pub struct Fixture {
     /// Problems found beforehand, each with the action taken (see `Event::Precondition`).
     pub preconditions: Vec<(String, String)>,
-    /// Nodes whose route through the Service is left out of the probes.
+    /// Nodes from which the probes send no requests through the Service.
     pub unrouted: Vec<String>,
 }
 
-/// Acknowledged writes as they are found afterwards: the highest number by stream and slot.
+/// The probes' writes as they are read back after an experiment: the highest number by stream and slot.
 pub type ReadBack = BTreeMap<String, BTreeMap<u64, u64>>;
 
 /// Receives the events of a watcher; must not block.
 pub type WatchCallback<'a> = &'a (dyn Fn(WatchEvent) + Send + Sync);
 
-/// A write of an instance of a lease-holding component; see [`recoup_model::record::event::ComponentWrite`].
+/// An API write by one instance of a leader-elected component. See
+/// [`recoup_model::record::event::ComponentWrite`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AuditedWrite {
     /// The component's Lease.
     pub lease: String,
     /// The node of the instance.
     pub node: String,
-    /// How long ago the API server received it.
+    /// How long ago the API server received the request.
     pub ago: Duration,
-    /// As in `patch`.
+    /// The API verb, for example `patch`.
     pub verb: String,
-    /// As in `pods/binding default/web-1`.
+    /// The resource and object, for example `pods/binding default/web-1`.
     pub object: String,
 }
 
@@ -78,17 +79,17 @@ pub struct LoadSettings {
     pub size: u64,
     /// The number of objects that are created in advance, which the load reads, lists, watches and updates.
     pub objects: u32,
-    /// The user whom its requests impersonate.
+    /// The user that the requests impersonate.
     pub user: Option<String>,
 }
 
 impl LoadSettings {
-    /// One connection, and the usual number of tiny objects.
+    /// Returns the settings for one connection and the default number of one-byte objects.
     pub fn small() -> LoadSettings {
         LoadSettings { connections: 1, size: 1, objects: 32, user: None }
     }
 
-    /// The settings of a step.
+    /// Returns the settings of a `load` step.
     pub fn of(load: &LoadStep) -> LoadSettings {
         let objects = load.objects.unwrap_or(LoadSettings::small().objects);
         LoadSettings { connections: load.connections, size: load.size.0, objects, user: load.user.clone() }
@@ -101,27 +102,28 @@ pub const LOAD_SETUP_TIMEOUT: Duration = Duration::from_secs(90);
 /// One request of a load.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LoadRequest {
-    /// The number of its connection, from 0.
+    /// The zero-based index of the connection to use.
     pub connection: u32,
-    /// Its kind.
+    /// The API verb.
     pub verb: LoadVerb,
-    /// Its number in the load.
+    /// The sequence number of the request within the load.
     pub number: u64,
 }
 
 /// Sends the requests of one load, whose objects exist and whose connections are open.
 #[async_trait]
 pub trait LoadTarget: Send + Sync {
-    /// Sends one request and waits for its answer. Many may be under way at once, and any may be dropped.
+    /// Sends one request and waits for the response. Many calls may be in flight, and any may be cancelled.
     ///
     /// # Errors
-    /// Why it was not answered successfully; the observer's failure if it was not sent.
+    /// Returns the failure of the request. Its class is `Observer` if the request was never sent.
     async fn send(&self, request: LoadRequest) -> Result<(), Failure>;
 
     /// The number of objects that loads have created and not deleted.
     async fn left(&self) -> Result<u64, Failure>;
 
-    /// Creates Services in the load's namespace; none where that is not possible.
+    /// Returns the interface for creating Services in the load's namespace, or `None` if that is not
+    /// supported.
     fn services(&self) -> Option<&dyn ServiceTarget> {
         None
     }
@@ -130,11 +132,11 @@ pub trait LoadTarget: Send + Sync {
 /// Creates and deletes numbered Services.
 #[async_trait]
 pub trait ServiceTarget: Send + Sync {
-    /// Creates Services, many at a time, each with this number of endpoints: a pod of the workload, or several
-    /// addresses without pods.
+    /// Creates Services concurrently, each with this number of endpoints. The endpoints are either one canary
+    /// pod or several addresses without pods.
     async fn create(&self, numbers: Range<u32>, endpoints: u32) -> Result<(), ClusterError>;
 
-    /// Deletes Services, many at a time. Some may not exist.
+    /// Deletes Services concurrently, and ignores those that do not exist.
     async fn remove(&self, _numbers: Range<u32>) -> Result<(), ClusterError> {
         Ok(())
     }
@@ -144,12 +146,12 @@ pub trait ServiceTarget: Send + Sync {
         Ok(())
     }
 
-    /// Creates another Service with a pod as its endpoint, and requests it from every node until it answers, for at
-    /// most `limit`. Leaves out nodes that cannot reach the pod directly either.
+    /// Creates another Service backed by a pod, and measures how long each node takes to get a response from
+    /// it, up to `limit`. Skips nodes that cannot reach the pod directly either.
     async fn time(&self, number: u32, limit: Duration) -> Result<BTreeMap<String, RouteTime>, ClusterError>;
 
-    /// Repeats the requests to a Service that [`ServiceTarget::time`] has created, and returns the nodes that get no
-    /// answer within `limit`.
+    /// Repeats the requests to a Service that [`ServiceTarget::time`] created, and returns the nodes that get
+    /// no response within `limit`.
     async fn unanswered(&self, _number: u32, _limit: Duration) -> Result<Vec<String>, ClusterError> {
         Ok(Vec::new())
     }
@@ -160,21 +162,22 @@ pub trait ServiceTarget: Send + Sync {
     }
 }
 
-/// Answers questions about a cluster.
+/// Performs the observations of probe streams on a cluster.
 #[async_trait]
 pub trait Observer: Send + Sync {
-    /// Its versions, its machine, and the nodes that can be seen.
+    /// Returns the cluster's versions, host details and visible nodes.
     fn fingerprint(&self) -> &Fingerprint;
 
-    /// The watches of its objects. A simulated cluster has none.
+    /// Returns the watches on the cluster's objects, or `None` for a simulated cluster.
     fn watches(&self) -> Option<&Watches> {
         None
     }
 
-    /// One attempt at one observation.
+    /// Makes one attempt at one observation.
     ///
     /// # Errors
-    /// The failure of the observation; it has the class `Observer` if the cluster is not to blame.
+    /// Returns the failure of the attempt. Its class is `Observer` if the cause lies with recoup, not the
+    /// cluster.
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure>;
 }
 
@@ -186,68 +189,71 @@ pub trait Observer: Send + Sync {
 /// a method fails if there is no response or the API rejects the request.
 #[async_trait]
 pub trait Cluster: Observer + Nodes + Objects {
-    /// What can be done to its nodes.
+    /// Returns the capabilities of the cluster, which determine the faults that recoup can inject.
     fn capabilities(&self) -> &[Capability];
 
-    /// Puts the workload in place (namespace, Deployment, Service, one prober per node), waits until it serves through
-    /// every node's routes, and removes what an earlier experiment wrote. If the cluster allows no pods in the nodes'
-    /// network, there are no probers, and requests to the workload are not observed.
+    /// Deploys the canary pods (a namespace, a Deployment and a Service) and one prober per node, and waits
+    /// until every node can reach the Service. Also removes what the probes of an earlier experiment wrote.
+    ///
+    /// If the cluster forbids `hostNetwork` pods, there are no probers and no requests to the canary pods.
     ///
     /// # Errors
-    /// The cause as soon as it is final ([`ClusterError::Blocked`] if no other workload would fare better), else what is
-    /// still missing after two minutes.
+    /// Fails as soon as a cause is permanent, with [`ClusterError::Blocked`] if the cause would affect any
+    /// `workload`. Otherwise reports what is still missing after two minutes.
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError>;
 
-    /// Whether an observation is possible on this cluster; asked once the fixture is in place.
+    /// Whether the cluster supports an observation. Call this after [`Self::fixture`].
     fn observes(&self, _observation: &Observation) -> bool {
         true
     }
 
-    /// Finds what the declared streams name, and waits until each of them has had an answer. `streams` are the plan's.
-    /// A `reconcile` stream changes its field from now on.
+    /// Resolves the targets of the user's `declared` streams, and waits for a first response on each.
+    /// `streams` are the streams of the plan. A `reconcile` stream starts changing its field with this call.
     ///
     /// # Errors
-    /// [`ClusterError::Stream`] with the last failure of a stream that does not work, within a minute.
+    /// Returns [`ClusterError::Stream`] within a minute, with the last failure of a stream that does not
+    /// work.
     async fn declare(&self, declared: &Streams, _streams: &[Stream]) -> Result<(), ClusterError> {
-        let why = "only real clusters have it".to_owned();
+        let why = "declared streams need a real cluster".to_owned();
         declared.keys().next().map_or(Ok(()), |name| Err(ClusterError::Stream { name: name.clone(), why }))
     }
 
-    /// The user's application during one experiment; none on a cluster that cannot have one. Sends no request.
+    /// Returns a handle to the user's application for one experiment, without sending a request. Returns
+    /// `None` if the cluster cannot run applications.
     fn application(&self, _scope: Scope) -> Option<Arc<dyn Application>> {
         None
     }
 
-    /// The manifest of a pod with recoup's image that this cluster accepts, once the fixture is in place.
+    /// Returns a Pod manifest with recoup's image that the cluster admits. Call this after [`Self::fixture`].
     fn pod_template(&self) -> serde_json::Value {
         serde_json::Value::Null
     }
 
-    /// The workers that take no further pod of the workload, each with the reason; asked once the fixture is in place.
-    /// It may take ten seconds.
+    /// Returns the workers on which no additional canary pod can be scheduled, each with the reason. Call
+    /// this after [`Self::fixture`]. It can take ten seconds.
     async fn closed_workers(&self) -> Vec<(String, String)> {
         Vec::new()
     }
 
-    /// Copies an image from this machine into those of the nodes that do not have it as it is here. False if the nodes cannot be
-    /// reached that way, and must pull it.
+    /// Copies a local Docker image to the nodes that lack this build of it. Returns false if recoup cannot
+    /// copy images to the nodes, which must then pull the image.
     async fn load_image(&self, _image: &str, _nodes: ImageNodes) -> Result<bool, ClusterError> {
         Ok(false)
     }
 
-    /// Asks the driver of the cluster's vendor, if its provider allows that one.
+    /// Runs an operation through the vendor's driver, if the provider allows that driver.
     async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {
         Drivers::default().operate(action).await
     }
 
-    /// Creates what a request load needs in a namespace of its own, and opens its connections.
+    /// Creates the objects for a request load in a dedicated namespace, and opens the load's connections.
     async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError>;
 
-    /// Sends requests through the ingress controller, all at once, which the workload answers only after `takes`. Waits
-    /// until each of them has been answered.
+    /// Sends `count` concurrent requests through the ingress controller, and waits for all responses. The
+    /// canary pods delay each response by `takes`.
     ///
     /// # Errors
-    /// If the workload has no Ingress, or its pods cannot be asked how many requests they got.
+    /// Fails if the canary pods have no Ingress, or if their request counters cannot be read.
     async fn request_slowly(&self, _count: u32, _takes: Duration) -> Result<SlowRequests, Failure> {
         Err(Failure::new(FailureClass::Observer, "there is no ingress controller"))
     }
@@ -258,20 +264,21 @@ pub trait Cluster: Observer + Nodes + Objects {
     /// Reads back through one etcd member what all members' put streams wrote; the slot is the number itself.
     async fn read_back_etcd(&self, member: &str) -> Result<ReadBack, Failure>;
 
-    /// The settings that determine recovery times, read when the cluster was connected to.
+    /// Returns the settings that determine recovery times, as they were when recoup connected.
     fn configuration(&self) -> &Configuration;
 
-    /// The current settings: flags may have been changed since.
+    /// Reads the settings again, because a step may have changed flags since recoup connected.
     ///
     /// # Errors
-    /// If the nodes cannot be found. A setting that cannot be read is listed in the result's `warnings`.
+    /// Fails if the nodes cannot be found. A setting that cannot be read is listed in the result's
+    /// `warnings`.
     async fn configuration_now(&self) -> Result<Configuration, ClusterError>;
 
     /// Watches the write probes' objects through one API server, from the given revision or after an initial list,
-    /// until the watch ends. Reports everything except [`WatchEvent::Closed`].
+    /// until the watch closes. Reports everything except [`WatchEvent::Closed`].
     ///
     /// # Errors
-    /// Why the watch ended, unless the server closed it normally.
+    /// Returns the reason why the watch stopped, unless the server closed it normally.
     async fn watch(
         &self,
         through: &Endpoint,
@@ -279,41 +286,45 @@ pub trait Cluster: Observer + Nodes + Objects {
         tell: WatchCallback<'_>,
     ) -> Result<(), Failure>;
 
-    /// The writes of lease-holding components through any API server, except for leader election, in order of arrival.
-    /// They are read from the API servers' audit logs on the nodes.
+    /// Reads the recent writes of leader-elected components from the audit logs of all API servers, in order
+    /// of arrival. Excludes the writes for leader election itself.
     ///
     /// # Errors
-    /// If the logs cannot be read, or there are none ([`Capability::AuditLog`]).
+    /// Fails if the logs cannot be read, or if the cluster lacks [`Capability::AuditLog`].
     async fn component_writes(&self, last: Duration) -> Result<Vec<AuditedWrite>, Failure>;
 
-    /// CPU usage of the machine that the nodes run on; the engine fills in `harness_ms`. None if there is no such
-    /// machine, or this process runs on another.
+    /// Reads the CPU usage of the host that runs the nodes. The engine fills in `harness_ms`. Returns `None`
+    /// unless the nodes and this process share one host.
     async fn processors(&self) -> Result<Option<Processors>, ClusterError>;
 
-    /// Nodes whose kubelet would delay the next restart of a container, each with the reason: a container of a static
-    /// pod, of kube-proxy or of the workload has ended within the last ten minutes and since the kubelet began.
+    /// Returns the nodes whose kubelet would apply a restart back-off, each with the reason. That is the case
+    /// if a container of a static pod, kube-proxy or a canary pod exited within the last ten minutes, and the
+    /// kubelet has not restarted since.
     async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure>;
 
-    /// The current containers of static pods, of kube-system's other pods and of the workload.
+    /// Lists the running containers of static pods, other kube-system pods and canary pods.
     async fn containers(&self) -> Result<Vec<ContainerState>, Failure>;
 
-    /// Those of [`Cluster::containers`] that their kubelet has begun to stop, a sentence each.
+    /// Describes each of the [`Self::containers`] that its kubelet has begun to stop.
     async fn stopping_containers(&self) -> Vec<String> {
         Vec::new()
     }
 
-    /// Removes what fixtures and loads have put into a cluster that recoup did not create; does nothing on recoup's own
-    /// clusters. Returns a message for each thing that could not be removed.
+    /// Deletes the objects of fixtures and loads from a cluster that recoup did not create. Does nothing on
+    /// recoup's own clusters. Returns a message for each failed deletion.
     async fn remove_own_objects(&self) -> Vec<String>;
 
-    /// etcd's member list, from the first member that answers.
+    /// Reads etcd's member list from the first member that responds.
     ///
     /// # Errors
-    /// The last member's failure, if none answers.
+    /// Returns the last member's failure if no member responds.
     async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure>;
 
-    /// Everything that is wrong with the cluster now: nodes or API servers not ready, members without leader, leases
-    /// not renewed within their duration, missing standbys or pods of the workload, containers that are being stopped,
-    /// and a kube-proxy that is still being restarted with other settings. Empty if it is healthy.
+    /// Describes all current problems of the cluster. The list is empty if the cluster is healthy. Problems
+    /// are:
+    ///
+    /// - nodes or API servers that are not ready, and etcd members without a leader;
+    /// - expired Leases, and missing standby instances or canary pods;
+    /// - containers that are being stopped, and a kube-proxy that is still restarting with new settings.
     async fn health(&self) -> Vec<String>;
 }

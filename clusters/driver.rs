@@ -1,11 +1,13 @@
-//! The operations that only a cluster's vendor can carry out, through an executable of the vendor's own: its driver.
+//! Runs drivers: executables from a cluster's vendor that perform operations such as a control plane
+//! failover.
 //!
-//! `DRIVER describe` prints the names of its operations. `DRIVER inject NAME` carries one out, `DRIVER evidence NAME`
-//! ends with status 0 while it is in effect, or has been carried out, and `DRIVER undo NAME` ends it. `undo` must do
-//! nothing if there is nothing to undo.
+//! - `DRIVER describe` prints the names of the operations.
+//! - `DRIVER inject NAME` performs an operation.
+//! - `DRIVER evidence NAME` exits with code 0 if the operation is in effect or was performed.
+//! - `DRIVER undo NAME` reverts the operation. It must do nothing if there is nothing to undo.
 //!
-//! Suites and undo logs can name a driver, and either may come from somebody else. So a
-//! driver is started only in one place, and only by [`Drivers`] that allow it.
+//! Suites and undo logs can refer to a driver, and both may come from an untrusted source. Drivers are
+//! therefore started in only one place, and only if [`Drivers`] allows them.
 
 use std::{
     collections::BTreeSet,
@@ -33,11 +35,11 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// How many of the driver's last output lines go into an error.
 const KEPT_LINES: usize = 10;
 
-/// The drivers that the user allows; by default, none. Clones share them.
+/// The allowlist of drivers, which is empty by default. Clones share the same list.
 #[derive(Clone, Debug, Default)]
 pub struct Drivers(Arc<Mutex<Consent>>);
 
-/// Drivers by their real paths.
+/// The allowed and the rejected drivers, by canonical path.
 #[derive(Debug, Default)]
 struct Consent {
     allowed: BTreeSet<String>,
@@ -49,17 +51,17 @@ impl Drivers {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Allows a driver, and returns its real path. Call it only if the user has asked for that.
+    /// Allows a driver, and returns its canonical path. Call this only at the user's request.
     ///
     /// # Errors
-    /// If there is no such file.
+    /// Fails if the file does not exist.
     pub fn allow(&self, driver: &Path) -> io::Result<String> {
         let path = real_path(driver)?;
         self.consent().allowed.insert(path.clone());
         Ok(path)
     }
 
-    /// The real paths of the drivers that may run.
+    /// Returns the canonical paths of the allowed drivers.
     pub fn allowed(&self) -> Vec<String> {
         self.consent().allowed.iter().cloned().collect()
     }
@@ -69,35 +71,36 @@ impl Drivers {
         self.consent().refused.iter().cloned().collect()
     }
 
-    /// The real path of a driver that may run.
+    /// Checks that a driver is allowed, and returns its canonical path.
     ///
     /// # Errors
-    /// If it is not allowed.
+    /// Fails if the driver is not allowed.
     pub fn check(&self, driver: &str) -> Result<String, ClusterError> {
         let path = real_path(Path::new(driver)).unwrap_or_else(|_| driver.to_owned());
         let mut consent = self.consent();
         if consent.allowed.contains(&path) {
             return Ok(path);
         }
-        let missing = format!("the command line does not allow the program {}", quoted(&path));
+        let missing = format!("the command line does not allow the driver {}", quoted(&path));
         let remedy = format!("if you trust it, add {}", option(&path));
         consent.refused.insert(path);
         Err(ClusterError::Missing { missing, remedy })
     }
 
-    /// The operations that a driver knows: the words that `DRIVER describe` prints.
+    /// Returns the operations that a driver supports, which `DRIVER describe` prints.
     ///
     /// # Errors
-    /// If the driver is not [allowed](Drivers::allow), cannot be run, fails, or does not end within 30 s.
+    /// Fails if the driver is not [allowed](Drivers::allow), cannot be started, fails, or does not exit
+    /// within 30 s.
     pub async fn operations(&self, driver: &str) -> Result<BTreeSet<String>, ClusterError> {
         let words = self.succeed(driver, &["describe"], ANSWER_LIMIT).await?;
         Ok(String::from_utf8_lossy(&words).split_whitespace().map(str::to_owned).collect())
     }
 
-    /// Has a driver carry out a command.
+    /// Runs a driver's `inject`, `evidence` or `undo` command.
     ///
     /// # Errors
-    /// As [`Drivers::operations`], with the action's own time limit.
+    /// Fails like [`Drivers::operations`], but with the action's own time limit.
     pub async fn operate(&self, operation: &DriverAction) -> Result<ActionReport, ClusterError> {
         let DriverAction { driver, name, command, within } = operation;
         let evidence = ["evidence", name.as_str()];
@@ -105,7 +108,7 @@ impl Drivers {
             DriverCommand::Inject => self.succeed(driver, &["inject", name], within.0).await.map(|_| true)?,
             DriverCommand::Evidence => self.run(driver, &evidence, ANSWER_LIMIT).await?.status.success(),
             DriverCommand::Undo => {
-                // The operation is undone even if the driver cannot say whether it is in effect.
+                // Undo the operation even if `evidence` fails.
                 let answer = self.run(driver, &evidence, ANSWER_LIMIT).await;
                 let in_effect = answer.is_ok_and(|ended| ended.status.success());
                 self.succeed(driver, &["undo", name], within.0).await?;
@@ -144,12 +147,12 @@ impl Drivers {
     }
 }
 
-/// The option of the command line that allows a driver, ready for a shell.
+/// Returns the shell-quoted command-line option that allows a driver.
 pub fn option(driver: &str) -> String {
     format!("--driver={}", quoted(driver))
 }
 
-/// The file of that name, or else the program of that name in the PATH, without symbolic links.
+/// Returns the canonical path of a driver. Searches the PATH if no file has that name.
 fn real_path(driver: &Path) -> io::Result<String> {
     let path = driver.canonicalize().or_else(|error| in_path(driver).ok_or(error)?.canonicalize())?;
     Ok(path.display().to_string())
@@ -173,7 +176,7 @@ mod tests {
     use super::*;
     use crate::subprocess::write_program;
 
-    /// A driver whose operation `fail-over` is a file, `hangs` never ends, and others are unknown.
+    /// A driver whose `fail-over` operation creates a file, and whose `hangs` operation times out.
     const DRIVER: &str = r#"#!/bin/sh
 case "$1 $2" in
     "describe ") echo "fail-over hangs" ;;
@@ -198,7 +201,7 @@ esac
             async move { drivers.operate(&operation).await }
         };
         let refused = ask("fail-over", DriverCommand::Inject).await.unwrap_err().to_string();
-        assert!(refused.contains("does not allow the program") && refused.contains("--driver="), "{refused}");
+        assert!(refused.contains("does not allow the driver") && refused.contains("--driver="), "{refused}");
         assert!(
             ask("fail-over", DriverCommand::Undo).await.is_err() && !dir.path().join("driver.on").exists()
         );

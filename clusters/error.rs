@@ -1,4 +1,4 @@
-//! The error of all providers.
+//! The error type that all providers share.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use recoup_model::{
     remedy::{Remedy, RunOn},
 };
 
-/// Why a cluster could not be created, reached or changed. Never a verdict on it.
+/// The reason why a cluster could not be created, reached or changed. It never counts as a failed experiment.
 #[derive(Debug, thiserror::Error)]
 #[expect(missing_docs, reason = "the messages describe the variants and their fields")]
 pub enum ClusterError {
@@ -24,13 +24,14 @@ pub enum ClusterError {
         /// The underlying error, if any.
         source: Option<Box<dyn std::error::Error + Send + Sync>>,
     },
-    /// An action through the API has failed.
+    /// An action through the Kubernetes API failed.
     #[error("{doing}: {}", failure.text())]
     Api { doing: String, failure: Failure },
     #[error("kubernetes: {doing}: {source}")]
     Kubernetes { doing: String, source: Box<dyn std::error::Error + Send + Sync> },
     #[error(
-        "cluster {name:?} exists, and recoup did not create it: choose another name (`{}`), or adopt it (`{}`)",
+        "cluster {name:?} already exists, and recoup did not create it: choose another name (`{}`), or \
+         adopt it (`{}`)",
         Remedy::Run(RunOn::Named("NAME".to_owned())),
         Remedy::Run(RunOn::Adopted(name.to_owned()))
     )]
@@ -38,23 +39,24 @@ pub enum ClusterError {
     #[error("cluster {cluster:?} is in use by {by}")]
     InUse {
         cluster: String,
-        /// The holder, since when it holds the lock, and where it runs.
+        /// Describes the lock holder: its role, start time, process and host.
         by: String,
-        /// The holder is only undoing what a killed run left.
+        /// The holder is not a run, and will release the lock soon. For example, it undoes a killed run's
+        /// faults.
         briefly: bool,
     },
     #[error("cluster {name:?} exists, but {what}: {remedy}")]
     Unfit { name: String, what: String, remedy: String },
-    /// The cluster itself says why no experiment can be set up, and waiting will not change that.
+    /// The cluster reports a permanent problem that prevents the setup of any experiment.
     #[error("{what}: {why}")]
     Blocked { what: String, why: String },
-    #[error("a kind cluster cannot have the name {name:?}: {why}")]
+    #[error("{name:?} is not a valid name for a kind cluster: {why}")]
     Name { name: String, why: String },
     #[error("{missing}: {remedy}")]
     Missing { missing: String, remedy: String },
     #[error(
-        "no real cluster can be used, and in CI `auto` does not simulate one instead (set RECOUP_CLUSTER=sim \
-         to allow that): {source}"
+        "no real cluster is available, and in CI `auto` does not fall back to a simulated cluster (set \
+         RECOUP_CLUSTER=sim to use one): {source}"
     )]
     NotSimulated { source: Box<ClusterError> },
     /// A stream that the user has declared does not work even without a fault.
@@ -62,7 +64,7 @@ pub enum ClusterError {
     Stream { name: String, why: String },
     #[error("there is no cluster {0:?}")]
     NoSuchCluster(String),
-    /// An earlier experiment left something on its nodes: measurements on it would be meaningless.
+    /// An earlier experiment left changes on the cluster's nodes, which would invalidate new measurements.
     #[error("cluster {cluster:?} still has effects of an earlier experiment: {what}; {remedy}")]
     LeftBehind { cluster: String, what: String, remedy: String },
     #[error("there is no node {0:?} in this cluster")]

@@ -1,4 +1,5 @@
-//! Clusters to experiment on: one trait, and a folder for each provider with the same file names.
+//! The clusters that experiments run on. A [`Provider`] supplies a [`Cluster`]. There are three providers:
+//! [`kind`], [`existing`] (any cluster with a kubeconfig) and [`sim`] (a simulation).
 
 mod actions;
 mod added_nodes;

@@ -1,6 +1,6 @@
 //! Reads the manifests that an experiment applies: from files, or from the user's own `helm` and `kubectl`.
 //!
-//! No cluster is involved yet. A chart is rendered only to find its mistakes early; Helm installs it later.
+//! No cluster is involved yet. A chart is rendered only to detect errors early. Helm installs it later.
 
 use std::{
     fs,
@@ -28,9 +28,10 @@ use crate::{
     subprocess::{self, command_line},
 };
 
-/// Time limit of a program, which may download a chart.
+/// Time limit for `helm` or `kubectl`, which may have to download a chart.
 pub(crate) const RENDER_LIMIT: Duration = Duration::from_secs(120);
-/// Helm's words for errors that a chart may not have on the cluster, with its version, kinds and objects.
+/// Fragments of Helm errors that may occur only because the chart is rendered without a cluster, and thus
+/// without its Kubernetes version, kinds and objects.
 const WITHOUT_CLUSTER: [&str; 3] = ["execution error", "executing \"", "kubeVersion"];
 
 /// Whether the user allows suites to run `helm` and `kubectl`. A chart or kustomization can make them fetch and run more.
@@ -49,8 +50,8 @@ pub enum ManifestError {
     #[error(transparent)]
     File(#[from] SuiteError),
     #[error(
-        "{id} would run `{line}` on this machine, which is not allowed: if you trust it, add --allow-programs or set \
-         RECOUP_ALLOW_PROGRAMS=1"
+        "{id} would run `{line}` on this host, which is not allowed: if you trust the command, add \
+         --allow-programs or set RECOUP_ALLOW_PROGRAMS=1"
     )]
     NotAllowed { id: String, line: String },
     #[error("{id} needs {program}, which is not on the PATH: install it")]
@@ -60,17 +61,17 @@ pub enum ManifestError {
 }
 
 impl ManifestError {
-    /// True if a program has failed with these words.
+    /// Whether this is a failed command whose output contains `words`.
     fn has_said(&self, words: &str) -> bool {
         matches!(self, ManifestError::Program(ClusterError::Command { output, .. }) if output.contains(words))
     }
 }
 
-/// Renders a chart whose errors [`load`] has let pass, for a caller that cannot do without its manifests. Without a cluster,
-/// Helm assumes some version of Kubernetes, so this one is named.
+/// Renders a chart whose errors [`load`] tolerated, for callers that need its manifests. `kubernetes`
+/// replaces the version that Helm would assume without a cluster.
 ///
 /// # Errors
-/// Helm's own, such as a missing value.
+/// Returns Helm's error, for example about a missing value.
 pub async fn require_preview(
     id: &str,
     apply: &mut Apply,
@@ -86,10 +87,10 @@ pub async fn require_preview(
     Ok(())
 }
 
-/// Reads the manifests of every `apply` of a plan that has not got them yet.
+/// Loads the manifests of every `apply` step in a plan, unless they are already loaded.
 ///
 /// # Errors
-/// The first file or program that gives no valid manifests.
+/// Fails on the first file or command that does not yield valid manifests.
 pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestError> {
     let id = plan.id.clone();
     for process in plan.setup.iter_mut().filter_map(SetupStep::process_mut) {
@@ -102,7 +103,8 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
         for path in &apply.files {
             for file in files(Path::new(path))? {
                 let mut found = read_file(&file)?;
-                // A folder of manifests may also have its Application file, and the suites of findings.
+                // A directory of manifests may also contain recoup's Application file and the suite files of
+                // findings.
                 found.retain(|manifest| !is_of_recoup(manifest));
                 manifests.extend(found);
             }
@@ -119,14 +121,14 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
             };
         } else if manifests.is_empty() && apply.objects.is_empty() {
             let sources = recoup_model::faults::Fault::describe(apply, "");
-            return Err(problem(Path::new(&id), format!("{sources}: that has no manifest")).into());
+            return Err(problem(Path::new(&id), format!("{sources}: no manifests were found")).into());
         }
         apply.loaded = Some(manifests);
     }
     Ok(())
 }
 
-/// Allows a process, if the user does and its program exists.
+/// Marks a local process as allowed, if the user permits commands and its binary exists.
 fn allow(id: &str, process: &mut LocalProcess, programs: Programs) -> Result<(), ManifestError> {
     if process.is_allowed {
         return Ok(());
@@ -139,7 +141,7 @@ fn allow(id: &str, process: &mut LocalProcess, programs: Programs) -> Result<(),
     if program.contains('/') {
         let path: PathBuf = Path::new(&process.dir).join(program).components().collect();
         if !path.is_file() {
-            return Err(problem(&path, "there is no such program: build it first").into());
+            return Err(problem(&path, "this binary does not exist: build it first").into());
         }
     } else if driver::in_path(Path::new(&program)).is_none() {
         return Err(ManifestError::NoProgram { id, program });
@@ -148,24 +150,27 @@ fn allow(id: &str, process: &mut LocalProcess, programs: Programs) -> Result<(),
     Ok(())
 }
 
-/// Checks that the local chart, its files of values and the kustomization exist. Runs no program.
+/// Checks that the local chart, its values files and the kustomization exist. Runs no command.
 ///
 /// # Errors
-/// The first that does not.
+/// Fails on the first missing path.
 pub fn check_paths(apply: &Apply) -> Result<(), SuiteError> {
     let chart = apply.helm.iter().map(|helm| (&helm.chart, "chart"));
-    let values = apply.helm.iter().flat_map(|helm| &helm.values).map(|file| (file, "file of values"));
+    let values = apply.helm.iter().flat_map(|helm| &helm.values).map(|file| (file, "values file"));
     let all = chart.chain(values).chain(apply.kustomize.iter().map(|folder| (folder, "kustomization")));
     for (path, what) in all.filter(|(path, _)| path.starts_with(['.', '/'])) {
         let path = Path::new(path);
         if !path.exists() {
             return Err(problem(
                 path,
-                format!("there is no such {what}; paths in a suite are relative to its file"),
+                format!("there is no such {what}; paths in a suite are relative to the suite file"),
             ));
         }
         if what == "chart" && path.is_dir() && !path.join("Chart.yaml").exists() {
-            return Err(problem(path, "the folder has no Chart.yaml: name a chart's folder or archive"));
+            return Err(problem(
+                path,
+                "the directory has no Chart.yaml: specify a chart directory or archive",
+            ));
         }
     }
     Ok(())
@@ -175,13 +180,14 @@ fn problem(path: &Path, message: impl ToString) -> SuiteError {
     Problem::of_file(&path.display().to_string(), message.to_string()).into()
 }
 
-/// True for a file that is read as a part of its folder. Hidden ones are the settings of tools, or the metadata of macOS.
+/// Whether a file in a directory of manifests is read. Hidden files are skipped, because they hold tool
+/// settings or macOS metadata.
 pub fn is_manifest(file: &Path) -> bool {
     let is_hidden = file.file_name().is_some_and(|name| name.to_string_lossy().starts_with('.'));
     !is_hidden && file.extension().is_some_and(|end| end == "yaml" || end == "yml" || end == "json")
 }
 
-/// The file itself, or the manifests in a folder, by name.
+/// Returns `path` if it is a file, or the manifests in that directory, sorted by name.
 fn files(path: &Path) -> Result<Vec<PathBuf>, SuiteError> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
@@ -196,10 +202,16 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, SuiteError> {
         .iter()
         .any(|file| file.file_stem().is_some_and(|stem| stem == "kustomization" || stem == "Chart"))
     {
-        return Err(problem(path, "this is a kustomization or a chart: name it under `kustomize` or `helm`"));
+        return Err(problem(
+            path,
+            "this is a kustomization or a chart: specify it under `kustomize` or `helm`",
+        ));
     }
     if files.is_empty() {
-        return Err(problem(path, "the folder has no .yaml, .yml or .json file; subfolders are not read"));
+        return Err(problem(
+            path,
+            "the directory has no .yaml, .yml or .json file; subdirectories are not read",
+        ));
     }
     Ok(files)
 }
@@ -207,12 +219,13 @@ fn files(path: &Path) -> Result<Vec<PathBuf>, SuiteError> {
 /// Reads the manifests of one file.
 ///
 /// # Errors
-/// If the file cannot be read, or has a document that is not a manifest.
+/// Fails if the file cannot be read, or contains a document that is not a manifest.
 pub fn read_file(file: &Path) -> Result<Vec<Value>, SuiteError> {
-    let unreadable = |error| problem(file, format!("{error}; paths in a suite are relative to its file"));
-    // A pipe or a device might never end.
+    let unreadable =
+        |error| problem(file, format!("{error}; paths in a suite are relative to the suite file"));
+    // Reading a pipe or a device could block forever.
     if !fs::metadata(file).map_err(unreadable)?.is_file() {
-        return Err(problem(file, "this is no regular file"));
+        return Err(problem(file, "this is not a regular file"));
     }
     let mut bytes = Vec::new();
     fs::File::open(file)
@@ -226,14 +239,14 @@ fn parse(source: &str, bytes: &[u8]) -> Result<Vec<Value>, SuiteError> {
         let limit = figure::bytes(MANIFEST_BYTES);
         return Err(problem(
             Path::new(source),
-            format!("this is larger than the limit of {limit}: split it"),
+            format!("the manifests are larger than the limit of {limit}: split them into several files"),
         ));
     }
     let text = str::from_utf8(bytes).map(str::to_owned).or_else(|_| yaml::decode(source, bytes))?;
     let mut manifests = yaml::parse_manifests(source, &text, |manifest| {
         if is_of_recoup(manifest) { Ok(()) } else { validate_manifest(manifest) }
     })?;
-    // A scaffold's sample has only a comment in its `spec`, and its CRD requires one.
+    // A scaffolded sample has only a comment in `spec`, which parses as null, but its CRD requires a `spec`.
     for spec in manifests.iter_mut().filter_map(|manifest| manifest.get_mut("spec")) {
         if spec.is_null() {
             *spec = serde_json::json!({});
@@ -246,7 +259,7 @@ fn is_of_recoup(manifest: &Value) -> bool {
     manifest["apiVersion"] == API_VERSION
 }
 
-/// The manifests of a chart, rendered without a cluster and with these further options.
+/// Renders a chart with `helm template` and these additional options, without a cluster.
 async fn preview(
     id: &str,
     helm: &Helm,
@@ -259,7 +272,7 @@ async fn preview(
     let output = output(id, &[&words[..], options, &chart_arguments(helm)].concat(), programs).await?;
     let text = String::from_utf8_lossy(without_preamble(&output));
     let mut all = yaml::parse_manifests(&format!("the chart {}", helm.chart), &text, |_| Ok(()))?;
-    // A hook need not have a name.
+    // Drop invalid manifests instead of failing, because a Helm hook need not have a name.
     all.retain(|manifest| validate_manifest(manifest).is_ok());
     Ok(all)
 }
@@ -334,7 +347,7 @@ mod tests {
             of_folder(&[("a.yaml", &format!("{MAP}---\napiVersion: v1\nkind: Pod\n"))]).await.unwrap_err();
         assert!(nameless.contains("a.yaml:5") && nameless.contains("no `metadata.name`"), "{nameless}");
         assert!(of_folder(&[]).await.unwrap_err().contains("has no .yaml"));
-        assert!(of_folder(&[("a.yaml", "# empty\n")]).await.unwrap_err().contains("has no manifest"));
+        assert!(of_folder(&[("a.yaml", "# empty\n")]).await.unwrap_err().contains("no manifests were found"));
         assert!(of_folder(&[("kustomization.yaml", "")]).await.unwrap_err().contains("`kustomize`"));
     }
 

@@ -1,5 +1,5 @@
-//! Who uses a cluster, and its pending undos. Both are noted on the cluster itself: the directory of a run may be
-//! deleted, and another run may come from another folder, another user or another container.
+//! The lock holder and the pending undos of a cluster. Both are stored on the cluster itself, because a run's
+//! directory may be deleted, and the next run may come from another directory, user or container.
 
 use std::{fmt, path::Path};
 
@@ -24,35 +24,34 @@ impl fmt::Display for Role {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Role::Run => "a run",
-            Role::Reaper => "the reaper of a run",
-            Role::Heal => "a command that heals it",
-            Role::Maker => "a command that makes or deletes it",
+            Role::Reaper => "the reaper (cleanup process) of a run",
+            Role::Heal => "a command that undoes leftover faults",
+            Role::Maker => "a command that creates or deletes the cluster",
         })
     }
 }
 
-/// The holder of a cluster's lock, for the message to the process that is refused.
+/// The holder of a cluster's lock. Other processes show these details when they cannot acquire the lock.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(missing_docs, reason = "fields whose names say what they are")]
 pub struct Holder {
     pub role: Role,
-    /// Its run's directory, or the folder that it was started in.
+    /// The run directory, or the working directory of the process.
     pub dir: String,
     pub host: String,
     pub user: String,
     pub pid: u32,
-    /// The namespace and the machine's boot in which `pid` identifies the process; empty if the system does not show
-    /// them.
+    /// The boot ID and PID namespace in which `pid` is valid. Empty if the system does not expose them.
     #[serde(default)]
     pub scope: String,
-    /// Since when, as in `2026-01-31T12:00:00Z`.
+    /// When the process requested the lock, for example `2026-01-31T12:00:00Z`.
     pub since: String,
     pub recoup: String,
 }
 
 impl Holder {
-    /// This process, from now on.
+    /// Describes the current process as a holder, starting now.
     pub fn this_process(role: Role, dir: &Path) -> Holder {
         let read = |path: &str| std::fs::read_to_string(path).map(|text| text.trim().to_owned());
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
@@ -61,7 +60,7 @@ impl Holder {
         Holder {
             role,
             dir: dir.display().to_string(),
-            host: host.unwrap_or_else(|| "an unnamed machine".to_owned()),
+            host: host.unwrap_or_else(|| "an unknown host".to_owned()),
             user: variable("USER")
                 .or_else(|| variable("LOGNAME"))
                 .unwrap_or_else(|| format!("user {}", rustix::process::getuid().as_raw())),
@@ -72,7 +71,8 @@ impl Holder {
         }
     }
 
-    /// Whether its process is dead; none if it is on another machine or in another container.
+    /// Whether the holder's process is dead. Returns `None` if it ran on another host or in another
+    /// container.
     pub fn is_dead(&self) -> Option<bool> {
         let here = !self.scope.is_empty() && self.scope == this_scope();
         here.then(|| !is_alive(self.pid))
@@ -87,7 +87,7 @@ impl fmt::Display for Holder {
 }
 
 impl ClusterError {
-    /// The cluster's lock has this holder, if its name can be read.
+    /// Builds the error for a locked cluster. `holder` is `None` if the holder's details could not be read.
     pub(crate) fn in_use(cluster: &str, holder: Option<Holder>) -> ClusterError {
         ClusterError::InUse {
             cluster: cluster.to_owned(),
@@ -113,33 +113,34 @@ pub trait ClusterLock: Send + Sync {
     /// Whether this process still holds the lock on every running node: a node loses it when it restarts.
     fn is_held(&self) -> bool;
 
-    /// Takes the lock again on nodes that have lost it or were created since.
+    /// Reacquires the lock on nodes that lost it, and acquires it on new nodes.
     ///
     /// # Errors
-    /// [`ClusterError::InUse`] or [`ClusterError::Missing`] if another process was quicker.
+    /// Returns [`ClusterError::InUse`] or [`ClusterError::Missing`] if another process acquired the lock
+    /// first.
     async fn renew(&self) -> Result<(), ClusterError>;
 
     /// When the previous holder released the lock; its last commands may still reach nodes shortly after. None if no
     /// previous holder is known.
     fn free_since(&self) -> Option<tokio::time::Instant>;
 
-    /// Removes the objects that taking the lock created. Only for a cluster that was not used.
+    /// Deletes the objects that were created for the lock. Call this only if no experiment used the cluster.
     async fn clean_up(&self) {}
 }
 
-/// A pending undo, as it is noted on a node.
+/// A pending undo that is recorded in a file (a note) on a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NotedUndo {
-    /// The node.
+    /// The node that stores the note.
     pub node: String,
     /// The note's name (see `NodeAction::DeadlineSet`).
     pub id: String,
-    /// Its content; none if this version of recoup cannot read it.
+    /// The note's content, or `None` if this version of recoup cannot parse it.
     pub note: Option<Note>,
 }
 
 impl NotedUndo {
-    /// Reads a note from a node; none for the name of a half-written one.
+    /// Parses a note from a node. Returns `None` for the temporary file of an incomplete write.
     pub(crate) fn read(node: &str, name: &str, text: &[u8]) -> Option<NotedUndo> {
         let id = name.strip_suffix(".json")?.to_owned();
         Some(NotedUndo { node: node.to_owned(), id, note: serde_json::from_slice(text).ok() })
@@ -174,9 +175,9 @@ mod tests {
             std::thread::sleep(std::time::Duration::from_millis(5));
             Holder { pid, ..holder.clone() }.is_dead() == Some(true)
         };
-        assert!((0..1000).any(is_dead), "it lives until somebody collects it");
+        assert!((0..1000).any(is_dead), "a zombie process must count as dead");
         child.wait().unwrap();
-        assert_eq!(Holder { scope: "another machine".into(), pid, ..holder.clone() }.is_dead(), None);
+        assert_eq!(Holder { scope: "another host".into(), pid, ..holder.clone() }.is_dead(), None);
         assert_eq!(Holder { scope: String::new(), pid, ..holder }.is_dead(), None);
     }
 }

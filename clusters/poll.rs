@@ -1,10 +1,11 @@
-//! Repeats requests and checks that are not measured.
+//! Retry and polling loops for requests that are not measured.
 
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
-/// The pace and the time limit of a loop. A try that is under way at the limit is not cut off.
+/// The interval and time limit of a polling loop. An attempt that is in progress at the limit is not
+/// cancelled.
 #[derive(Clone, Copy, Debug)]
 pub struct Poll {
     period: Duration,
@@ -13,22 +14,22 @@ pub struct Poll {
 }
 
 impl Poll {
-    /// Pauses for `period` between tries, until `limit` from now.
+    /// Starts a loop that sleeps for `period` between attempts, until `limit` from now.
     pub fn new(period: Duration, limit: Duration) -> Poll {
         Poll { period, limit, began: Instant::now() }
     }
 
-    /// The same with a shorter limit, counted from the same beginning.
+    /// Caps the time limit, which still counts from the original start.
     pub fn at_most(self, limit: Duration) -> Poll {
         Poll { limit: limit.min(self.limit), ..self }
     }
 
-    /// The time since its beginning.
+    /// Returns the time since the loop started.
     pub fn elapsed(self) -> Duration {
         self.began.elapsed()
     }
 
-    /// Pauses before another try. False, at once, if the time is over.
+    /// Sleeps until the next attempt. Returns false immediately if the time limit has passed.
     pub async fn again(self) -> bool {
         let has_time = self.elapsed() < self.limit;
         if has_time {
@@ -37,7 +38,7 @@ impl Poll {
         has_time
     }
 
-    /// As [`Poll::retry`], with a number of tries instead of a time limit.
+    /// Like [`Poll::retry`], with a maximum number of attempts instead of a time limit.
     pub async fn retry_times<T, E, F: Future<Output = Result<T, E>>>(
         tries: u32,
         period: Duration,
@@ -47,10 +48,11 @@ impl Poll {
         Poll::new(period, Duration::MAX).retry(once, |_| retries.next().is_none()).await
     }
 
-    /// Repeats a try until it succeeds.
+    /// Calls `once` until it succeeds.
     ///
     /// # Errors
-    /// The first error that `is_final`, or else the last one.
+    /// Returns the first error for which `is_final` is true, or the last error when the time limit has
+    /// passed.
     pub async fn retry<T, E, F: Future<Output = Result<T, E>>>(
         self,
         mut once: impl FnMut() -> F,

@@ -1,4 +1,4 @@
-//! The topologies of clusters: those of clusters/profiles, compiled in, and users' kind configurations.
+//! Cluster topologies: the built-in profiles from clusters/profiles, and users' kind configurations.
 
 use std::collections::BTreeMap;
 
@@ -25,9 +25,12 @@ use crate::{
 #[derive(Debug, thiserror::Error)]
 pub enum ProfileError {
     /// There is no built-in profile of that name.
-    #[error("there is no profile {0:?}: choose one of {known}, or a kind configuration as in ./kind.yaml", known = PROFILES.join(", "))]
+    #[error(
+        "there is no profile {0:?}: choose one of {known}, or a kind configuration such as ./kind.yaml",
+        known = PROFILES.join(", ")
+    )]
     Unknown(String),
-    /// Its file cannot be read, or is not valid.
+    /// The profile's file is unreadable or invalid.
     #[error("{0}")]
     File(SuiteError),
 }
@@ -38,13 +41,13 @@ impl From<ProfileError> for ClusterError {
     }
 }
 
-/// A topology.
+/// A cluster topology: the nodes and the control plane's settings.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Profile {
-    /// Its name, as suites name it, or the path of its kind configuration.
+    /// The name that suites use for the profile, or the path of the kind configuration.
     pub name: String,
-    /// Its nodes, control planes first.
+    /// The nodes, with control plane nodes first.
     pub nodes: Vec<ProfileNode>,
     /// Leader election of controller-manager and scheduler; Kubernetes' defaults are 15 s, 10 s and 2 s.
     #[serde(default)]
@@ -52,7 +55,7 @@ pub struct Profile {
     /// Flags of the API servers. `ALL_MEMBERS` stands for the URLs of all etcd members.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub api_server: BTreeMap<String, String>,
-    /// The user's configuration that it was read from; none for a built-in profile.
+    /// The user's kind configuration, or `None` for a built-in profile.
     #[serde(skip)]
     pub kind_config: Option<Box<KindConfig>>,
 }
@@ -61,22 +64,23 @@ pub struct Profile {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ProfileNode {
-    /// Its role.
+    /// Whether this is a control plane node or a worker.
     pub role: NodeRole,
-    /// Its `topology.kubernetes.io/zone`.
+    /// The value of the node's `topology.kubernetes.io/zone` label.
     #[serde(default)]
     pub zone: Option<String>,
 }
 
-/// The three times of client-go's leader election.
+/// The timing of client-go's leader election. See `LeaderElectionConfig` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LeaderElection {
-    /// A lease that was not seen renewed for this long may be taken.
+    /// A candidate may acquire the Lease after it has seen no renewal for this long.
     pub lease_duration: Span,
-    /// A holder that could not renew for this long gives up.
+    /// The leader steps down if it cannot renew the Lease for this long.
     pub renew_deadline: Span,
-    /// Between attempts, times 1 to 2.2.
+    /// The time between attempts. Candidates add jitter, and wait 1 to 2.2 times as long.
     pub retry_period: Span,
 }
 
@@ -84,7 +88,7 @@ impl Profile {
     /// The built-in profile of that name, or the kind configuration at that path.
     ///
     /// # Errors
-    /// If there is none, or if its file is not valid.
+    /// Fails if the profile does not exist or its file is invalid.
     pub fn load(name: &str) -> Result<Profile, ProfileError> {
         if is_kind_config(name) {
             return Ok(Profile::of_kind_config(name, KindConfig::read(name).map_err(ProfileError::File)?));
@@ -114,7 +118,8 @@ impl Profile {
         }
     }
 
-    /// A user's kind configuration with nodes added, so that it has at least so many. A built-in profile stays as it is.
+    /// Adds nodes to a user's kind configuration until it has at least these numbers. Returns a built-in
+    /// profile unchanged.
     pub fn with_nodes(&self, control_planes: usize, workers: usize) -> Profile {
         match &self.kind_config {
             Some(config) => Profile::of_kind_config(&self.name, config.with_nodes(control_planes, workers)),
@@ -122,8 +127,8 @@ impl Profile {
         }
     }
 
-    /// The name of its cluster, unless the user gives one: `recoup-PROFILE`; for a kind configuration its `name`, or else
-    /// one that follows from its content.
+    /// Returns the default cluster name, `recoup-PROFILE`. For a kind configuration, it is the `name` field,
+    /// or else `recoup-` with a hash of the content.
     pub fn cluster_name(&self) -> String {
         match &self.kind_config {
             Some(config) => {
@@ -139,7 +144,8 @@ impl Profile {
         self.kind_config == other.kind_config && (self.kind_config.is_some() || self.name == other.name)
     }
 
-    /// Whether its cluster is created without a pod network (`disableDefaultCNI`). No node is Ready until one is applied.
+    /// Whether the cluster is created with `disableDefaultCNI`. No node is Ready until a CNI plugin is
+    /// installed.
     pub fn has_own_pod_network(&self) -> bool {
         self.kind_config.as_ref().is_some_and(|config| config.networking.disable_default_cni)
     }
@@ -149,8 +155,8 @@ impl Profile {
         self.kind_config.as_ref()?.minor()
     }
 
-    /// The settings of a cluster of this profile that has not been read: the documented defaults of that minor version
-    /// of Kubernetes, and the profile's own leader election.
+    /// Returns the expected settings without contacting a cluster: the documented defaults of this minor
+    /// version of Kubernetes, plus the profile's leader election timing.
     pub fn configuration(&self, minor: u32) -> Configuration {
         let planes = u32::try_from(self.count(NodeRole::ControlPlane)).unwrap_or(u32::MAX);
         let mut config = Configuration::documented(minor, planes);

@@ -1,4 +1,4 @@
-//! The providers of clusters.
+//! The interface for obtaining, accessing and cleaning up clusters.
 
 use std::{
     sync::Arc,
@@ -20,17 +20,18 @@ pub type Progress<'a> = &'a (dyn Fn(String) + Send + Sync);
 
 type Announce = dyn Fn(String) -> BoxFuture<'static, Result<(), ClusterError>> + Send + Sync;
 
-/// The creation of a cluster: its token, and the process that is informed first, to clean up if its creator dies.
+/// Identifies the creation of a cluster, so that another process can clean up if the creator dies.
 #[derive(Clone)]
 pub struct ClusterCreation {
-    /// The token of the cluster's containers.
+    /// The token that marks the cluster's containers.
     pub token: String,
     announce: Arc<Announce>,
 }
 
 impl ClusterCreation {
-    /// `announce` gets the cluster's name right before anything is created, and can prevent it. Every container of the
-    /// cluster has the token from its first moment on; it is unique and consists of letters, digits and `-`.
+    /// `token` must be unique and consist of letters, digits and `-`. Every node carries it from the start.
+    /// `announce` is called with the cluster's name just before the creation, and aborts it by returning an
+    /// error.
     pub fn new<F>(
         token: impl Into<String>,
         announce: impl Fn(String) -> F + Send + Sync + 'static,
@@ -51,7 +52,7 @@ impl ClusterCreation {
     /// Announces the cluster, right before the provider creates it.
     ///
     /// # Errors
-    /// If the announcement could not be recorded. The provider must then create nothing.
+    /// Fails if the announcement could not be recorded. The provider must then create nothing.
     pub async fn begins(&self, cluster: &str) -> Result<(), ClusterError> {
         (self.announce)(cluster.to_owned()).await
     }
@@ -66,32 +67,33 @@ impl Default for ClusterCreation {
 /// The result of [`Provider::discard`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Discarded {
-    /// There was nothing of that name.
+    /// No cluster had that name.
     Nothing,
-    /// It is deleted.
+    /// The cluster was deleted.
     Deleted,
-    /// It is complete, so it stays.
+    /// The cluster was kept, because it is complete.
     Complete,
-    /// It was not created with that token, so it stays.
+    /// The cluster was kept, because it was not created with that token.
     Foreign,
 }
 
 /// The cluster that a run needs.
 #[derive(Clone)]
 pub struct ClusterRequest {
-    /// Its topology.
+    /// The cluster's topology.
     pub profile: Profile,
-    /// Its name; by default [`Profile::cluster_name`].
+    /// The cluster's name. Defaults to [`Profile::cluster_name`].
     pub name: String,
-    /// The node image; none lets the provider choose.
+    /// The node image. If `None`, the provider chooses one.
     pub image: Option<String>,
-    /// A Kubernetes version of clusters/versions.yaml, as in `1.33`.
+    /// A Kubernetes version from clusters/versions.yaml, for example `1.33`.
     pub version: Option<String>,
     /// Use a cluster of that name even though recoup did not create it.
     pub adopt: bool,
     /// The IngressClass whose controller is tested; by default the only or the default one.
     pub ingress_class: Option<String>,
-    /// The name of the steps' patches in `managedFields`, where recoup's own would give a game day's fault away.
+    /// The field manager for the steps' patches. In a game day, recoup's name in `managedFields` would reveal
+    /// the fault.
     pub field_manager: Option<&'static str>,
     /// Seed of a simulated cluster's randomness.
     pub seed: u64,
@@ -100,12 +102,12 @@ pub struct ClusterRequest {
 }
 
 impl ClusterRequest {
-    /// A cluster of the named profile; without a name it gets the default one.
+    /// Loads a profile, and requests a cluster of it. `name` defaults to [`Profile::cluster_name`].
     pub fn new(profile: &str, name: Option<String>) -> Result<ClusterRequest, ClusterError> {
         Ok(ClusterRequest::of(Profile::load(profile)?, name))
     }
 
-    /// The same for a profile that is loaded.
+    /// Like [`ClusterRequest::new`], for a profile that is already loaded.
     pub fn of(profile: Profile, name: Option<String>) -> ClusterRequest {
         ClusterRequest {
             name: name.unwrap_or_else(|| profile.cluster_name()),
@@ -121,48 +123,50 @@ impl ClusterRequest {
     }
 }
 
-/// A cluster as the list shows it.
+/// An entry in the list of a provider's clusters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedCluster {
-    /// Its name.
+    /// The cluster's name.
     pub name: String,
-    /// The profile that recoup created it from; none if recoup did not create it.
+    /// The profile that the cluster was created from, or `None` if recoup did not create it.
     pub profile: Option<String>,
-    /// Its nodes' names.
+    /// The names of the nodes.
     pub nodes: Vec<String>,
 }
 
-/// Creates, adopts, lists and deletes clusters, and reaches their nodes even if the API is down. Unless documented
-/// otherwise, a method fails if the provider does not answer or has no such cluster.
+/// Creates, adopts, lists and deletes clusters, and reaches their nodes even if the API is down. Unless
+/// documented otherwise, a method fails if the provider does not respond or has no such cluster.
 #[async_trait]
 pub trait Provider: Send + Sync {
     /// Which provider this is.
     fn kind(&self) -> ProviderKind;
 
-    /// The drivers that may run for its clusters.
+    /// Returns the drivers that may run for this provider's clusters.
     fn drivers(&self) -> Drivers {
         Drivers::default()
     }
 
-    /// Checks that it can create clusters here and now. For kind: Docker answers, `kind` runs, there is a node image.
+    /// Checks the prerequisites for the requested cluster. For kind, these are Docker, `kind` and a node
+    /// image.
     ///
     /// # Errors
-    /// What is missing, and what to do.
+    /// Reports the missing prerequisite, with a suggested fix.
     async fn usable(&self, wanted: &ClusterRequest) -> Result<(), ClusterError>;
 
-    /// Why its clusters cannot be what the profile describes; none if they can.
+    /// Returns the reason why the provider does not support a profile, or `None` if it does.
     fn lacks(&self, _profile: &Profile) -> Option<String> {
         None
     }
 
-    /// All clusters of this provider, including those that recoup did not create.
+    /// Lists all clusters of this provider, including those that recoup did not create.
     async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError>;
 
-    /// A healthy cluster: the one of that name if recoup created it (or `adopt` is set), else a new one. True if it is
-    /// new.
+    /// Returns a healthy cluster, and whether it was newly created. Reuses the cluster with the requested
+    /// name if recoup created it or `adopt` is set.
     ///
     /// # Errors
-    /// Why there is no such cluster. The message quotes kind's output, and says where the node logs are.
+    /// Fails if no cluster can be reused or created. The message quotes kind's output and the path of the
+    /// node logs.
     async fn obtain(
         &self,
         wanted: &ClusterRequest,
@@ -172,14 +176,14 @@ pub trait Provider: Send + Sync {
     /// Deletes a cluster that recoup created.
     ///
     /// # Errors
-    /// [`ClusterError::Foreign`] if recoup did not create it.
+    /// Returns [`ClusterError::Foreign`] if recoup did not create the cluster.
     async fn delete(&self, name: &str, progress: Progress<'_>) -> Result<(), ClusterError>;
 
     /// Deletes a cluster that a dead process created with this token, and kills processes that are still creating it.
     /// Keeps a cluster with another token or none, and a complete one unless `even_complete` is set.
     ///
     /// # Errors
-    /// If some of it is still there.
+    /// Fails if parts of the cluster remain.
     async fn discard(
         &self,
         name: &str,
@@ -188,46 +192,47 @@ pub trait Provider: Send + Sync {
         progress: Progress<'_>,
     ) -> Result<Discarded, ClusterError>;
 
-    /// Clusters whose creation by recoup was interrupted, with their tokens.
+    /// Lists the names and tokens of the clusters whose creation by recoup was interrupted.
     async fn unfinished(&self) -> Result<Vec<(String, String)>, ClusterError>;
 
-    /// Whether recoup has created the cluster, or has noted on it that something is left to undo. Changes nothing and
-    /// starts nothing on it. True for a provider that lists only the cluster that the user named.
+    /// Whether recoup created the cluster, or recorded on it that something is left to undo. The check is
+    /// read-only, and starts nothing on the cluster. Always true for a provider that lists only the user's
+    /// selected cluster.
     async fn has_traces(&self, _cluster: &str) -> Result<bool, ClusterError> {
         Ok(true)
     }
 
-    /// Takes the cluster's own lock, whose holder may inject faults and undo those of others. It is free again as
-    /// soon as it is dropped or its process dies.
+    /// Acquires the cluster's lock. Only the holder may inject faults, or undo the faults of other runs. The
+    /// lock is released when it is dropped or its process dies.
     ///
     /// # Errors
-    /// [`ClusterError::InUse`] with who holds it; [`ClusterError::NoSuchCluster`].
+    /// Returns [`ClusterError::InUse`] with the current holder, or [`ClusterError::NoSuchCluster`].
     async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError>;
 
-    /// The pending undos that are noted on the nodes of a cluster, by whatever run. They can be read from paused
-    /// and stopped nodes, too.
+    /// Reads the pending undos that any run recorded on the cluster's nodes, including paused and stopped
+    /// nodes.
     async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError>;
 
-    /// Removes the objects that a killed run left in the API of a cluster that recoup did not create, and returns what
-    /// could not be removed. None if no run has left any, which is known without the API.
+    /// Deletes the API objects that a killed run left in a cluster that recoup did not create, and returns a
+    /// message for each failure. Returns `None`, without using the API, if no run left any objects.
     async fn remove_leftover_objects(&self, cluster: &str) -> Result<Option<Vec<String>>, ClusterError>;
 
-    /// The settings of a `kube::Client` for a cluster's API.
+    /// Returns the configuration of a `kube::Client` for the cluster.
     async fn client_config(&self, cluster: &str) -> Result<kube::Config, ClusterError> {
         Err(ClusterError::Missing {
-            missing: format!("a Kubernetes API of {cluster}, which is simulated"),
+            missing: format!("cluster {cluster} is simulated and has no Kubernetes API"),
             remedy: "use a real cluster".to_owned(),
         })
     }
 
-    /// A kubeconfig of a cluster's administrator, for people; none if they have their own.
+    /// Returns an admin kubeconfig to hand to the user, or `None` if the provider does not issue kubeconfigs.
     async fn kubeconfig(&self, _cluster: &str) -> Result<Option<String>, ClusterError> {
         Ok(None)
     }
 
-    /// The API of a cluster, to undo what is left in it. Connects at the first request, if it can wait that long.
+    /// Returns access to the cluster's API, for undoing leftover changes. Connects lazily where possible.
     async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError>;
 
-    /// The nodes of a cluster, to undo what is left on them without the Kubernetes API.
+    /// Returns access to the cluster's nodes, for undoing leftover faults without the Kubernetes API.
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError>;
 }

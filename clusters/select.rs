@@ -1,4 +1,4 @@
-//! The providers, and the choice between them.
+//! Selects and creates the provider for a run.
 
 use std::{fmt, str::FromStr, sync::Arc};
 
@@ -13,7 +13,7 @@ use crate::{
 pub fn provider(kind: ProviderKind) -> Arc<dyn Provider> {
     match kind {
         ProviderKind::Kind => Arc::new(KindProvider::default()),
-        // Without a kubeconfig: that is enough to undo provider operations.
+        // Undoing driver operations needs no kubeconfig.
         ProviderKind::Existing => Arc::new(ExistingProvider::default()),
         ProviderKind::Sim => Arc::new(SimProvider::default()),
     }
@@ -23,12 +23,12 @@ pub fn provider(kind: ProviderKind) -> Arc<dyn Provider> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClusterOption {
-    /// kind if it is usable here; otherwise the simulation, except in CI, where that is an error.
+    /// Use kind if possible. Otherwise use the simulation, or fail if recoup runs in CI.
     #[default]
     Auto,
-    /// A real cluster, or an error.
+    /// Use kind, and fail if it is unavailable.
     Kind,
-    /// The simulation.
+    /// Use the simulation.
     Sim,
 }
 
@@ -51,9 +51,9 @@ impl FromStr for ClusterOption {
 pub struct SelectedProvider {
     /// The provider.
     pub kind: ProviderKind,
-    /// Why it was selected.
+    /// The reason for the selection, as shown to the user.
     pub why: String,
-    /// It is the simulation, although the user did not request it.
+    /// Whether recoup fell back to the simulation, although the user did not request it.
     pub fell_back: bool,
 }
 
@@ -77,11 +77,12 @@ impl SelectedProvider {
     }
 }
 
-/// Selects a provider that can supply the `wanted` cluster.
+/// Selects a provider that can supply the requested cluster.
 ///
 /// # Errors
-/// With [`ClusterOption::Kind`] or a cluster to adopt: why kind is not usable. With [`ClusterOption::Auto`] only if that
-/// may be temporary (Docker does not answer in time, say), if the cluster's name is taken, or in CI.
+/// Fails if kind is unusable and [`ClusterOption::Kind`] or `adopt` requires it. [`ClusterOption::Auto`]
+/// fails only in CI, if the cluster's name is taken, or if the problem may be temporary, such as a Docker
+/// timeout.
 pub async fn select_provider(
     option: ClusterOption,
     wanted: &ClusterRequest,
@@ -140,12 +141,12 @@ mod tests {
         let refused = select(Err(missing()), true).expect_err("a false green").to_string();
         assert!(refused.contains("there is no `kind`"), "{refused}");
         for is_ci in [false, true] {
-            let what = "the Docker engine to answer".into();
-            let last = "no answer".into();
+            let what = "the Docker engine to respond".into();
+            let last = "no response".into();
             let hangs = ClusterError::TimedOut { waited: std::time::Duration::from_secs(5), what, last };
             assert!(
                 matches!(select(Err(hangs), is_ci), Err(ClusterError::TimedOut { .. })),
-                "it may answer later"
+                "Docker may respond later"
             );
         }
     }

@@ -1,5 +1,4 @@
-//! Programs on this machine with a time limit. When it expires, or when nobody waits any more, the program is killed
-//! together with everything that it started.
+//! Runs local commands with a time limit. On timeout or cancellation, the command's process group is killed.
 
 use std::{
     fs,
@@ -17,9 +16,9 @@ use tokio::{
 
 use crate::ClusterError;
 
-/// How many of the program's last lines go into the error.
+/// The number of trailing stderr lines that a timeout error includes.
 const LAST_LINES: usize = 10;
-/// How many of the processes that the program started are named in the error, and how long each name may be.
+/// The number of child processes that a timeout error lists. Each command line is truncated to `NAME_LENGTH`.
 const NAMED: usize = 3;
 const NAME_LENGTH: usize = 120;
 /// A killed process is reaped by its parent within milliseconds.
@@ -28,15 +27,15 @@ const COLLECT_LIMIT: Duration = Duration::from_secs(2);
 pub struct Ended {
     pub status: ExitStatus,
     pub stdout: Vec<u8>,
-    /// Its stderr.
+    /// The lines of stderr.
     pub lines: Vec<String>,
 }
 
-/// Runs a program and passes on each line of its stderr. `line` is its command line, for errors. Dropping the future
-/// kills the program and everything that it started.
+/// Runs a command, and passes each line of its stderr to `on_line`. `line` is the command line for error
+/// messages. Dropping the future kills the command and its children.
 ///
 /// # Errors
-/// [`ClusterError::TimedOut`] if it does not end within `limit`; it and its children are killed by then.
+/// Returns [`ClusterError::TimedOut`] after killing the command and its children, if it exceeds `limit`.
 pub async fn run(
     command: Command,
     line: &str,
@@ -46,8 +45,8 @@ pub async fn run(
     run_beside(command, None, line, limit, on_line).await
 }
 
-/// As [`run`], for a program that must not go on changing a cluster while the reaper undoes its work: if this process is
-/// killed, so is the program, and its `scratch` file is removed.
+/// Like [`run`], but if recoup is killed, the command is killed too and its `scratch` file is removed. Use
+/// this for commands that must not keep changing a cluster while the reaper undoes their work.
 pub async fn run_tethered(
     command: Command,
     line: &str,
@@ -57,7 +56,7 @@ pub async fn run_tethered(
     run_beside(command, Some(guard(scratch)), line, limit, &mut |_| ()).await
 }
 
-/// A shell that kills its process group when its input ends, which is with this process at the latest.
+/// Builds a shell that kills its process group when its stdin closes, at the latest when recoup exits.
 fn guard(scratch: Option<&Path>) -> Command {
     let mut guard = Command::new("/bin/sh");
     guard.args(["-c", r#"read -r _; rm -f -- "$@"; kill -9 0"#, "sh"]).args(scratch);
@@ -65,11 +64,11 @@ fn guard(scratch: Option<&Path>) -> Command {
     guard
 }
 
-/// Runs a program without a time limit, and passes on each line of its output. All that it has started is killed when it
-/// ends, when the future is dropped, and when this process is killed.
+/// Runs a command without a time limit, and passes each line of its output to `on_line`. Its process group is
+/// killed when the command exits, when the future is dropped, or when recoup is killed.
 ///
 /// # Errors
-/// If it cannot be started.
+/// Fails if the command cannot be started.
 pub async fn run_lasting(
     mut command: Command,
     on_line: &(dyn Fn(&str) + Sync),
@@ -101,7 +100,7 @@ async fn read_lines(
     Ok(())
 }
 
-/// Runs a program, with `guard` in its process group.
+/// Runs a command, with `guard` in its process group.
 async fn run_beside(
     mut command: Command,
     guard: Option<Command>,
@@ -111,7 +110,8 @@ async fn run_beside(
 ) -> Result<Ended, ClusterError> {
     let failed = |source| ClusterError::File { path: line.to_owned(), source };
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
-    // The group is what gets killed, and a Ctrl-C at the terminal, which recoup handles itself, does not reach it.
+    // A separate process group can be killed as a unit, and does not receive the Ctrl-C that recoup handles
+    // itself.
     let child = command.process_group(0).spawn().map_err(failed)?;
     let mut group = Group { pid: child.id(), child };
     let guard = guard.zip(group.pid).map(|(mut guard, pid)| guard.process_group(pid.cast_signed()).spawn());
@@ -136,29 +136,29 @@ async fn run_beside(
 }
 
 fn describe_killed(started: &[String], lines: &[String]) -> String {
-    let mut text = "it did not end and was killed".to_owned();
+    let mut text = "the command did not exit and was killed".to_owned();
     if !started.is_empty() {
         let named = started[..started.len().min(NAMED)].join("; ");
         let more = started.len().saturating_sub(NAMED);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        text.push_str(&format!(", together with the processes that it was waiting for ({named}{more})"));
+        text.push_str(&format!(", together with its child processes ({named}{more})"));
     }
     match &lines[lines.len().saturating_sub(LAST_LINES)..] {
-        [] => text.push_str("; it had printed nothing"),
-        last => text.push_str(&format!("; its last lines:\n{}", last.join("\n"))),
+        [] => text.push_str("; it printed nothing to stderr"),
+        last => text.push_str(&format!("; its last output was:\n{}", last.join("\n"))),
     }
     text
 }
 
-/// A program and its process group. Killed on drop, unless it has ended.
+/// A child process and its process group. The group is killed on drop, unless the child has exited.
 struct Group {
-    /// The program's PID, which is also the group ID; none once it has ended.
+    /// The child's PID, which is also the group ID. `None` after the child has exited.
     pid: Option<u32>,
     child: Child,
 }
 
 impl Group {
-    /// Reads both streams to their end, then reaps the program.
+    /// Reads stdout and stderr until they close, then reaps the child.
     async fn read(
         &mut self,
         lines: &mut Vec<String>,
@@ -218,7 +218,7 @@ pub fn is_alive(pid: u32) -> bool {
     })
 }
 
-/// The arguments of a process; none if it has ended.
+/// Returns the arguments of a process, or an empty list if it has exited.
 pub fn arguments(proc: &Path, pid: u32) -> Vec<String> {
     let line = fs::read(proc.join(pid.to_string()).join("cmdline")).unwrap_or_default();
     let words = line.split(|byte| *byte == 0).filter(|word| !word.is_empty());
@@ -278,6 +278,9 @@ mod tests {
         let text = describe_killed(&started, &lines);
         assert!(text.contains("(docker run 0; docker run 1; docker run 2 and 2 more)"), "{text}");
         assert!(text.ends_with("line 29") && !text.contains("line 19\n"), "{text}");
-        assert_eq!(describe_killed(&[], &[]), "it did not end and was killed; it had printed nothing");
+        assert_eq!(
+            describe_killed(&[], &[]),
+            "the command did not exit and was killed; it printed nothing to stderr"
+        );
     }
 }

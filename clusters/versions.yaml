@@ -4,7 +4,7 @@
 # kind    the kind release whose notes list this image. Other releases may run it, without a guarantee:
 #         Kubernetes 1.36 and newer need kind 0.32 (kubeadm's v1beta4 configuration), and so does
 #         `kind load` with images built by kind 0.32 and newer (newer containerd).
-# Kubernetes 1.35 and newer need a machine with cgroup v2.
+# Kubernetes 1.35 and newer need a host with cgroup v2.
 #
 # Digests of 1.34 to 1.37: release notes of kind 0.33.0. Digest of 1.33: kind 0.29.0's default image.
 # It is not confirmed that kind 0.33 runs the 1.33 image, so CI uses the release for which it was built.

@@ -189,9 +189,9 @@ pub trait Interceptor: Send + Sync {
 /// How an intercepted action is handled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Interception {
-    /// It is carried out.
+    /// The action is performed normally.
     None,
-    /// It is skipped but reported as successful.
+    /// The action is skipped, but reported as successful.
     Swallow,
     /// The call panics.
     Panic,
@@ -204,7 +204,7 @@ struct Meddler<F>(F);
 
 #[async_trait]
 impl<F: Fn(&NodeAction) -> Interception + Send + Sync> Interceptor for Meddler<F> {
-    /// An action that nobody awaits is not carried out.
+    /// An action is performed only if its future is awaited.
     async fn act(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -227,7 +227,7 @@ pub struct FaultyProvider {
 }
 
 impl FaultyProvider {
-    /// Wraps the simulation; `meddler` decides what becomes of each action on a node.
+    /// Wraps the simulation. `meddler` decides how each node action is handled.
     pub fn new(
         sim: &Arc<SimProvider>,
         meddler: impl Fn(&NodeAction) -> Interception + Send + Sync + 'static,

@@ -50,7 +50,7 @@ impl Nodes for KubernetesCluster {
             // Without access to the node, recoup cannot have left anything there.
             None if *action == NodeAction::Snapshot => Ok(ActionReport::default()),
             None => Err(ClusterError::Missing {
-                missing: format!("access to the machine of {node}"),
+                missing: format!("recoup has no access to the host of node {node}"),
                 remedy: "run this experiment on a cluster whose nodes are reachable".to_owned(),
             }),
         }
@@ -67,7 +67,7 @@ impl Objects for KubernetesCluster {
                 Ok(ApiReport::of_change(true))
             }
             ApiAction::Note(_) => {
-                // `recoup heal` leaves a cluster alone that has no trace of recoup on its nodes.
+                // Mark the nodes, because `recoup heal` skips clusters whose nodes have no trace of recoup.
                 self.noted.get_or_init(|| self.note_objects()).await;
                 objects.request(action).await
             }
@@ -119,7 +119,7 @@ impl Cluster for KubernetesCluster {
             | Observation::EtcdStatus { member }
             | Observation::EtcdPut { member } => self.member(member).is_ok(),
             Observation::Lease { name } => self.configuration.elections.contains_key(name),
-            // Only a fault on a node stops its renewals.
+            // Only a fault on a node stops the renewals of its Lease.
             Observation::NodeLease { .. } => !self.members.is_empty() || self.hosts.is_some(),
             Observation::Metrics { component, node } => self.meters.has(*component, node),
             Observation::Workload { .. }
@@ -142,7 +142,7 @@ impl Cluster for KubernetesCluster {
     }
 
     fn application(&self, scope: Scope) -> Option<Arc<dyn Application>> {
-        // Only the nodes of kind are known to keep their logs where recoup looks, and in UTC.
+        // Only kind nodes are known to store their logs at the expected paths, with UTC timestamps.
         let hosts = self.hosts.clone().filter(|_| self.fingerprint.provider.shares_machine());
         let nodes = self.fingerprint.nodes.iter().map(|node| node.name.clone()).collect();
         Some(Arc::new(
@@ -163,7 +163,7 @@ impl Cluster for KubernetesCluster {
         let Some(hosts) = &self.hosts else { return Ok(false) };
         let mut nodes = Vec::from_iter(self.fingerprint.nodes.iter().map(|node| &*node.name));
         if wanted == ImageNodes::Untainted {
-            // If they cannot be listed, all get it.
+            // If the nodes cannot be listed, copy the image to all of them.
             for state in
                 self.list_nodes().await.unwrap_or_default().iter().map(super::objects::states::node_state)
             {
@@ -183,7 +183,7 @@ impl Cluster for KubernetesCluster {
         let planes = self.fingerprint.with_role(NodeRole::ControlPlane);
         let addresses: Vec<_> = planes.map(|node| SocketAddr::new(node.address, API_PORT)).collect();
         let tls = self.tls.as_ref().ok_or_else(|| ClusterError::Missing {
-            missing: "a client certificate for the API servers".to_owned(),
+            missing: "a request load needs a client certificate for the API servers".to_owned(),
             remedy: "run this experiment on a kind cluster".to_owned(),
         })?;
         Ok(Arc::new(ApiLoad::prepare(self, &addresses, tls, wanted).await?))
@@ -224,7 +224,7 @@ impl Cluster for KubernetesCluster {
     async fn component_writes(&self, last: Duration) -> Result<Vec<AuditedWrite>, Failure> {
         match self.hosts.as_ref().filter(|_| self.capabilities.contains(&Capability::AuditLog)) {
             Some(hosts) => hosts.component_writes(last).await,
-            None => Err(observer("the API servers keep no audit log that recoup can read")),
+            None => Err(observer("the API servers have no audit log that recoup can read")),
         }
     }
 
@@ -256,7 +256,8 @@ impl Cluster for KubernetesCluster {
     }
 
     async fn health(&self) -> Vec<String> {
-        // While one check waited, the findings of the others would grow stale, and could be judged at a deadline.
+        // Do not wait for `Retry-After`: the results of the other checks would go stale, and could then be
+        // judged at a deadline.
         measured(self.find_problems()).await
     }
 }
@@ -274,7 +275,7 @@ mod tests {
 
     #[tokio::test]
     async fn nodes_that_the_user_may_not_list_are_neither_a_problem_nor_observed() {
-        // It answers everything with 404.
+        // The mock responds to every request with 404.
         let api = MockServer::start().await;
         let mut cluster = example::cluster(&api.uri(), false);
         cluster.configuration.elections.clear();
@@ -292,13 +293,13 @@ mod tests {
         };
         let mut cluster = example::cluster(&api.uri(), false);
         cluster.configuration.elections.clear();
-        // It answers `/readyz` with 404.
+        // The mock responds to `/readyz` with 404.
         let server = Server { endpoint: Endpoint::Node("c-worker".into()), ..example::server(&api.uri()) };
         cluster.api = Arc::new(Api { lb: example::server(&api.uri()), servers: vec![server] });
         show(json!([])).mount(&api).await;
         assert_eq!(cluster.health().await, [""; 0]);
         api.reset().await;
-        // Also the answer about c-worker: this server ignores the selector.
+        // This is also the response to the query for c-worker, because the mock ignores selectors.
         show(json!([{ "metadata": { "name": "new" } }])).mount(&api).await;
         let problems = cluster.health().await.join("; ");
         let expected = "node new is not ready (Ready is Unknown); the API server on c-worker is not ready";

@@ -1,5 +1,6 @@
-//! Simulates the pods that an operator creates. An admission policy keeps the scheduler from them, and recoup does what a
-//! scheduler, a kubelet and a provisioner would. Their node has no Node object, so DaemonSets and probes are not affected.
+//! Simulates the pods that an operator creates. A ValidatingAdmissionPolicy stops the scheduler from binding
+//! them, and recoup acts as their scheduler, kubelet and volume provisioner. Their node has no Node object,
+//! so DaemonSets and probes are not affected.
 
 mod pods;
 mod volumes;
@@ -23,13 +24,14 @@ use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 const POLICY: &str = "recoup-simulated-operands";
-/// A generated name keeps at least so much of its owner's.
+/// A generated pod name keeps at least this many characters of its owner's name.
 const LONGEST_PREFIX: usize = 52;
 /// The time after which a failed request is retried.
 const PERIOD: Duration = Duration::from_millis(500);
-/// The most watch events that lead to one round.
+/// The maximum number of watch events that are batched into one reconciliation.
 const MAX_BATCH: usize = 256;
-/// It deletes pods whose node does not exist: <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#pod-garbage-collection>.
+/// The pod garbage collector, which deletes pods whose node does not exist:
+/// <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#pod-garbage-collection>.
 const POD_GC: &str = "system:serviceaccount:kube-system:pod-garbage-collector";
 const ROUND_LIMIT: Duration = Duration::from_secs(10);
 
@@ -37,14 +39,16 @@ const ROUND_LIMIT: Duration = Duration::from_secs(10);
 #[derive(Debug, Default)]
 pub struct Operands {
     namespaces: BTreeSet<String>,
-    /// How `NAMESPACE/NAME-` begins for the pods that really run.
+    /// The `NAMESPACE/NAME-` prefixes of the pods that are not simulated.
     real: BTreeSet<String>,
-    /// A manifest asks for storage, so the cluster's default StorageClass must stay.
+    /// Whether a manifest requests storage, in which case the cluster's default StorageClass must remain the
+    /// default.
     needs_storage: bool,
 }
 
 impl Operands {
-    /// Those of a set-up whose manifests have been read; none if the pods of a chart are not known.
+    /// Determines the operands of a setup whose manifests are loaded. Returns `None` if a chart could not be
+    /// rendered.
     pub fn of(setup: &[SetupStep]) -> Option<Operands> {
         let mut operands = Operands::default();
         for step in setup {
@@ -70,7 +74,7 @@ impl Operands {
         Some(operands)
     }
 
-    /// The same condition as that of [`Operands::policy`].
+    /// Whether a pod is simulated. This must agree with the CEL expression in [`Operands::policy`].
     fn contains(&self, namespace: &str, name: &str) -> bool {
         let whole = format!("{namespace}/{name}-");
         self.namespaces.contains(namespace) && !self.real.iter().any(|prefix| whole.starts_with(prefix))
@@ -124,7 +128,7 @@ impl Operands {
         let mut provisioner = volumes::Provisioner::new(client.clone());
         loop {
             let batch = timeout(PERIOD, events.next()).await.ok().flatten().unwrap_or_default();
-            // A fault may have taken the API away.
+            // A fault may have made the API server unavailable.
             if batch.iter().any(Result::is_err) {
                 sleep(PERIOD).await;
             }

@@ -21,7 +21,8 @@ pub(super) fn can_simulate(pod: &Pod) -> bool {
     node_of(pod).is_none_or(|node| node == NODE)
 }
 
-/// A DaemonSet would replace its pod again and again if that were not on the node that it was created for.
+/// Whether recoup must bind the pod. DaemonSet pods stay unbound, because the controller would keep replacing
+/// a pod that is bound to the wrong node.
 fn needs_binding(pod: &Pod) -> bool {
     node_of(pod).is_none() && pod.owner_references().iter().all(|owner| owner.kind != "DaemonSet")
 }

@@ -37,7 +37,7 @@ pub(super) fn mounts(pod: &Pod, claim: &PersistentVolumeClaim) -> bool {
 /// <https://kubernetes.io/docs/concepts/storage/persistent-volumes/#reserving-a-persistentvolume>.
 pub(super) struct Provisioner {
     client: kube::Client,
-    /// The names of the volumes that it has created.
+    /// The names of the PersistentVolumes created so far.
     created: BTreeSet<String>,
 }
 
@@ -66,7 +66,7 @@ impl Provisioner {
         if self.created.contains(&name) || spec["volumeName"].is_string() {
             return Ok(());
         }
-        // The garbage collector deletes the volume when the set-up removes the policy.
+        // The policy owns the volume, so the garbage collector deletes the volume when the setup is undone.
         let policy = Api::<ValidatingAdmissionPolicy>::all(self.client.clone()).get(super::POLICY).await?;
         let volume = json!({
             "apiVersion": "v1",

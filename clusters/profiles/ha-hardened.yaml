@@ -1,4 +1,4 @@
-# As ha, with the settings that shorten outages. docs/guides/incidents.md has the gain and the cost of each.
+# Like ha, with API server flags that shorten outages. docs/guides/incidents.md explains the trade-offs.
 name: ha-hardened
 apiServer:
   etcd-servers: ALL_MEMBERS

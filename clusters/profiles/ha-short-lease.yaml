@@ -1,4 +1,4 @@
-# As ha, with leases of a third of the default length.
+# Like ha, with a leader election lease duration of 5 s instead of 15 s.
 name: ha-short-lease
 leaderElection: {leaseDuration: 5s, renewDeadline: 3s, retryPeriod: 1s}
 nodes:

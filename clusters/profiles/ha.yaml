@@ -1,4 +1,4 @@
-# Three control planes and two workers in zones; the profile of most experiments.
+# Three control plane nodes and two workers, spread over zones. Most experiments use this profile.
 name: ha
 nodes:
   - {role: controlPlane, zone: zone-a}

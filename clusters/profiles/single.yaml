@@ -1,4 +1,4 @@
-# One control plane and one worker; starts quickest, has no redundancy.
+# One control plane node and one worker. It starts fastest, but has no redundancy.
 name: single
 nodes:
   - {role: controlPlane}
