@@ -1,4 +1,5 @@
-//! The API servers, each by its own address, and the load balancer; each with kept and new connections.
+//! Clients for the load balancer and for each individual API server. Every client can send a request on a
+//! keep-alive connection or on a new connection.
 
 use std::{sync::Arc, time::Duration};
 
@@ -21,25 +22,29 @@ use super::{
 };
 use crate::{ClusterError, kubernetes::objects::waiting::PERIOD};
 
-/// Where kubeadm has API servers listen.
+/// The port on which API servers listen in a kubeadm cluster.
 pub use recoup_model::cluster::ports::API_PORT;
-/// Time limit of requests that are not measured.
+/// The timeout of requests that are not measured.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a request that is not measured waits in all, if the server says so. Priority and fairness asks for up to 32 s.
+/// The total time that an unmeasured request may wait because of `Retry-After` headers. API Priority and
+/// Fairness sends values of up to 32 s; see `maxRetryAfter` in
+/// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/util/flowcontrol/dropped_requests_tracker.go>.
 const PATIENCE: Duration = Duration::from_secs(40);
 /// Time limit of the first request on a new keep-alive connection.
 const RECONNECT_LIMIT: Duration = Duration::from_secs(2);
-/// Keep-alive connections to the load balancer. It connects each to another API server, so that one of them is lost together
-/// with any of three servers.
+/// The number of keep-alive connections to the load balancer. The load balancer forwards each connection to a
+/// different API server, so the loss of any of three servers breaks one connection.
 const LB_CONNECTIONS: usize = 3;
 
-/// Sends requests to one server. None is processed twice, and no failure is hidden by a second try.
+/// Sends requests to one server. The server never processes a request twice, and no retry hides a failure.
 #[async_trait]
 pub trait Requests: Send + Sync {
-    /// Sends a request on a kept or on a new connection, and waits for the head of its answer, whatever its status.
+    /// Sends a request on a keep-alive or new connection, and waits for the response headers. An HTTP error
+    /// status is not an `Err`.
     async fn send_once(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure>;
 
-    /// The same, and once more if a keep-alive connection closes without the server having processed the request.
+    /// Like [`send_once`](Self::send_once), but resends the request once if a keep-alive connection closes
+    /// before the server has processed the request.
     async fn send(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure> {
         match conn {
             Conn::New => self.send_once(conn, call).await,
@@ -47,10 +52,11 @@ pub trait Requests: Send + Sync {
         }
     }
 
-    /// Opens the keep-alive connections again, if that can help.
+    /// Reopens the keep-alive connections. The default implementation does nothing.
     async fn reconnect(&self) {}
 
-    /// The last new certificate that servers at this address have shown; none if this client does not record them.
+    /// The most recent new certificate that a server at this address presented, or `None` if this client does
+    /// not record certificates.
     fn newest_certificate(&self) -> Option<String> {
         None
     }
@@ -59,11 +65,11 @@ pub trait Requests: Send + Sync {
     fn with_own_connections(&self) -> Arc<dyn Requests>;
 }
 
-/// Requests with a client certificate, as to a kind cluster.
+/// A client that authenticates with a client certificate, for example to a kind cluster.
 struct Certified {
     base: Uri,
     tls: ClientConfig,
-    /// Opened at their first requests.
+    /// The keep-alive connections. Each connection is opened by its first request.
     kept: Vec<H2Connection>,
     new: Http1Client,
 }
@@ -74,7 +80,8 @@ impl Certified {
         Certified { base, tls: tls.clone(), kept, new: Http1Client::per_request(tls.clone()) }
     }
 
-    /// The keep-alive connection for a request: quorum reads, cached reads and writes have one each if there are several.
+    /// Selects the keep-alive connection for a request. If there are several connections, quorum reads,
+    /// cached reads and writes each use their own.
     fn kept(&self, call: &Call) -> &H2Connection {
         let index = match call.method {
             Method::GET if call.path.ends_with("resourceVersion=0") => 1,
@@ -100,7 +107,7 @@ impl Requests for Certified {
         for connection in &self.kept {
             let answer = async {
                 connection.disconnect().await;
-                // The result is ignored: the probes find out whether the server answers.
+                // The result is ignored: the probes find out whether the server responds.
                 connection.exchange_and_discard(Call::get("/readyz")).await
             };
             let answer = timeout(RECONNECT_LIMIT, answer).await;
@@ -118,20 +125,23 @@ impl Requests for Certified {
 pub struct Server {
     pub endpoint: Endpoint,
     pub requests: Arc<dyn Requests>,
-    /// The polling interval of waits.
+    /// The interval at which recoup polls this server while it waits for a condition.
     pub period: Duration,
 }
 
 impl Server {
-    /// The server at `base`, a URL without path, for clients with a certificate.
+    /// Creates a client for the server at `base`, a URL without a path. `tls` contains the client
+    /// certificate.
     pub fn new(endpoint: Endpoint, base: &str, tls: &ClientConfig) -> Result<Server, ClusterError> {
         let count = if endpoint == Endpoint::Lb { LB_CONNECTIONS } else { 1 };
         let requests = Arc::new(Certified::new(parse_base(base)?, tls, count));
         Ok(Server { endpoint, requests, period: PERIOD })
     }
 
-    /// Sends a request and returns the body of a successful answer, within `limit`. Unless it is
-    /// [`measured`](super::retry_after::measured), it is sent again when the server says so, with a new `limit`.
+    /// Sends a request with the timeout `limit`, and returns the body of a successful response.
+    ///
+    /// If the server sends `Retry-After`, the request is retried with a fresh timeout. A
+    /// [`measured`](super::retry_after::measured) request is never retried.
     pub async fn call(&self, conn: Conn, call: Call, limit: Duration) -> Result<Bytes, Failure> {
         let mut patience = Patience::new(PATIENCE);
         loop {
@@ -157,7 +167,7 @@ impl Server {
         parse(&self.call(Conn::Reused, Call::get(path), limit).await?)
     }
 
-    /// Deletes an object, unless it is gone already.
+    /// Deletes an object. Succeeds if the object does not exist.
     pub async fn delete(&self, path: impl Into<String>, limit: Duration) -> Result<(), Failure> {
         match self.call(Conn::Reused, Call::delete(path), limit).await {
             Err(failure) if failure.status != Some(404) => Err(failure),
@@ -165,7 +175,7 @@ impl Server {
         }
     }
 
-    /// Deletes a pod of a collection, with a grace period in seconds.
+    /// Deletes the pod `name` from the collection at the path `pods`. `grace` is the grace period in seconds.
     pub async fn delete_pod(
         &self,
         pods: &str,
@@ -194,16 +204,17 @@ impl Api {
         server.ok_or_else(|| observer(format!("{endpoint} has no API server")))
     }
 
-    /// API server number `turn` modulo their count.
+    /// Selects an API server round-robin by `turn`. Falls back to the load balancer if no individual servers
+    /// are known.
     pub fn in_turn(&self, turn: u64) -> &Server {
         self.servers.get(turn as usize % self.servers.len().max(1)).unwrap_or(&self.lb)
     }
 }
 
-/// A URL without path.
+/// Parses a base URL, which has no path.
 pub fn parse_base(text: &str) -> Result<Uri, ClusterError> {
     text.parse().map_err(|error: hyper::http::uri::InvalidUri| ClusterError::Kubernetes {
-        doing: format!("make a client for {text}"),
+        doing: format!("create a client for {text}"),
         source: error.into(),
     })
 }
@@ -221,7 +232,7 @@ mod tests {
     use super::*;
     use crate::kubernetes::example::server;
 
-    /// A listener that does something to every connection.
+    /// Starts a listener that passes every connection to `each`.
     fn listener(each: impl Fn(std::net::TcpStream) + Send + 'static) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();

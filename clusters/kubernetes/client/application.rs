@@ -35,12 +35,13 @@ use crate::ClusterError;
 
 type SharedTls = LazyLock<Result<Arc<ClientConfig>, ClusterError>>;
 
-/// For a proxy with `https://`.
+/// The TLS configuration for a proxy whose URL starts with `https://`.
 static PROXY_TLS: SharedTls = LazyLock::new(|| trust_this_machine().map(Arc::new));
-/// For every other connection, which does not use it: a machine need not have authorities for those.
+/// A placeholder for all other connections, so that they work on a host without CA certificates.
 static NO_TLS: SharedTls = LazyLock::new(|| trust(Vec::new()).map(Arc::new));
 
-/// Connects from this machine. `secure`: TLS follows, so a proxy must open a tunnel.
+/// Connects from the local host. Set `secure` if a TLS handshake follows, so that a proxy opens a `CONNECT`
+/// tunnel.
 pub async fn connect(
     host: &str,
     port: u16,
@@ -82,8 +83,8 @@ pub struct AppConnection {
 }
 
 impl AppConnection {
-    /// Begins HTTP, after a TLS handshake for that name if there is one. The handshake may agree on HTTP/2.
-    /// `is_http2`: the server is known to speak it.
+    /// Starts an HTTP connection on `stream`. With `tls`, a TLS handshake for the given server name comes
+    /// first, and may negotiate HTTP/2. Set `is_http2` if the server is known to speak HTTP/2.
     pub async fn open(
         stream: impl AsyncRead + AsyncWrite + Send + Unpin + 'static,
         tls: Option<(Arc<ClientConfig>, ServerName<'static>)>,
@@ -115,7 +116,7 @@ impl AppConnection {
         Ok(AppConnection { sender, _task: task })
     }
 
-    /// Waits until it can take another request; false if it is closed.
+    /// Waits until the connection can take another request. Returns false if the connection is closed.
     pub async fn is_usable(&mut self) -> bool {
         match &mut self.sender {
             Sender::Http1(sender) => sender.ready().await.is_ok(),
@@ -123,7 +124,8 @@ impl AppConnection {
         }
     }
 
-    /// Sends a request with a whole URL, and waits for the head of its answer. `proxy`: the connection ends at this one.
+    /// Sends a request that has an absolute URL, and waits for the response headers. Pass `proxy` if the peer
+    /// of the connection is a forward proxy.
     pub async fn send(
         &mut self,
         mut request: Request<Full<Bytes>>,

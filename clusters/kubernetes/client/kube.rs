@@ -17,10 +17,11 @@ use super::{
     retry_after::{Patience, told_to_wait},
 };
 
-/// How long a read waits in all, if the server says so. That counts towards its caller's time limit.
+/// The total time that a read may wait because of `Retry-After` headers. The wait counts towards the caller's
+/// timeout.
 const PATIENCE: Duration = Duration::from_secs(3);
 
-/// The media types that kube names.
+/// The media types that the kube crate uses in `Accept` and `Content-Type` headers.
 const MEDIA_TYPES: [&str; 8] = [
     JSON,
     MERGE,
@@ -32,7 +33,8 @@ const MEDIA_TYPES: [&str; 8] = [
     ACCEPT_AGGREGATED_DISCOVERY_V2,
 ];
 
-/// A client that sends on the keep-alive connections of `requests`. Its requests have no time limit. Needs a runtime.
+/// Creates a client that uses the keep-alive connections of `requests` and sets no timeouts. Must be called
+/// within a Tokio runtime.
 pub fn client(requests: Arc<dyn Requests>) -> kube::Client {
     let send = move |request: Request<Body>| {
         let requests = Arc::clone(&requests);
@@ -41,7 +43,8 @@ pub fn client(requests: Arc<dyn Requests>) -> kube::Client {
     kube::Client::new(tower::service_fn(send), "default")
 }
 
-/// A change is never repeated here: it may be a fault, whose time is recorded.
+/// Sends a request, and honours `Retry-After` only for reads. A write may be a fault injection, whose time is
+/// recorded.
 async fn exchange(requests: &dyn Requests, call: Call) -> Result<Response<Incoming>, Failure> {
     let mut patience = Patience::new(PATIENCE);
     loop {
@@ -71,8 +74,8 @@ async fn to_call(request: Request<Body>) -> Result<Call, Failure> {
     })
 }
 
-/// The failure of a request of [`client`]. The API's own words are kept whole: they name the field or the right that is
-/// missing at their end.
+/// Converts an error of [`client`] into a failure. The API server's message is not truncated, because the
+/// invalid field or the missing RBAC permission comes at its end.
 pub fn from_kube(error: kube::Error) -> Failure {
     match error {
         kube::Error::Api(status) => {

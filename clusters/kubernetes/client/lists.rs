@@ -1,4 +1,5 @@
-//! Reads lists: in pages, so that no answer grows with the cluster, or in one request where that is measured.
+//! List requests. Lists are paginated, so that the size of a response does not grow with the cluster. A list
+//! whose latency is measured uses a single request.
 
 use std::time::Duration;
 
@@ -10,7 +11,8 @@ use super::{
     http::{Call, JSON, METADATA_LIST, parse},
 };
 
-/// Objects per page, as kubectl asks for.
+/// The number of objects per page, the same as `defaultPageSize` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/pager/pager.go>.
 pub const PAGE: u32 = 500;
 
 #[derive(Deserialize)]
@@ -22,13 +24,16 @@ struct List<T> {
 
 #[derive(Default, Deserialize)]
 struct Position {
-    /// Empty on the last page. It is base64url, which a query takes as it is.
+    /// The `continue` token, which is empty on the last page. The token is base64url, so it needs no escaping
+    /// in a query; see `EncodeContinue` in
+    /// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/storage/continue.go>.
     #[serde(default, rename = "continue")]
     next: Option<String>,
 }
 
 impl Server {
-    /// Reads the objects of a list in pages, each within `limit`. The path must have no `resourceVersion`.
+    /// Lists objects page by page, with the timeout `limit` for each page. `path` must not set a
+    /// `resourceVersion`.
     pub async fn list<T: DeserializeOwned>(
         &self,
         path: impl Into<String>,
@@ -37,7 +42,7 @@ impl Server {
         self.read_pages(path.into(), JSON, limit).await
     }
 
-    /// The same, of which the server sends only the `metadata`.
+    /// Like [`list`](Self::list), but the server sends only the `metadata` of each object.
     pub async fn list_metadata<T: DeserializeOwned>(
         &self,
         path: impl Into<String>,
@@ -46,8 +51,9 @@ impl Server {
         self.read_pages(path.into(), METADATA_LIST, limit).await
     }
 
-    /// Reads a list with one request: for a measurement, or from the server's cache (`resourceVersion=0`), which has
-    /// no pages.
+    /// Lists objects with a single request. Use this for a measurement, or to read from the watch cache with
+    /// `resourceVersion=0`, which ignores the page size; see `computeListLimit` in
+    /// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/storage/cacher/cacher.go>.
     pub async fn list_at_once<T: DeserializeOwned>(
         &self,
         path: impl Into<String>,
@@ -75,7 +81,8 @@ impl Server {
     }
 }
 
-/// Joins the pages of a list. `read` gets a page's `continue` token, and returns its items and the next token.
+/// Joins the pages of a list. `read` receives a page's `continue` token, and returns its items and the next
+/// token.
 pub async fn all_pages<T, F: Future<Output = Result<(Vec<T>, Option<String>), Failure>>>(
     read: impl Fn(Option<String>) -> F,
 ) -> Result<Vec<T>, Failure> {
@@ -110,8 +117,8 @@ mod tests {
 
     const COUNT: usize = 1201;
 
-    /// Lists [`COUNT`] pods or nodes as an API server does, whose cache ignores `limit`. The last one is in the
-    /// namespace `shop`. The page that begins at `lost` has expired.
+    /// Starts a mock API server that lists [`COUNT`] pods or nodes, and ignores `limit` for cached reads. The
+    /// last object is in the namespace `shop`. The `continue` token of the page at offset `lost` has expired.
     async fn large(lost: Option<usize>) -> MockServer {
         let page = move |request: &Request| {
             let number = |key: &str| -> Option<usize> {

@@ -1,4 +1,4 @@
-//! Requests to servers: transports, TLS, and the classes of their failures.
+//! HTTP clients: transports, TLS, and the classification of failures.
 
 pub mod api;
 pub mod application;

@@ -1,7 +1,9 @@
-//! A command in a pod through the API: the WebSocket protocol `v4.channel.k8s.io`.
+//! Runs a command in a pod through the `exec` subresource, with the WebSocket subprotocol
+//! `v4.channel.k8s.io`. See `StreamProtocolV4Name` in
+//! <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/remotecommand/constants.go>.
 //!
-//! API server and kubelet pass this version on to the container runtime, which answers pings. That tells a command that
-//! hangs from a way to it that does.
+//! The API server and the kubelet proxy this protocol version to the container runtime, which responds to
+//! pings. recoup uses the pings to distinguish a hanging command from a stalled connection.
 
 use std::time::Duration;
 
@@ -35,22 +37,22 @@ const BINARY: u8 = 2;
 const CLOSE: u8 = 8;
 /// A ping is sent after this long without a frame.
 const QUIET: Duration = Duration::from_millis(200);
-/// If its answer takes this much longer than it took to connect, the way to the command has stalled.
+/// The connection counts as stalled if a pong takes this much longer than connecting did.
 const STALLED: Duration = Duration::from_millis(500);
-/// Runtimes send frames of 32 KiB at most.
+/// The maximum frame size that recoup accepts. Container runtimes send frames of at most 32 KiB.
 const LONGEST_FRAME: usize = 1 << 20;
 
-/// A command that has been started. The API cannot end it.
+/// A running command. The API offers no way to terminate the command.
 pub struct RemoteCommand<S> {
     socket: S,
-    /// For how long the socket may be silent although it is pinged.
+    /// How long the socket may stay silent despite pings.
     patience: Duration,
     unread: Vec<u8>,
     /// Standard output, standard error and the status.
     channels: [Vec<u8>; 3],
 }
 
-/// Starts a command, on a connection of its own.
+/// Starts a command on a new connection.
 pub async fn start(
     server: &Server,
     PodCommand { namespace, pod, container, words, .. }: &PodCommand,
@@ -64,13 +66,16 @@ pub async fn start(
     let answer =
         server.requests.send(Conn::New, Call { headers: UPGRADE, accept: "*/*", ..Call::get(path) }).await?;
     if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
-        return successful(answer).await.and(Err(observer("it opens no WebSocket")));
+        return successful(answer)
+            .await
+            .and(Err(observer("the API server did not upgrade the connection to a WebSocket")));
     }
     let socket = TokioIo::new(hyper::upgrade::on(answer).await.map_err(from_transport)?);
     Ok(RemoteCommand::new(socket, began.elapsed()))
 }
 
-/// Takes the first frame from the bytes, if it is complete: its opcode and its data.
+/// Removes the first frame from `bytes`, and returns its opcode and payload. Returns `None` if the frame is
+/// incomplete.
 fn take_frame(bytes: &mut Vec<u8>) -> Option<(u8, Vec<u8>)> {
     let (head, length): (usize, usize) = match bytes.get(1)? & 0x7f {
         126 => (4, u16::from_be_bytes(*bytes[2..].first_chunk()?).into()),
@@ -88,7 +93,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
         RemoteCommand { socket, patience, unread: Vec::new(), channels: Default::default() }
     }
 
-    /// Waits for its end, or until the deadline.
+    /// Waits until the command exits or `deadline` passes.
     ///
     /// # Errors
     /// If the connection breaks or stalls, which says nothing about the command.
@@ -118,7 +123,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
             if heard.elapsed() > self.patience
                 || is_over && heard.elapsed() * 2 > began.elapsed().max(QUIET * 3)
             {
-                return Err(observer("the connection has stalled"));
+                return Err(observer("the exec connection stalled"));
             }
             if is_over {
                 break None;
@@ -129,7 +134,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
         Ok(Ran::Ended(Ended { status, stdout, stderr, took: began.elapsed() }))
     }
 
-    /// Waits for as long as the command runs and its connection is open.
+    /// Waits until the command exits or its connection closes.
     pub async fn outlast(mut self) {
         while self.status().is_none() && self.receive().await.is_ok() {}
     }
@@ -138,9 +143,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
         serde_json::from_slice(&self.channels[2]).ok()
     }
 
-    /// Reads one frame. Nothing is lost if this is cancelled.
+    /// Reads one frame. This method is cancel safe.
     async fn receive(&mut self) -> Result<(), Failure> {
-        let closed = || observer("the connection was closed before the command's end");
+        let closed = || observer("the exec connection closed before the command exited");
         let (opcode, data) = loop {
             if let Some(frame) = take_frame(&mut self.unread) {
                 break frame;
@@ -165,7 +170,8 @@ mod tests {
 
     use super::*;
 
-    /// The exit status and the output, if the runtime sends these messages, and then answers so many pings.
+    /// Returns the exit code and the output if the runtime sends `messages` and then responds to `pongs`
+    /// pings.
     async fn ended(messages: &[&str], pongs: usize) -> Result<(Option<i32>, String), FailureClass> {
         let (client, mut runtime) = tokio::io::duplex(4096);
         for message in messages {

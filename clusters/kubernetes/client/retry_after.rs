@@ -1,50 +1,55 @@
-//! Waits as long as a server's `Retry-After` says, and sends the request again, unless the request is measured.
+//! Retries a request after the delay in the `Retry-After` response header. Measured requests are never
+//! retried.
 //!
-//! API servers send this header when priority and fairness rejects a request, while they fill their caches, and while
-//! they shut down.
+//! An API server sends this header when API Priority and Fairness rejects a request, while it fills its
+//! caches, and while it shuts down. For the shutdown, see
+//! <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/filters/with_retry_after.go>.
 
 use std::time::Duration;
 
 use hyper::{Method, Response, StatusCode, header::RETRY_AFTER};
 use tokio::time::sleep;
 
-/// As in client-go.
+/// The maximum number of retries, the same as client-go's default; see `NewRequest` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/rest/request.go>.
 const MOST_RETRIES: u32 = 10;
 
 tokio::task_local! {
     static MEASURED: ();
 }
 
-/// Runs something whose answers or times are judged. None of its requests waits for a second chance.
+/// Disables `Retry-After` retries within `requests`. Use this for requests whose responses or latencies
+/// affect the verdict.
 pub fn measured<F: Future>(requests: F) -> impl Future<Output = F::Output> {
     MEASURED.scope((), requests)
 }
 
-/// How much longer, and how often, one request may still wait.
+/// The remaining retry budget of one request: the time that it may still wait, and the number of retries.
 pub struct Patience {
     left: Duration,
     retries: u32,
 }
 
 impl Patience {
-    /// Allows waits of this total length; none within [`measured`].
+    /// Allows delays that add up to `total`. Within [`measured`], allows no retries.
     pub fn new(total: Duration) -> Patience {
         let is_measured = MEASURED.try_with(|()| ()).is_ok();
         Patience { left: total, retries: if is_measured { 0 } else { MOST_RETRIES } }
     }
 
-    /// Waits for the time that [`told_to_wait`] has found. False, at once, if the request is not to be sent again.
+    /// Sleeps for the delay that [`told_to_wait`] returned. Returns false immediately if the request must not
+    /// be retried.
     pub async fn wait(&mut self, told: Option<Duration>) -> bool {
         let Some(told) = told.filter(|told| self.retries > 0 && *told <= self.left) else { return false };
         (self.left, self.retries) = (self.left - told, self.retries - 1);
-        tracing::debug!(?told, "the server asks for a pause");
+        tracing::debug!(?told, "waiting because the server sent Retry-After");
         sleep(told).await;
         true
     }
 }
 
-/// The pause after which the server wants the request again. After an error of the server, a change may have been
-/// made, so only reads are repeated then.
+/// Returns the `Retry-After` delay of a response if a retry is safe. After HTTP 429, any request may be
+/// retried. After a 5xx status, only reads are retried, because a write may have been applied.
 pub fn told_to_wait<B>(method: &Method, answer: &Response<B>) -> Option<Duration> {
     let status = answer.status();
     let may_repeat =
@@ -73,7 +78,8 @@ mod tests {
         },
     };
 
-    /// Refuses so many requests with this status and `Retry-After`, and answers the others with an empty list.
+    /// Starts a mock API server that rejects `times` requests with `status` and `Retry-After`, and then
+    /// returns empty lists.
     async fn refusing(status: u16, seconds: &str, times: u64) -> MockServer {
         let api = MockServer::start().await;
         let refusal = ResponseTemplate::new(status).insert_header("Retry-After", seconds);

@@ -1,5 +1,5 @@
-//! A request that a server may have processed is never sent again: it fails one attempt. One that the server says it has
-//! not processed is sent once more.
+//! Tests when requests are resent. If the server may have processed a request, the attempt fails. If the
+//! server signals that it did not process the request, the client resends the request once.
 
 use std::{
     io::{Read, Write},
@@ -37,14 +37,15 @@ const WHOLE: u8 = 5;
 const OK: &[u8] = &[0x88];
 const REFUSED_STREAM: [u8; 4] = [0, 0, 0, 7];
 
-/// A request: the number of its connection from 0, and its stream.
+/// Identifies a request by the zero-based index of its connection and by its HTTP/2 stream ID.
 type Asked = (usize, u32);
 
-/// A server of HTTP/2 without TLS.
+/// An HTTP/2 server without TLS.
 struct Http2 {
     base: String,
     asked: Arc<Mutex<Vec<Asked>>>,
-    /// Gets a message when a client has answered a ping, so that it has read everything that was sent before.
+    /// Receives a message when a client acknowledges a ping, which proves that the client has read all
+    /// earlier frames.
     pings: UnboundedReceiver<()>,
 }
 
@@ -53,7 +54,7 @@ fn frame(kind: u8, flags: u8, stream: u32, payload: &[u8]) -> Vec<u8> {
     [&length[1..], &[kind, flags], &stream.to_be_bytes(), payload].concat()
 }
 
-/// Announces that streams after `last` are not answered.
+/// A GOAWAY frame, which announces that streams after `last` are not processed.
 fn goaway(last: u32) -> Vec<u8> {
     frame(GOAWAY, 0, 0, &[last.to_be_bytes(), [0; 4]].concat())
 }
@@ -80,7 +81,7 @@ impl Http2 {
     }
 }
 
-/// One connection, until its client is gone.
+/// Serves one connection until the client disconnects.
 fn serve(
     mut stream: TcpStream,
     number: usize,
@@ -112,8 +113,8 @@ fn serve(
 
 #[tokio::test]
 async fn a_request_after_a_goaway_takes_a_new_connection_and_the_one_in_flight_is_not_sent_again() {
-    // The first connection shuts down with a request still in flight, as in an API server's graceful shutdown: the
-    // third request is not answered, and no other may follow.
+    // The first connection shuts down with a request still in flight, as it does during an API server's
+    // graceful shutdown. The third request receives no response, and no further request may follow it.
     let mut leaving = Http2::start(|asked| match asked {
         (0, 5) => [goaway(5), frame(PING, 0, 0, &[0; 8])].concat(),
         (_, id) => frame(HEADERS, WHOLE, id, OK),
@@ -125,7 +126,7 @@ async fn a_request_after_a_goaway_takes_a_new_connection_and_the_one_in_flight_i
     };
     assert_eq!(tokio::join!(ask(), ask()), (Ok(()), Ok(())), "overlapping requests share a connection");
     let unanswered = tokio::spawn(ask());
-    leaving.pings.recv().await.expect("the client knows that the server leaves");
+    leaving.pings.recv().await.expect("the client received the GOAWAY");
     assert_eq!(ask().await, Ok(()), "the next attempt has a connection of its own");
     unanswered.abort();
     assert_eq!(leaving.asked(), [(0, 1), (0, 3), (0, 5), (1, 1)]);
@@ -184,12 +185,13 @@ async fn a_new_connection_that_is_closed_is_not_replaced() {
     }
 }
 
-/// A server of HTTP/1.1 that closes its first connection after one answer, on request.
+/// An HTTP/1.1 server that sends one response on its first connection, and closes that connection when the
+/// test tells it to.
 struct Closing {
     address: SocketAddr,
     close: mpsc::Sender<()>,
     closed: mpsc::Receiver<()>,
-    /// Gets a byte before the end of the other connection arrives.
+    /// Receives a byte just before the server closes the HTTP connection.
     signal: tokio::net::TcpStream,
     requests: mpsc::Receiver<()>,
 }
@@ -237,6 +239,6 @@ async fn a_request_on_a_kept_http1_connection_that_is_closed_is_not_sent_again()
     closing.closed.recv().unwrap();
     closing.signal.read_u8().await.unwrap();
     assert_eq!(ask().await.unwrap_err().class, FailureClass::Reset);
-    assert_eq!(closing.requests.try_iter().count(), 1, "one attempt was answered, the other never left");
+    assert_eq!(closing.requests.try_iter().count(), 1, "only the first attempt reached the server");
     assert_eq!(ask().await.unwrap(), "ok", "the next attempt has a connection of its own");
 }

@@ -10,11 +10,13 @@ use rustls::pki_types::CertificateDer;
 use super::{api::Server, http::Call, retry_after::measured, tls::trust};
 use crate::{ClusterError, LoadRequest, LoadTarget, kubernetes::load::requests::LoadConnections};
 
-/// An HTTP or HTTPS server, asked as an API server is: new connections speak HTTP/1.1, the kept one HTTP/2.
+/// An HTTP or HTTPS server that is probed like an API server: new connections use HTTP/1.1, and the
+/// keep-alive connection uses HTTP/2.
 pub struct HttpTarget(Server);
 
 impl HttpTarget {
-    /// A server by its URL without path. `authority` is the certificate (DER) that an HTTPS server is trusted by.
+    /// Creates a client for `base`, a URL without a path. `authority` is the CA certificate (DER) of an HTTPS
+    /// server.
     ///
     /// # Errors
     /// If the certificate cannot be used.
@@ -24,10 +26,10 @@ impl HttpTarget {
         Ok(HttpTarget(Server::new(Endpoint::Node(name.to_owned()), base, &tls)?))
     }
 
-    /// One GET, one answer of 2xx, within `timeout`.
+    /// Sends one GET request, and expects a 2xx response within `timeout`.
     ///
     /// # Errors
-    /// As an API server's read fails.
+    /// If the request fails. Failures are classified like those of a read from an API server.
     pub async fn observe(&self, conn: Conn, path: &str, timeout: Duration) -> Result<Observed, Failure> {
         measured(self.0.call(conn, Call::get(path), timeout)).await.map(|_| Observed::Answered)
     }
@@ -40,7 +42,7 @@ impl HttpLoad {
     /// Opens the given number of connections to the server. `authority` is its CA certificate (DER).
     ///
     /// # Errors
-    /// If it does not answer, or the certificate cannot be used.
+    /// If the server does not respond, or the certificate is invalid.
     pub async fn open(
         address: SocketAddr,
         authority: &[u8],

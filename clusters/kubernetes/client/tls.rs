@@ -20,8 +20,8 @@ use serde_json::Value;
 
 use crate::ClusterError;
 
-/// Reads a kubeconfig as kind writes it, with one cluster, one user and embedded certificates: the URL of the API
-/// server or load balancer, and TLS as the cluster's administrator.
+/// Parses a kubeconfig that kind wrote, which has one cluster, one user and embedded certificates. Returns
+/// the URL of the API server or load balancer, and the TLS configuration of the cluster's administrator.
 pub fn read_kubeconfig(text: &str) -> Result<(String, ClientConfig), ClusterError> {
     let config: Value = yaml::parse("kubeconfig", text).map_err(unusable)?;
     let cluster = &config["clusters"][0]["cluster"];
@@ -44,15 +44,15 @@ pub fn read_kubeconfig(text: &str) -> Result<(String, ClientConfig), ClusterErro
     Ok((server.trim_end_matches('/').to_owned(), tls))
 }
 
-/// TLS with a client certificate, from PEM texts.
+/// Builds a TLS configuration with a client certificate. All arguments are PEM-encoded.
 pub fn client_tls(authority: &[u8], certificate: &[u8], key: &[u8]) -> Result<ClientConfig, ClusterError> {
     let authorities =
         CertificateDer::pem_slice_iter(authority).collect::<Result<_, _>>().map_err(unusable)?;
     configure(authorities, Some(identity(certificate, key).map_err(unusable)?))
 }
 
-/// A client certificate with its key, from PEM texts. rustls' own check that they belong together refuses certificates
-/// of X.509 version 1, which MicroK8s issues and API servers accept.
+/// Loads a PEM-encoded client certificate and its key, and checks that they match. The check in rustls cannot
+/// be used, because it rejects X.509 version 1 certificates, which MicroK8s issues and API servers accept.
 pub fn identity(certificate: &[u8], key: &[u8]) -> Result<Arc<SingleCertAndKey>, String> {
     let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<Vec<_>, _>>();
     let chain = chain.map_err(|error| format!("the client certificate: {error}"))?;
@@ -66,33 +66,36 @@ pub fn identity(certificate: &[u8], key: &[u8]) -> Result<Arc<SingleCertAndKey>,
     Ok(Arc::new(CertifiedKey::new(chain, key).into()))
 }
 
-/// TLS that trusts these authorities.
+/// Builds a TLS configuration that trusts these CA certificates.
 pub fn trust(authorities: Vec<CertificateDer<'static>>) -> Result<ClientConfig, ClusterError> {
     configure(authorities, None)
 }
 
-/// TLS that trusts this machine's authorities.
+/// Builds a TLS configuration that trusts the CA certificates of the local host.
 pub fn trust_this_machine() -> Result<ClientConfig, ClusterError> {
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(unusable)?.with_native_roots();
     let builder = builder.map_err(|_| ClusterError::Missing {
-        missing: "this machine has no CA certificates".to_owned(),
-        remedy: "install them, or name a file in SSL_CERT_FILE or in the stream's tls.ca".to_owned(),
+        missing: "this host has no CA certificates".to_owned(),
+        remedy: "install CA certificates, or set SSL_CERT_FILE or the stream's tls.ca to a CA file"
+            .to_owned(),
     })?;
     let mut tls = builder.with_no_client_auth();
     tls.resumption = Resumption::disabled();
     Ok(tls)
 }
 
-/// TLS that accepts any certificate, for servers that sign their own at every start.
+/// Builds a TLS configuration that accepts any certificate, for servers that generate a self-signed
+/// certificate at every start.
 pub fn trust_anybody() -> Result<ClientConfig, ClusterError> {
     let mut tls = trust(Vec::new())?;
     tls.dangerous().set_certificate_verifier(Arc::new(AnyCertificate(Arc::new(ring::default_provider()))));
     Ok(tls)
 }
 
-/// Sessions are never resumed: client-go does not resume them either, and a new connection must cost what it costs a
-/// client.
+/// Builds a TLS configuration without session resumption, so that a new connection costs as much as it costs
+/// a real client. client-go configures no session cache either; see `TLSConfigFor` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/transport/transport.go>.
 fn configure(
     authorities: Vec<CertificateDer<'static>>,
     identity: Option<Arc<SingleCertAndKey>>,
@@ -101,7 +104,7 @@ fn configure(
     for authority in authorities {
         roots.add(authority).map_err(unusable)?;
     }
-    // For clients that name no provider of cryptography.
+    // Some clients do not select a crypto provider themselves, and need the default.
     let _ = ring::default_provider().install_default();
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
         .with_safe_default_protocol_versions()
@@ -117,12 +120,12 @@ fn configure(
 
 fn unusable(error: impl std::fmt::Display) -> ClusterError {
     ClusterError::Missing {
-        missing: format!("usable certificates ({error})"),
-        remedy: "look at what `kind get kubeconfig --name NAME` prints".into(),
+        missing: format!("recoup found no usable certificates ({error})"),
+        remedy: "check the output of `kind get kubeconfig --name NAME`".into(),
     }
 }
 
-/// Accepts every certificate, but only with a valid signature of the handshake.
+/// Accepts every certificate, but still verifies the handshake signature.
 #[derive(Debug)]
 struct AnyCertificate(Arc<CryptoProvider>);
 
@@ -172,6 +175,6 @@ mod tests {
         let error = |text: &str| read_kubeconfig(text).map(drop).unwrap_err().to_string();
         assert!(error(&kubeconfig.replace("client-key-data", "x")).contains("no client-key-data"));
         assert!(error("clusters: []\nusers: []\n").contains("no certificate-authority-data"));
-        assert!(error(kubeconfig).contains("usable certificates"), "ABC is no key");
+        assert!(error(kubeconfig).contains("usable certificates"), "ABC is not a key");
     }
 }

@@ -12,41 +12,42 @@ use tonic::transport::ClientTlsConfig;
 /// Time limit for the TCP connection to a member.
 pub const CONNECT_LIMIT: Duration = Duration::from_secs(1);
 
-/// A client of one member. It never sends a call again, and calls have no time limit. Clones share the connection.
+/// A client for one etcd member. Calls have no timeout and are never retried. Clones share the connection.
 #[async_trait]
 pub trait Client: Clone + Send + Sync {
-    /// A client that connects at its first call.
+    /// Creates a client that connects on its first call.
     async fn new(url: &str, tls: Option<ClientTlsConfig>) -> Result<Self, Failure>;
 
     async fn status(&self) -> Result<Status, Failure>;
 
-    /// The alarms of all members, as `etcdctl alarm list` names them.
+    /// Lists the alarms of all members, with the names that `etcdctl alarm list` prints.
     async fn alarms(&self) -> Result<Vec<String>, Failure>;
 
-    /// The member list, without `reachable`.
+    /// Lists the members. The field `reachable` is not set.
     async fn members(&self) -> Result<Vec<ListedMember>, Failure>;
 
-    /// The hash of the member's data up to a revision; 0 is its latest.
+    /// Returns the hash of the member's data up to `revision`, where 0 means the latest revision.
     async fn hash(&self, revision: i64) -> Result<DataHash, Failure>;
-    /// Returns the new revision.
+    /// Writes a key, and returns the new revision.
     async fn put(&self, key: Vec<u8>, value: Vec<u8>) -> Result<Option<i64>, Failure>;
 
-    /// The revision at which a key was last written, by a linearizable read; none if there is no such key.
+    /// Returns the `mod_revision` of `key` from a linearizable read, or `None` if the key does not exist.
     async fn revision_of(&self, key: Vec<u8>) -> Result<Option<i64>, Failure>;
 
-    /// The first pairs from one key up to another, by a linearizable read.
+    /// Returns the first `limit` key-value pairs in `from..to` from a linearizable read.
     async fn range(&self, from: Vec<u8>, to: Vec<u8>, limit: i64) -> Result<Page, Failure>;
 
-    /// Deletes the pairs from one key up to another.
+    /// Deletes the keys in `from..to`.
     async fn delete(&self, from: Vec<u8>, to: Vec<u8>) -> Result<(), Failure>;
 }
 
-/// The revision that a hash was made at: the one that was asked for, or else the one in the answer's header.
+/// The revision at which a hash was computed: the requested revision, or the revision in the response header
+/// if the request was for 0.
 pub fn hashed_revision(asked: i64, header: Option<i64>) -> i64 {
     if asked == 0 { header.unwrap_or_default() } else { asked }
 }
 
-/// What a member says about itself.
+/// The status that an etcd member reports.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Status {
     pub(super) member: u64,
@@ -57,7 +58,7 @@ pub struct Status {
 }
 
 impl Status {
-    /// The leader's id; 0 if it knows none.
+    /// The leader's ID, or 0 if the member knows no leader.
     pub fn leader(&self) -> u64 {
         self.leader
     }
@@ -68,9 +69,9 @@ impl Status {
     }
 }
 
-/// Some pairs of a range, in the order of their keys.
+/// One page of a range read, sorted by key.
 pub struct Page {
     pub pairs: Vec<(Vec<u8>, Vec<u8>)>,
-    /// More pairs follow.
+    /// Whether more pages follow.
     pub more: bool,
 }

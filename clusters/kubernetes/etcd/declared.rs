@@ -1,5 +1,7 @@
-//! The calls through tonic alone. The messages are declared here, with only the fields that recoup uses, so the build
-//! needs no `protoc`. Their tags are those of etcd's API v3; the tests compare them with etcd-client's.
+//! An etcd client that uses tonic directly. The messages are declared here, with only the fields that recoup
+//! uses, so the build needs no `protoc`. The field numbers come from
+//! <https://github.com/etcd-io/etcd/blob/v3.6.8/api/etcdserverpb/rpc.proto>, and the tests compare them with
+//! those of the etcd-client crate.
 
 use async_trait::async_trait;
 use hyper::http::uri::PathAndQuery;
@@ -22,7 +24,7 @@ use crate::kubernetes::client::failure::{from_grpc, from_transport};
 pub struct DeclaredClient(Channel);
 
 impl DeclaredClient {
-    /// `()` stands for a message of which no field is used.
+    /// Makes a unary gRPC call. Use `()` for a message whose fields are all unused.
     async fn call<Q, A>(&self, method: &'static str, request: Q) -> Result<A, Failure>
     where
         Q: Message + 'static,
@@ -47,7 +49,8 @@ impl Client for DeclaredClient {
         if let Some(tls) = tls {
             endpoint = endpoint.tls_config(tls).map_err(from_transport)?;
         }
-        // A balanced channel, as etcd-client has it, so that both connect and fail alike.
+        // The etcd-client crate also uses a balanced channel, so both clients connect and fail in the same
+        // way.
         Ok(DeclaredClient(Channel::balance_list([endpoint.connect_timeout(CONNECT_LIMIT)].into_iter())))
     }
 
@@ -58,7 +61,7 @@ impl Client for DeclaredClient {
     }
 
     async fn alarms(&self) -> Result<Vec<String>, Failure> {
-        // The default request asks for all alarms.
+        // The default request lists all alarms.
         let Alarms { alarms } = self.call("/etcdserverpb.Maintenance/Alarm", ()).await?;
         let name = |alarm: Alarm| match alarm.kind {
             1 => "NOSPACE",

@@ -1,4 +1,4 @@
-//! The calls through etcd-client, which generates its messages with `protoc`.
+//! An etcd client based on the etcd-client crate, which generates its messages with `protoc`.
 
 use async_trait::async_trait;
 use etcd_client::{

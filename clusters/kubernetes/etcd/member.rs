@@ -1,4 +1,4 @@
-//! One member: what recoup asks it, and within which time.
+//! Requests to one etcd member, with timeouts and reconnects.
 
 use std::{
     collections::BTreeSet,
@@ -32,39 +32,39 @@ use crate::{
     },
 };
 
-/// Where kubeadm has members listen for clients.
+/// etcd's client port in a kubeadm cluster.
 const PORT: u16 = 2379;
-/// All of recoup's keys begin like this.
+/// The prefix of all keys that recoup writes.
 const PREFIX: &str = "/recoup/";
-/// The keys of put streams begin like this.
+/// The prefix of the keys that the `etcd/put` streams write.
 const PUTS: &str = "/recoup/put/";
 /// Key-value pairs per page. gRPC clients reject responses over 4 MiB; one of recoup's pairs takes about 100 bytes, or
 /// 200 with the longest possible node name.
 const PAGE: u16 = 5000;
-/// A member that lets attempts time out is asked on a new connection after this long: a handshake that hung while
-/// packets were dropped would otherwise wait for TCP's back-off, and hide that the member is back.
+/// After a timeout, a connection that is older than this is replaced. Otherwise, a handshake that hung while
+/// packets were dropped would wait for TCP's back-off, and hide that the member has recovered.
 const RECONNECT: Duration = Duration::from_secs(2);
 /// Time limit for the member list, and for a connection to a listed member, which takes milliseconds on Docker's
 /// network.
 const LIST_LIMIT: Duration = Duration::from_secs(2);
 
-/// One member.
+/// A client for one etcd member.
 pub struct Member<C = DefaultClient> {
-    /// Its node.
+    /// The name of the member's node.
     pub node: String,
-    /// Where it listens for clients.
+    /// The member's client URL.
     pub url: String,
-    /// The health check's identity, for requests without gRPC.
+    /// The TLS configuration with the `healthcheck-client` certificate, for requests other than gRPC.
     pub tls: ClientConfig,
-    /// The keys of the nodes' Leases begin like this.
+    /// The key prefix of the node Leases.
     node_leases: String,
-    /// The same identity, for gRPC.
+    /// The TLS configuration with the `healthcheck-client` certificate, for gRPC.
     grpc_tls: Option<ClientTlsConfig>,
     /// The current connection, and when it was made.
     client: Mutex<(C, Instant)>,
 }
 
-/// What a member says about itself, as it is recorded.
+/// Converts a member's status into the form in which it is recorded.
 pub fn observed(status: &Status) -> Observed {
     Observed::Member {
         id: format!("{:x}", status.member),
@@ -75,8 +75,8 @@ pub fn observed(status: &Status) -> Observed {
 }
 
 impl Member {
-    /// The member on a node, asked with the certificate of its own health check; `read` reads a file there. Connects
-    /// at the first call.
+    /// Creates a client for the member on `node`, which authenticates with the node's `healthcheck-client`
+    /// certificate and connects on its first call. `read` reads a file on the node.
     pub async fn open<F: Future<Output = Result<Vec<u8>, ClusterError>>>(
         node: &str,
         address: IpAddr,
@@ -95,8 +95,8 @@ impl Member {
             .domain_name(address.to_string());
         let url = format!("https://{}", SocketAddr::new(address, PORT));
         let member = Member::new(node, url, tls, Some(grpc_tls)).await;
-        let member = member.map_err(while_doing(format!("make a client for the etcd member on {node}")))?;
-        // A killed run may have left it elsewhere.
+        let member = member.map_err(while_doing(format!("create a client for the etcd member on {node}")))?;
+        // The manifest may be missing if a killed run moved it away.
         let manifest = read(API_SERVER_MANIFEST.to_owned()).await.unwrap_or_default();
         Ok(Member { node_leases: find_node_leases(&String::from_utf8_lossy(&manifest)), ..member })
     }
@@ -138,41 +138,43 @@ impl<C: Client> Member<C> {
         self.within(limit, self.client().status()).await
     }
 
-    /// The alarms of all members, as `etcdctl alarm list` names them.
+    /// Lists the alarms of all members, with the names that `etcdctl alarm list` prints.
     pub async fn alarms(&self, limit: Duration) -> Result<Vec<String>, Failure> {
         let names = self.within(limit, self.client().alarms()).await?;
         Ok(BTreeSet::from_iter(names).into_iter().collect())
     }
 
-    /// The hash of its data up to a revision; 0 is its latest.
+    /// Returns the hash of the member's data up to `revision`, where 0 means the latest revision.
     pub async fn hash(&self, revision: i64, limit: Duration) -> Result<DataHash, Failure> {
         self.within(limit, self.client().hash(revision)).await
     }
 
-    /// Puts a number under its own key in this stream, and returns the new revision.
+    /// Writes `number` to the key `/recoup/put/NODE/NUMBER`, and returns the new revision.
     pub async fn put(&self, number: u64, limit: Duration) -> Result<Option<u64>, Failure> {
         let key = format!("{PUTS}{}/{number}", self.node);
         let revision = self.within(limit, self.client().put(key.into(), number.to_string().into())).await?;
         Ok(revision.and_then(|revision| u64::try_from(revision).ok()))
     }
 
-    /// The revision at which the Lease of that node was last written. Linearizable: through a member that lags behind
-    /// its leader, a healthy kubelet would look silent.
+    /// Returns the revision at which the Lease of `node` was last written. The read is linearizable, because
+    /// a stale read from a lagging member would suggest that a healthy kubelet has stopped renewing.
     pub async fn node_lease(&self, node: &str, limit: Duration) -> Result<u64, Failure> {
         let key = format!("{}{node}", self.node_leases);
         let revision = self.within(limit, self.client().revision_of(key.clone().into())).await?;
-        let missing = || Failure::new(FailureClass::Rejected, format!("there is no {key}"));
+        let missing =
+            || Failure::new(FailureClass::Rejected, format!("the key {key} does not exist in etcd"));
         let revision = revision.ok_or_else(missing)?;
         u64::try_from(revision).map_err(|_| Failure::new(FailureClass::Malformed, revision))
     }
 
-    /// What all members' put streams wrote, as this member's quorum knows it. Each page may take `limit`.
+    /// Reads back the keys of all `etcd/put` streams with linearizable reads through this member. `limit` is
+    /// the timeout for each page.
     pub async fn read_back(&self, limit: Duration) -> Result<ReadBack, Failure> {
         read_pages(|from, to| self.page(from, to, limit)).await
     }
 
-    /// Removes what earlier experiments wrote, a page at a time: one deletion of a long run's keys would hold up the
-    /// member for as long as it takes. Each page may take `limit` twice.
+    /// Deletes the keys of earlier experiments, one page at a time. A single deletion of all keys of a long
+    /// run would block the member. `limit` is the timeout for reading a page, and again for deleting it.
     pub async fn clear(&self, limit: Duration) -> Result<(), Failure> {
         loop {
             let page = self.page(PREFIX.into(), end_of(PREFIX), limit).await?;
@@ -184,7 +186,7 @@ impl<C: Client> Member<C> {
         }
     }
 
-    /// The first pairs from one key up to another, at most [`PAGE`].
+    /// Reads the first [`PAGE`] key-value pairs in `from..to`.
     async fn page(&self, from: Vec<u8>, to: Vec<u8>, limit: Duration) -> Result<Page, Failure> {
         self.within(limit, self.client().range(from, to, i64::from(PAGE))).await
     }
@@ -202,7 +204,7 @@ fn after(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }
 
-/// The first key after all that begin with a prefix, whose last byte is `/`.
+/// Returns the exclusive end of the range of keys that start with `prefix`. The prefix must end with `/`.
 fn end_of(prefix: &str) -> Vec<u8> {
     format!("{}0", prefix.trim_end_matches('/')).into_bytes()
 }
@@ -222,7 +224,10 @@ async fn read_pages<F: Future<Output = Result<Page, Failure>>>(
             let put =
                 stream.and_then(|(member, slot)| Some((member, slot.parse().ok()?, value.parse().ok()?)));
             let Some((member, slot, number)) = put else {
-                return Err(Failure::new(FailureClass::Malformed, format!("{key} holds {value}")));
+                return Err(Failure::new(
+                    FailureClass::Malformed,
+                    format!("the key {key} has the unexpected value {value}"),
+                ));
             };
             let stream = Observation::EtcdPut { member: member.to_owned() }.stream();
             found.entry(stream).or_default().insert(slot, number);
@@ -234,7 +239,8 @@ async fn read_pages<F: Future<Output = Result<Page, Failure>>>(
     }
 }
 
-/// etcd's member list from the first member that answers, and whether each listed member accepts connections.
+/// Reads etcd's member list from the first member that responds, and checks whether each listed member
+/// accepts connections.
 pub async fn list_members<C: Client>(members: &[Member<C>]) -> Result<Vec<ListedMember>, Failure> {
     let mut last = observer("the cluster has no etcd member");
     for member in members {
@@ -250,7 +256,8 @@ async fn check_member(member: ListedMember) -> ListedMember {
     ListedMember { reachable: accepts_any(&member.client_urls).await, ..member }
 }
 
-/// Whether any of these URLs accepts a connection. None if there are none: the member has never started.
+/// Whether any of `urls` accepts a connection. Returns `None` if `urls` is empty, which means that the member
+/// has never started.
 async fn accepts_any(urls: &[String]) -> Option<bool> {
     let addresses = urls.iter().filter_map(|url| url.split_once("://")?.1.split('/').next());
     let tried = join_all(addresses.map(|address| timeout(LIST_LIMIT, TcpStream::connect(address)))).await;
@@ -263,7 +270,7 @@ mod tests {
 
     use super::*;
 
-    /// Regression: every node lease was reported as missing.
+    /// With the wrong prefix, every node Lease would be reported as missing.
     #[test]
     fn node_leases_are_found_below_the_prefix_of_the_api_server() {
         let found =
@@ -293,7 +300,7 @@ mod tests {
             let mut rest = stored.range(from..to).map(|(key, value)| (key.clone(), value.clone()));
             let pairs: Vec<_> = rest.by_ref().take(PAGE.into()).collect();
             pages.set(pages.get() + 1);
-            assert!(size(&pairs) < LIMIT, "{} bytes in one answer", size(&pairs));
+            assert!(size(&pairs) < LIMIT, "{} bytes in one response", size(&pairs));
             std::future::ready(Ok(Page { pairs, more: rest.next().is_some() }))
         };
         let found = read_pages(read).await.unwrap();

@@ -1,7 +1,8 @@
-//! The etcd members, each asked directly with the certificate that its node's own health check uses.
+//! Direct access to each etcd member, authenticated with the `healthcheck-client` certificate of its node.
 //!
-//! There are two clients for the same calls. etcd-client's build needs `protoc`, which a crate cannot provide for its
-//! dependency, so it is a feature. Both use tonic's channel, and the same tests run against both.
+//! Two clients implement the same calls. The client based on the etcd-client crate is behind a Cargo feature,
+//! because its build needs `protoc`, which a crate cannot provide for a dependency. Both clients use tonic's
+//! channel, and the same tests run against both.
 
 mod client;
 #[cfg(any(test, not(feature = "etcd-client")))]

@@ -1,4 +1,5 @@
-//! The same tests for both clients. The mocked member speaks the declared messages, so etcd-client checks their tags.
+//! Runs the same tests against both etcd clients. The mock member uses the messages in `declared.rs`, so the
+//! tests of the etcd-client crate verify their field numbers.
 
 use std::{
     collections::BTreeMap,
@@ -36,7 +37,7 @@ const NODE_LEASE: &[u8] = b"/registry/leases/kube-node-lease/w";
 
 type Store = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// The answer to a call, or its gRPC status. A page has at most two pairs.
+/// Returns the response to a call, or a gRPC status code. A page has at most two key-value pairs.
 fn answer(store: &mut Store, method: &str, request: &[u8]) -> Result<Vec<u8>, u8> {
     let header = Some(Header { member: 0xa1, revision: 41 });
     Ok(match method {
@@ -134,7 +135,7 @@ async fn check_calls<C: Client>() {
     assert_eq!(Vec::from_iter(store.lock().unwrap().keys()), [NODE_LEASE]);
 }
 
-/// The failure of a put to a server that does this to every connection.
+/// Returns how a put fails if the server passes every connection to `each`.
 async fn fail<C: Client>(each: fn(TcpStream)) -> FailureClass {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let member = member::<C>(listener.local_addr().unwrap()).await;

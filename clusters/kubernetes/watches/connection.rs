@@ -21,7 +21,8 @@ use crate::kubernetes::{
 };
 
 const CHECK_PERIOD: Duration = Duration::from_secs(1);
-/// Giving up a connection costs a list of every resource, so a slow API server gets this long.
+/// The timeout of a health check. It is generous, because replacing a connection requires listing every
+/// resource again.
 pub(super) const CHECK_TIMEOUT: Duration = Duration::from_secs(6);
 /// Selects no object, so the request is cheap in a cluster of any size.
 pub(super) const NO_OBJECT: &str = "fieldSelector=metadata.name%3Drecoup-none";
@@ -73,7 +74,8 @@ async fn check_until_failure(
                 .as_str()
                 .and_then(|text| text.parse().ok())
                 .unwrap_or(highest),
-            // The user may watch other resources than this one.
+            // A rejection is not a connection problem: the user may still have permission to watch other
+            // resources.
             Err(failure) if failure.class == FailureClass::Rejected => highest,
             // New lists would only add to the load.
             Err(failure)
@@ -85,11 +87,12 @@ async fn check_until_failure(
             }
             Err(failure) => return failure,
         };
-        // A watch from a future revision receives no events and no error: https://etcd.io/docs/v3.6/op-guide/recovery/
+        // A watch from a future revision receives no events and no error:
+        // <https://etcd.io/docs/v3.6/op-guide/recovery/>
         if revision < highest {
             return Failure::new(
                 FailureClass::Unavailable,
-                "the resourceVersion has decreased, so etcd was restored",
+                "the resourceVersion decreased, which indicates that etcd was restored",
             );
         }
         highest = revision;

@@ -125,7 +125,7 @@ impl Reflector {
             // A page of objects is ready all at once, and must not delay the probes.
             tokio::task::yield_now().await;
         }
-        Err(Failure::new(FailureClass::Reset, "the watch has ended"))
+        Err(Failure::new(FailureClass::Reset, "the watch was closed"))
     }
 }
 

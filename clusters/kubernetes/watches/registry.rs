@@ -32,12 +32,12 @@ use crate::{
     },
 };
 
-/// The time that the first lists may take before the history begins without them.
+/// How long recoup waits for the initial lists before it starts the history without them.
 const SYNC_TIMEOUT: Duration = Duration::from_secs(60);
 /// A reader of the cache tries to start a rejected watch again after this time.
 const RETRY_REJECTED: Duration = Duration::from_secs(60);
 
-/// The watches of a cluster. They stop when this is dropped.
+/// The watches of a cluster, which stop when this value is dropped.
 pub struct Watches {
     server: Server,
     discovery: ObjectApi,
@@ -47,9 +47,11 @@ pub struct Watches {
 #[derive(Default)]
 struct Running {
     tasks: JoinSet<()>,
-    /// One for each namespace, because an API server may allow only 100 streams on a connection.
+    /// One connection per namespace, because an API server may allow only 100 HTTP/2 streams per connection;
+    /// see `MaxConcurrentStreams` in
+    /// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/secure_serving.go>.
     connections: BTreeMap<Option<String>, watch::Sender<ConnectionState>>,
-    /// By namespace, `apiVersion` and plural name.
+    /// The watches, keyed by namespace, `apiVersion` and plural name.
     watches: BTreeMap<(Option<String>, String, String), Watch>,
 }
 
@@ -59,7 +61,7 @@ struct Watch {
     started: Instant,
 }
 
-/// Records the history until it is dropped.
+/// Records the history until this value is dropped.
 #[must_use]
 pub struct Subscription(Vec<Arc<Mutex<Store>>>);
 
@@ -89,7 +91,8 @@ impl Watches {
         Watches { server: server.clone(), discovery: ObjectApi::new(server), running: Mutex::default() }
     }
 
-    /// The store of a watch. The watch is started unless it runs, or was rejected within the time `retry_after`.
+    /// Returns the store of a watch, and starts the watch if it is not running. A rejected watch is restarted
+    /// only after `retry_after`.
     fn store(
         &self,
         resource: ApiResource,

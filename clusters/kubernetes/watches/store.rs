@@ -16,7 +16,8 @@ use serde_json::Value;
 use super::connection::Connection;
 use crate::kubernetes::objects::api::lock;
 
-/// The store replaces a list only if its connection has passed a health check within this time.
+/// Readers use the store instead of a list request only if its connection passed a health check within this
+/// time.
 const FRESH: Duration = Duration::from_millis(1500);
 
 /// Receives the entries of the history. It must not block.
@@ -27,7 +28,7 @@ pub(super) type Key = (String, String);
 
 pub(super) struct Stored {
     pub state: ObjectState,
-    /// The whole object as JSON, which is far smaller than a parsed object. It is never recorded.
+    /// The complete object as JSON, which is far smaller than a parsed object. It is never recorded.
     pub json: Option<Box<str>>,
 }
 
@@ -75,7 +76,7 @@ impl Store {
     }
 
     fn parse(&self, object: &Value) -> (Key, ObjectState) {
-        // Of any other resource, only the metadata is parsed, as for a ConfigMap.
+        // For a resource that the history cannot contain, only the metadata is parsed, as for a ConfigMap.
         let resource = self.target.as_ref().map_or(Resource::ConfigMap, |target| target.resource);
         let state = ObjectState::parse(resource, object);
         ((state.namespace.clone(), state.name.clone()), state)
@@ -91,7 +92,7 @@ impl Store {
         if previous != Some(&state) {
             self.emit(|| HistoryEntry::Changed(state.clone()));
         }
-        // The whole objects of a large cluster would take gigabytes.
+        // The complete objects of a large cluster would take gigabytes.
         let keeps_json = self.target.as_ref().is_none_or(|target| target.namespace.is_some());
         self.objects
             .insert(key.clone(), Stored { state, json: keeps_json.then(|| object.to_string().into()) });

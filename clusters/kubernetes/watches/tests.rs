@@ -15,7 +15,7 @@ use crate::kubernetes::example::server;
 struct Api {
     revision: u64,
     pods: Vec<Value>,
-    /// The next watch receives these.
+    /// The events that the next watch receives.
     events: Vec<Value>,
     has_lost_etcd: bool,
     forbids_watches: bool,
