@@ -15,15 +15,18 @@ use super::{
     drained, growth,
     invariants::writes,
     load, mesh, metric_changes,
-    outcome::{AssertionOutcome, Judged, OUT_OF_REACH, WEAK_FAULT, fail, inconclusive, pass},
+    outcome::{AssertionOutcome, Judged, OUT_OF_REACH, WEAK_FAULT, fail, inconclusive, pass, undecided},
     process_return, requests, slowdown,
 };
-use crate::analysis::{
-    attempt::{Attempt, MIN_ATTEMPTS, Outcome, during},
-    node_stall::stalled_node,
-    outage::{outages_beyond, outages_unanswered, resolution, unseen},
-    states,
-    timeline::{BoundedTime, Series, Timeline},
+use crate::{
+    analysis::{
+        attempt::{Attempt, MIN_ATTEMPTS, Outcome, during},
+        node_stall::stalled_node,
+        outage::{outages_beyond, outages_unanswered, resolution, unseen},
+        states,
+        timeline::{BoundedTime, Series, Timeline},
+    },
+    error::MissingData,
 };
 
 /// Periods without attempts are ignored up to this duration.
@@ -42,7 +45,7 @@ pub(crate) fn check(
     assertion: &Assertion,
     contention: Option<&Contention>,
 ) -> AssertionResult {
-    let fault = timeline.origin().ok_or_else(|| "no fault was injected".to_owned());
+    let fault = timeline.origin().ok_or(MissingData::NoFault);
     let judged = fault.and_then(|fault| match assertion {
         _ if assertion.patterns().iter().any(|pattern| timeline.out_of_reach(pattern)) => {
             Ok(AssertionOutcome::new(Verdict::Skipped, OUT_OF_REACH))
@@ -73,7 +76,7 @@ pub(crate) fn check(
         Assertion::NoRetryStorm(settings) => requests::no_retry_storm(timeline, settings, fault.low),
         Assertion::NoWritesWithoutLease(lease) => requests::no_writes_without_lease(timeline, lease),
     });
-    let outcome = judged.unwrap_or_else(AssertionOutcome::unknown);
+    let outcome = judged.unwrap_or_else(|missing| AssertionOutcome::unknown(missing.describe()));
     // Contention explains nothing if too many attempts also failed while the host had free CPU.
     let contention = contention.filter(|contention| {
         let Assertion::Succeeds(settings) = assertion else { return true };
@@ -159,7 +162,7 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
         if max.0.is_zero() { "no failures allowed".to_owned() } else { format!("at most {max} allowed") };
     let Some((mut outcome, _)) = worst else {
         if let Some(unknown) = unknown {
-            return Err(format!("{unknown}; {allowed}"));
+            return undecided(format!("{unknown}; {allowed}"));
         }
         let of = if matching.len() == 1 { "the stream" } else { "any of the streams" };
         let aside = match lost.iter().map(|(lost, ..)| lost).sum::<usize>() {
@@ -333,7 +336,7 @@ fn share(timeline: &Timeline, settings: &Share, counts: impl Fn(&Attempt) -> boo
         let name = series.stream.name.as_str();
         let all = counted.len();
         if all < MIN_ATTEMPTS {
-            return Err(format!("{name}: only {all} attempts {when}"));
+            return Err(MissingData::TooFewAttempts { stream: name.to_owned(), attempts: all, when });
         }
         let hits = counted.iter().filter(|attempt| counts(attempt)).count();
         let share = hits as f64 / all as f64;
@@ -341,7 +344,7 @@ fn share(timeline: &Timeline, settings: &Share, counts: impl Fn(&Attempt) -> boo
             least = Some((share, hits, all, name));
         }
     }
-    let (share, hits, count, stream) = least.ok_or("no stream was observed")?;
+    let (share, hits, count, stream) = least.ok_or(MissingData::NoStream)?;
     let percent = |share: f64| format!("{:.1} %", share * 100.0);
     let detail = format!(
         "{stream}: {hits} of {count} attempts {word} {when} ({}); at least {} required",
@@ -364,7 +367,7 @@ fn same_leader(timeline: &Timeline, fault: BoundedTime) -> Judged {
         return fail(detail).map(|outcome| outcome.about(fault.low, *at));
     }
     if since.len() < MIN_ATTEMPTS {
-        return Err(format!("only {} answers of members after the fault", since.len()));
+        return Err(MissingData::TooFewStatuses { responses: since.len() });
     }
     pass(format!(
         "etcd member {before} remained the leader ({} status responses after the fault)",
@@ -396,7 +399,7 @@ fn same_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
         return fail(detail).map(|outcome| AssertionOutcome { is_wrong, ..outcome.about(fault.low, *done) });
     }
     if since.len() < MIN_ATTEMPTS {
-        return Err(format!("the lease was read only {} times after the fault", since.len()));
+        return Err(MissingData::TooFewLeaseReads { reads: since.len() });
     }
     pass(format!("{before} held the Lease throughout ({} reads after the fault)", since.len()))
 }
@@ -422,21 +425,21 @@ fn no_replacement(timeline: &Timeline, fault: BoundedTime) -> Judged {
         }
     }
     if listed.is_empty() && served < MIN_ATTEMPTS {
-        return Err("neither lists nor answers of pods while the fault lasted".into());
+        return Err(MissingData::NoPodsDuring);
     }
     pass(format!("no new pod appeared in {} pod lists and {served} responses during the fault", listed.len()))
 }
 
 /// Checks that the ingress controller does not retry requests that time out.
 fn no_retries(timeline: &Timeline) -> Judged {
-    let slow = timeline.slow_requests.ok_or("no slow requests were recorded")?;
+    let slow = timeline.slow_requests.ok_or(MissingData::NoSlowRequests)?;
     let detail = format!(
         "the canary pods received {} requests for {} that clients had sent, and were still processing {} \
          when the ingress controller gave up on the last request after {}",
         slow.begun, slow.sent, slow.under_way, slow.longest
     );
     match slow.begun.cmp(&slow.sent.into()) {
-        Ordering::Less => Err(detail),
+        Ordering::Less => undecided(detail),
         Ordering::Equal => pass(detail),
         Ordering::Greater => fail(detail),
     }

@@ -20,11 +20,14 @@ use recoup_model::{
     time::Offset,
 };
 
-use super::outcome::{AssertionOutcome, Judged};
-use crate::analysis::{
-    observer_stall::prober_node,
-    states::pod_lists,
-    timeline::{Series, Timeline},
+use super::outcome::{AssertionOutcome, Judged, undecided};
+use crate::{
+    analysis::{
+        observer_stall::prober_node,
+        states::pod_lists,
+        timeline::{Series, Timeline},
+    },
+    error::MissingData,
 };
 
 /// The significance level: the probability that a balanced Service fails the assertion.
@@ -48,12 +51,12 @@ pub(crate) fn balance(timeline: &Timeline, streams: &Pattern, from: Offset) -> J
     let worst = judged.max_by(|(one, chance), (other, other_chance)| {
         one.verdict.cmp(&other.verdict).then(other_chance.total_cmp(chance))
     });
-    let (worst, _) = worst.ok_or("no stream was found")?;
+    let (worst, _) = worst.ok_or(MissingData::NoStream)?;
     let stays = |pod: &PodState| pod.ready && pods.iter().any(|last| last.name == pod.name);
     let mut since = lists.iter().filter(|(_, done, _)| *done >= from).flat_map(|(.., pods)| *pods);
     if worst.verdict == Verdict::Fail && (pods.is_empty() || !since.all(stays)) {
         let why = "some pods were not ready throughout, so other pods may have received their connections";
-        return Err(why.into());
+        return undecided(why);
     }
     Ok(worst)
 }

@@ -11,7 +11,7 @@ use recoup_model::{
 
 use super::{
     mesh::FAILURES,
-    outcome::{Judged, fail, inconclusive, pass},
+    outcome::{Judged, fail, inconclusive, pass, undecided},
 };
 use crate::analysis::{attempt::MIN_ATTEMPTS, states::pod_lists, timeline::Timeline};
 
@@ -71,7 +71,7 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
     let pods = left.len();
     let within = settings.within;
     if pods < steps {
-        return Err(format!(
+        return undecided(format!(
             "only {pods} pods were not ready or terminating for longer than {within}, but each of the \
              {steps} steps needs one such pod"
         ));

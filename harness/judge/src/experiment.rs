@@ -32,16 +32,19 @@ use super::{
     precondition::{decisive, membership, missing, unsteady},
     requests::{awaits_resumption, awaits_watches},
 };
-use crate::analysis::{
-    attempt::Attempt,
-    metrics::{changes::metric_moves, readings},
-    milestone_time,
-    outage::outages,
-    request_rows::request_rows,
-    state_rows::state_rows,
-    switched_off,
-    timeline::{MilestoneOutcome, Series, Timeline},
-    windows::{response_times, windows},
+use crate::{
+    analysis::{
+        attempt::Attempt,
+        metrics::{changes::metric_moves, readings},
+        milestone_time,
+        outage::outages,
+        request_rows::request_rows,
+        state_rows::state_rows,
+        switched_off,
+        timeline::{MilestoneOutcome, Series, Timeline},
+        windows::{response_times, windows},
+    },
+    error::MissingData,
 };
 
 /// Judges an experiment from its records. The same records always give the same result.
@@ -331,7 +334,9 @@ fn invariants(timeline: &Timeline) -> Vec<AssertionResult> {
     all.extend(leadership::invariants(timeline));
     all.extend(members::invariant(timeline));
     all.extend(reads::invariant(timeline));
-    let skipped = |why: String| AssertionOutcome::new(Verdict::Skipped, format!("not checked: {why}"));
+    let skipped = |why: MissingData| {
+        AssertionOutcome::new(Verdict::Skipped, format!("not checked: {}", why.describe()))
+    };
     all.into_iter().map(|(name, judged)| judged.unwrap_or_else(skipped).named(name)).collect()
 }
 

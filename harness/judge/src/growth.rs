@@ -25,7 +25,10 @@ use super::{
     outcome::{AssertionOutcome, Judged},
     slowdown::{describe, seconds},
 };
-use crate::analysis::{timeline::Timeline, windows::response_times};
+use crate::{
+    analysis::{timeline::Timeline, windows::response_times},
+    error::MissingData,
+};
 
 /// The number of consecutive unreachable Services that fails the assertion. A single one may be due to one
 /// slow rule sync.
@@ -121,7 +124,7 @@ pub(crate) fn growth(timeline: &Timeline, settings: Growth) -> Judged {
         Step::Services(settings) => Some(settings.count),
         _ => None,
     });
-    let count = count.ok_or("there is no step `services`")?;
+    let count = count.ok_or(MissingData::NoServicesStep)?;
     let nodes = service_growth(timeline);
     if let Some((service, services, on)) = &timeline.lost_service {
         let why = format!(
@@ -133,7 +136,7 @@ pub(crate) fn growth(timeline: &Timeline, settings: Growth) -> Judged {
     }
     let measured = |name: &String| nodes.iter().any(|node| node.node == *name);
     if let Some(node) = timeline.topology.iter().find(|node| !measured(&node.name)) {
-        return Err(format!("no new Service was measured from {}", node.name));
+        return Err(MissingData::NodeNotMeasured { node: node.name.clone() });
     }
     let behind_ingress = timeline.plan.workload.ingress.is_some();
     let judged = nodes.iter().map(|node| {
@@ -141,7 +144,7 @@ pub(crate) fn growth(timeline: &Timeline, settings: Growth) -> Judged {
         (judged, node.stages.last().map(|stage| stage.new.estimate.span()))
     });
     let worst = judged.max_by_key(|(outcome, longest)| (outcome.verdict, *longest));
-    Ok(worst.ok_or("no new Service was measured")?.0)
+    Ok(worst.ok_or(MissingData::NoServiceMeasured)?.0)
 }
 
 fn judge_node(

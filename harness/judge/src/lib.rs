@@ -10,6 +10,7 @@ mod contention;
 mod cures;
 mod decision;
 mod drained;
+mod error;
 mod evidence;
 mod exercise;
 mod experiment;

@@ -21,10 +21,13 @@ use recoup_model::{
 };
 
 use super::outcome::{AssertionOutcome, Judged};
-use crate::analysis::{
-    attempt::{Attempt, Outcome},
-    states::{leases, renewals},
-    timeline::{Series, Timeline, answers},
+use crate::{
+    analysis::{
+        attempt::{Attempt, Outcome},
+        states::{leases, renewals},
+        timeline::{Series, Timeline, answers},
+    },
+    error::MissingData,
 };
 
 /// The minimum share of requests that must be sent on time. Below it, the load generator failed, which says
@@ -126,9 +129,9 @@ fn stage(slices: &[&Slice]) -> LoadStage {
 
 pub(crate) fn holds_up_to(timeline: &Timeline, settings: &HoldsUpTo) -> Judged {
     let loads = load_results(timeline);
-    let load = loads.first().ok_or("no request load is recorded")?;
+    let load = loads.first().ok_or(MissingData::NoLoad)?;
     let capacity = load.capacity.as_ref();
-    let capacity = capacity.ok_or("there was another fault, which may have caused the failures")?;
+    let capacity = capacity.ok_or(MissingData::LoadNotIsolated)?;
     let wanted = settings.rate;
     let detail = format!("{}; required: {wanted}", capacity.words);
     let verdict = match (capacity.holds, capacity.ceases) {

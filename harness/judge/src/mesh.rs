@@ -9,13 +9,16 @@ use recoup_model::{
 };
 
 use super::{
-    outcome::{Judged, fail, pass},
+    outcome::{Judged, fail, pass, undecided},
     slowdown::{compare, describe},
 };
-use crate::analysis::{
-    attempt::{Outcome, during},
-    timeline::Timeline,
-    windows::{response_times, windows},
+use crate::{
+    analysis::{
+        attempt::{Outcome, during},
+        timeline::Timeline,
+        windows::{response_times, windows},
+    },
+    error::MissingData,
 };
 
 /// A connection counts as changed if its median response time grows by this factor over the baseline.
@@ -36,8 +39,9 @@ pub(crate) fn mesh(timeline: &Timeline, expect: MeshChange) -> Judged {
 fn others_are_unchanged(timeline: &Timeline, may_change: &[String]) -> Judged {
     let windows = windows(timeline);
     let span = |wanted: Window| windows.iter().find(|span| span.part == wanted);
-    let (before, later) =
-        span(Window::Before).zip(span(Window::During)).ok_or("nothing was observed during the fault")?;
+    let (before, later) = span(Window::Before)
+        .zip(span(Window::During))
+        .ok_or(MissingData::EmptyWindow { window: "during" })?;
     let mut count = 0;
     let mut changed = Vec::new();
     let mut few = Vec::new();
@@ -74,8 +78,8 @@ fn others_are_unchanged(timeline: &Timeline, may_change: &[String]) -> Judged {
         }
     }
     match &changed[..] {
-        _ if count == 0 => Err("no connection between other nodes was observed".to_owned()),
-        [] if !few.is_empty() => Err(format!(
+        _ if count == 0 => Err(MissingData::NoMeshConnection),
+        [] if !few.is_empty() => undecided(format!(
             "{} of {count} connections had too few attempts before or during the fault, such as {}",
             few.len(),
             few[0]
@@ -94,7 +98,7 @@ fn zones_are_cut(timeline: &Timeline) -> Judged {
         Some(Target::Zones(zones)) => Some(zones),
         _ => None,
     });
-    let cut = cut.ok_or("no step cuts two zones off from each other")?;
+    let cut = cut.ok_or(MissingData::NoZonePartition)?;
     let from = timeline.last_injection().unwrap_or_default();
     let undo = timeline.first_undo()?;
     let node = |name: &str| timeline.topology.iter().find(|node| node.name == name);
@@ -108,7 +112,7 @@ fn zones_are_cut(timeline: &Timeline) -> Judged {
             (all + 1, answered + u64::from(attempt.answer().is_some()))
         });
         if all < FAILURES {
-            return Err(format!("{one} sent only {all} requests to {other} while the fault lasted"));
+            return undecided(format!("{one} sent only {all} requests to {other} during the fault"));
         }
         let is_cut = node(one)
             .zip(node(other))
@@ -117,7 +121,7 @@ fn zones_are_cut(timeline: &Timeline) -> Judged {
             (true, 0) => apart += 1,
             // The fault is incomplete, which is not a failure of the cluster.
             (true, _) => {
-                return Err(format!(
+                return undecided(format!(
                     "the partition was incomplete: {other} still responded to {answered} of {all} requests \
                      from {one}"
                 ));
@@ -127,7 +131,7 @@ fn zones_are_cut(timeline: &Timeline) -> Judged {
         }
     }
     match &lost[..] {
-        _ if apart == 0 => Err(format!("{} and {} do not both have nodes", cut[0], cut[1])),
+        _ if apart == 0 => undecided(format!("zones {} and {} do not both have nodes", cut[0], cut[1])),
         [] => {
             let all = apart + joined;
             pass(format!(

@@ -7,21 +7,24 @@ use recoup_model::{
     suite::{MetricMoves, Side},
 };
 
-use super::outcome::{Judged, fail, pass};
-use crate::analysis::{
-    metrics::{
-        changes::instance_moves,
-        readings::{instances, readings},
+use super::outcome::{Judged, fail, pass, undecided};
+use crate::{
+    analysis::{
+        metrics::{
+            changes::instance_moves,
+            readings::{instances, readings},
+        },
+        timeline::Timeline,
+        windows::windows,
     },
-    timeline::Timeline,
-    windows::windows,
+    error::MissingData,
 };
 
 pub(crate) fn moves(timeline: &Timeline, settings: &MetricMoves) -> Judged {
     let process = settings.component.process();
     let wanted = settings.metric.as_str();
-    let metric =
-        find(settings.component, wanted).ok_or_else(|| format!("{process} has no metric {wanted:?}"))?;
+    let metric = find(settings.component, wanted)
+        .ok_or_else(|| MissingData::UnknownMetric { process, metric: wanted.to_owned() })?;
     let targets = timeline.targets();
     let meant = |node: &str| {
         let side = if targets.iter().any(|target| target == node) { Side::Target } else { Side::Others };
@@ -43,25 +46,25 @@ pub(crate) fn moves(timeline: &Timeline, settings: &MetricMoves) -> Judged {
         }
     }
     if found.is_empty() && missing.is_empty() {
-        return Err(format!("no {process} runs on the selected nodes"));
+        return Err(MissingData::NoInstance { process });
     }
     if let Some(one) = strongest(found.iter().filter(|one| one.grew(factor))) {
         return pass(describe(one, metric));
     }
-    let strongest = strongest(found.iter()).ok_or_else(|| missing.join("; "))?;
+    let Some(strongest) = strongest(found.iter()) else { return undecided(missing.join("; ")) };
     let detail = format!("{}; at least {} required", describe(strongest, metric), settings.at_least);
     if !missing.is_empty() {
-        return Err(format!("{detail}; {}", missing.join("; ")));
+        return undecided(format!("{detail}; {}", missing.join("; ")));
     }
     // An increase within the normal variation proves nothing either way.
     if found.iter().any(|one| one.ratio.is_some_and(|ratio| ratio >= factor)) {
-        return Err(format!("{detail}, but the increase is within the metric's normal variation"));
+        return undecided(format!("{detail}, but the increase is within the metric's normal variation"));
     }
     if let Some(delay) = longest_delay(timeline)
         && found.iter().all(|one| cannot_show(one, factor, delay))
     {
         let delay = Unit::Seconds.write(delay);
-        return Err(format!(
+        return undecided(format!(
             "{detail}; the injected delay of {delay} is too short to increase the metric that much"
         ));
     }

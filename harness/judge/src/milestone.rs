@@ -46,7 +46,7 @@ pub(crate) fn judge_milestone(timeline: &Timeline, milestone: &Milestone) -> Mil
         Ok(MilestoneOutcome::NotSeen(resolution)) => {
             (Measure::NotSeen { resolution: Span(resolution) }, None)
         }
-        Err(why) => (Measure::Unknown, Some(why)),
+        Err(why) => (Measure::Unknown, Some(why.describe())),
     };
     let (verdict, reason, cause) =
         if milestone.pattern().is_some_and(|pattern| timeline.out_of_reach(&pattern)) {

@@ -5,6 +5,8 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
+use crate::error::MissingData;
+
 /// The reason for skipping a condition that depends on requests from recoup's pods on the nodes.
 pub(crate) const OUT_OF_REACH: &str = "not testable: recoup could not reach its prober pods on the nodes";
 
@@ -12,7 +14,7 @@ pub(crate) const OUT_OF_REACH: &str = "not testable: recoup could not reach its 
 pub(crate) const WEAK_FAULT: &str = "the fault was too weak to test the cluster";
 
 /// The result of an assertion or invariant, or an error if the record lacks the data to judge it.
-pub(crate) type Judged = Result<AssertionOutcome, String>;
+pub(crate) type Judged = Result<AssertionOutcome, MissingData>;
 
 /// The result of an assertion or invariant.
 pub(crate) struct AssertionOutcome {
@@ -73,4 +75,10 @@ pub(crate) fn fail(detail: impl Into<String>) -> Judged {
 /// An inconclusive result that the cluster caused, and that counts as a finding.
 pub(crate) fn inconclusive(detail: impl Into<String>) -> Judged {
     Ok(AssertionOutcome::new(Verdict::Inconclusive, detail))
+}
+
+/// A measurement that does not decide an assertion and says nothing about the cluster. See
+/// [`AssertionOutcome::unknown`].
+pub(crate) fn undecided(detail: impl Into<String>) -> Judged {
+    Ok(AssertionOutcome::unknown(detail.into()))
 }

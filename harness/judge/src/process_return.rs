@@ -7,7 +7,10 @@ use recoup_model::{
 };
 
 use super::outcome::{AssertionOutcome, Judged, fail, pass};
-use crate::analysis::timeline::{Timeline, Trace};
+use crate::{
+    analysis::timeline::{Timeline, Trace},
+    error::MissingData,
+};
 
 /// Checks that no targeted process is still running. Its replacement may still be in restart back-off.
 pub(crate) fn old_process_gone(timeline: &Timeline) -> Judged {
@@ -17,7 +20,8 @@ pub(crate) fn old_process_gone(timeline: &Timeline) -> Judged {
         for (trace, injection) in injected.filter(|(_, injection)| !injection.processes.is_empty()) {
             let node = &injection.node;
             let now = trace.processes_after.iter().rfind(|(other, _)| other == node);
-            let (_, now) = now.ok_or_else(|| format!("step {n}: {node} was not checked afterwards"))?;
+            let (_, now) =
+                now.ok_or_else(|| MissingData::ProcessesNotListed { step: n, node: node.clone() })?;
             if let Some(old) = now.iter().find(|process| injection.processes.contains(&process.id)) {
                 return fail(format!("the targeted process {} on {node} is still running", old.id.pid));
             }
@@ -25,7 +29,7 @@ pub(crate) fn old_process_gone(timeline: &Timeline) -> Judged {
         }
     }
     if checked == 0 {
-        return Err("no process is recorded as hit".into());
+        return Err(MissingData::NoTargetProcess);
     }
     pass(format!("all targeted processes exited ({checked} checked)"))
 }
@@ -72,7 +76,7 @@ pub(crate) fn comes_back(timeline: &Timeline, within: Span) -> Judged {
             return fail(format!("the process was not running on {node} at the end of the experiment"));
         }
     }
-    let (value, low, high, node, seen) = longest.ok_or("no step of this experiment ends a process")?;
+    let (value, low, high, node, seen) = longest.ok_or(MissingData::NoTerminatedProcess)?;
     let measure = Measure::Measured { value, low, high };
     let verdict = match () {
         () if value <= within => Verdict::Pass,

@@ -21,9 +21,12 @@ use recoup_model::{
 };
 
 use super::outcome::{AssertionOutcome, Judged};
-use crate::analysis::{
-    timeline::{Series, Timeline},
-    windows::{response_times, windows},
+use crate::{
+    analysis::{
+        timeline::{Series, Timeline},
+        windows::{response_times, windows},
+    },
+    error::MissingData,
 };
 
 /// The smallest increase that counts. On an idle host, garbage collection or a missed time slice can raise a
@@ -39,7 +42,7 @@ pub(crate) fn slowdown(timeline: &Timeline, settings: &Slowdown) -> Judged {
     let windows = windows(timeline);
     let span = |wanted: Window| windows.iter().find(|span| span.part == wanted);
     let (Some(before), Some(later)) = (span(Window::Before), span(settings.during)) else {
-        return Err(format!("nothing was observed {} the fault", name(settings.during)));
+        return Err(MissingData::EmptyWindow { window: name(settings.during) });
     };
     let mut worst: Option<(AssertionOutcome, f64)> = None;
     for series in matching {
@@ -53,7 +56,7 @@ pub(crate) fn slowdown(timeline: &Timeline, settings: &Slowdown) -> Judged {
             }
         }
     }
-    Ok(worst.ok_or("no percentile was asked for")?.0.about(later.from, later.to))
+    Ok(worst.ok_or(MissingData::NoPercentile)?.0.about(later.from, later.to))
 }
 
 fn name(window: Window) -> &'static str {

@@ -6,7 +6,7 @@ use super::{
     exercise::describe,
     outcome::{Judged, fail, inconclusive, pass},
 };
-use crate::analysis::timeline::Timeline;
+use crate::{analysis::timeline::Timeline, error::MissingData};
 
 /// The changes of the selected objects, or `None` if they were not listed both before and after the steps.
 pub(crate) fn differences(timeline: &Timeline, settings: &Unchanged) -> Option<Vec<Difference>> {
@@ -14,8 +14,7 @@ pub(crate) fn differences(timeline: &Timeline, settings: &Unchanged) -> Option<V
 }
 
 pub(crate) fn unchanged(timeline: &Timeline, settings: &Unchanged) -> Judged {
-    let differences =
-        differences(timeline, settings).ok_or("the objects were not listed before and afterwards")?;
+    let differences = differences(timeline, settings).ok_or(MissingData::ObjectsNotListed)?;
     if !differences.is_empty() {
         return fail(format!("at the end of the experiment, {}", describe(&differences)));
     }

@@ -15,16 +15,17 @@ use super::{
     states,
     timeline::{BoundedTime, MilestoneOutcome, Series, Timeline},
 };
+use crate::error::MissingData;
 
 /// Finds when a milestone was reached after the first fault, or after the step in its `since` field.
 ///
 /// # Errors
 /// If the record lacks the data that the milestone needs.
-pub(crate) fn find(timeline: &Timeline, milestone: &Milestone) -> Result<MilestoneOutcome, String> {
-    let fault = timeline.fault().ok_or("no fault was injected")?;
+pub(crate) fn find(timeline: &Timeline, milestone: &Milestone) -> Result<MilestoneOutcome, MissingData> {
+    let fault = timeline.fault().ok_or(MissingData::NoFault)?;
     let since = milestone.since;
     let fault = match since {
-        Since::Step(step) => timeline.injection_of(step).ok_or(format!("step {step} injected nothing"))?,
+        Since::Step(step) => timeline.injection_of(step).ok_or(MissingData::NoInjection { step })?,
         Since::Fault | Since::Undo => fault,
     };
     let step = first_step(since);
@@ -56,7 +57,7 @@ pub(crate) fn find(timeline: &Timeline, milestone: &Milestone) -> Result<Milesto
         When::Deleted => deleted(timeline, step),
         When::Gone => {
             let ending = timeline.faults().find(|(n, one, _)| *n >= step && one.ends_pods_gracefully());
-            let trace = ending.and_then(|(.., trace)| trace).ok_or("no pod was evicted or deleted")?;
+            let trace = ending.and_then(|(.., trace)| trace).ok_or(MissingData::NoPodRemoval)?;
             Ok(trace.gone.unwrap_or(MilestoneOutcome::Never))
         }
     }
@@ -91,7 +92,7 @@ fn fails(
     pattern: &Pattern,
     step: u32,
     fault: BoundedTime,
-) -> Result<MilestoneOutcome, String> {
+) -> Result<MilestoneOutcome, MissingData> {
     let matching = timeline.require_from(pattern, step)?;
     let failures = matching.iter().filter_map(|series| {
         let failed = series.attempts.iter().filter(|attempt| attempt.bad()).map(Attempt::known_at);
@@ -116,7 +117,7 @@ fn slowest(
     since: Since,
     fault: BoundedTime,
     recovery: impl Fn(&Series, &[Outage]) -> Option<BoundedTime>,
-) -> Result<MilestoneOutcome, String> {
+) -> Result<MilestoneOutcome, MissingData> {
     let matching = timeline.require_from(pattern, first_step(since))?;
     let mut latest: Option<BoundedTime> = None;
     for series in &matching {
@@ -185,7 +186,7 @@ fn last_wrong_answer(
     pattern: &Pattern,
     step: u32,
     fault: BoundedTime,
-) -> Result<MilestoneOutcome, String> {
+) -> Result<MilestoneOutcome, MissingData> {
     let matching = timeline.require_from(pattern, step)?;
     let attempts = || matching.iter().flat_map(|series| &series.attempts);
     let wrong = |attempt: &&Attempt| {
@@ -202,7 +203,7 @@ fn last_wrong_answer(
 }
 
 /// When the canary pods on the target nodes sent their last response.
-fn stale_gone(timeline: &Timeline, step: u32, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
+fn stale_gone(timeline: &Timeline, step: u32, fault: BoundedTime) -> Result<MilestoneOutcome, MissingData> {
     let mut latest: Option<BoundedTime> = None;
     for series in timeline.require_from(&Pattern("workload/pod/@target".into()), step)? {
         let last = outages(&series.attempts).pop();
@@ -220,7 +221,7 @@ fn stale_gone(timeline: &Timeline, step: u32, fault: BoundedTime) -> Result<Mile
     Ok(latest.map_or(MilestoneOutcome::Never, MilestoneOutcome::At))
 }
 
-fn deleted(timeline: &Timeline, step: u32) -> Result<MilestoneOutcome, String> {
+fn deleted(timeline: &Timeline, step: u32) -> Result<MilestoneOutcome, MissingData> {
     let kills = |n: u32| {
         matches!(
             timeline.plan.steps.get((n as usize).wrapping_sub(1)),
@@ -228,7 +229,7 @@ fn deleted(timeline: &Timeline, step: u32) -> Result<MilestoneOutcome, String> {
         )
     };
     let mut traces = timeline.steps.range(step..).filter(|(n, _)| !kills(**n)).map(|(_, trace)| trace);
-    let trace = traces.find(|trace| !trace.deletions.is_empty()).ok_or("no deletion was requested")?;
+    let trace = traces.find(|trace| !trace.deletions.is_empty()).ok_or(MissingData::NoPodRemoval)?;
     let granted = trace.deletions.values().map(|answers| answers.iter().find(|one| one.refused.is_none()));
     let last =
         granted.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max_by_key(|one| one.time.at));

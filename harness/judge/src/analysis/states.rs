@@ -9,6 +9,7 @@ use recoup_model::{
 };
 
 use super::timeline::{BoundedTime, MilestoneOutcome, Series, Timeline, answers};
+use crate::error::MissingData;
 
 /// When a request was sent, when its response arrived, and the content of the response.
 pub(crate) type Answer<T> = (Offset, Offset, T);
@@ -70,12 +71,12 @@ pub(crate) fn holders<'t>(
     timeline: &'t Timeline,
     lease: &str,
     fault: BoundedTime,
-) -> Result<(&'t str, Vec<Answer<&'t str>>), String> {
+) -> Result<(&'t str, Vec<Answer<&'t str>>), MissingData> {
     let mut read = leases(timeline).chain(declared_leases(timeline));
     let series = read.find(|(name, _)| *name == lease).map(|(_, series)| series);
     let all: Vec<Answer<&str>> = series.into_iter().flat_map(lease_holders).collect();
     let before = all.iter().rfind(|(_, done, holder)| *done <= fault.low && !holder.is_empty());
-    let (.., before) = *before.ok_or_else(|| format!("no holder of {lease} was seen before the fault"))?;
+    let (.., before) = *before.ok_or_else(|| MissingData::NoHolderBefore { lease: lease.to_owned() })?;
     Ok((before, all.into_iter().filter(|(_, done, _)| *done > fault.low).collect()))
 }
 
@@ -83,7 +84,7 @@ pub(crate) fn new_holder(
     timeline: &Timeline,
     lease: &str,
     fault: BoundedTime,
-) -> Result<MilestoneOutcome, String> {
+) -> Result<MilestoneOutcome, MissingData> {
     let (before, since) = holders(timeline, lease, fault)?;
     Ok(first(&since, fault.low, |holder| !holder.is_empty() && *holder != before))
 }
@@ -146,7 +147,7 @@ pub(crate) fn leader_before<'t>(
     count: usize,
     statuses: &[MemberStatus<'t>],
     fault: BoundedTime,
-) -> Result<&'t str, String> {
+) -> Result<&'t str, MissingData> {
     let mut last = vec![None; count];
     for status in statuses.iter().filter(|status| status.done <= fault.low) {
         if let Some((leader, _)) = status.answer {
@@ -155,12 +156,12 @@ pub(crate) fn leader_before<'t>(
     }
     let followers = |leader: &str| last.iter().flatten().filter(|other| **other == leader).count();
     let leader = last.iter().flatten().find(|leader| followers(leader) * 2 > count);
-    leader.copied().ok_or_else(|| "no raft leader was seen before the fault".to_owned())
+    leader.copied().ok_or(MissingData::NoLeaderBefore)
 }
 
 /// When etcd elected a leader in a later term. The previous leader may win again if it returns within an
 /// election timeout. See <https://etcd.io/docs/v3.5/op-guide/failures/#leader-failure>.
-pub(crate) fn new_leader(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
+pub(crate) fn new_leader(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, MissingData> {
     let (count, statuses) = member_statuses(timeline);
     leader_before(count, &statuses, fault)?;
     let before = statuses.iter().filter(|status| status.done <= fault.low);
@@ -185,10 +186,10 @@ pub(crate) fn new_leader(timeline: &Timeline, fault: BoundedTime) -> Result<Mile
     Ok(MilestoneOutcome::Never)
 }
 
-pub(crate) fn no_leader(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, String> {
+pub(crate) fn no_leader(timeline: &Timeline, fault: BoundedTime) -> Result<MilestoneOutcome, MissingData> {
     let (count, statuses) = member_statuses(timeline);
     if count == 0 {
-        return Err("no etcd member is observed".into());
+        return Err(MissingData::NoEtcdProbe);
     }
     let mut knows: Vec<Option<bool>> = vec![None; count];
     let mut low = fault.low;
@@ -217,14 +218,14 @@ pub(crate) fn caught_up(
     timeline: &Timeline,
     fault: BoundedTime,
     targets: &[String],
-) -> Result<MilestoneOutcome, String> {
+) -> Result<MilestoneOutcome, MissingData> {
     let applied = |answer: &Observed| match answer {
         Observed::Member { applied, .. } => Some(*applied),
         _ => None,
     };
     let hit: Vec<_> = members(timeline).filter(|(node, _)| targets.iter().any(|t| t == node)).collect();
     if hit.is_empty() {
-        return Err("no etcd member on the target nodes is observed".into());
+        return Err(MissingData::NoTargetMember);
     }
     let mut latest: Option<BoundedTime> = None;
     for (node, series) in hit {
@@ -322,22 +323,22 @@ pub(crate) fn ready_again(timeline: &Timeline, fault: BoundedTime, targets: &[St
 }
 
 /// The canary pods in the last list before the fault.
-pub(crate) fn pods_before(timeline: &Timeline, fault: BoundedTime) -> Result<&[PodState], String> {
+pub(crate) fn pods_before(timeline: &Timeline, fault: BoundedTime) -> Result<&[PodState], MissingData> {
     let lists = pod_lists(timeline);
     let last = lists.iter().rfind(|(_, done, _)| *done <= fault.low).map(|(.., pods)| *pods);
-    last.ok_or_else(|| "no pod of the workload was seen before the fault".to_owned())
+    last.ok_or(MissingData::NoPodsBefore)
 }
 
 pub(crate) fn evicted(
     timeline: &Timeline,
     fault: BoundedTime,
     targets: &[String],
-) -> Result<MilestoneOutcome, String> {
+) -> Result<MilestoneOutcome, MissingData> {
     let there = pods_before(timeline, fault)?.iter();
     let there = there.filter(|pod| pod.node.as_ref().is_some_and(|node| targets.contains(node)));
     let there: Vec<&str> = there.map(|pod| pod.name.as_str()).collect();
     if there.is_empty() {
-        return Err("no pod of the workload ran on a hit node".into());
+        return Err(MissingData::NoPodsOnTarget);
     }
     Ok(first(&pod_lists(timeline), fault.low, |pods| {
         there.iter().any(|name| pods.iter().find(|pod| pod.name == *name).is_none_or(|pod| pod.deleting))
@@ -349,7 +350,7 @@ pub(crate) fn replaced(
     timeline: &Timeline,
     fault: BoundedTime,
     from: u32,
-) -> Result<MilestoneOutcome, String> {
+) -> Result<MilestoneOutcome, MissingData> {
     // A step that kills pods records their replacement itself, because they may not be canary pods.
     let killed =
         timeline.faults().find(|(n, step, _)| *n >= from && step.has(|effect| *effect == Effect::PodsEnd));

@@ -33,6 +33,7 @@ use super::{
     requests::Requests,
     switched_off::{self, Stop},
 };
+use crate::error::MissingData;
 
 pub use super::series::Series;
 
@@ -497,14 +498,14 @@ impl Timeline {
     ///
     /// # Errors
     /// If no series matches.
-    pub(crate) fn require(&self, pattern: &Pattern) -> Result<Vec<&Series>, String> {
+    pub(crate) fn require(&self, pattern: &Pattern) -> Result<Vec<&Series>, MissingData> {
         self.require_from(pattern, 1)
     }
 
     /// Like [`Timeline::require`], with the targets of [`Timeline::matching_from`].
-    pub(crate) fn require_from(&self, pattern: &Pattern, step: u32) -> Result<Vec<&Series>, String> {
+    pub(crate) fn require_from(&self, pattern: &Pattern, step: u32) -> Result<Vec<&Series>, MissingData> {
         let matching = self.matching_from(pattern, step);
-        let missing = || format!("no stream fits {:?} on this cluster", pattern.0);
+        let missing = || MissingData::NoMatchingStream { pattern: pattern.0.clone() };
         if matching.is_empty() { Err(missing()) } else { Ok(matching) }
     }
 
@@ -553,10 +554,10 @@ impl Timeline {
     }
 
     /// The start of the first undo. Returns an error if no undo was recorded.
-    pub(crate) fn first_undo(&self) -> Result<Offset, String> {
+    pub(crate) fn first_undo(&self) -> Result<Offset, MissingData> {
         let faults = self.decisive().filter_map(|(_, trace)| trace);
         let first = faults.flat_map(|trace| &trace.undone).map(|(_, began, _)| *began).min();
-        first.ok_or_else(|| "the fault's duration is not recorded".to_owned())
+        first.ok_or(MissingData::NoFaultEnd)
     }
 
     /// When the last fault was over: at its undo, or at its injection if it needs no undo. `None` until all

@@ -14,9 +14,12 @@ use recoup_model::{
 };
 
 use super::hit::{Evidence, Hit, hits};
-use crate::analysis::{
-    states::{MemberStatus, lease_holders, leases, member_node, member_nodes, member_statuses, members},
-    timeline::Timeline,
+use crate::{
+    analysis::{
+        states::{MemberStatus, lease_holders, leases, member_node, member_nodes, member_statuses, members},
+        timeline::Timeline,
+    },
+    error::MissingData,
 };
 
 /// The maximum age of a response. The probes' periods are far shorter, which leaves room for a few lost
@@ -46,7 +49,7 @@ pub(crate) fn roles(timeline: &Timeline) -> Vec<Evidence> {
             Ok(Some(shown)) => shown,
             Ok(None) => continue,
             Err(_) if first != Some(hit.number) => continue,
-            Err(why) => (false, why),
+            Err(missing) => (false, missing.describe()),
         };
         let check = format!("{} {role} when the fault was injected", hit.node);
         all.push(Evidence { step: hit.number, check, held, seen });
@@ -56,7 +59,7 @@ pub(crate) fn roles(timeline: &Timeline) -> Vec<Evidence> {
 
 /// Whether the node had the role, and what recoup observed. `None` if the probe is disabled, and an error if
 /// there was no recent response.
-type Role = Result<Option<(bool, String)>, String>;
+type Role = Result<Option<(bool, String)>, MissingData>;
 
 /// The last recent status of each etcd member before `at`. Omits members that did not respond.
 fn votes<'t, 's>(statuses: &'s [MemberStatus<'t>], at: Offset) -> BTreeMap<usize, &'s MemberStatus<'t>> {
@@ -82,12 +85,12 @@ fn check_raft(timeline: &Timeline, hit: &Hit<'_>, injected: Offset, leads: bool)
     let nodes = member_nodes(timeline);
     let own = members(timeline).position(|(name, _)| name == node);
     let own = own.filter(|_| nodes.values().any(|name| *name == node));
-    let own = own.ok_or_else(|| format!("{node} never reported its member id"))?;
+    let own = own.ok_or_else(|| MissingData::NoMemberId { node: node.to_owned() })?;
     let votes_then = votes(&statuses, injected);
-    let (led_by, followers) = leader(&votes_then).ok_or_else(|| {
-        let answers = votes_then.len();
-        let span = Span(RECENT);
-        format!("{answers} of {count} members reported a leader within {span} before")
+    let (led_by, followers) = leader(&votes_then).ok_or(MissingData::NoRecentLeader {
+        responses: votes_then.len(),
+        members: count,
+        within: Span(RECENT),
     })?;
     let leader_node = member_node(&nodes, led_by);
     let mut seen = format!("{followers} of {count} etcd members reported {leader_node} as the leader");
@@ -99,7 +102,8 @@ fn check_raft(timeline: &Timeline, hit: &Hit<'_>, injected: Offset, leads: bool)
         return Ok(Some((leader_node == node, seen)));
     }
     let status = votes_then.get(&own);
-    let status = status.ok_or_else(|| format!("{node} had not answered within {} before", Span(RECENT)))?;
+    let status =
+        status.ok_or_else(|| MissingData::NoRecentStatus { node: node.to_owned(), within: Span(RECENT) })?;
     let follows = status.answer.and_then(|(leader, _)| leader);
     Ok(Some((leader_node != node && follows == Some(led_by), seen)))
 }
@@ -108,8 +112,8 @@ fn check_holder(timeline: &Timeline, lease: &str, hit: &Hit<'_>, injected: Offse
     let Some((_, series)) = leases(timeline).find(|(name, _)| *name == lease) else { return Ok(None) };
     let holder_at =
         |at: Offset| lease_holders(series).rfind(|(sent, done, _)| *done <= at && at.since(*sent) <= RECENT);
-    let (sent, _, holder) = holder_at(injected)
-        .ok_or_else(|| format!("the lease was not read within {} before", Span(RECENT)))?;
+    let (sent, _, holder) =
+        holder_at(injected).ok_or(MissingData::NoRecentLeaseRead { within: Span(RECENT) })?;
     let mut seen = format!("{holder} held the Lease {} before the injection", Span(injected.since(sent)));
     if let Some((.., before)) = holder_at(hit.chosen).filter(|(.., before)| *before != holder) {
         seen += &format!("; the Lease moved from {before} between target selection and injection");

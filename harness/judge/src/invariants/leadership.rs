@@ -24,6 +24,7 @@ use crate::{
         states::{Answer, holders, lease_holders, leases},
         timeline::{BoundedTime, Timeline},
     },
+    error::MissingData,
     outcome::{Judged, fail, pass},
 };
 
@@ -49,17 +50,20 @@ const QUEUED: Duration = Duration::from_secs(5);
 
 /// One result for each Lease, or a single one if there are no logs.
 pub(crate) fn invariants(timeline: &Timeline) -> Vec<(Topic, Judged)> {
-    let missing = |why: String| vec![(Kind::Leadership.of(""), Err(why))];
+    let missing = |why: MissingData| vec![(Kind::Leadership.of(""), Err(why))];
     let Some((writes, failure)) = &timeline.acted else {
-        return missing("there is no audit log of the API servers that recoup can read".into());
+        return missing(MissingData::NoAuditLog);
     };
     if let Some(failure) = failure.as_ref().filter(|_| writes.is_empty()) {
-        return missing(failure.to_string());
+        return missing(MissingData::AuditLogsUnreadable { source: failure.clone() });
     }
     let each = LEASES.iter().map(|lease| {
         let judged = match (check_lease(timeline, lease, writes), failure) {
             (Ok(outcome), Some(failure)) if outcome.verdict == Verdict::Pass => {
-                Err(format!("{}, but not all logs could be read: {failure}", outcome.detail))
+                Err(MissingData::AuditLogsIncomplete {
+                    partial_result: outcome.detail,
+                    source: failure.clone(),
+                })
             }
             (judged, _) => judged,
         };
@@ -74,7 +78,7 @@ fn check_lease(timeline: &Timeline, lease: &str, writes: &[ComponentWrite]) -> J
     let answers: Vec<Answer<&str>> =
         answers.map(|(sent, done, holder)| (sent, done, holder_node(holder))).collect();
     let until = answers.iter().map(|(sent, ..)| *sent).max();
-    let until = until.ok_or_else(|| format!("the holder of {lease} was never read"))?;
+    let until = until.ok_or_else(|| MissingData::LeaseNeverRead { lease: lease.to_owned() })?;
     // The holder is known only during observation.
     let from = timeline.started();
     let to = until.minus(CLOCKS);
@@ -82,7 +86,7 @@ fn check_lease(timeline: &Timeline, lease: &str, writes: &[ComponentWrite]) -> J
     let mut writes: Vec<&ComponentWrite> = writes.collect();
     writes.sort_by_key(|write| write.at);
     if writes.is_empty() {
-        return Err(format!("the audit logs contain no write by an instance of {lease}"));
+        return Err(MissingData::NoAuditedWrite { lease: lease.to_owned() });
     }
     let mut waited = 0;
     let mut thawed: Vec<Duration> = Vec::new();
@@ -101,10 +105,7 @@ fn check_lease(timeline: &Timeline, lease: &str, writes: &[ComponentWrite]) -> J
     let shown = thaw.map(|thaw| thaw.plus(grace.0 + CLOCKS + SHOWS));
     if let Some(shown) = shown.filter(|shown| to < *shown) {
         let missing = Span(shown.since(to));
-        return Err(format!(
-            "observation ended {missing} too early to see whether the thawed holder stops writing after its \
-             renew deadline"
-        ));
+        return Err(MissingData::ObservationTooShort { missing });
     }
     let spans = writes.chunk_by(|a, b| a.node == b.node);
     let spans: Vec<String> = spans.map(|span| format!("{} writes by {}", span.len(), span[0].node)).collect();

@@ -12,6 +12,7 @@ use recoup_model::{
 
 use crate::{
     analysis::timeline::Timeline,
+    error::MissingData,
     outcome::{Judged, fail, pass},
 };
 
@@ -37,17 +38,17 @@ fn check(hashes: &Hashes) -> Judged {
         }
     }
     if let Some((node, Err(failure))) = hashes.iter().find(|(_, hash)| hash.is_err()) {
-        return Err(format!("the member on {node} gave no hash: {failure}"));
+        return Err(MissingData::NoHash { node: node.clone(), source: failure.clone() });
     }
     match given[..] {
-        [] | [_] => Err("there is only one member".to_owned()),
+        [] | [_] => Err(MissingData::SingleMember),
         [(_, first), ..] if given.iter().all(|(_, other)| *other == first) => pass(format!(
             "{} etcd members have the same hash {:08x} at revision {}",
             given.len(),
             first.hash,
             first.revision
         )),
-        _ => Err("the members had compacted their histories to different revisions".to_owned()),
+        _ => Err(MissingData::IncomparableHashes),
     }
 }
 

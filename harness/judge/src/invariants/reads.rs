@@ -15,6 +15,7 @@ use recoup_model::{
 use super::writes::declared_losses;
 use crate::{
     analysis::timeline::{Timeline, answers},
+    error::MissingData,
     outcome::{Judged, fail, pass},
 };
 
@@ -68,7 +69,7 @@ fn check(timeline: &Timeline) -> Judged {
         Some((_, first)) => {
             fail(format!("{} of {checked} quorum reads were stale; the first: {first}", stale.len()))
         }
-        None if checked == 0 => Err("no read followed an acknowledged write".to_owned()),
+        None if checked == 0 => Err(MissingData::NoReadAfterWrite),
         None => pass(format!(
             "all {checked} quorum reads reflected the latest write that was acknowledged before they began"
         )),

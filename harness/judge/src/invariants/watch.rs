@@ -21,6 +21,7 @@ use recoup_model::{
 
 use crate::{
     analysis::timeline::{Timeline, answers},
+    error::MissingData,
     outcome::{AssertionOutcome, Judged, fail, inconclusive, pass},
 };
 
@@ -30,13 +31,10 @@ const NAMED: usize = 5;
 /// One result for each watcher, or a single one if there was none.
 pub(crate) fn invariants(timeline: &Timeline) -> Vec<(Topic, Judged)> {
     if timeline.watched.is_empty() {
-        return vec![(Kind::Watch.of(""), Err("no watcher was opened".into()))];
+        return vec![(Kind::Watch.of(""), Err(MissingData::NoWatcher))];
     }
     if !super::writes::declared_losses(timeline).is_empty() {
-        return vec![(
-            Kind::Watch.of(""),
-            Err("a step declares lost writes, whose revisions are used again".into()),
-        )];
+        return vec![(Kind::Watch.of(""), Err(MissingData::RevisionsReused))];
     }
     let written = written(timeline);
     let each = timeline.watched.iter().map(|(through, news)| {
@@ -165,8 +163,8 @@ impl<'t> Watcher<'t> {
     fn judge(&self, written: &BTreeMap<u64, (Offset, &str)>) -> Judged {
         let ending = self.describe_ending();
         let Some(first) = self.first else {
-            let why = format!("it never received a list{ending}");
-            return if written.is_empty() { Err(why) } else { inconclusive(why) };
+            let why = MissingData::NoInitialList { ending };
+            return if written.is_empty() { Err(why) } else { inconclusive(why.describe()) };
         };
         let known = self.known.max(first);
         let inside = || written.range((Bound::Excluded(first), Bound::Included(known)));
@@ -201,7 +199,7 @@ impl<'t> Watcher<'t> {
         let count = inside().count();
         let behind = written.range(known + 1..).count();
         if count == 0 && behind == 0 {
-            return Err(format!("no write was acknowledged within the revisions that it received{ending}"));
+            return Err(MissingData::NoWatchedWrite { ending });
         }
         if behind > 0 {
             return inconclusive(format!(

@@ -18,12 +18,13 @@ use crate::{
         states::node_lists,
         timeline::{Timeline, answers},
     },
+    error::MissingData,
     outcome::{Judged, fail, inconclusive, pass},
 };
 
 /// The check as an invariant, which is skipped if no write was read back.
 pub(crate) fn invariant(timeline: &Timeline) -> Judged {
-    if timeline.read_backs.is_empty() { Err("nothing was read back".into()) } else { check(timeline) }
+    if timeline.read_backs.is_empty() { Err(MissingData::NoReadBack) } else { check(timeline) }
 }
 
 /// The acknowledged writes to one slot of a stream, or to one key.
@@ -114,7 +115,7 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
             endpoints += 1;
             match missing(timeline, through, &kind.slots, &mut replaced) {
                 Ok(missing) => lost.extend(missing),
-                Err(why) => unread.push(why),
+                Err(why) => unread.push(why.describe()),
             }
         }
         for (stream, slots) in &kind.slots {
@@ -128,16 +129,22 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
     }
     let Count { all, during } = acknowledged;
     if all == 0 {
-        return Err("no write was acknowledged".into());
+        return Err(MissingData::NoAcknowledgedWrite);
     }
     if !lost.is_empty() {
         return fail(format!("acknowledged writes were lost: {}", lost.join("; ")));
     }
-    let restored = restored_exactly(timeline);
-    if let Some(Err(survivors)) = restored {
-        return fail(survivors);
-    }
-    let restored = restored.and_then(Result::ok).unwrap_or_default();
+    let restored = match restored_exactly(timeline) {
+        None => String::new(),
+        Some(Rollback { writes, survivors: 0 }) => {
+            format!("; the restore removed all {writes} writes that followed the snapshot")
+        }
+        Some(Rollback { writes, survivors }) => {
+            return fail(format!(
+                "{survivors} of {writes} writes that followed the snapshot survived the restore"
+            ));
+        }
+    };
     if !unread.is_empty() {
         // If a healthy cluster fails the read-back, writes may be lost, so this counts as a finding.
         return inconclusive(unread.join("; "));
@@ -154,10 +161,12 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
         during - there.during
     );
     if there.all == 0 || (during > 0 && there.during == 0) {
-        return Err(format!(
-            "of {all} acknowledged writes {overwritten}: a longer period of the write probes, or a shorter \
-             observation, keeps them"
-        ));
+        return Err(MissingData::WritesOverwritten {
+            overwritten: all - there.all,
+            all,
+            during: during - there.during,
+            when: word,
+        });
     }
     pass(format!(
         "{} of {all} acknowledged writes, {} of them {word}, were read back through {endpoints} endpoints; \
@@ -185,8 +194,15 @@ pub(super) fn declared_losses(timeline: &Timeline) -> Vec<(Offset, Offset)> {
     lasted.collect()
 }
 
-/// Whether the writes between a snapshot and the restore from it are gone, as a clause; none without a restore.
-fn restored_exactly(timeline: &Timeline) -> Option<Result<String, String>> {
+/// The writes between an etcd snapshot and its restore, all of which the restore must remove.
+struct Rollback {
+    writes: usize,
+    /// The number of these writes that could still be read after the restore.
+    survivors: usize,
+}
+
+/// Counts the writes that etcd restores had to remove. Returns `None` if there was no restore.
+fn restored_exactly(timeline: &Timeline) -> Option<Rollback> {
     let restores = timeline.steps.values().filter_map(|trace| Some((trace.saved?.at, trace.restored?)));
     let restores: Vec<(Offset, Offset)> = restores.collect();
     let mut all = 0;
@@ -204,10 +220,7 @@ fn restored_exactly(timeline: &Timeline) -> Option<Result<String, String>> {
             }
         }
     }
-    (!restores.is_empty()).then(|| match survivors {
-        0 => Ok(format!("; all {all} between the snapshot and the restore are gone")),
-        _ => Err(format!("{survivors} of {all} writes after the snapshot have survived the restore")),
-    })
+    (!restores.is_empty()).then_some(Rollback { writes: all, survivors })
 }
 
 /// The period from the first injection to the last undo, or to the end if there was no undo, and a phrase
@@ -228,10 +241,13 @@ fn missing<'t>(
     through: &str,
     wanted: &Slots<'t>,
     replaced: &mut BTreeSet<(&'t str, u64)>,
-) -> Result<Vec<String>, String> {
+) -> Result<Vec<String>, MissingData> {
     let read = timeline.read_backs.get(through);
-    let read = read.ok_or_else(|| format!("nothing was read back through {through}"))?;
-    let found = read.as_ref().map_err(|failure| format!("{through} could not be read back: {failure}"))?;
+    let read = read.ok_or_else(|| MissingData::EndpointNotRead { endpoint: through.to_owned() })?;
+    let found = read.as_ref().map_err(|failure| MissingData::ReadBackFailed {
+        endpoint: through.to_owned(),
+        source: failure.clone(),
+    })?;
     let mut lost = Vec::new();
     for (stream, slots) in wanted {
         let found = found.get(*stream);

@@ -5,22 +5,21 @@ use recoup_model::{figure::count, suite::AtMost};
 use super::require_all;
 use crate::{
     analysis::timeline::Timeline,
+    error::MissingData,
     outcome::{Judged, fail, pass},
 };
 
 pub(crate) fn at_most(timeline: &Timeline, settings: &AtMost) -> Judged {
     require_all(timeline)?;
     if timeline.requests.exchanges.is_empty() {
-        return Err("no request came through the proxy".to_owned());
+        return Err(MissingData::NoProxiedRequest);
     }
     let mut time = timeline.baseline_end()..timeline.ended();
     let mut when = String::new();
     if let Some(number) = settings.in_action {
-        let stages = timeline.exercises.0.values().next().ok_or("the exercise was not begun")?;
-        let action = stages
-            .windows(2)
-            .nth(number.saturating_sub(1) as usize)
-            .ok_or("that action was not carried out")?;
+        let stages = timeline.exercises.0.values().next().ok_or(MissingData::NoExercise)?;
+        let action =
+            stages.windows(2).nth(number.saturating_sub(1) as usize).ok_or(MissingData::ActionNotRun)?;
         time = action[0].ended..action[1].ended;
         when = format!(" in action {number} of the exercise");
     }
@@ -44,10 +43,10 @@ pub(crate) fn no_panic(timeline: &Timeline) -> Judged {
         return fail(format!("{pod} logged a panic: {panic}"));
     }
     if let Some((pod, why)) = logs.iter().find_map(|log| Some((&log.pod, log.unread.as_ref()?))) {
-        return Err(format!("the log of {pod} could not be read: {why}"));
+        return Err(MissingData::LogUnreadable { pod: pod.clone(), recorded_error: why.clone() });
     }
     if logs.is_empty() {
-        return Err("no log of a pod behind the proxy was read".to_owned());
+        return Err(MissingData::NoLogs);
     }
     pass(format!("there is no panic in the logs of {}", count(logs.len(), "pod")))
 }

@@ -14,6 +14,7 @@ use recoup_model::{
 use super::require_all;
 use crate::{
     analysis::timeline::Timeline,
+    error::MissingData,
     outcome::{Judged, fail, inconclusive, pass},
 };
 
@@ -84,7 +85,7 @@ pub(crate) fn no_writes_without_lease(timeline: &Timeline, lease: &str) -> Judge
     let named = timeline.plan.lease_named(lease).unwrap_or_else(|| {
         if LEASES.contains(&lease) { format!("kube-system/{lease}") } else { lease.to_owned() }
     });
-    let lock = Lock::parse(&named).ok_or_else(|| format!("{named} names no lock"))?;
+    let lock = Lock::parse(&named).ok_or_else(|| MissingData::InvalidLock { name: named.clone() })?;
     let title = lock.title();
     let depositions = depositions(timeline, &lock);
     // Report the last violating write, because it shows how long there were two leaders.

@@ -18,9 +18,12 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-use crate::analysis::{
-    states::{leases, renewals},
-    timeline::{Timeline, answers},
+use crate::{
+    analysis::{
+        states::{leases, renewals},
+        timeline::{Timeline, answers},
+    },
+    error::MissingData,
 };
 
 /// A leader's default renew deadline plus one retry period. See `LeaderElectionConfig` in
@@ -67,11 +70,11 @@ pub(crate) fn last_release(timeline: &Timeline) -> Option<Offset> {
 }
 
 /// Returns an error if the record may lack requests. The absence of a request then proves nothing.
-fn require_all(timeline: &Timeline) -> Result<(), String> {
+fn require_all(timeline: &Timeline) -> Result<(), MissingData> {
     let requests = &timeline.requests;
     if requests.has_overflowed {
-        return Err("the clients sent more requests than a record takes".to_owned());
+        return Err(MissingData::TooManyRequests);
     }
     let lost = requests.lost_relays.first();
-    lost.map_or(Ok(()), |node| Err(format!("requests from {node} were not seen after its relay had ended")))
+    lost.map_or(Ok(()), |node| Err(MissingData::RelayExited { node: node.clone() }))
 }

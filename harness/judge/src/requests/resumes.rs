@@ -18,7 +18,8 @@ use super::{last_release, require_all, watches::HOLDS};
 use crate::{
     analysis::timeline::Timeline,
     contention::machine_use,
-    outcome::{AssertionOutcome, Judged, pass},
+    error::MissingData,
+    outcome::{AssertionOutcome, Judged, pass, undecided},
 };
 
 const NEVER: Offset = Offset(u64::MAX);
@@ -175,7 +176,7 @@ pub(crate) fn awaits_resumption_since(
 /// Judges `resumes` by the longest interruption.
 pub(crate) fn resumes(timeline: &Timeline, settings: &Resumes) -> Judged {
     require_all(timeline)?;
-    let from = end_of_faults(timeline).ok_or("the end of the fault is not recorded")?;
+    let from = end_of_faults(timeline).ok_or(MissingData::NoFaultEnd)?;
     let end = timeline.ended();
     let what = settings.title();
     let within = settings.within;
@@ -203,7 +204,7 @@ pub(crate) fn resumes(timeline: &Timeline, settings: &Resumes) -> Judged {
         )
     };
     if worst.to == NEVER && time <= within {
-        return Err(format!("{detail}, when observation ended; {within} allowed"));
+        return undecided(format!("{detail}, when observation ended; {within} allowed"));
     }
     let verdict = if time > within { Verdict::Fail } else { Verdict::Pass };
     let outcome = AssertionOutcome::new(verdict, format!("{detail}; at most {within} allowed"));

@@ -17,7 +17,8 @@ use recoup_model::{
 use super::require_all;
 use crate::{
     analysis::timeline::Timeline,
-    outcome::{AssertionOutcome, Judged, inconclusive},
+    error::MissingData,
+    outcome::{AssertionOutcome, Judged, inconclusive, undecided},
 };
 
 /// The minimum lifetime of a successfully reopened watch. If the server closes a watch sooner, its
@@ -101,7 +102,7 @@ pub(crate) fn awaits_watches(timeline: &Timeline, settings: &WatchesReturn, now:
 /// Judges `watchesReturn` by the last watch to be reopened, measured from the last undo.
 pub(crate) fn watches_return(timeline: &Timeline, settings: &WatchesReturn, fault: Offset) -> Judged {
     require_all(timeline)?;
-    let undo = timeline.undo().ok_or("the end of the fault is not recorded")?.at;
+    let undo = timeline.undo().ok_or(MissingData::NoFaultEnd)?.at;
     let end = timeline.ended();
     let losses = losses(timeline, settings, fault, undo);
     let back = |loss: &Loss<'_>| loss.back.filter(|back| *back <= end);
@@ -132,7 +133,7 @@ pub(crate) fn watches_return(timeline: &Timeline, settings: &WatchesReturn, faul
     let verdict = match back(last) {
         _ if time > within => Verdict::Fail,
         Some(_) => Verdict::Pass,
-        None => return Err(format!("{detail}, when observation ended; {within} allowed")),
+        None => return undecided(format!("{detail}, when observation ended; {within} allowed")),
     };
     let outcome = AssertionOutcome::new(verdict, format!("{detail}; at most {within} allowed"));
     Ok(AssertionOutcome { measure: Some(measure), ..outcome.about(undo, undo.plus(time.0)) })
