@@ -1,4 +1,4 @@
-//! The least rights with which plans run on a cluster that is known by its kubeconfig.
+//! Computes the minimal RBAC permissions that a set of plans needs on an existing cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,22 +22,23 @@ use serde_json::{Value, json};
 use super::{objects::namespace, observe::declared::check_consent, workload::manifests::NAMESPACE};
 use crate::{ClusterError, Objects, cluster::LOAD_NAMESPACE};
 
-/// What recoup may put into its namespace, beyond the objects of its probes.
+/// The pods that recoup may run in its own namespace.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum OwnPods {
     /// No pods.
     #[default]
     None,
-    /// Its workload and probers.
+    /// The canary pods and the probers.
     Workload,
-    /// Also a privileged agent on every node.
+    /// The canary pods, the probers, and a privileged agent on every node.
     Agents,
 }
 
-/// The API group and resource of a rule, and the one object that it is for.
+/// The API group, the resource and the optional resource name of an RBAC rule.
 type Subject = (String, String, Option<String>);
 
-/// Verbs by namespace and subject. Those without a namespace hold in the whole cluster.
+/// RBAC permissions: the verbs for each namespace and resource. Permissions without a namespace apply
+/// cluster-wide.
 #[derive(Debug, Default)]
 pub struct Rights(BTreeMap<Option<String>, BTreeMap<Subject, BTreeSet<&'static str>>>);
 
@@ -46,14 +47,14 @@ const OWN: Option<&str> = Some(NAMESPACE);
 const LEASE: &str = "leases.coordination.k8s.io";
 const DEPLOYMENT: &str = "deployments.apps";
 const RBAC: &str = "rbac.authorization.k8s.io";
-/// The verbs with which recoup keeps objects of its own.
+/// The verbs that recoup needs to manage its own objects.
 const MANAGE: &[&str] = &["get", "list", "create", "patch", "delete"];
 
 impl Rights {
-    /// The rights for these plans, whose manifests are read.
+    /// Computes the permissions for `plans`, whose manifests must already be loaded.
     ///
     /// # Errors
-    /// If `api` does not know a kind that they name, or the user has not allowed their commands.
+    /// If the cluster does not serve a kind that a plan uses, or the user has not allowed a plan's commands.
     pub async fn of(plans: &[Plan], pods: OwnPods, api: &dyn Objects) -> Result<Rights, ClusterError> {
         let mut rights = Rights::of_any_plan(pods);
         let mut named = Vec::new();
@@ -73,7 +74,7 @@ impl Rights {
             rights.add_state_checks(plan);
             if plan.workload.ingress.is_some() {
                 rights.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
-                // To find the controller's address.
+                // These permissions are needed to find the address of the ingress controller.
                 rights.add(None, "ingressclasses.networking.k8s.io", None, &["get"]);
                 rights.add(None, "services", None, &["list"]);
             }
@@ -88,7 +89,8 @@ impl Rights {
             let resource = format!("{}{part}.{}", found.plural, found.group);
             let namespace = object.namespace.as_deref().filter(|_| found.namespaced);
             rights.add(namespace, &resource, Some(&*object.name).filter(|name| !name.is_empty()), verbs);
-            // RBAC lets nobody grant more than they have themselves, except with `escalate` and `bind`.
+            // Users can grant only the permissions that they hold, unless they have `escalate` or `bind`:
+            // <https://kubernetes.io/docs/concepts/security/rbac-good-practices/#escalate-verb>
             let grants = found.group == RBAC && verbs != ["get"] && verbs != ["list"];
             if grants && found.plural.ends_with("roles") {
                 let name = Some(&*object.name).filter(|_| !verbs.contains(&"delete"));
@@ -96,18 +98,19 @@ impl Rights {
             } else if grants && role.is_object() {
                 rights.add_bind(namespace, &role);
             } else if grants {
-                // One that does not exist yet gets this right from its manifest.
+                // For a binding that does not exist yet, the `bind` permission is derived from its manifest.
                 let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
                 let binding = api.request(&read).await.map_err(unknown)?.found.now;
                 binding.iter().for_each(|binding| rights.add_bind(namespace, &binding["roleRef"]));
             }
-            // A name cannot limit a creation.
+            // `resourceNames` cannot restrict `create`.
             if verbs.contains(&"delete") {
                 rights.add(namespace, &resource, None, &["create"]);
                 created.extend((resource == "namespaces.").then_some(object.name));
             }
         }
-        // A role would go with its namespace. The logs of all namespaces would be too much.
+        // A Role in a namespace that recoup creates would be deleted with the namespace, so its rules become
+        // cluster-wide. `pods/log` is omitted, because access to all logs would be excessive.
         for rules in created.into_iter().filter_map(|name| rights.0.remove(&Some(name))).collect::<Vec<_>>() {
             for (subject, verbs) in rules.into_iter().filter(|((_, resource, _), _)| resource != "pods/log") {
                 rights.0.entry(None).or_default().entry(subject).or_default().extend(verbs);
@@ -168,7 +171,8 @@ impl Rights {
         rights
     }
 
-    /// The rights to follow the application's pods, to keep their logs, and to find the claims that a step endangers.
+    /// Adds the permissions to track the application's pods, to collect their logs, and to find the PVCs that
+    /// a step could delete.
     async fn add_application(&mut self, plan: &Plan, api: &dyn Objects) {
         let scope = plan.application();
         let mut namespaces: BTreeSet<&str> =
@@ -178,7 +182,7 @@ impl Rights {
             namespaces.extend(Some(&*of.namespace).filter(|name| !name.is_empty()).or(of_lease));
         }
         for object in &scope.objects {
-            // An unknown kind is reported with the rights on its object.
+            // An unknown kind is reported later, when the permissions for its object are computed.
             let Ok(found) = api.resource_of(&object.kind).await else { continue };
             let own = (found.plural == "namespaces").then_some(&*object.name);
             namespaces.extend(object.namespace.as_deref().filter(|_| found.namespaced).or(own));
@@ -232,7 +236,7 @@ impl Rights {
         }
     }
 
-    /// The right to bind the role of a `roleRef`, in the namespace of its binding.
+    /// Adds the permission to bind the role of a `roleRef` in the namespace of its binding.
     fn add_bind(&mut self, namespace: Option<&str>, role: &Value) {
         let plural = if role["kind"] == "Role" { "roles" } else { "clusterroles" };
         if let Some(name) = role["name"].as_str() {
@@ -262,7 +266,7 @@ impl Rights {
         of.deployment.iter().for_each(|name| self.add(namespace, DEPLOYMENT, Some(name), &["get"]));
     }
 
-    /// The rights to say why the pods of a namespace are not ready.
+    /// Adds the permissions to diagnose why the pods in a namespace are not ready.
     fn add_diagnosis(&mut self, namespace: Option<&str>) {
         self.add(namespace, "pods", None, &["list"]);
         self.add(namespace, "events", None, &["list"]);
@@ -342,7 +346,7 @@ impl Rights {
                 self.add(namespace, DEPLOYMENT, None, &["get", "create", "delete"]);
                 self.add_diagnosis(namespace);
             }
-            // The others act on nodes, or in recoup's own namespace.
+            // The other steps act on nodes, or in recoup's own namespace.
             _ => {}
         }
     }
@@ -354,7 +358,8 @@ impl Rights {
             Settings::Tcp(tcp) => self.add_destination(&tcp.destination()),
             Settings::Exec(exec) => {
                 self.add_pods(&exec.pods, &["list"]);
-                // A WebSocket begins with GET. From Kubernetes 1.35 on, it needs `create` too.
+                // A WebSocket starts with a GET request. From Kubernetes 1.35 on, the upgrade also needs
+                // `create`.
                 self.add(Some(&exec.pods.namespace), "pods/exec", None, &["get", "create"]);
             }
             Settings::ObjectState(state) => named.push(Named::whole(&state.of, &["get"])),
@@ -382,8 +387,8 @@ impl Rights {
         }
     }
 
-    /// recoup's namespace, and roles of that name that give these rights to the service account of the same name in the
-    /// namespace of the same name.
+    /// Returns recoup's namespace, and the roles and bindings that grant these permissions to a
+    /// ServiceAccount. The roles, the bindings, the ServiceAccount and its namespace are all called `name`.
     pub fn manifests(&self, name: &str) -> Vec<Value> {
         let mut own = namespace::manifest(NAMESPACE).object;
         own["metadata"]["labels"][namespace::KEEP] = json!(name);
@@ -411,14 +416,14 @@ fn rule((group, resource, name): &Subject, verbs: &BTreeSet<&str>) -> Value {
     rule
 }
 
-/// An object of a kind that only the cluster can name the resource of.
+/// Access to an object whose resource name must first be resolved through API discovery.
 struct Named {
     object: ObjectRef,
-    /// Its subresource with a slash, or nothing.
+    /// The subresource with a leading slash, for example `/scale`. Empty for the object itself.
     part: &'static str,
-    /// With `delete`, it is also created.
+    /// The required verbs. `delete` implies `create`.
     verbs: &'static [&'static str],
-    /// The `roleRef` in its manifest, or null.
+    /// The `roleRef` in the object's manifest, or null.
     role: Value,
 }
 

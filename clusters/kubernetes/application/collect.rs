@@ -24,18 +24,18 @@ use crate::{
     },
 };
 
-/// The most logs of the application's containers.
+/// The maximum number of container logs that recoup collects from the application.
 const MOST_LOGS: usize = 24;
 const UNITS: [&str; 2] = ["kubelet", "containerd"];
 
-/// The logs that were read so far, by their titles.
+/// The logs that were read so far, keyed by title, for example `shop/db-0/postgres`.
 #[derive(Default)]
 pub struct Archive {
     logs: BTreeMap<String, Lines>,
     missing: BTreeMap<String, String>,
 }
 
-/// Where logs come from.
+/// The clients through which logs are read.
 #[derive(Clone, Copy)]
 pub struct Sources<'a> {
     pub api: &'a ObjectApi,
@@ -70,7 +70,7 @@ impl Archive {
             let title = format!("{namespace}/{}/{}", name(&pod.metadata), container.name);
             let read = match nodes {
                 _ if self.logs.len() >= MOST_LOGS && !self.logs.contains_key(&title) => {
-                    Err(format!("only {MOST_LOGS} logs are kept"))
+                    Err(format!("recoup collects at most {MOST_LOGS} logs"))
                 }
                 Some(nodes) => {
                     nodes.container(node, pod.metadata.uid.as_deref(), &container.name, since).await
@@ -92,7 +92,9 @@ impl Archive {
         ) {
             (Some(nodes), Some(unit), _) => nodes.unit(node, unit, sources.since).await,
             (Some(nodes), None, _) => nodes.container(node, None, name, sources.since).await,
-            (None, Some(_), _) => Err("recoup reads a node's journal only on kind".to_owned()),
+            (None, Some(_), _) => {
+                Err("recoup can read a node's systemd journal only on kind clusters".to_owned())
+            }
             (None, None, Some(pod)) => return self.add_pod(sources, pod).await,
             (None, None, None) => return,
         };
@@ -103,9 +105,9 @@ impl Archive {
         let lost = self.missing.iter().filter(|(title, _)| !self.logs.contains_key(*title));
         to.missing.extend(lost.take(MOST_LOGS).map(|(title, why)| format!("{title}: {why}")));
         for (of, lines) in self.logs {
-            // The limit also counts what stands before each line.
+            // The size limit also counts the prefix of each line, such as its timestamp.
             if bytes(&lines) + 8 * lines.len() >= LOG_BYTES {
-                to.missing.push(format!("{of}: lines after the first MiB are left out"));
+                to.missing.push(format!("{of}: the log was truncated after the first MiB"));
             }
             let lines = lines.into_iter().map(|(at, text)| (at, secrets.hide(&text))).collect();
             to.logs.push(Log { of, is_application, lines });
@@ -117,7 +119,8 @@ fn runs(pod: &Pod, component: &Component) -> bool {
     node_of(pod) == Some(&component.node) && all_containers(pod).any(|one| one.name == component.name)
 }
 
-/// The events since a moment that are about these objects, or about what is named after them, such as ReplicaSets and claims.
+/// Lists the events after `since` about `objects`, and about objects whose names are derived from theirs,
+/// such as ReplicaSets and PVCs.
 async fn events(reader: &Reader<'_>, objects: &[ObjectRef], since: Timestamp) -> Result<Lines, Failure> {
     let mut lines = Lines::new();
     let namespaces: BTreeSet<&str> =
@@ -149,7 +152,10 @@ async fn events(reader: &Reader<'_>, objects: &[ObjectRef], since: Timestamp) ->
     Ok(lines.into_iter().take(1000).collect())
 }
 
-/// `pods` are all that the application has had, as they were last seen, and `archive` has what was saved of their logs.
+/// Collects the logs, events and statuses of the application and of `components`, with secrets redacted.
+///
+/// `pods` contains the last known state of every pod that the application had, including deleted pods.
+/// `archive` contains the logs that were saved earlier.
 pub async fn collect(
     sources: Sources<'_>,
     mut archive: Archive,
@@ -162,7 +168,7 @@ pub async fn collect(
     if let Some(nodes) = sources.nodes {
         nodes.update(&nodes.nodes).await;
     }
-    // Those in trouble come first, in case there are too many.
+    // Unready and restarted pods come first, because the number of logs is limited.
     pods.sort_by_key(|pod| (pod_state(pod).serves(), pod_state(pod).restarts == 0));
     for pod in &pods {
         archive.add_pod(sources, pod).await;
@@ -184,9 +190,10 @@ pub async fn collect(
     }
     let (secrets, unread) = secrets_of(&mut reader, &pods).await;
     if !unread.is_empty() {
-        collected
-            .missing
-            .push(format!("{} could not be read, so the logs may contain its values", unread.join(", ")));
+        collected.missing.push(format!(
+            "recoup could not read {}, so the logs may contain unredacted secrets",
+            unread.join(", ")
+        ));
     }
     for (mut archive, objects, is_application) in [(archive, parts, true), (of_cluster, hit, false)] {
         let title = if is_application { "events of the application" } else { "events of the components" };

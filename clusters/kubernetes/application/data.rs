@@ -17,7 +17,7 @@ use crate::kubernetes::{
 };
 
 const CLAIM: &str = "PersistentVolumeClaim";
-const ALLOW: &str = "if that data may be lost, add `mayDestroyData: true` to the step";
+const ALLOW: &str = "to accept the loss of this data, add `mayDestroyData: true` to the step";
 
 /// See [`crate::application::Application::endangered`].
 pub async fn endangered(
@@ -38,20 +38,22 @@ struct Guard<'a> {
     scope: &'a Scope,
 }
 
-/// `a, b, c and 2 more`; none for no names.
+/// Formats names as `a, b, c and 2 more`. Returns `None` if there are no names.
 fn some_of(names: &[String]) -> Option<String> {
     let more = if names.len() > 3 { format!(" and {} more", names.len() - 3) } else { String::new() };
     (!names.is_empty()).then(|| format!("{}{more}", names[..names.len().min(3)].join(", ")))
 }
 
-/// The ordinals of the pods that a StatefulSet has in a version of itself, or of its scale.
+/// Returns the pod ordinals of the StatefulSet `set` according to `version`, which is either a version of the
+/// StatefulSet or its `scale` subresource.
 fn ordinals(set: &Value, version: &Value) -> Range<u64> {
     let whole = if version["kind"] == "Scale" { set } else { version };
     let start = whole["spec"]["ordinals"]["start"].as_u64().unwrap_or_default();
     start..start + version["spec"]["replicas"].as_u64().unwrap_or_default()
 }
 
-/// The ordinal of the pod that a claim is for, if it is the StatefulSet's.
+/// Returns the ordinal of the pod that a PVC belongs to, or `None` if the PVC is not from a template of
+/// `set`.
 fn ordinal(set: &Value, claim: &Value) -> Option<u64> {
     let (stem, number) = claim["metadata"]["name"].as_str()?.rsplit_once('-')?;
     let template = stem.strip_suffix(set["metadata"]["name"].as_str()?)?.strip_suffix('-')?;
@@ -68,7 +70,8 @@ impl Guard<'_> {
         is_marked(object) || is_of_release(object, self.scope)
     }
 
-    /// When recoup created the object, its owner or its namespace; none if it did not.
+    /// Returns when recoup created the object, one of its owners or its namespace. Returns `None` if recoup
+    /// created none of them.
     async fn own_since(&mut self, object: &ObjectRef) -> Result<Option<Timestamp>, Failure> {
         let mut lineage = self.reader.lineage_of(object).await?;
         if let Some(namespace) = &object.namespace {
@@ -77,7 +80,8 @@ impl Guard<'_> {
         Ok(lineage.iter().filter(|one| self.is_own(one)).filter_map(created).min())
     }
 
-    /// The names of those of an object's dependents that are not recoup's. What recoup created may have adopted a claim.
+    /// Formats the names of the `dependents` that recoup did not create. Creation times are compared, because
+    /// an object that recoup created may have adopted an older PVC.
     async fn foreign(
         &mut self,
         object: &ObjectRef,
@@ -96,13 +100,14 @@ impl Guard<'_> {
         Ok(lineage.iter().any(|one| one["metadata"]["uid"] == object["metadata"]["uid"]))
     }
 
-    /// The claims and namespaces that an object owns. For a custom resource, also the claims that its pods mount.
+    /// Returns the PVCs and namespaces that `object` owns. For a custom resource, also returns the PVCs that
+    /// its pods mount.
     async fn data_of(&mut self, object: &Value) -> Result<Vec<Value>, Failure> {
         let ObjectRef { namespace, kind, .. } = reference(object);
         let listed = self.reader.api.list_kind(CLAIM, namespace.as_deref()).await;
         let mut candidates =
             if is_custom(&kind) || kind == STATEFUL_SET { listed? } else { unless_forbidden(listed)? };
-        // An ephemeral claim is meant to end with its pod.
+        // The PVC of an ephemeral volume is meant to be deleted with its pod.
         candidates
             .retain(|claim| !items(&claim["metadata"]["ownerReferences"]).any(|one| one["kind"] == "Pod"));
         let mut mounted = Vec::new();
@@ -123,7 +128,7 @@ impl Guard<'_> {
         }
         let mut data = Vec::new();
         for one in candidates {
-            // Some operators, such as Zalando's for PostgreSQL, know their claims by a label alone.
+            // Some operators, such as Zalando's for PostgreSQL, identify their PVCs only by a label.
             let labels = one["metadata"]["labels"].as_object();
             let is_labelled = is_custom(&kind)
                 && labels.is_some_and(|all| all.values().any(|value| *value == object["metadata"]["name"]));
@@ -145,7 +150,10 @@ impl Guard<'_> {
             }
         }
         Ok(some_of(&foreign).map(|pods| {
-            format!("it would delete the emptyDir of {pods}; add `emptyDir: evict` or `emptyDir: keep` to the step")
+            format!(
+                "the eviction would delete the emptyDir volumes of {pods}; add `emptyDir: evict` or \
+                 `emptyDir: keep` to the step"
+            )
         }))
     }
 
@@ -153,7 +161,7 @@ impl Guard<'_> {
         let object = reference(now);
         let data = self.data_of(now).await?;
         if let Some(names) = self.foreign(&object, data).await? {
-            return Ok(Some(format!("{names} may be deleted with {object}; {ALLOW}")));
+            return Ok(Some(format!("deleting {object} may also delete {names}; {ALLOW}")));
         }
         match now["metadata"]["finalizers"][0].as_str() {
             Some(finalizer) if is_custom(&object.kind) && self.own_since(&object).await?.is_none() => {
@@ -186,7 +194,7 @@ impl Guard<'_> {
                 let set = self.reader.get(&object).await?.unwrap_or_default();
                 let old = ordinals(&set, before);
                 let new = ordinals(&set, after);
-                // The undo of a step that adds pods takes pods away.
+                // Scaling up is dangerous too, because the undo scales down again.
                 let deletes = deletes_when_scaled(&set) || deletes_when_scaled(after);
                 self.scaling(&set, deletes && old != new, |number| {
                     old.contains(&number) != new.contains(&number)
@@ -206,7 +214,9 @@ impl Guard<'_> {
             }
             "PersistentVolume" if after["spec"]["persistentVolumeReclaimPolicy"] != "Retain" => {
                 let names = self.foreign(&object, vec![before.clone()]).await?;
-                Ok(names.map(|name| format!("{name} is reclaimed as soon as it has no claim; {ALLOW}")))
+                Ok(names.map(|name| {
+                    format!("{name} would be reclaimed as soon as no PVC is bound to it; {ALLOW}")
+                }))
             }
             kind if is_custom(kind) => {
                 let Some(now) = self.reader.get(&object).await? else { return Ok(None) };
@@ -218,7 +228,8 @@ impl Guard<'_> {
         }
     }
 
-    /// The claims of the pods that a StatefulSet `loses`, if it `deletes` them.
+    /// Describes the PVCs that scaling `set` would delete. `deletes` is whether the StatefulSet deletes PVCs
+    /// when it scales down, and `loses` selects the ordinals of the removed pods.
     async fn scaling(
         &mut self,
         set: &Value,

@@ -39,13 +39,14 @@ pub struct LiveApplication {
     since: Timestamp,
     members: OnceCell<Members>,
     earlier: Mutex<BTreeMap<ObjectRef, Earlier>>,
-    /// Every pod that it has had, by uid, as it was last seen.
+    /// The last known state of every pod that the application had, keyed by UID.
     pods: Mutex<BTreeMap<String, Pod>>,
     archive: Mutex<Archive>,
 }
 
 impl LiveApplication {
-    /// With `hosts`, logs are read from the `nodes`.
+    /// Creates a view of the application in `scope`. With `hosts`, logs are read from the files on `nodes`
+    /// instead of through the API.
     pub fn new(
         api: ObjectApi,
         scope: Scope,
@@ -65,7 +66,7 @@ impl LiveApplication {
         }
     }
 
-    /// Lets it read pods from the cluster's watches.
+    /// Uses the cache of the cluster's watches to read pods.
     pub fn with_watches(self, watches: &Arc<Watches>) -> LiveApplication {
         LiveApplication { watches: Some(Arc::clone(watches)), ..self }
     }
@@ -143,8 +144,11 @@ impl Application for LiveApplication {
     }
 
     async fn collect(&self, components: &[Component]) -> Collected {
-        let unread =
-            self.state().await.err().map(|failure| format!("the application's pods: {}", failure.message));
+        let unread = self
+            .state()
+            .await
+            .err()
+            .map(|failure| format!("could not read the application's pods: {}", failure.message));
         let parts = self
             .members
             .get()

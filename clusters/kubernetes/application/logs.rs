@@ -1,7 +1,8 @@
-//! Reads the logs of containers: from the nodes of kind, and else through the API.
+//! Reads container logs, from the nodes' files on kind clusters and through the API on other clusters.
 //!
-//! A kubelet deletes the log of a deleted pod, and of all but the last container that has ended. On kind, hard links keep
-//! these files, which costs nothing while they are written and needs no API.
+//! The kubelet deletes the logs of a deleted pod, and keeps the log of only one terminated container
+//! (<https://kubernetes.io/docs/concepts/cluster-administration/logging/>). On kind, recoup preserves the log
+//! files with hard links, which add no overhead and work while the API is down.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -18,21 +19,22 @@ use crate::kubernetes::{
     objects::{api::ObjectApi, states::name},
 };
 
-/// The bytes that are kept of one log, from the start of the experiment on.
+/// The maximum size of one collected log in bytes, counted from the start of the experiment.
 pub const LOG_BYTES: usize = 1 << 20;
-/// The most bytes of a log that are searched. A kubelet rotates it before that.
+/// The maximum number of bytes of a log that recoup searches. The kubelet rotates a log before it reaches
+/// this size.
 const SEARCHED_BYTES: usize = 16 << 20;
-/// The last lines of a log are kept in any case.
+/// The number of lines at the end of a log that are always collected.
 const LAST_LINES: i64 = 40;
-/// A node may be frozen.
+/// The timeout of a script on a node, which may be frozen.
 const NODE_LIMIT: Duration = Duration::from_secs(10);
-/// On the file system of /var/log/pods.
+/// The directory for the hard links. It must be on the same file system as `/var/log/pods`.
 const LINKS: &str = "/var/log/recoup-pods";
 
-/// The lines of a log. Reading the same line twice adds nothing.
+/// The lines of a log. The set removes duplicates if a line is read twice.
 pub type Lines = BTreeSet<(Timestamp, String)>;
 
-/// Reads lines that begin with a time, followed by `skip` words.
+/// Parses lines that consist of a timestamp, `skip` words that are ignored, and the message.
 pub fn parse(text: &str, skip: usize) -> Lines {
     let line = |line: &str| {
         let mut words = line.splitn(skip + 2, ' ');
@@ -41,7 +43,8 @@ pub fn parse(text: &str, skip: usize) -> Lines {
     text.lines().filter_map(line).collect()
 }
 
-/// The lines of a container since a moment, with those of its predecessor if it `has_restarted`.
+/// Reads a container's log after `since` through the API. With `has_restarted`, also reads the log of the
+/// previous container.
 pub async fn through_api(
     api: &ObjectApi,
     pod: &Pod,
@@ -66,7 +69,7 @@ pub async fn through_api(
     }
 }
 
-/// All lines of all containers of a pod since a moment, with as few requests as possible.
+/// Reads the log lines of all containers of a pod after `since`, with as few requests as possible.
 pub async fn of_pod_since(api: &ObjectApi, pod: &Pod, since: Timestamp) -> Result<Vec<String>, Failure> {
     let mut all = Vec::new();
     for container in pod.status.iter().flat_map(|status| status.container_statuses.iter().flatten()) {
@@ -74,14 +77,14 @@ pub async fn of_pod_since(api: &ObjectApi, pod: &Pod, since: Timestamp) -> Resul
             container.last_state.as_ref().and_then(|state| state.terminated.as_ref()?.finished_at.as_ref());
         let has_restarted = last_end.is_some_and(|end| end.0.as_second() >= since.as_second());
         for previous in BTreeSet::from([false, has_restarted]) {
-            // It is rounded to seconds.
+            // `sinceTime` is rounded to seconds.
             let since_time = Some(since - Duration::from_secs(1));
             let wanted = LogParams { previous, since_time, ..LogParams::default() };
             let text = read(api, pod, &container.name, wanted, SEARCHED_BYTES).await?;
             if text.len() >= SEARCHED_BYTES {
                 return Err(Failure::answered(
                     400,
-                    format!("{} has logged more than 16 MiB", container.name),
+                    format!("the container {} logged more than 16 MiB", container.name),
                 ));
             }
             all.extend(parse(&text, 0).into_iter().filter(|(at, _)| *at >= since).map(|(_, line)| line));
@@ -113,7 +116,7 @@ pub struct NodeLogs {
     pub nodes: Vec<String>,
 }
 
-/// Links each log file under its inode's number, because a kubelet uses a name again.
+/// Returns a script that links each log file under its inode number, because the kubelet reuses file names.
 fn linking() -> String {
     format!(
         "find /var/log/pods -name '*.log' -links 1 -printf '%i %P\\n' | while read -r number file; do \
@@ -124,21 +127,22 @@ fn linking() -> String {
 impl NodeLogs {
     async fn run(&self, node: &str, script: &str) -> Result<String, String> {
         let answer = timeout(NODE_LIMIT, self.hosts.shell(node, script)).await;
-        answer.map_err(|_| format!("{node} does not answer"))?.map_err(|error| error.to_string())
+        answer.map_err(|_| format!("the node {node} did not respond"))?.map_err(|error| error.to_string())
     }
 
-    /// A failure only means fewer lines.
+    /// Runs `script` on each of `nodes`. Errors are only logged, because they merely make the collected logs
+    /// incomplete.
     async fn run_on(&self, nodes: &[String], script: &str) {
         for why in join_all(nodes.iter().map(|node| self.run(node, script)))
             .await
             .into_iter()
             .filter_map(Result::err)
         {
-            tracing::debug!(why, "the links to logs were not updated");
+            tracing::debug!(why, "could not update the hard links to the container logs");
         }
     }
 
-    /// Links the files on all nodes, in place of those that a killed run has left.
+    /// Links the log files on all nodes, and removes any links that a killed run left behind.
     pub async fn hold(&self) {
         self.run_on(&self.nodes, &format!("rm -rf {LINKS}; {}", linking())).await;
     }
@@ -152,7 +156,8 @@ impl NodeLogs {
         self.run_on(&self.nodes, &format!("rm -rf {LINKS}")).await;
     }
 
-    /// The lines of all containers of that name, in the pod with that uid or else in any of `kube-system`.
+    /// Reads the logs of all instances of `container` in the pod with `uid`. Without a `uid`, searches all
+    /// pods in `kube-system`.
     pub async fn container(
         &self,
         node: &str,
@@ -161,7 +166,7 @@ impl NodeLogs {
         since: Timestamp,
     ) -> Result<Lines, String> {
         if !is_name(container) || !uid.is_none_or(is_name) {
-            return Err(format!("{container:?} is no name of a container"));
+            return Err(format!("{container:?} is not a valid container name"));
         }
         let pod = uid.map_or("kube-system_*".to_owned(), |uid| format!("*_{uid}"));
         let since = since.strftime("%Y-%m-%dT%H:%M:%S");
@@ -172,7 +177,7 @@ impl NodeLogs {
         Ok(parse(&self.run(node, &script).await?, 2))
     }
 
-    /// The journal of a systemd unit.
+    /// Reads the journal of a systemd unit after `since`.
     pub async fn unit(&self, node: &str, unit: &'static str, since: Timestamp) -> Result<Lines, String> {
         let script = format!(
             "journalctl -q -u {unit} -o short-iso-precise --since @{} | head -c {LOG_BYTES}",

@@ -1,4 +1,4 @@
-//! Finds the parts of the application that a plan names.
+//! Finds the workloads and custom resources that make up the application under test.
 
 use std::collections::BTreeSet;
 
@@ -26,15 +26,20 @@ use crate::kubernetes::{
 /// The parts of an application.
 #[derive(Debug, Default)]
 pub struct Members {
-    /// Controllers of pods, and pods without one.
+    /// The controllers that own pods, and the pods that have no controller.
     pub with_pods: BTreeSet<ObjectRef>,
     /// Custom resources that have a `Ready` condition.
     pub with_condition: BTreeSet<ObjectRef>,
 }
 
 impl Members {
-    /// The parts that the scope names, those behind its Services, those that use its ConfigMaps and Secrets, those that
-    /// its custom resources and releases own, and those in the namespaces that recoup has created for it.
+    /// Finds the parts of the application:
+    ///
+    /// - the workloads, pods and custom resources in `scope`,
+    /// - the workloads behind the Services in `scope`,
+    /// - the workloads that use the ConfigMaps and Secrets in `scope`,
+    /// - the workloads that the custom resources and Helm releases in `scope` own, and
+    /// - the workloads in the namespaces that recoup created for the application.
     pub async fn find(reader: &mut Reader<'_>, scope: &Scope) -> Result<Members, Failure> {
         let mut members = Members::default();
         let mut pods = Vec::new();
@@ -97,12 +102,12 @@ impl Members {
         Ok(members)
     }
 
-    /// The namespaces of its pods.
+    /// The namespaces of the application's pods.
     pub fn namespaces(&self) -> BTreeSet<&str> {
         self.with_pods.iter().filter_map(|part| part.namespace.as_deref()).collect()
     }
 
-    /// Its pods now, from the watches if they are up to date.
+    /// Returns the application's current pods. Uses the cache of `watches` if the cache is up to date.
     pub async fn pods(&self, reader: &Reader<'_>, watches: Option<&Watches>) -> Result<Vec<Pod>, Failure> {
         let mut all = Vec::new();
         for namespace in self.namespaces() {
@@ -116,7 +121,8 @@ impl Members {
     }
 }
 
-/// The pods that a Service selects, or that its endpoints name if it has no selector.
+/// Returns the pods that a Service selects. For a Service without a selector, returns the pods in its
+/// EndpointSlices.
 async fn behind_service(reader: &mut Reader<'_>, service: &ObjectRef) -> Result<Vec<Pod>, Failure> {
     let (Some(found), Some(namespace)) = (reader.get(service).await?, service.namespace.clone()) else {
         return Ok(Vec::new());

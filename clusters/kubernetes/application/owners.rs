@@ -26,10 +26,10 @@ use crate::kubernetes::{
 /// The kinds that keep a number of pods running.
 pub const WORKLOADS: [&str; 4] = ["Deployment.apps", STATEFUL_SET, "DaemonSet.apps", "ReplicaSet.apps"];
 pub const STATEFUL_SET: &str = "StatefulSet.apps";
-/// References may form a circle.
+/// The maximum number of owners to follow, because `ownerReferences` may form a cycle.
 const MOST_OWNERS: usize = 16;
 
-/// The empty answer in place of a failure for lack of a right.
+/// Turns a 403 Forbidden error into an empty result.
 pub fn unless_forbidden<T: Default>(answer: Result<T, Failure>) -> Result<T, Failure> {
     match answer {
         Err(failure) if failure.status == Some(403) => Ok(T::default()),
@@ -42,7 +42,8 @@ pub fn reference(object: &Value) -> ObjectRef {
     ObjectRef::of_manifest(object, object["metadata"]["namespace"].as_str())
 }
 
-/// True for a kind, written `Kind.group`, whose controller recoup does not know.
+/// Whether `kind`, written as `Kind.group`, is a custom resource. recoup does not know how its controller
+/// behaves.
 pub fn is_custom(kind: &str) -> bool {
     kind.split_once('.').is_some_and(|(_, group)| {
         recoup_model::faults::is_custom(&json!({ "apiVersion": format!("{group}/v1") }))
@@ -61,7 +62,8 @@ fn owner(api_version: &str, kind: &str, name: &str, namespace: Option<&str>) -> 
     )
 }
 
-/// What replaces the pod, or else the pod itself. A Deployment is known by its ReplicaSet's name, without a request.
+/// Returns the controller that would replace the pod, or the pod itself if it has no controller. The name of
+/// a Deployment is derived from the name of its ReplicaSet, which saves a request.
 pub fn part_of(pod: &Pod) -> ObjectRef {
     let namespace = pod.metadata.namespace.as_deref();
     let mut owners = pod.metadata.owner_references.iter().flatten();
@@ -80,7 +82,7 @@ pub fn part_of(pod: &Pod) -> ObjectRef {
     found.unwrap_or_else(|| owner(&controller.api_version, &controller.kind, &controller.name, namespace))
 }
 
-/// The ConfigMaps and Secrets in a pod's volumes and variables.
+/// The ConfigMaps and Secrets that a pod uses in volumes and environment variables.
 pub fn settings_of(pod: &Pod) -> Vec<ObjectRef> {
     let spec = json!(pod.spec);
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
@@ -101,7 +103,7 @@ pub fn settings_of(pod: &Pod) -> Vec<ObjectRef> {
     found
 }
 
-/// Reads objects of any kind, each at most once.
+/// Reads objects of any kind and caches them, so that each object is requested at most once.
 pub struct Reader<'a> {
     pub api: &'a ObjectApi,
     known: BTreeMap<ObjectRef, Option<Value>>,
@@ -112,8 +114,8 @@ impl Reader<'_> {
         Reader { api, known: BTreeMap::new() }
     }
 
-    /// The reference with its kind as `Kind.group`, and with a namespace only if the kind has one. None if the cluster does
-    /// not have the kind.
+    /// Normalizes a reference: writes the kind as `Kind.group`, and drops the namespace if the kind is
+    /// cluster-scoped. Returns `None` if the cluster does not serve the kind.
     pub async fn canonical(&self, object: &ObjectRef) -> Result<Option<ObjectRef>, Failure> {
         let found = unless_missing(self.api.resource(&object.kind, None, REQUEST_TIMEOUT).await)?;
         Ok(found.map(|found| {
@@ -122,7 +124,7 @@ impl Reader<'_> {
         }))
     }
 
-    /// An object, if it exists.
+    /// Reads an object. Returns `None` if the object does not exist.
     pub async fn get(&mut self, object: &ObjectRef) -> Result<Option<Value>, Failure> {
         let Some(object) = self.canonical(object).await? else { return Ok(None) };
         if let Some(known) = self.known.get(&object) {
@@ -139,7 +141,8 @@ impl Reader<'_> {
             .await
     }
 
-    /// An object, its owners and theirs, as far as recoup may read them.
+    /// Returns `object` followed by its direct and indirect owners, as far as RBAC permits recoup to read
+    /// them.
     pub async fn lineage(&mut self, object: Value) -> Result<Vec<Value>, Failure> {
         let mut all = vec![object];
         let mut next = 0;
@@ -157,7 +160,8 @@ impl Reader<'_> {
         Ok(all)
     }
 
-    /// The lineage of a named object; empty if that cannot be read.
+    /// Reads `object` and returns its [`lineage`](Self::lineage). The result is empty if the object does not
+    /// exist or RBAC denies the read.
     pub async fn lineage_of(&mut self, object: &ObjectRef) -> Result<Vec<Value>, Failure> {
         match unless_forbidden(self.get(object).await)? {
             Some(found) => self.lineage(found).await,

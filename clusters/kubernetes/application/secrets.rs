@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::owners::{Reader, settings_of};
 
-/// The values of a pod's variables that are named like a password.
+/// The values of a pod's environment variables whose names suggest a secret.
 fn in_variables(pod: &Pod) -> impl Iterator<Item = String> {
     let containers =
         pod.spec.iter().flat_map(|spec| spec.init_containers.iter().flatten().chain(&spec.containers));
@@ -16,7 +16,7 @@ fn in_variables(pod: &Pod) -> impl Iterator<Item = String> {
     variables.filter(|variable| is_secret_name(&variable.name)).filter_map(|variable| variable.value.clone())
 }
 
-/// The values of the Secrets that these pods use. Also returns those that could not be read.
+/// Returns the secret values that `pods` use, and the names of the Secrets that could not be read.
 pub async fn secrets_of(reader: &mut Reader<'_>, pods: &[Pod]) -> (Secrets, Vec<String>) {
     let mut values = Vec::from_iter(pods.iter().flat_map(in_variables));
     let mut unread = Vec::new();
@@ -33,7 +33,7 @@ pub async fn secrets_of(reader: &mut Reader<'_>, pods: &[Pod]) -> (Secrets, Vec<
             values.extend(String::from_utf8_lossy(&value.0).lines().map(|line| line.trim().to_owned()));
         }
     }
-    // Secrets also hold ports and switches.
+    // Secrets also hold port numbers and booleans, which must not be redacted everywhere.
     values.retain(|value| value.len() > SHORT);
     (Secrets::new(values), unread)
 }

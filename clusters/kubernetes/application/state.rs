@@ -19,17 +19,18 @@ use crate::kubernetes::objects::{
     status::condition,
 };
 
-const GONE: &str = "it does not exist";
+const GONE: &str = "the object does not exist";
 
-/// What earlier states have shown of a part.
+/// The facts about a part of the application that recoup remembers from earlier reads.
 #[derive(Default)]
 pub struct Earlier {
     most_ready: u32,
-    /// It has an owner, which may remove it on purpose.
+    /// Whether the part has an owner, which may delete the part on purpose.
     is_owned: bool,
 }
 
-/// The state, given the members' pods. A controller is read only the first time, and while it lacks pods.
+/// Derives the application's state from its `pods`. To save requests, a controller is read only on the first
+/// call and while it has fewer ready pods than before.
 pub async fn read(
     reader: &mut Reader<'_>,
     members: &Members,
@@ -53,7 +54,7 @@ pub async fn read(
                 known.is_owned = (WORKLOADS.contains(&&*object.kind) || is_custom(&object.kind))
                     && now["metadata"]["ownerReferences"].is_array()
             }
-            // Its pods only wait for the garbage collector.
+            // The controller is already deleted, and its pods are waiting for garbage collection.
             (Some(None), None) => known.is_owned = true,
             (Some(Some(now)), _) => part.wanted = wanted(now),
             (Some(None), Some(true)) if known.is_owned => part.wanted = Some(0),
@@ -71,7 +72,7 @@ pub async fn read(
             Some(ready) => {
                 let reason =
                     ready.and_then(|one| one["reason"].as_str()).map(|reason| format!(" ({reason})"));
-                Some(format!("it is not Ready{}", reason.unwrap_or_default()))
+                Some(format!("the Ready condition is not True{}", reason.unwrap_or_default()))
             }
         };
         state.parts.push(ApplicationPart {
@@ -89,12 +90,12 @@ fn wanted(controller: &Value) -> Option<u32> {
     places.iter().find_map(|place| controller.pointer(place)?.as_u64()?.try_into().ok())
 }
 
-/// False for a pod that is meant to end, such as a Job's.
+/// Whether the pod is meant to keep running (`restartPolicy: Always`), unlike the pod of a Job.
 fn is_lasting(pod: &Pod) -> bool {
     pod.spec.as_ref().and_then(|spec| spec.restart_policy.as_deref()).is_none_or(|policy| policy == "Always")
 }
 
-/// The statuses of its init containers and containers.
+/// The statuses of a pod's init containers and regular containers.
 pub fn all_containers(pod: &Pod) -> impl Iterator<Item = &ContainerStatus> {
     pod.status
         .iter()
@@ -120,17 +121,17 @@ fn status(pod: &Pod) -> PodStatus {
     }
 }
 
-/// `set` is its StatefulSet, if that was read.
+/// Summarizes a pod. `set` is the pod's StatefulSet, or null if no StatefulSet was read.
 fn describe(pod: &Pod, set: &Value) -> ApplicationPod {
     let mut states =
         all_containers(pod).filter(|one| !one.ready).flat_map(|one| one.state.iter().chain(&one.last_state));
-    // Not its message, which may be the end of its log.
+    // The termination message is omitted, because it may contain the end of the container's log.
     let ended = states.find_map(|state| state.terminated.as_ref());
-    let ended =
-        ended.map(|one| format!("{}, exit code {}", one.reason.as_deref().unwrap_or("ended"), one.exit_code));
+    let ended = ended
+        .map(|one| format!("{}, exit code {}", one.reason.as_deref().unwrap_or("terminated"), one.exit_code));
     let status = status(pod);
     let revision = label(&pod.metadata, "controller-revision-hash");
-    // A pod that still runs the former template may only be waiting for its turn in an update.
+    // A pod that still runs the previous revision may just be waiting for its turn in a rolling update.
     let runs = status == PodStatus::NotReady("NotReady".to_owned()) || status == PodStatus::BackOff;
     let is_former = runs && set["status"]["currentRevision"].as_str() == revision;
     let is_other = set["status"]["updateRevision"].as_str().is_some_and(|wanted| Some(wanted) != revision);

@@ -1,4 +1,4 @@
-//! The application on an API server that has the given objects, all in the namespace `shop`.
+//! Tests of the application against a mock API server, whose objects are all in the namespace `shop`.
 
 use std::sync::{Arc, Mutex};
 
@@ -142,7 +142,7 @@ async fn scaling_endangers_the_claims_of_the_pods_that_it_or_its_undo_removes() 
         (set("Delete"), 5, &[4]),
         (set("Retain"), 0, &[]),
         (marked(set("Delete"), 2024), 0, &[]),
-        // recoup's StatefulSet has adopted older claims.
+        // The StatefulSet that recoup created adopted older PVCs.
         (marked(set("Delete"), 2026), 1, &[1]),
     ] {
         let objects =

@@ -1,4 +1,4 @@
-//! Carries out an [`ApiAction`], and reads objects for it.
+//! Executes an [`ApiAction`], and reads the objects that the action needs.
 
 use std::time::Duration;
 
@@ -27,12 +27,13 @@ use crate::{
     kubernetes::{client::api::REQUEST_TIMEOUT, load::removal},
 };
 
-/// Time limit of a request that changes something. An admission webhook has 10 s by default.
+/// The timeout of a write request. An admission webhook may take 10 s by default; see `TimeoutSeconds` in
+/// <https://github.com/kubernetes/api/blob/v0.35.0/admissionregistration/v1/types.go>.
 pub const WRITE_TIMEOUT: Duration = Duration::from_secs(15);
-/// The name of recoup in `managedFields`.
+/// recoup's field manager name in `managedFields`.
 pub const MANAGER: &str = "recoup";
-/// An object is gone within this time after its deletion: pods have a grace period of 30 s by default, and their
-/// namespace goes after them.
+/// How long recoup waits for a deleted object to disappear. A namespace disappears only after its pods, whose
+/// default grace period is 30 s (<https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/>).
 pub const GONE_LIMIT: Duration = Duration::from_secs(90);
 
 #[async_trait]
@@ -98,7 +99,9 @@ impl Objects for ObjectApi {
             ApiAction::RemoveCanaries => self.remove_canaries().await,
             ApiAction::Note(note) => self.note(note).await,
             ApiAction::ClearNote { id } => self.clear_note(id).await,
-            ApiAction::ReuseAddress { .. } => Err(refusal(400, "that needs access to the nodes")),
+            ApiAction::ReuseAddress { .. } => {
+                Err(refusal(400, "reusing a pod's IP address requires access to the nodes"))
+            }
         };
         changed.map(ApiReport::of_change)
     }
@@ -117,7 +120,7 @@ impl Objects for ObjectApi {
     }
 }
 
-/// None in place of a failure with the status 404.
+/// Turns a 404 Not Found error into `None`.
 pub fn unless_missing<T>(answer: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match answer {
         Err(failure) if failure.status == Some(404) => Ok(None),
@@ -134,7 +137,7 @@ pub fn is_deleted(object: &Value) -> bool {
     !object["metadata"]["deletionTimestamp"].is_null()
 }
 
-/// True if a step or a set-up has created the object.
+/// Whether a step or a setup created the object.
 pub fn is_marked(object: &Value) -> bool {
     object["metadata"]["labels"][MARK].is_string()
 }
@@ -145,7 +148,7 @@ pub fn created(object: &Value) -> Option<Timestamp> {
 }
 
 impl ObjectApi {
-    /// Any list without a `resourceVersion` has it.
+    /// Returns the cluster's current revision, which any list request without a `resourceVersion` reports.
     async fn revision(&self) -> Result<u64, Failure> {
         let api = Api::<Service>::namespaced(self.client(), "default");
         let first = ListParams::default().limit(1);
@@ -153,10 +156,10 @@ impl ObjectApi {
             self.within(REQUEST_TIMEOUT, api.list_metadata(&first)).await?.metadata.resource_version;
         revision
             .and_then(|text| text.parse().ok())
-            .ok_or_else(|| refusal(400, "the API's revisions are no numbers"))
+            .ok_or_else(|| refusal(400, "the API server returned a resourceVersion that is not a number"))
     }
 
-    /// Reads an object; none if it or its kind does not exist.
+    /// Reads an object. Returns `None` if the object or its kind does not exist.
     pub async fn read(&self, object: &ObjectRef) -> Result<Option<Value>, Failure> {
         let Some(api) = unless_missing(self.of(object, None, REQUEST_TIMEOUT).await)? else {
             return Ok(None);
@@ -164,7 +167,7 @@ impl ObjectApi {
         self.get(&api, object, Part::Whole).await
     }
 
-    /// All objects of a kind, in one namespace or in all.
+    /// Lists all objects of a kind in `namespace`, or in all namespaces.
     pub async fn list_kind(&self, kind: &str, namespace: Option<&str>) -> Result<Vec<Value>, Failure> {
         let resource = self.resource(kind, None, REQUEST_TIMEOUT).await?.api;
         let collection: Api<DynamicObject> = match namespace {
@@ -176,7 +179,7 @@ impl ObjectApi {
         Ok(listed.into_iter().map(|one| json!(DynamicObject { types: types.clone(), ..one })).collect())
     }
 
-    /// True if a step or a set-up has created the namespace.
+    /// Whether a step or a setup created the namespace.
     pub(super) async fn is_own_namespace(&self, name: &str) -> Result<bool, Failure> {
         Ok(self.read(&ObjectRef::global("Namespace", name)).await?.as_ref().is_some_and(is_marked))
     }
@@ -189,7 +192,7 @@ impl ObjectApi {
         Ok(())
     }
 
-    /// Reads an object of a collection; none if it does not exist.
+    /// Reads an object from a collection. Returns `None` if the object does not exist.
     pub(super) async fn get(
         &self,
         api: &Api<DynamicObject>,
@@ -203,10 +206,11 @@ impl ObjectApi {
         Ok(unless_missing(answer)?.map(|found| json!(found)))
     }
 
-    /// Reads an object once it is not being deleted; none if it does not exist then.
+    /// Reads an object, after waiting for any pending deletion to finish. Returns `None` if the object does
+    /// not exist.
     ///
     /// # Errors
-    /// With what keeps it, if it is still being deleted after [`GONE_LIMIT`].
+    /// If the object is still terminating after [`GONE_LIMIT`]. The error says what blocks the deletion.
     pub(super) async fn settled(
         &self,
         api: &Api<DynamicObject>,
@@ -218,15 +222,16 @@ impl ObjectApi {
                 Some(now) if is_deleted(&now) => now,
                 settled => return Ok(settled),
             };
-            self.report(format!("waiting until {object} is gone"));
+            self.report(format!("waiting for the deletion of {object}"));
             if !poll.again().await {
-                let failure = refusal(423, format!("{object} is deleted, but {}", what_keeps(&now)));
+                let failure = refusal(423, format!("{object} was deleted, but {}", what_keeps(&now)));
                 return Err(Failure { cause: Some(FailureCause::Terminating), ..failure });
             }
         }
     }
 
-    /// Looks for the object of a manifest; with `compare`, also for what applying the manifest would make of it.
+    /// Reads the object that `manifest` describes. With `compare`, also returns the result of a server-side
+    /// apply dry run if the object differs from the manifest.
     pub(super) async fn find(
         &self,
         manifest: &Value,
@@ -246,7 +251,7 @@ impl ObjectApi {
             self.check_claims(manifest, namespace).await?;
         }
         if compare && now.as_ref().is_some_and(|now| !contains(now, manifest)) {
-            // The server knows that `0.5` is `500m`.
+            // Only the server can normalize values, for example `0.5` to `500m`.
             let tried = PatchParams::apply(MANAGER).force().dry_run();
             let applied = Patch::Apply(manifest);
             after = Some(json!(self.within(WRITE_TIMEOUT, api.patch(&object.name, &tried, &applied)).await?));
@@ -268,7 +273,7 @@ pub(super) fn what_keeps(object: &Value) -> String {
     let raised = conditions.filter(|one| object["kind"] == "Namespace" && one["status"] == "True");
     let why: Vec<&str> = raised.filter_map(|one| one["message"].as_str()).collect();
     match why[..] {
-        [] => format!("its finalizers {} keep it", object["metadata"]["finalizers"]),
-        _ => format!("it stays: {}", why.join("; ")),
+        [] => format!("the finalizers {} block its removal", object["metadata"]["finalizers"]),
+        _ => format!("is still terminating: {}", why.join("; ")),
     }
 }

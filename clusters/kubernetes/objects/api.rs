@@ -1,4 +1,4 @@
-//! Objects of any kind, through kube's `Api<DynamicObject>`. No change is retried here.
+//! Access to objects of any kind through kube's `Api<DynamicObject>`. This module never retries a write.
 
 use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -32,10 +32,10 @@ use crate::kubernetes::client::{
 /// A client for objects of any kind, with a connection of its own.
 pub struct ObjectApi {
     server: Arc<dyn Requests>,
-    /// None before the first request, and after one without an answer.
+    /// `None` before the first request, and after a connection or server error.
     client: Mutex<Option<Client>>,
     resources: Mutex<Arc<Resources>>,
-    /// How Helm reaches the cluster, and the answer once it was needed.
+    /// The source of the kubeconfig for Helm. `kubeconfig` caches the result.
     pub(super) source: Option<Box<dyn KubeconfigSource>>,
     pub(super) kubeconfig: OnceCell<Kubeconfig>,
     /// See [`crate::ClusterRequest::field_manager`].
@@ -44,14 +44,14 @@ pub struct ObjectApi {
     pub(super) activity: Mutex<Option<String>>,
 }
 
-/// A failure with an HTTP status and a message of any length, for what recoup itself finds wrong.
+/// Creates a failure for a problem that recoup itself detects. The message is not truncated.
 pub fn refusal(status: u16, why: impl std::fmt::Display) -> Failure {
     Failure { class: FailureClass::Rejected, ..Failure::answered(status, why) }
 }
 
-/// True if the API has answered, and would answer the same again.
+/// Whether the API server rejected the request, and would also reject a retry.
 pub fn is_refusal(failure: &Failure) -> bool {
-    // A new API server knows no roles for a moment.
+    // An API server that has just started briefly knows no RBAC roles.
     failure.class == FailureClass::Rejected && !failure.is(FailureCause::UnknownRole)
 }
 
@@ -60,12 +60,12 @@ pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl ObjectApi {
-    /// Connects at the first request.
+    /// Creates a client that connects on its first request.
     pub fn new(server: &Server) -> ObjectApi {
         ObjectApi::of_server(Arc::clone(&server.requests))
     }
 
-    /// The same for the requests to a server.
+    /// Like [`ObjectApi::new`], but takes the transport directly.
     pub fn of_server(server: Arc<dyn Requests>) -> ObjectApi {
         ObjectApi {
             server,
@@ -78,17 +78,17 @@ impl ObjectApi {
         }
     }
 
-    /// Lets it run Helm against the same cluster.
+    /// Sets the kubeconfig with which Helm accesses the same cluster.
     pub fn with_kubeconfig(self, source: impl KubeconfigSource + 'static) -> ObjectApi {
         ObjectApi { source: Some(Box::new(source)), ..self }
     }
 
-    /// Gives its patches another name in `managedFields` than recoup's.
+    /// Overrides the field manager name that patches use in `managedFields`.
     pub fn patching_as(self, field_manager: Option<&'static str>) -> ObjectApi {
         ObjectApi { field_manager, ..self }
     }
 
-    /// Notes what it is doing or waiting for.
+    /// Records the current activity for progress messages.
     pub(super) fn report(&self, activity: String) {
         *lock(&self.activity) = Some(activity);
     }
@@ -98,7 +98,8 @@ impl ObjectApi {
         lock(&self.client).get_or_insert_with(|| client(self.server.with_own_connections())).clone()
     }
 
-    /// Waits for a request. If its server fails, later clients open a new connection, which may reach another one.
+    /// Awaits `request` with the timeout `limit`. After a connection or server error, the next client opens a
+    /// new connection, which may reach another API server.
     pub async fn within<T>(
         &self,
         limit: Duration,
@@ -112,7 +113,7 @@ impl ObjectApi {
         })
     }
 
-    /// The resources that the cluster has now.
+    /// Runs API discovery, and caches the result.
     pub(super) async fn discover(&self, limit: Duration) -> Result<Arc<Resources>, Failure> {
         let client = self.client();
         let core = self.within(limit, client.list_core_api_versions_aggregated()).await?;
@@ -122,21 +123,21 @@ impl ObjectApi {
         Ok(resources)
     }
 
-    /// An API server that has just started answers requests before it lists all its kinds. If it does not let recoup ask
-    /// whether it is that far, its list counts.
+    /// Fails if API discovery is still incomplete. An API server that has just started serves requests before
+    /// it lists all its kinds. If recoup may not query `/readyz`, discovery counts as complete.
     async fn require_whole_discovery(&self, limit: Duration) -> Result<(), Failure> {
         let mut request = hyper::Request::new(Vec::new());
         *request.uri_mut() = hyper::Uri::from_static("/readyz/poststarthook/apiservice-discovery-controller");
         match self.within(limit, self.client().request_text(request)).await {
             Err(failure) if failure.status >= Some(500) => Err(Failure::answered(
                 503,
-                "the API server is starting, and does not list its kinds yet".to_owned(),
+                "the API server is still starting, and its API discovery is incomplete".to_owned(),
             )),
             _ => Ok(()),
         }
     }
 
-    /// The resource of a kind, in this version or the preferred one.
+    /// Finds the resource for `kind` in `version`, or in the preferred version.
     ///
     /// # Errors
     /// A failure with the status 404 if the cluster has no such kind.
@@ -159,16 +160,20 @@ impl ObjectApi {
                 return Failure::answered(503, format!("the API of {kind} is unavailable"));
             }
             let version = version.map(|version| format!(" in version {version}")).unwrap_or_default();
-            let why =
-                format!("the cluster has no kind {kind}{version}; `kubectl api-resources` lists its kinds");
+            let why = format!(
+                "the cluster has no kind {kind}{version}; run `kubectl api-resources` to list the \
+                     available kinds"
+            );
             refusal(404, why)
         })
     }
 
-    /// The collection of an object. Its `resource_url` is the collection's path.
+    /// Returns the API for the collection that contains `object`. Its `resource_url` is the collection's
+    /// path.
     ///
     /// # Errors
-    /// As [`ObjectApi::resource`], and if the object has a namespace although its kind has none, or the reverse.
+    /// If [`ObjectApi::resource`] fails, if a cluster-scoped object has a namespace, or if a namespaced
+    /// object has no namespace.
     pub async fn of(
         &self,
         object: &ObjectRef,
@@ -177,18 +182,19 @@ impl ObjectApi {
     ) -> Result<Api<DynamicObject>, Failure> {
         let Resource { api, namespaced, .. } = self.resource(&object.kind, version, limit).await?;
         let wrong = |form: &str| {
-            let why = format!("{object}: write {form}{}/{}", object.kind, object.name);
+            let why = format!("{object}: {form}{}/{}", object.kind, object.name);
             Err(refusal(400, why))
         };
         match (&object.namespace, namespaced) {
             (Some(namespace), true) => Ok(Api::namespaced_with(self.client(), namespace, &api)),
             (None, false) => Ok(Api::all_with(self.client(), &api)),
-            (None, true) => wrong("it with its namespace, as NAMESPACE/"),
-            (Some(_), false) => wrong("it without a namespace, as "),
+            (None, true) => wrong("this kind is namespaced, so write NAMESPACE/"),
+            (Some(_), false) => wrong("this kind is cluster-scoped, so write "),
         }
     }
 
-    /// The label selector of these pods; that of their Deployment is read. It does not cover `holderOf`.
+    /// Builds the label selector for `of`, and reads the Deployment's selector if `of` refers to a
+    /// Deployment. Ignores `holderOf`.
     pub async fn label_selector(&self, of: &PodSelector, limit: Duration) -> Result<String, Failure> {
         let mut terms = of.terms();
         if let Some(name) = &of.deployment {
@@ -200,7 +206,7 @@ impl ObjectApi {
         Ok(terms.join(","))
     }
 
-    /// All pages of a list, each within the limit.
+    /// Lists objects page by page, with the timeout `limit` for each page.
     pub async fn list_all<T: Clone + std::fmt::Debug + serde::de::DeserializeOwned>(
         &self,
         collection: &Api<T>,
@@ -217,7 +223,7 @@ impl ObjectApi {
         .await
     }
 
-    /// The same, of which the server sends only the `metadata`.
+    /// Like [`ObjectApi::list_all`], but the server sends only the `metadata` of each object.
     pub async fn list_metadata<T: Clone + std::fmt::Debug + serde::de::DeserializeOwned>(
         &self,
         collection: &Api<T>,
@@ -256,7 +262,8 @@ impl ObjectApi {
             pods.retain(|pod| longest.is_some() && length(pod) == longest);
             if pods.len() > 1 {
                 let why = format!(
-                    "the holder {holder} may be any of {} pods on its node: add `labels` or `deployment`",
+                    "the Lease holder {holder} matches {} pods on the same node: add `labels` or \
+                     `deployment` to select one pod",
                     pods.len()
                 );
                 return Err(refusal(400, why));
@@ -266,7 +273,8 @@ impl ObjectApi {
     }
 }
 
-/// The names that a pod's programs may take for their own. In the host's network, the host name is the node's.
+/// The names that a process in the pod may use as its identity. With `hostNetwork`, the host name is the name
+/// of the node.
 fn host_names(pod: &Pod) -> impl Iterator<Item = &str> {
     let spec = if has_ended(pod) { None } else { pod.spec.as_ref() };
     let host = spec.and_then(|spec| {
@@ -275,7 +283,8 @@ fn host_names(pod: &Pod) -> impl Iterator<Item = &str> {
     pod.metadata.name.as_deref().into_iter().chain(host)
 }
 
-/// The length of a pod's name, if a holder's identity is that name, alone or followed by a separator.
+/// Returns the length of the name `pod` if the Lease identity `holder` is that name, alone or followed by a
+/// separator.
 fn holds(pod: &str, holder: &str) -> Option<usize> {
     let rest = holder.strip_prefix(pod)?;
     (!rest.starts_with(|c: char| c.is_ascii_alphanumeric())).then_some(pod.len())

@@ -1,4 +1,4 @@
-//! Empties the namespace of the canaries, which is faster than its deletion.
+//! Empties the namespace of the canaries, which is faster than deleting the namespace.
 
 use std::time::Duration;
 
@@ -32,7 +32,7 @@ fn belongs_to_canary(object: &Value) -> bool {
 
 impl ObjectApi {
     /// Deletes objects until the namespace is empty, because a controller may replace a pod before it sees the deletion of
-    /// the owner. Returns whether there were any.
+    /// the owner. Returns whether the namespace contained any objects.
     pub(super) async fn remove_canaries(&self) -> Result<bool, Failure> {
         let namespace = self.read(&ObjectRef::global("Namespace", NAMESPACES[0])).await?.unwrap_or_default();
         if namespace["metadata"]["labels"][MANAGED_BY.0] != MANAGED_BY.1 {
@@ -59,7 +59,7 @@ impl ObjectApi {
             let pods = PodSelector { namespace: NAMESPACES[0].to_owned(), ..PodSelector::default() };
             self.delete_pods(&self.list_pods(Some(&pods)).await?, None, false).await?;
             if !poll.again().await {
-                let failure = refusal(423, format!("{name} is deleted, but {}", what_keeps(manifest)));
+                let failure = refusal(423, format!("{name} was deleted, but {}", what_keeps(manifest)));
                 return Err(Failure { cause: Some(FailureCause::Terminating), ..failure });
             }
         }

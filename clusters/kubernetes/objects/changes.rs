@@ -1,4 +1,4 @@
-//! Creates, patches and deletes objects, and undoes each.
+//! Creates, patches and deletes objects, and undoes these changes.
 
 use std::time::Duration;
 
@@ -27,15 +27,16 @@ use crate::{
     },
 };
 
-/// How often an undo reads an object again that somebody else has just changed.
+/// The maximum number of retries after a conflict with another client's write.
 const CONFLICTS: u32 = 10;
-/// A new CustomResourceDefinition is served, and a new namespace known to every API server, within this time.
+/// How long recoup waits until a new CRD is served, or until every API server knows a new namespace.
 const KNOWN_LIMIT: Duration = Duration::from_secs(30);
 
 impl ObjectApi {
     async fn post(&self, object: &ObjectRef, manifest: &Value) -> Result<(), Failure> {
         let api = self.of(object, version(manifest), REQUEST_TIMEOUT).await?;
-        // Without `Strict`, the API server drops a misspelt field.
+        // Without `Strict`, the API server drops a misspelt field; see `FieldValidation` in
+        // <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/apis/meta/v1/types.go>.
         let path = format!("{}?fieldManager={MANAGER}&fieldValidation=Strict", api.resource_url());
         let mut request = Request::new(api.resource_url())
             .create(&PostParams::default(), manifest.to_string().into_bytes())
@@ -54,7 +55,7 @@ impl ObjectApi {
         loop {
             let Err(failure) = self.post(object, manifest).await else { return Ok(true) };
             let limit = match failure.status {
-                // An earlier request, whose answer was lost, may have created it.
+                // An earlier request whose response was lost may have created the object.
                 Some(409) => {
                     let api = self.of(object, version(manifest), REQUEST_TIMEOUT).await?;
                     let mark = |object: &Value| object["metadata"]["labels"][MARK].clone();
@@ -69,7 +70,7 @@ impl ObjectApi {
                                 .map(|_| true);
                         }
                         (Some(_), _) => return Err(failure),
-                        // The conflict is about a quota's status.
+                        // The object does not exist, so the conflict is about the status of a ResourceQuota.
                         (None, _) => KNOWN_LIMIT,
                     }
                 }
@@ -84,7 +85,7 @@ impl ObjectApi {
         }
     }
 
-    /// Patches an object, and returns it as it is then.
+    /// Patches an object, and returns the patched object.
     pub(super) async fn patch(
         &self,
         object: &ObjectRef,
@@ -117,14 +118,14 @@ impl ObjectApi {
             PatchKind::Merge => send(MERGE).await,
             PatchKind::Json => send("application/json-patch+json").await,
             PatchKind::Strategic => match send("application/strategic-merge-patch+json").await {
-                // Custom resources know no strategies.
+                // Custom resources do not support strategic merge patches.
                 Err(failure) if failure.status == Some(415) => send(MERGE).await,
                 answer => answer,
             },
         }
     }
 
-    /// The object before and after a patch that is not carried out.
+    /// Sends a patch as a dry run, and returns the object before and after the patch.
     pub(super) async fn try_patch(
         &self,
         object: &ObjectRef,
@@ -137,17 +138,21 @@ impl ObjectApi {
         for _ in 0..CONFLICTS {
             let Some(now) = self.get(&api, object, part).await? else { return Ok(Found::default()) };
             let after = self.patch(object, part, patch, kind, true).await?;
-            // Otherwise the difference may contain somebody else's change, which the undo would take back.
+            // If the versions differ, the difference may include another client's change, which the undo
+            // would revert.
             let is_same = now["metadata"]["resourceVersion"] == after["metadata"]["resourceVersion"];
             found = Found { now: Some(now), after: Some(after), ..found };
             if is_same {
                 return Ok(found);
             }
         }
-        Err(refusal(409, "it changes too often to tell the patch from other changes"))
+        Err(refusal(
+            409,
+            "other clients update the object too often for recoup to determine how to undo the patch",
+        ))
     }
 
-    /// Takes a change back; false if the object is gone or has none of it.
+    /// Reverts `change`. Returns false if the object is gone or does not contain the change.
     pub async fn restore(
         &self,
         object: &ObjectRef,
@@ -172,7 +177,7 @@ impl ObjectApi {
         }
     }
 
-    /// Deletes the object if it has that `uid`; false if there is none such.
+    /// Deletes the object with `uid` as a precondition. Returns false if no such object exists.
     pub(super) async fn delete(
         &self,
         object: &ObjectRef,
@@ -216,16 +221,18 @@ impl ObjectApi {
             (Some(namespace), Some(since)) => self.delete_claims(now, namespace, since).await,
             _ => Ok(Vec::new()),
         };
-        // First, because nothing tells whose they are if this process dies after the deletion.
+        // Delete the PVCs first. If this process died after deleting the StatefulSet, nothing would identify
+        // its PVCs.
         let has_claims = !delete_claims().await?.is_empty();
         let uid = now["metadata"]["uid"].as_str().unwrap_or_default();
-        // The garbage collector learns of a new kind only after half a minute, and other kinds have no pods.
+        // Use foreground deletion only for kinds that own pods. It would be slow for a new CRD, which the
+        // garbage collector discovers only after 30 s.
         let has_pods = ["apps/v1", "batch/v1"].iter().any(|group| now["apiVersion"] == *group);
         let changed = !is_deleted(now) && self.delete(object, uid, with_dependents && has_pods).await?;
         if !self.is_claimed_by_own(now).await? {
             self.await_gone(std::slice::from_ref(object)).await?;
         }
-        // The controller may have replaced the claim of a pending pod.
+        // The controller may have replaced the PVC of a pending pod.
         let claims = if has_claims { delete_claims().await? } else { Vec::new() };
         if with_dependents {
             self.await_gone(&claims).await?;
@@ -248,13 +255,13 @@ impl ObjectApi {
                 done => return done,
             };
             match failure.status {
-                // The next read shows whether somebody else was quicker.
+                // The next read shows whether another client created the object first.
                 Some(409) if conflicts < CONFLICTS => conflicts += 1,
-                // It was recoup's own, and its namespace or CRD is removed already.
+                // recoup created the object, and its namespace or CRD is already deleted.
                 Some(404) if is_marked(manifest) => return Ok(false),
                 Some(404) => {
-                    failure.message +=
-                        "; the object stays saved, and can be healed once its namespace and kind exist";
+                    failure.message += "; recoup keeps its saved copy of the object, and can restore it once the \
+                         namespace and the kind exist";
                     return Err(failure);
                 }
                 _ => return Err(failure),

@@ -1,4 +1,6 @@
-//! The claims that a StatefulSet creates from its templates. Kubernetes leaves them when the StatefulSet goes.
+//! Cleans up the PVCs that a StatefulSet creates from its `volumeClaimTemplates`. By default, Kubernetes
+//! retains them when the StatefulSet is deleted; see `StatefulSetPersistentVolumeClaimRetentionPolicy` in
+//! <https://github.com/kubernetes/api/blob/v0.35.0/apps/v1/types.go>.
 
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::PersistentVolumeClaim;
@@ -15,7 +17,8 @@ use crate::kubernetes::client::api::REQUEST_TIMEOUT;
 const CLAIM: &str = "PersistentVolumeClaim";
 
 impl ObjectApi {
-    /// The claims that have the names which a StatefulSet gives its own; none for another kind.
+    /// Lists the PVCs whose names match a template of `set`. The result is empty if `set` is not a
+    /// StatefulSet.
     async fn claims_of(&self, set: &Value, namespace: &str) -> Result<Vec<(ObjectRef, Value)>, Failure> {
         let templates = set["spec"]["volumeClaimTemplates"].as_array();
         let Some(templates) = templates.filter(|all| set["kind"] == "StatefulSet" && !all.is_empty()) else {
@@ -26,7 +29,8 @@ impl ObjectApi {
         let claims = match self.list_all(&api, ListParams::default(), REQUEST_TIMEOUT).await {
             Err(failure) if failure.status == Some(403) => {
                 tracing::error!(
-                    "the claims of the StatefulSet {namespace}/{name} are left alone: {}",
+                    "recoup cannot list the PVCs of the StatefulSet {namespace}/{name}, so it will not \
+                     delete them: {}",
                     failure.message
                 );
                 Vec::new()
@@ -43,7 +47,7 @@ impl ObjectApi {
         Ok(named.collect())
     }
 
-    /// Refuses a new StatefulSet that would take over somebody's claim, and have it deleted.
+    /// Rejects a new StatefulSet that would adopt an existing PVC and later delete it.
     pub(super) async fn check_claims(&self, set: &Value, namespace: &str) -> Result<(), Failure> {
         let policy = &set["spec"]["persistentVolumeClaimRetentionPolicy"];
         if policy["whenDeleted"] != "Delete" && policy["whenScaled"] != "Delete" {
@@ -54,13 +58,14 @@ impl ObjectApi {
         Err(refusal(
             409,
             format!(
-                "{claim} exists, and the StatefulSet would take it over and delete it: set its \
-             `persistentVolumeClaimRetentionPolicy` to Retain, or give it another name"
+                "{claim} exists, and the StatefulSet would adopt and later delete it: set \
+             `persistentVolumeClaimRetentionPolicy` to Retain, or rename the StatefulSet"
             ),
         ))
     }
 
-    /// Deletes the claims that a StatefulSet has created since that time, and returns them. They go after their pods.
+    /// Deletes the PVCs that a StatefulSet created after `since`, and returns them. A PVC disappears only
+    /// after its pod.
     pub(super) async fn delete_claims(
         &self,
         set: &Value,
@@ -70,7 +75,7 @@ impl ObjectApi {
         let is_new = |object: &Value| created(object).is_some_and(|at| at >= since);
         let mut deleted = Vec::new();
         for (claim, now) in self.claims_of(set, namespace).await? {
-            // The controller gives its claims the labels of the selector.
+            // The StatefulSet controller copies the labels of the selector to its PVCs.
             let mut labels = set["spec"]["selector"]["matchLabels"].as_object().into_iter().flatten();
             if !is_new(&now)
                 || is_marked(&now)
@@ -80,7 +85,8 @@ impl ObjectApi {
             }
             let uid = text(&now["metadata"]["uid"]);
             let volume = text(&now["spec"]["volumeName"]);
-            // A provisioner names a volume after its claim. Another one may have somebody's data, and go with the claim.
+            // A dynamically provisioned volume is named after the UID of its PVC. Any other volume may hold
+            // existing data, which deleting the PVC could destroy.
             let is_foreign = !volume.is_empty()
                 && !volume.ends_with(uid)
                 && match self.read(&ObjectRef::global("PersistentVolume", volume)).await {
@@ -88,7 +94,10 @@ impl ObjectApi {
                     found => found?.is_some_and(|found| !is_marked(&found) && !is_new(&found)),
                 };
             if is_foreign {
-                tracing::error!("{claim} stays, because recoup did not create its volume {volume}");
+                tracing::error!(
+                    "recoup did not delete {claim}, because it is bound to the PersistentVolume {volume}, \
+                     which recoup did not create"
+                );
             } else {
                 self.delete(&claim, uid, false).await?;
                 deleted.push(claim);
@@ -97,7 +106,8 @@ impl ObjectApi {
         Ok(deleted)
     }
 
-    /// True for a volume that goes only after a later undo: that of its claim, or of the claim's namespace.
+    /// Whether `volume` is bound to a PVC that recoup created, or whose namespace recoup created. Such a
+    /// volume disappears only after a later undo deletes the PVC or the namespace.
     pub(super) async fn is_claimed_by_own(&self, volume: &Value) -> Result<bool, Failure> {
         let claim = &volume["spec"]["claimRef"];
         let Some(namespace) = claim["namespace"].as_str().filter(|_| volume["kind"] == "PersistentVolume")

@@ -1,4 +1,4 @@
-//! Finds the resource that a kind's name means, as kubectl does.
+//! Resolves a name such as `deploy` or `Deployment.apps` to an API resource, as kubectl does.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +12,9 @@ use kube::{
 pub struct Resource {
     pub api: ApiResource,
     pub namespaced: bool,
-    /// It has the subresource `status`.
+    /// Whether the resource has the `status` subresource.
     pub has_status: bool,
-    /// Its kind, plural, singular and short names, in lower case.
+    /// The resource's kind, plural, singular and short names, in lower case.
     names: Vec<String>,
 }
 
@@ -22,12 +22,13 @@ pub struct Resource {
 #[derive(Debug, Default)]
 pub struct Resources {
     all: Vec<Resource>,
-    /// The groups whose server did not answer the API server, so that their resources may be missing.
+    /// The API groups whose discovery document the API server could not fetch, so that their resources may be
+    /// missing. See `Freshness` in <https://github.com/kubernetes/api/blob/v0.35.0/apidiscovery/v2/types.go>.
     stale: Vec<String>,
 }
 
 impl Resources {
-    /// Reads the answers of `/api` and `/apis`, in this order.
+    /// Indexes the aggregated discovery responses of `/api` and `/apis`, in this order.
     pub fn new(lists: [APIGroupDiscoveryList; 2]) -> Resources {
         let mut found = Resources::default();
         for group in lists.into_iter().flat_map(|list| list.items) {
@@ -43,7 +44,8 @@ impl Resources {
         found
     }
 
-    /// The resource `NAME` or `NAME.GROUP`, in this version or in the preferred one. `NAME.` is of the core group.
+    /// Finds the resource `NAME` or `NAME.GROUP` in `version`, or in the preferred version. `NAME.` selects
+    /// the core group.
     pub fn find(&self, kind: &str, version: Option<&str>) -> Option<&Resource> {
         let kind = kind.to_lowercase();
         let (name, group) = kind.split_once('.').map_or((&*kind, None), |(name, group)| (name, Some(group)));
@@ -54,7 +56,7 @@ impl Resources {
         })
     }
 
-    /// All versions and kinds, as a chart's `.Capabilities.APIVersions` has them.
+    /// All API versions and kinds, in the format of Helm's `.Capabilities.APIVersions`.
     pub fn api_versions(&self) -> BTreeSet<String> {
         let both = |Resource { api, .. }: &Resource| {
             [api.api_version.clone(), format!("{}/{}", api.api_version, api.kind)]
@@ -62,7 +64,7 @@ impl Resources {
         self.all.iter().flat_map(both).collect()
     }
 
-    /// True if the kind names a group of which it is not known what resources it has.
+    /// Whether `kind` belongs to an API group whose discovery document is stale.
     pub fn is_stale(&self, kind: &str) -> bool {
         kind.split_once('.').is_some_and(|(_, group)| self.stale.iter().any(|stale| stale == group))
     }

@@ -1,4 +1,4 @@
-//! Objects in the API: their states, waits for them, why they do not become ready, and their removal.
+//! Kubernetes objects: reading and changing them, waiting for readiness, diagnosing failures, and cleanup.
 
 pub(super) mod actions;
 pub mod api;

@@ -1,5 +1,5 @@
-//! The namespaces that recoup creates. A namespace with recoup's label is used and later removed; one with the same
-//! name but without the label belongs to somebody else and is refused.
+//! The namespaces that recoup creates. recoup uses and later deletes a namespace only if it has recoup's
+//! label. A namespace with the same name but without the label belongs to somebody else, and causes an error.
 
 use hyper::Method;
 use k8s_openapi::api::core::v1::{Namespace, Pod};
@@ -24,7 +24,8 @@ use crate::{
     },
 };
 
-/// The label of a namespace that has the roles of a watch, which must outlast every run.
+/// The label of a namespace that contains the RBAC roles of `recoup watch`, and therefore must not be deleted
+/// after a run.
 pub const KEEP: &str = "recoup.dev/keep";
 
 pub fn manifest(name: &str) -> Manifest {
@@ -39,10 +40,10 @@ pub fn manifest(name: &str) -> Manifest {
 enum Found {
     Nothing,
     Recoups,
-    /// recoup's, with the label [`KEEP`].
+    /// recoup created the namespace, and it has the label [`KEEP`].
     Kept,
     SomebodyElses,
-    /// With what keeps it.
+    /// The namespace is terminating. The text says what blocks the deletion.
     Terminating(String),
 }
 
@@ -63,12 +64,13 @@ async fn find(lb: &Server, name: &str) -> Result<Found, Failure> {
     }
 }
 
-/// Says what keeps a terminating namespace, and helps one of recoup's past a broken cluster.
+/// Returns what blocks the deletion of a terminating namespace. If recoup created the namespace, also tries
+/// to unblock the deletion.
 async fn help_to_go(lb: &Server, namespace: Namespace) -> Result<String, Failure> {
     let conditions = namespace.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let raised: Vec<_> = conditions.filter(|condition| condition.status == "True").collect();
     let why: Vec<&str> = raised.iter().filter_map(|condition| condition.message.as_deref()).collect();
-    let why = if why.is_empty() { "it is still being removed".to_owned() } else { why.join("; ") };
+    let why = if why.is_empty() { "the deletion is still in progress".to_owned() } else { why.join("; ") };
     match raised[..] {
         _ if label(&namespace.metadata, MANAGED_BY.0) != Some(MANAGED_BY.1) => {}
         [] => {}
@@ -78,19 +80,22 @@ async fn help_to_go(lb: &Server, namespace: Namespace) -> Result<String, Failure
     Ok(why)
 }
 
-/// Removes the pods in which nothing runs. A kubelet keeps them for as long as it cannot take down their network.
+/// Force-deletes the terminating pods without running containers. The kubelet keeps such a pod while it
+/// cannot tear down the pod's network.
 async fn remove_idle_pods(lb: &Server, namespace: &str) {
     let path = pods_in(namespace);
     for pod in lb.list::<Pod>(&path, REQUEST_TIMEOUT).await.unwrap_or_default() {
         if deleting(&pod.metadata) && idle(&pod) {
-            // The namespace's conditions say so if it stays.
+            // If the pod remains, the namespace's conditions report it.
             lb.delete_pod(&path, name(&pod.metadata), 0, REQUEST_TIMEOUT).await.ok();
         }
     }
 }
 
-/// If an aggregated API is down, the namespace controller empties a namespace and then keeps it, in case it has objects
-/// of that API. One of recoup's has none, so the controller's finalizer is removed.
+/// Removes the namespace controller's finalizer.
+///
+/// While an aggregated API is down, the controller empties a namespace but does not finalize it, because
+/// objects of that API might remain. recoup's namespaces never contain such objects.
 async fn finalize(lb: &Server, mut namespace: Namespace, why: &str) -> Result<(), Failure> {
     let name = name(&namespace.metadata).to_owned();
     let finalizers = namespace.spec.iter_mut().filter_map(|spec| spec.finalizers.as_mut());
@@ -99,11 +104,15 @@ async fn finalize(lb: &Server, mut namespace: Namespace, why: &str) -> Result<()
         Call { method: Method::PUT, ..Call::post(format!("{}/finalize", path(&name)), &json!(namespace)) };
     match lb.call(Conn::Reused, call, REQUEST_TIMEOUT).await {
         Ok(_) => tracing::warn!(
-            "recoup has finalized its empty namespace {name}, which Kubernetes would keep: {why}"
+            "recoup removed the finalizer of its empty namespace {name}, which was stuck in Terminating: \
+             {why}"
         ),
         Err(failure) if failure.status == Some(403) => {
             return Err(Failure {
-                message: format!("{}; without that, it stays: {why}", failure.message),
+                message: format!(
+                    "{}; without this permission, the namespace stays in Terminating: {why}",
+                    failure.message
+                ),
                 ..failure
             });
         }
@@ -112,16 +121,17 @@ async fn finalize(lb: &Server, mut namespace: Namespace, why: &str) -> Result<()
     Ok(())
 }
 
-/// Waits until the namespace either does not exist or is a usable one of recoup's. True if it exists.
+/// Waits until the namespace either does not exist, or belongs to recoup and is not terminating. Returns
+/// whether the namespace exists.
 ///
 /// # Errors
-/// If somebody else has created it, the API server keeps refusing to show it, or the deadline passes.
+/// If recoup did not create the namespace, the API server keeps rejecting the read, or the deadline passes.
 pub async fn claim(lb: &Server, name: &str, deadline: Instant) -> Result<bool, ClusterError> {
     let mut waiting = Waiting::every(lb.period, format!("the namespace {name} to be available"), deadline);
     let found = loop {
         match find(lb, name).await {
             Ok(Found::Terminating(why)) => {
-                waiting.pause(format!("an earlier one is terminating: {why}")).await?
+                waiting.pause(format!("an earlier namespace with this name is terminating: {why}")).await?
             }
             Ok(found) => break found,
             Err(failure) => waiting.pause_after(failure, &format!("read the namespace {name}")).await?,
@@ -133,21 +143,21 @@ pub async fn claim(lb: &Server, name: &str, deadline: Instant) -> Result<bool, C
     let (label, value) = MANAGED_BY;
     Err(ClusterError::Missing {
         missing: format!(
-            "the cluster has a namespace {name:?} that recoup did not create (it has no label {label}={value})"
+            "the cluster has a namespace {name:?} that recoup did not create (it has no label \
+             {label}={value})"
         ),
-        remedy:
-            "recoup needs that name for itself and leaves the namespace as it is: use a cluster without one"
-                .to_owned(),
+        remedy: "recoup needs this name and will not modify the namespace, so use a cluster without it"
+            .to_owned(),
     })
 }
 
-/// Removes what makes pods in recoup's namespace, and the agents' key.
+/// Deletes the DaemonSets and Deployments in recoup's namespace, and the Secret with the agents' key.
 async fn remove_pods_owners(lb: &Server) -> Result<(), Failure> {
     let daemons = [AGENT, PROBER, INGRESS].map(|name| apps("daemonsets", name));
     let deployments = [WORKLOAD, CONVERGE].map(|name| apps("deployments", name));
     for path in daemons.into_iter().chain(deployments).chain([agent_key_path()]) {
         match lb.delete(path, REQUEST_TIMEOUT).await {
-            // Who may not delete it could not create it either.
+            // A user who may not delete the object could not have created it either.
             Err(failure) if failure.status != Some(403) => return Err(failure),
             _ => {}
         }
@@ -155,8 +165,11 @@ async fn remove_pods_owners(lb: &Server) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Removes a namespace of recoup's with everything in it, and waits until it is gone. False if there was none; somebody
-/// else's stays as it is, and one with the label [`KEEP`] loses only its pods.
+/// Deletes one of recoup's namespaces, and waits until it is gone. Returns false if recoup had no such
+/// namespace.
+///
+/// A namespace that recoup did not create is not modified. In a namespace with the label [`KEEP`], only the
+/// pods are removed.
 pub async fn remove(lb: &Server, name: &str, deadline: Instant) -> Result<bool, ClusterError> {
     let mut waiting = Waiting::every(lb.period, format!("the namespace {name} to be removed"), deadline);
     let mut found_one = false;
@@ -167,10 +180,10 @@ pub async fn remove(lb: &Server, name: &str, deadline: Instant) -> Result<bool, 
                 Ok(()) => return Ok(true),
                 Err(failure) => Err(failure),
             },
-            // Another run has created it again.
+            // Another run has recreated the namespace.
             Ok(Found::Recoups) if found_one => return Ok(true),
             Ok(Found::Recoups) => {
-                lb.delete(path(name), REQUEST_TIMEOUT).await.map(|()| "it was deleted".to_owned())
+                lb.delete(path(name), REQUEST_TIMEOUT).await.map(|()| "the deletion was requested".to_owned())
             }
             Ok(Found::Terminating(why)) => Ok(why),
             Err(failure) => Err(failure),
@@ -264,7 +277,10 @@ mod tests {
         assert!(!remove(&server(&mock.uri()), "recoup", soon()).await.unwrap());
         let mock = shows(vec![terminating()]).await;
         let limit = Instant::now() + Duration::from_millis(300);
-        assert!(remove(&server(&mock.uri()), "recoup", limit).await.is_err(), "it never goes");
+        assert!(
+            remove(&server(&mock.uri()), "recoup", limit).await.is_err(),
+            "the namespace never disappears"
+        );
     }
 
     #[tokio::test]

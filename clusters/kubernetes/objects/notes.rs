@@ -1,5 +1,5 @@
-//! The notes of pending undos in the API: one Secret each in recoup's namespace, because an undo may contain a deleted
-//! Secret. With them, `recoup heal` needs no undo log.
+//! Stores pending undo actions in the cluster, so that `recoup heal` works without the undo log. Each such
+//! *note* is a Secret in recoup's namespace, because an undo action may contain a deleted Secret.
 
 use k8s_openapi::{
     ByteString,
@@ -26,7 +26,7 @@ use crate::{
     },
 };
 
-/// The label of notes.
+/// The label of the Secrets that hold notes.
 const LABEL: &str = "recoup.dev/undo";
 const PREFIX: &str = "undo-";
 const KEY: &str = "note.json";
@@ -40,7 +40,8 @@ impl ObjectApi {
         Api::namespaced(self.client(), NAMESPACE)
     }
 
-    /// Creates recoup's namespace unless it exists. Somebody else's of that name gets no notes.
+    /// Creates recoup's namespace if it does not exist. Fails if somebody else created a namespace with that
+    /// name.
     async fn claim_namespace(&self) -> Result<(), Failure> {
         let all = Api::<Namespace>::all(self.client());
         let poll = Poll::new(PERIOD, GONE_LIMIT);
@@ -85,13 +86,13 @@ impl ObjectApi {
         let deleted =
             self.within(WRITE_TIMEOUT, self.secrets().delete(&name(id), &DeleteParams::default())).await;
         match unless_missing(deleted) {
-            // Who may not delete it could not create it either.
+            // A user who may not delete the Secret could not have created it either.
             Err(failure) if failure.status == Some(403) => Ok(false),
             answer => answer.map(|found| found.is_some()),
         }
     }
 
-    /// All notes by their ids. None are taken from a namespace that recoup did not create.
+    /// Lists all notes with their IDs. Notes in a namespace that recoup did not create are rejected.
     pub(super) async fn notes(&self) -> Result<Vec<(String, Option<ApiNote>)>, Failure> {
         let listed =
             self.list_all(&self.secrets(), ListParams::default().labels(LABEL), REQUEST_TIMEOUT).await;

@@ -1,4 +1,4 @@
-//! Removes what recoup put into a cluster that it did not create: its namespaces, its keys in etcd, its image.
+//! Removes recoup's namespaces, etcd keys and image from a cluster that recoup did not create.
 
 use std::{sync::PoisonError, time::Duration};
 
@@ -13,19 +13,23 @@ use crate::{
     },
 };
 
-/// A file on the first node of a cluster that recoup did not create, for as long as it contains objects of recoup's. It
-/// tells `recoup heal` that a killed run left some, so that no other cluster's API is asked.
+/// A marker file on the first node of a cluster that recoup did not create. The file exists while the cluster
+/// contains recoup's objects. `recoup heal` uses it to find the leftovers of a killed run without contacting
+/// the API of unrelated clusters.
 pub const OBJECTS: &str = "/kind/recoup-objects";
-/// A namespace with a dozen pods goes within 20 s; in a new cluster on a busy machine it took a minute.
+/// The timeout of the cleanup. Deleting a namespace with a dozen pods takes about 20 s, or a minute in a new
+/// cluster on a busy host.
 const LIMIT: Duration = Duration::from_secs(120);
 
 impl KubernetesCluster {
-    /// Notes on a cluster that recoup did not create that it is about to contain objects of recoup's.
+    /// Creates the marker file [`OBJECTS`] if recoup did not create the cluster. Call this before creating
+    /// objects.
     pub async fn note_objects(&self) {
         let Some((hosts, node)) = self.first_host().filter(|_| !self.own) else { return };
         if let Err(error) = hosts.shell(node, &format!(": > {OBJECTS}")).await {
-            // Without the note a killed run's objects stay until the next run on the cluster ends.
-            tracing::warn!(%error, "recoup's objects in the cluster could not be recorded");
+            // Without the marker, the objects of a killed run remain until the next run on the cluster
+            // finishes.
+            tracing::warn!(%error, "could not create the marker file for recoup's objects on the node");
         }
     }
 
@@ -38,40 +42,45 @@ impl KubernetesCluster {
     pub async fn delete_own_objects(&self) -> Vec<String> {
         let api = ObjectApi::new(&self.api.lb);
         let deadline = Instant::now() + LIMIT;
-        let notes = match wait_for_answer("the list of notes", deadline, || api.notes()).await {
+        let notes = match wait_for_answer("the list of pending undo actions", deadline, || api.notes()).await
+        {
             Ok(notes) => notes,
             Err(error) => {
-                return vec![format!("the namespace {NAMESPACE} stays, because it may note undos: {error}")];
+                return vec![format!(
+                    "the namespace {NAMESPACE} was not deleted, because it may contain pending undo \
+                     actions: {error}"
+                )];
             }
         };
         if !notes.is_empty() {
             let count = notes.len();
             let heal = recoup_model::remedy::Remedy::Heal(None);
             return vec![format!(
-                "the namespace {NAMESPACE} stays, because it notes {count} undos: see `{heal}`"
+                "the namespace {NAMESPACE} was not deleted, because it contains pending undo actions \
+                 ({count}): run `{heal}`"
             )];
         }
         *self.placed.write().unwrap_or_else(PoisonError::into_inner) = None;
         let namespaces = join_all([NAMESPACE, LOAD_NAMESPACE].map(|name| async move {
             let removed = namespace::remove(&self.api.lb, name, deadline).await;
-            removed.err().map(|error| format!("the namespace {name} is still there: {error}"))
+            removed.err().map(|error| format!("the namespace {name} could not be deleted: {error}"))
         }));
         let (namespaces, keys) = tokio::join!(namespaces, self.remove_keys());
         let mut left: Vec<String> = namespaces.into_iter().flatten().chain(keys.err()).collect();
-        // Then no pod of a removed namespace uses it any more.
+        // Remove the image only after the namespaces, when no pod uses it.
         if left.is_empty() && timeout_at(deadline, self.remove_image()).await.is_err() {
-            left.push("the workload's image may still be on the nodes".to_owned());
+            left.push("the image of the canary pods may still be on the nodes".to_owned());
         }
         if left.is_empty()
             && let Some((hosts, node)) = self.first_host()
             && let Err(error) = hosts.shell(node, &format!("rm -f {OBJECTS}")).await
         {
-            tracing::warn!(%error, "the note about recoup's objects could not be removed");
+            tracing::warn!(%error, "could not remove the marker file for recoup's objects from the node");
         }
         left
     }
 
-    /// Removes recoup's keys through the first member that answers.
+    /// Deletes recoup's etcd keys through the first member that responds.
     pub async fn remove_keys(&self) -> Result<(), String> {
         let mut last = Ok(());
         for member in &self.members {
@@ -83,7 +92,7 @@ impl KubernetesCluster {
         last.map_err(|failure| format!("keys of recoup are still in etcd: {failure}"))
     }
 
-    /// Removes the workload's image from the nodes, if this process has loaded it.
+    /// Removes the image of the canary pods from the nodes, if this process loaded it.
     async fn remove_image(&self) {
         let mut loaded = self.loaded.lock().await;
         if let Some(hosts) = self.hosts.as_ref().filter(|_| *loaded) {
@@ -122,7 +131,7 @@ mod tests {
 
     const DENIED: &str = "forbidden: not here";
 
-    /// An API server whose admission refuses one object, and that has namespaces of recoup's only.
+    /// Starts a mock API server that denies the object at the given path, and has only recoup's namespaces.
     async fn api(refused: String) -> (MockServer, Arc<AtomicBool>) {
         let mock = MockServer::start().await;
         let there = Arc::new(AtomicBool::new(false));
@@ -166,12 +175,16 @@ mod tests {
             let cluster = cluster(&api.uri(), own);
             let error = cluster.fixture(&WorkloadSpec::default()).await.unwrap_err().to_string();
             assert!(error.contains(DENIED), "{error}");
-            assert!(there.load(Ordering::Relaxed), "the cluster's lock is in it");
+            assert!(there.load(Ordering::Relaxed), "the namespace contains the cluster's lock");
             let requests = api.received_requests().await.unwrap();
             let deleted = requests.iter().filter(|request| request.method == "DELETE");
             assert_eq!(deleted.filter(|request| request.url.path() == refused).count(), usize::from(!own));
             assert_eq!(cluster.remove_own_objects().await, Vec::<String>::new());
-            assert_eq!(there.load(Ordering::Relaxed), own, "it stays on recoup's own clusters alone");
+            assert_eq!(
+                there.load(Ordering::Relaxed),
+                own,
+                "the namespace remains only on clusters that recoup created"
+            );
         }
     }
 
@@ -182,7 +195,10 @@ mod tests {
         let secrets = wiremock::matchers::path(format!("/api/v1/namespaces/{NAMESPACE}/secrets"));
         Mock::given(secrets).respond_with(ResponseTemplate::new(400)).with_priority(1).mount(&api).await;
         let left = cluster(&api.uri(), false).remove_own_objects().await;
-        assert!(there.load(Ordering::Relaxed) && left[0].contains("may note undos"), "{left:?}");
+        assert!(
+            there.load(Ordering::Relaxed) && left[0].contains("may contain pending undo actions"),
+            "{left:?}"
+        );
     }
 
     #[tokio::test]

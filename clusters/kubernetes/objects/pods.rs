@@ -30,16 +30,16 @@ use crate::kubernetes::{
     workload::manifests::{NAMESPACE, WORKLOAD},
 };
 
-/// The engine repeats a deletion at this interval.
+/// The timeout of a deletion, after which the engine retries.
 const DELETE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The namespace and the name of the pod that this process runs in, if it does.
+/// The namespace and name of the pod in which this process runs, or `None` outside a pod.
 static OWN_POD: LazyLock<Option<(String, String)>> = LazyLock::new(|| {
     let namespace = fs::read_to_string("/var/run/secrets/kubernetes.io/serviceaccount/namespace").ok()?;
     Some((namespace.trim().to_owned(), env::var("HOSTNAME").ok()?))
 });
 
-/// The pods that a step may hit: all but recoup's `own`, which must undo the step.
+/// The pods that a step may target. recoup's `own` pod is excluded, because it must survive to undo the step.
 fn targets(pods: &[ApiPod], own: Option<&(String, String)>) -> Vec<Pod> {
     let is_own = |pod: &Pod| {
         own.is_some_and(|(namespace, name)| {
@@ -68,7 +68,7 @@ fn read(pod: &ApiPod) -> Pod {
     }
 }
 
-/// Succeeds also if the pod is gone, or another one has its name.
+/// Treats a request as successful if the pod does not exist, or was replaced by a pod with the same name.
 fn unless_gone<T>(answer: Result<T, Failure>) -> Result<(), Failure> {
     match answer {
         Err(failure) if failure.status == Some(404) => Ok(()),
@@ -100,7 +100,7 @@ impl ObjectApi {
         grace: Option<Span>,
         own_grace: bool,
     ) -> Result<bool, Failure> {
-        // With 0, the objects are removed at once, while the pods still serve.
+        // With a grace period of 0, the Pod objects disappear immediately while their containers still serve.
         let grace = grace.map_or(0, |grace| u32::try_from(grace.0.as_secs()).unwrap_or(u32::MAX).max(1));
         let deletions = pods.iter().map(|pod| async move {
             let preconditions = Preconditions { uid: pod.uid.clone(), resource_version: None };

@@ -1,4 +1,4 @@
-//! Waits until objects of any kind are ready, and says why one is not.
+//! Waits until objects of any kind are ready, and explains why an object is not ready.
 
 use std::time::Duration;
 
@@ -29,11 +29,13 @@ use crate::{
     kubernetes::client::{api::REQUEST_TIMEOUT, failure::is_final},
 };
 
-/// A kubelet tries again after 10 s, and a controller sooner. What is refused for longer stays refused.
+/// How long an object may be stuck before the wait fails. The kubelet retries after 10 s, and controllers
+/// retry sooner.
 const PATIENCE: Duration = Duration::from_secs(15);
-/// A container may exit a few times until what it needs has started. Its fourth restart comes after 70 s.
+/// The restart count at which a container counts as stuck. A container may exit a few times until its
+/// dependencies have started. The fourth restart happens after 70 s.
 const RESTARTS: i32 = 4;
-/// The `waiting` reasons of a container that does not start without somebody's help.
+/// The `waiting` reasons of a container that will not start without intervention.
 const STUCK: [&str; 6] = [
     "ErrImagePull",
     "ImagePullBackOff",
@@ -43,7 +45,8 @@ const STUCK: [&str; 6] = [
     "CreateContainerError",
 ];
 
-/// The reasons of the event with which the controller gives a Job up.
+/// The event reasons with which the Job controller reports a failed Job. See the `JobReason` constants in
+/// <https://github.com/kubernetes/api/blob/v0.35.0/batch/v1/types.go>.
 const JOB_FAILURES: [&str; 5] = [
     "BackoffLimitExceeded",
     "DeadlineExceeded",
@@ -51,12 +54,14 @@ const JOB_FAILURES: [&str; 5] = [
     "FailedIndexes",
     "MaxFailedIndexesExceeded",
 ];
-/// How long an object may take to get its first status, once all others, and so its controller, are ready.
+/// How long recoup waits for an object's first status after all other objects, including its controller, are
+/// ready.
 const FIRST_STATUS: Duration = Duration::from_secs(10);
-/// Between two looks at the hooks that Helm waits for.
+/// The polling interval for the hooks that Helm waits for.
 const HOOK_PERIOD: Duration = Duration::from_secs(1);
 
-/// What the events of a Job that is gone say about its end. An earlier Job may have had the same name.
+/// Determines from its events whether a deleted Job completed. Only the events of the latest UID count,
+/// because an earlier Job may have had the same name.
 pub(super) fn judge_gone_job(events: &[Event]) -> Option<Unready> {
     let latest = events.iter().max_by_key(|event| &event.metadata.creation_timestamp);
     let uid = latest.map(|event| &event.involved_object.uid);
@@ -69,10 +74,10 @@ pub(super) fn judge_gone_job(events: &[Event]) -> Option<Unready> {
             _ => {}
         }
     }
-    Some(Unready::stuck("it is gone, and no event says that it was complete"))
+    Some(Unready::stuck("the Job was deleted, and no event shows that it completed"))
 }
 
-/// Why a pod is not ready, if it says more than that.
+/// Explains why a pod is not ready. Returns `None` if the pod's status shows no specific reason.
 pub(super) fn judge_pod(pod: &Pod) -> Option<Unready> {
     let about =
         |why: String, is_stuck| Unready { why: format!("pod {} {why}", name(&pod.metadata)), is_stuck };
@@ -116,7 +121,8 @@ impl ObjectApi {
         let api = self.of(object, None, REQUEST_TIMEOUT).await?;
         match (self.get(&api, object, Part::Whole).await?, &object.namespace) {
             (Some(now), _) => Ok(self.explain(object, now).await),
-            // With `ttlSecondsAfterFinished`, it goes whether it has succeeded or failed.
+            // With `ttlSecondsAfterFinished`, a Job is deleted whether it succeeded or failed:
+            // <https://kubernetes.io/docs/concepts/workloads/controllers/ttlafterfinished/>
             (None, Some(namespace)) if object.kind == "Job.batch" => {
                 let about = format!("involvedObject.kind=Job,involvedObject.name={}", object.name);
                 let events = Api::<Event>::namespaced(self.client(), namespace);
@@ -124,11 +130,11 @@ impl ObjectApi {
                     self.list_all(&events, ListParams::default().fields(&about), REQUEST_TIMEOUT).await?;
                 Ok(judge_gone_job(&listed))
             }
-            (None, _) => Ok(Some(Unready::stuck("somebody has deleted it"))),
+            (None, _) => Ok(Some(Unready::stuck("the object was deleted by another client"))),
         }
     }
 
-    /// Why an object is not ready, with what its pods say.
+    /// Explains why an object is not ready, including the state of its pods.
     async fn explain(&self, object: &ObjectRef, now: Value) -> Option<Unready> {
         let own = judge(&now)?;
         let selector = serde_json::from_value::<LabelSelector>(now["spec"]["selector"].clone()).ok();
@@ -151,7 +157,7 @@ impl ObjectApi {
         })
     }
 
-    /// Repeats a check of each object, which gets its index, until all have passed it once.
+    /// Polls `check` with the index of each object, until every object has passed once.
     async fn await_all<F>(
         &self,
         objects: &[ObjectRef],
@@ -173,7 +179,7 @@ impl ObjectApi {
                 };
                 left.push((n, is_stuck.then(|| stuck_since.unwrap_or_else(Instant::now)), why));
             }
-            // What has been stuck for longest is the likeliest cause of the rest.
+            // The object that has been stuck longest most likely blocks the other objects.
             let Some((n, stuck_since, why)) =
                 left.iter().min_by_key(|(_, since, _)| (since.is_none(), *since))
             else {
@@ -192,14 +198,15 @@ impl ObjectApi {
     pub(super) async fn await_ready(&self, objects: &[ObjectRef], within: Duration) -> Result<(), Failure> {
         let deadline = Instant::now() + within;
         self.await_all(objects, within, |n| self.unready(&objects[n])).await?;
-        // Only now do the controllers run that give the others their first status.
+        // The controllers are running now, and can write the first status of the remaining objects.
         let silent = Vec::from_iter(objects.iter().filter(|object| may_be_silent(object)).cloned());
         let until = deadline.min(Instant::now() + FIRST_STATUS);
         let within = deadline.saturating_duration_since(Instant::now()) + REQUEST_TIMEOUT;
         self.await_all(&silent, within, |n| self.unready_or_silent(&silent[n], until)).await
     }
 
-    /// Why an object is not ready. Up to that time, it is not if its status says nothing.
+    /// Explains why an object is not ready. Before `until`, an object without a status also counts as not
+    /// ready.
     async fn unready_or_silent(
         &self,
         object: &ObjectRef,
@@ -224,7 +231,7 @@ impl ObjectApi {
         let object = &awaited.object;
         let api = self.of(object, None, REQUEST_TIMEOUT).await?;
         Ok(match (self.get(&api, object, Part::Whole).await?, awaited.condition()) {
-            (None, _) => Some(Unready::waits("it does not exist")),
+            (None, _) => Some(Unready::waits("the object does not exist")),
             (Some(now), Some((kind, status))) => judge_condition(&now, kind, status),
             (Some(now), None) => match doubt(&now, true) {
                 Some(why) => Some(Unready::waits(why)),
@@ -233,7 +240,8 @@ impl ObjectApi {
         })
     }
 
-    /// Reports the hook that Helm waits for. Returns only when it is clear that one will not end, with the reason.
+    /// Reports the hook that Helm is waiting for as progress. Returns only if a hook is stuck, with the
+    /// reason.
     pub(super) async fn stuck_hook(&self, hooks: &[ObjectRef]) -> String {
         let with_pods = hooks.iter().filter(|hook| matches!(&*hook.kind, "Job.batch" | "Pod"));
         let mut hooks = Vec::from_iter(with_pods.map(|hook| (hook, Instant::now())));
@@ -249,15 +257,16 @@ impl ObjectApi {
                 }
                 let Some(Unready { why, .. }) = unready else { continue };
                 if last_fine.elapsed() >= PATIENCE {
-                    return format!("the hook {hook} does not end: {why}");
+                    return format!("the Helm hook {hook} is stuck: {why}");
                 }
-                self.report(format!("waiting for the hook {hook}: {why}"));
+                self.report(format!("waiting for the Helm hook {hook}: {why}"));
             }
         }
     }
 }
 
-/// True if [`doubt`] may have something to say about it. The group of a custom resource has a dot.
+/// Whether the object is a PVC or a custom resource, to which [`doubt`] applies. The API group of a custom
+/// resource contains a dot.
 fn may_be_silent(object: &ObjectRef) -> bool {
     object.kind == "PersistentVolumeClaim" || object.kind.matches('.').count() > 1
 }

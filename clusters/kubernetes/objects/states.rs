@@ -1,4 +1,4 @@
-//! What recoup reads from Kubernetes' objects.
+//! Accessors for the fields of Kubernetes objects that recoup uses.
 
 use std::{collections::BTreeSet, net::IpAddr};
 
@@ -20,7 +20,7 @@ use recoup_model::{
 
 pub const ZONE: &str = "topology.kubernetes.io/zone";
 
-/// The minor version of `v1.33.1`.
+/// Parses the minor version, for example 33 from `v1.33.1`. Returns 0 if the version is invalid.
 pub fn parse_minor(version: &str) -> u32 {
     let minor = version.split('.').nth(1).unwrap_or_default();
     minor.trim_end_matches(|c: char| !c.is_ascii_digit()).parse().unwrap_or_default()
@@ -46,7 +46,7 @@ pub fn containers(pod: &Pod) -> &[ContainerStatus] {
     pod.status.as_ref().and_then(|status| status.container_statuses.as_deref()).unwrap_or_default()
 }
 
-/// Whether all of the pod's containers have ended, and none will be started again.
+/// Whether the pod is in a terminal phase, `Succeeded` or `Failed`.
 pub fn has_ended(pod: &Pod) -> bool {
     matches!(pod.status.as_ref().and_then(|status| status.phase.as_deref()), Some("Succeeded" | "Failed"))
 }
@@ -59,7 +59,7 @@ pub fn started_at(container: &ContainerStatus) -> Option<Timestamp> {
     Some(container.state.as_ref()?.running.as_ref()?.started_at.as_ref()?.0)
 }
 
-/// The scheduler's reason, if it has found no node for the pod.
+/// The scheduler's message, if the pod is unschedulable.
 pub fn unschedulable(pod: &Pod) -> Option<&str> {
     let mut conditions = pod.status.as_ref()?.conditions.iter().flatten();
     conditions.find(|one| one.type_ == "PodScheduled" && one.status == "False")?.message.as_deref()
@@ -105,26 +105,26 @@ pub fn node_state(node: &Node) -> NodeState {
     NodeState { name: name(&node.metadata).to_owned(), ready, taints, version }
 }
 
-/// The addresses by which Kubernetes reaches a node.
+/// The `InternalIP` addresses of a node.
 pub fn internal_addresses(node: &Node) -> Vec<IpAddr> {
     let addresses = node.status.as_ref().and_then(|status| status.addresses.as_ref()).into_iter().flatten();
     let internal = addresses.filter(|address| address.type_ == "InternalIP");
     internal.filter_map(|address| address.address.parse().ok()).collect()
 }
 
-/// On nodes that also have IPv6 addresses, only some of the packets would be dropped or delayed: removes these
-/// capabilities, and returns the reason.
+/// Removes the capabilities to drop and delay packets if any node has an IPv6 address, and returns the
+/// reason. On such nodes, a network fault would affect only some of the packets.
 pub fn restrict_dual_stack(capabilities: &mut Vec<Capability>, nodes: &[Node]) -> Option<String> {
     if !nodes.iter().flat_map(internal_addresses).any(|address| address.is_ipv6()) {
         return None;
     }
     capabilities.retain(|one| !matches!(one, Capability::PacketFilter | Capability::SlowNetwork));
     let reason = "the nodes also have IPv6 addresses, for which recoup cannot drop or delay packets, so experiments \
-                  that do this are skipped";
+         with these network faults are skipped";
     Some(reason.to_owned())
 }
 
-/// The keys of taints that keep pods off all of these nodes, without those that Kubernetes itself sets.
+/// The keys of the taints that keep pods off all `nodes`. Taints that Kubernetes itself sets are omitted.
 pub fn common_taints(nodes: &[NodeState]) -> Vec<String> {
     let is_set_by_users = |key: &str| {
         !["node.kubernetes.io/", "node-role.kubernetes.io/"].iter().any(|begin| key.starts_with(begin))
@@ -152,8 +152,8 @@ pub fn pod_state(pod: &Pod) -> PodState {
     }
 }
 
-/// The Deployment's controller has seen generation `at_least`, and `replicas` pods of the newest template serve, no
-/// others.
+/// Whether a rollout is complete: the controller has observed generation `at_least`, and the Deployment has
+/// exactly `replicas` pods, all updated and available.
 pub fn is_settled(deployment: &Deployment, at_least: i64, replicas: u32) -> bool {
     let generation = deployment.metadata.generation.unwrap_or_default();
     let status = deployment.status.clone().unwrap_or_default();
@@ -163,7 +163,7 @@ pub fn is_settled(deployment: &Deployment, at_least: i64, replicas: u32) -> bool
         && counts.iter().all(|count| u32::try_from(count.unwrap_or_default()) == Ok(replicas))
 }
 
-/// One ready pod of the DaemonSet's newest template is on each of `nodes` nodes.
+/// Whether the DaemonSet has an updated and ready pod on exactly `nodes` nodes.
 pub fn is_on_all_nodes(probers: &DaemonSet, nodes: usize) -> bool {
     let status = probers.status.clone().unwrap_or_default();
     let updated = status.updated_number_scheduled.unwrap_or_default();
@@ -225,7 +225,7 @@ mod tests {
         };
         assert!(idle(&pod(&["terminated", "waiting"])));
         assert!(!idle(&pod(&["terminated", "running"])) && !runs(&pod(&["terminated", "running"])));
-        assert!(!idle(&pod(&[])), "nothing is known of it yet");
+        assert!(!idle(&pod(&[])), "the pod has no container statuses yet");
         let new = pod_state(&pod(&[]));
         assert_eq!((new.node, new.ip, new.ready, new.deleting, new.restarts), (None, None, false, false, 0));
     }
@@ -242,6 +242,6 @@ mod tests {
         assert!(!is_settled(&deployment(2, one.clone()), 3, 1), "a stale read from another API server");
         assert!(!is_settled(&deployment(2, one), 2, 0));
         let zero = json!({ "observedGeneration": 4 });
-        assert!(is_settled(&deployment(4, zero), 4, 0), "zero counts are left out");
+        assert!(is_settled(&deployment(4, zero), 4, 0), "zero counts are omitted");
     }
 }

@@ -1,4 +1,6 @@
-//! What an object's own status says about its readiness, by the rules of kstatus, which Helm 4 and Flux wait with.
+//! Derives an object's readiness from its status, with the rules of kstatus, which Helm 4 and Flux also use.
+//! See `checkGenericProperties` in
+//! <https://github.com/kubernetes-sigs/cli-utils/blob/master/pkg/kstatus/status/generic.go>.
 
 use recoup_model::faults::is_custom;
 use serde_json::{Map, Value};
@@ -9,7 +11,7 @@ use super::actions::is_deleted;
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Unready {
     pub why: String,
-    /// Waiting will not help, if this lasts.
+    /// Whether the problem is unlikely to resolve by itself.
     pub is_stuck: bool,
 }
 
@@ -31,7 +33,7 @@ fn conditions(object: &Value) -> impl Iterator<Item = &Value> {
     object["status"]["conditions"].as_array().into_iter().flatten()
 }
 
-/// The condition of that type.
+/// Finds the condition whose `type` is `kind`, ignoring case.
 pub fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
     conditions(object).find(|one| is(&one["type"], kind))
 }
@@ -40,7 +42,8 @@ fn said(condition: &Value) -> Option<&str> {
     ["message", "reason"].iter().filter_map(|field| condition[field].as_str()).find(|text| !text.is_empty())
 }
 
-/// None if the object has the condition with that status, for its current generation.
+/// Returns `None` if the object's condition `kind` has `status` for the current generation. Otherwise
+/// explains the mismatch.
 pub(super) fn judge_condition(object: &Value, kind: &str, status: &str) -> Option<Unready> {
     let wanted =
         if status.eq_ignore_ascii_case("True") { kind.to_owned() } else { format!("{kind}={status}") };
@@ -50,31 +53,33 @@ pub(super) fn judge_condition(object: &Value, kind: &str, status: &str) -> Optio
             .is_some_and(|seen| Some(seen) < object["metadata"]["generation"].as_u64())
     };
     let detail = match condition(object, kind) {
-        Some(found) if is_old(found) => Some("its controller has not seen it yet".to_owned()),
+        Some(found) if is_old(found) => {
+            Some("the controller has not observed the latest generation".to_owned())
+        }
         Some(found) if is(&found["status"], status) => return None,
         Some(found) => said(found).map(str::to_owned),
         None => {
             let others = Vec::from_iter(conditions(object).filter_map(|one| one["type"].as_str()));
-            (!others.is_empty()).then(|| format!("its conditions are {}", others.join(", ")))
+            (!others.is_empty()).then(|| format!("the object only has the conditions {}", others.join(", ")))
         }
     };
     let detail = detail.map(|detail| format!(": {detail}")).unwrap_or_default();
-    Some(Unready::waits(format!("it is not {wanted}{detail}")))
+    Some(Unready::waits(format!("the condition {wanted} is not met{detail}")))
 }
 
-/// What the object's own status says; none if it is ready.
+/// Explains from its status why an object is not ready. Returns `None` if the object is ready.
 pub(super) fn judge(object: &Value) -> Option<Unready> {
     let status = &object["status"];
     let kind = object["kind"].as_str().filter(|_| !is_custom(object)).unwrap_or_default();
     let has_pods =
         matches!(kind, "Deployment" | "StatefulSet" | "ReplicaSet" | "DaemonSet" | "ReplicationController");
-    // A Job may remove itself.
+    // A finished Job may be deleted automatically (`ttlSecondsAfterFinished`).
     if is_deleted(object) && kind != "Job" {
-        return Some(Unready::waits("it is being deleted"));
+        return Some(Unready::waits("the object is being deleted"));
     }
     let seen = status["observedGeneration"].as_u64().or(has_pods.then_some(0));
     if seen.is_some_and(|seen| Some(seen) < object["metadata"]["generation"].as_u64()) {
-        return Some(Unready::waits("its controller has not seen it yet"));
+        return Some(Unready::waits("the controller has not observed the latest generation"));
     }
     let raised = |(kind, status): (&str, &str)| {
         let found = condition(object, kind).filter(|one| one["status"] == status)?;
@@ -97,14 +102,14 @@ pub(super) fn judge(object: &Value) -> Option<Unready> {
         "Job" if object["spec"]["suspend"] == true => return None,
         "Job" => "Complete",
         "Pod" if status["phase"] == "Succeeded" => return None,
-        "Pod" if status["phase"] == "Failed" => return Some(Unready::stuck("it has failed")),
+        "Pod" if status["phase"] == "Failed" => return Some(Unready::stuck("the pod failed")),
         _ if kind == "Pod" || condition(object, "Ready").is_some() => "Ready",
         _ => return None,
     };
     judge_condition(object, needed, "True")
 }
 
-/// What a workload's pods lack.
+/// Explains why the rollout of a workload is incomplete. Returns `None` if the rollout is complete.
 fn judge_rollout(object: &Value, kind: &str) -> Option<String> {
     let spec = &object["spec"];
     let status = &object["status"];
@@ -127,16 +132,19 @@ fn judge_rollout(object: &Value, kind: &str) -> Option<String> {
         [(ready, wanted, "ready"), (updated, to_update, "updated"), (available, wanted, "available")];
     match counts.into_iter().find(|(has, needs, _)| has < needs) {
         Some((has, needs, state)) => Some(format!("{has} of {needs} pods are {state}")),
-        None => (rolls && all > wanted).then(|| format!("it has {all} pods in place of {wanted}")),
+        None => (rolls && all > wanted).then(|| format!("the workload has {all} pods instead of {wanted}")),
     }
 }
 
-/// What an object lacks that it may never get: a custom resource need not have a controller, nor a claim a pod.
-/// `has_status` is whether its kind has that subresource.
+/// Describes a status that is missing and may never appear: a custom resource may have no controller, and a
+/// PVC may have no pod that triggers its binding. `has_status` is whether the kind has the `status`
+/// subresource.
 pub(super) fn doubt(object: &Value, has_status: bool) -> Option<&'static str> {
     let status = &object["status"];
     if is_custom(object) {
-        return (has_status && status.as_object().is_none_or(Map::is_empty)).then_some("it has no status");
+        return (has_status && status.as_object().is_none_or(Map::is_empty))
+            .then_some("the object has no status");
     }
-    (object["kind"] == "PersistentVolumeClaim" && status["phase"] != "Bound").then_some("it is not bound")
+    (object["kind"] == "PersistentVolumeClaim" && status["phase"] != "Bound")
+        .then_some("the PVC is not bound")
 }

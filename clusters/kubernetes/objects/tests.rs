@@ -1,4 +1,5 @@
-//! Actions on objects never touch what is somebody else's. The API server has one ConfigMap, `shop/a`.
+//! Tests that actions never modify objects that recoup does not own. The mock API server has one ConfigMap,
+//! `shop/a`.
 
 use recoup_model::{
     actions::{ApiAction, Change, MARK, Part, Release},
@@ -30,7 +31,7 @@ fn map(mark: &str) -> Value {
     json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": { "key": "new" } })
 }
 
-/// Carries out an action, and returns whether it changed something, with the requests that might have.
+/// Executes an action. Returns whether the action changed anything, and the write requests that it sent.
 async fn request(
     action: impl FnOnce(ObjectRef) -> ApiAction,
 ) -> (Result<bool, String>, Vec<(String, Value)>) {
@@ -134,16 +135,19 @@ fn an_object_is_ready_only_when_its_controller_says_so() {
         let object = json!({ "apiVersion": version, "kind": kind, "metadata": metadata, "spec": spec, "status": status });
         judge(&object).map(|unready| unready.why).unwrap_or_default()
     };
-    assert_eq!(why("apps/v1", "DaemonSet", json!({})), "its controller has not seen it yet");
+    assert_eq!(
+        why("apps/v1", "DaemonSet", json!({})),
+        "the controller has not observed the latest generation"
+    );
     let ready = |count: u32| json!({ "observedGeneration": 1, "readyReplicas": count, "availableReplicas": count, "updatedReplicas": 2 });
     assert_eq!(why("apps/v1", "Deployment", ready(1)), "1 of 2 pods are ready");
     assert_eq!(why("apps/v1", "Deployment", ready(2)), "");
     assert_eq!(
         why("apiextensions.k8s.io/v1", "CustomResourceDefinition", json!({})),
-        "it is not Established"
+        "the condition Established is not met"
     );
     let conditions = json!({ "conditions": [{ "type": "Ready", "status": "False", "reason": "Busy" }] });
-    assert_eq!(why("example.com/v1", "Widget", conditions), "it is not Ready: Busy");
+    assert_eq!(why("example.com/v1", "Widget", conditions), "the condition Ready is not met: Busy");
     assert_eq!(why("example.com/v1", "Deployment", json!({})), "");
 }
 
@@ -173,7 +177,7 @@ fn a_custom_resource_is_judged_by_its_conditions_and_doubted_without_a_status() 
     assert_eq!(judge_condition(&with("Synced"), "synced", "true"), None);
     assert_eq!(
         judge_condition(&with("Synced"), "Up", "True").unwrap().why,
-        "it is not Up: its conditions are Synced"
+        "the condition Up is not met: the object only has the conditions Synced"
     );
 }
 

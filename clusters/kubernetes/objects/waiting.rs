@@ -1,4 +1,4 @@
-//! Waits for something in the cluster, and says what it has waited for if the deadline passes.
+//! Polls for a condition in the cluster. If the deadline passes, the error describes the condition.
 
 use std::{fmt::Display, time::Duration};
 
@@ -7,11 +7,13 @@ use tokio::time::Instant;
 
 use crate::{ClusterError, Poll, kubernetes::client::failure::is_final};
 
-/// Between two checks.
+/// The default polling interval.
 pub const PERIOD: Duration = Duration::from_millis(200);
-/// In polling periods. A new API server may briefly reject requests until it has loaded all RBAC roles.
+/// The number of polling intervals for which a rejected request is retried. A new API server may briefly
+/// reject requests until it has loaded all RBAC roles.
 const REFUSAL_LIMIT: u32 = 20;
-/// The same for an internal error, as from a webhook without a back end. An election in etcd causes some for seconds.
+/// The number of polling intervals for which HTTP 500 is retried. A webhook without endpoints causes this
+/// error permanently, but an etcd leader election causes it only for a few seconds.
 const ERROR_LIMIT: u32 = 50;
 
 pub struct Waiting {
@@ -26,7 +28,7 @@ impl Waiting {
         Waiting::every(PERIOD, what, deadline)
     }
 
-    /// A wait with another polling period.
+    /// Like [`Waiting::new`], with a custom polling interval.
     pub fn every(period: Duration, what: impl Into<String>, deadline: Instant) -> Waiting {
         let poll = Poll::new(period, deadline.saturating_duration_since(Instant::now()));
         Waiting { what: what.into(), poll, period, refused_since: None }
@@ -50,7 +52,8 @@ impl Waiting {
     /// Pauses after a failed request.
     ///
     /// # Errors
-    /// The API server's message, early, if it keeps rejecting the request; else the last failure at the deadline.
+    /// Fails early with the API server's message if the server keeps rejecting the request. Otherwise fails
+    /// at the deadline with the last failure.
     pub async fn pause_after(&mut self, failure: Failure, doing: &str) -> Result<(), ClusterError> {
         let is_error = failure.status == Some(500);
         let limit = self.period * if is_error { ERROR_LIMIT } else { REFUSAL_LIMIT };
@@ -84,7 +87,7 @@ pub async fn wait_for<T, E: Display, F: Future<Output = Result<T, E>>>(
 /// Repeats a request to an API server until it succeeds.
 ///
 /// # Errors
-/// As [`Waiting::pause_after`].
+/// See [`Waiting::pause_after`].
 pub async fn wait_for_answer<T, F: Future<Output = Result<T, Failure>>>(
     what: &str,
     deadline: Instant,

@@ -1,7 +1,8 @@
 //! Finds out why a wait for recoup's pods cannot succeed, from what the cluster itself reports: conditions, Warning
 //! events, the last output of containers, and etcd's alarms.
 //!
-//! No message is matched. A symptom is final if it lasts, and the cluster's own words are passed on.
+//! The diagnosis does not match the text of messages. A symptom that persists counts as permanent, and recoup
+//! quotes the cluster's message.
 
 mod symptoms;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What the objects of a namespace say about pods that do not start.
+//! Derives from the objects in recoup's namespace why pods do not start.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -20,43 +20,44 @@ use crate::kubernetes::{
     },
 };
 
-/// A controller retries within milliseconds, so a refusal that lasts this long is no accident.
+/// A controller retries within milliseconds, so a rejection that persists for this long is permanent.
 const REFUSED: Duration = Duration::from_secs(5);
-/// A kubelet tries again after 10 s at the latest. What fails again this long after the first time keeps failing.
+/// The kubelet retries within 10 s. A failure that recurs this long after the first failure is permanent.
 const RETRIED: Duration = Duration::from_secs(7);
-/// An autoscaler looks for pending pods every 10 s.
+/// How long a pod may stay unschedulable. A cluster autoscaler checks for pending pods every 10 s.
 const UNSCHEDULED: Duration = Duration::from_secs(12);
-/// A new or restarted node has its pod network within this time.
+/// The time within which the pod network of a new or restarted node becomes ready.
 const NODE_START: SignedDuration = SignedDuration::from_mins(5);
 /// The `waiting` reasons of a container whose image cannot be pulled.
 const WITHOUT_IMAGE: [&str; 4] =
     ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
-/// Messages are cut to this number of characters.
+/// Messages are truncated to this number of characters.
 const LONGEST: usize = 400;
 
-/// Something that keeps a pod from serving now.
+/// A problem that currently prevents a pod from becoming ready.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Symptom {
-    /// The same for as long as the symptom lasts, even if its message changes.
+    /// Identifies the symptom across checks, even if its message changes.
     pub key: String,
-    /// The Deployment or DaemonSet.
+    /// The name of the affected Deployment or DaemonSet.
     pub app: String,
-    /// As in `pod workload-x on worker2 does not start`.
+    /// A summary, for example `pod recoup/workload-x cannot be scheduled`.
     pub what: String,
-    /// The cluster's own words.
+    /// The message from the cluster.
     pub why: String,
-    /// Its pods cannot even be created.
+    /// Whether the API server rejects the creation of the pods.
     pub is_refusal: bool,
-    /// How long it must last to be final.
+    /// How long the symptom must persist to count as permanent.
     pub patience: Duration,
-    /// For failed attempts, their number: such a symptom is final only when yet another one fails.
+    /// The number of failed attempts, if the cluster counts them. The symptom then counts as permanent only
+    /// when the number increases.
     pub failures: Option<i64>,
 }
 
-/// The objects of recoup's namespace, and the nodes. What cannot be read is empty.
+/// The objects in recoup's namespace, and the nodes. A list that cannot be read is empty.
 #[derive(Default)]
 pub struct Objects {
-    /// How many nodes the cluster has, with those that are left out.
+    /// The number of nodes in the cluster, including skipped nodes.
     pub listed_nodes: usize,
     pub deployments: Vec<Deployment>,
     pub daemon_sets: Vec<DaemonSet>,
@@ -64,12 +65,12 @@ pub struct Objects {
     pub events: Vec<Event>,
     /// Nodes that are not ready. Their pods recover together with them.
     pub unready: Vec<Node>,
-    /// By node: its architecture, if recoup's image is for another one.
+    /// The nodes whose architecture does not match recoup's image, each with its architecture.
     pub foreign: BTreeMap<String, String>,
 }
 
 impl Objects {
-    /// Reads them. Only the nodes that `is_used` count.
+    /// Lists the objects. An unready node counts only if `is_used` accepts its name.
     pub async fn read(lb: &Server, is_used: impl Fn(&str) -> bool) -> Objects {
         let apps = |collection: &str| format!("/apis/apps/v1/namespaces/{NAMESPACE}/{collection}");
         let (deployments, daemon_sets, pods, events, nodes) = tokio::join!(
@@ -111,7 +112,8 @@ impl Objects {
         self.pods.iter().filter(move |pod| label(&pod.metadata, "app") == Some(app))
     }
 
-    /// A Deployment repeats the condition of its ReplicaSet.
+    /// Checks the `ReplicaFailure` condition, which a Deployment copies from its ReplicaSet. See
+    /// `DeploymentReplicaFailure` in <https://github.com/kubernetes/api/blob/v0.35.0/apps/v1/types.go>.
     fn of_deployment(&self, deployment: &Deployment) -> Option<Symptom> {
         let status = deployment.status.as_ref()?;
         let mut conditions = status.conditions.iter().flatten();
@@ -120,7 +122,7 @@ impl Objects {
         is_current.then(|| self.refusal("Deployment", name(&deployment.metadata), failure.message.as_deref()))
     }
 
-    /// A DaemonSet has no conditions, only events.
+    /// Checks the Warning events of a DaemonSet, which reports no conditions.
     fn of_daemon_set(&self, daemons: &DaemonSet) -> Option<Symptom> {
         let status = daemons.status.clone().unwrap_or_default();
         let is_complete = status.observed_generation >= daemons.metadata.generation
@@ -132,7 +134,7 @@ impl Objects {
 
     fn refusal(&self, kind: &str, app: &str, message: Option<&str>) -> Symptom {
         Symptom {
-            // Another pod is progress.
+            // The key includes the number of pods, so that each new pod restarts the timer.
             key: format!("{kind} {app} {}", self.pods_of(app).count()),
             app: app.to_owned(),
             what: format!("the pods of {kind} {NAMESPACE}/{app} cannot be created"),
@@ -156,7 +158,8 @@ impl Objects {
             failures,
         };
         let Some(node) = node_of(pod) else {
-            // A Normal event of a pod without a node is an autoscaler's promise of one, or its refusal.
+            // An autoscaler adds a Normal event to a pending pod: `TriggeredScaleUp` if a node is coming, or
+            // `NotTriggerScaleUp` if not.
             let is_awaited = self.events_of(uid).any(|event| {
                 event.type_.as_deref() == Some("Normal")
                     && !event.reason.as_deref().unwrap_or_default().starts_with("Not")
@@ -174,7 +177,7 @@ impl Objects {
             None => why,
         };
         if let Some(why) = missing_image(pod).map(with_architecture) {
-            return Some(symptom("image", &format!("on {node} has no image"), why, RETRIED, None));
+            return Some(symptom("image", &format!("on {node} cannot pull its image"), why, RETRIED, None));
         }
         if let Some((why, restarts)) = last_exit(pod) {
             let why = with_architecture(why);
@@ -183,13 +186,13 @@ impl Objects {
         let warnings = self.warnings(uid);
         let last = warnings.last()?;
         let reason = last.reason.as_deref().unwrap_or_default();
-        // Another event that repeats shows a new attempt, too: a kubelet that cannot remove a broken sandbox says only that
-        // the sandbox has changed. One that does not repeat is progress.
+        // Any repeated event also indicates a new attempt. For example, a kubelet that cannot remove a broken
+        // sandbox only repeats `SandboxChanged`. An event that occurs once indicates progress.
         let attempts =
             |event: &Event| i64::from(event.count.unwrap_or(1)) - i64::from(event.reason != last.reason);
         let failures = self.events_of(uid).map(attempts).sum();
         let why = one_line(&format!("{reason}: {}", last.message.as_deref().unwrap_or_default()));
-        // A slow kubelet reports a failed probe before it reports that the program could not be started.
+        // A slow kubelet reports a failed probe before it reports that the binary could not be started.
         let why = with_architecture(why);
         Some(symptom(reason, &format!("on {node} does not become ready"), why, RETRIED, Some(failures)))
     }
@@ -207,7 +210,8 @@ impl Objects {
     }
 }
 
-/// A node that is not ready. That is final if its own kubelet says so, and has said so for minutes.
+/// The symptom of a node that is not ready. The symptom is permanent only if the kubelet itself has reported
+/// `Ready=False` for minutes.
 fn of_node(node: &Node) -> Option<Symptom> {
     let ready = ready_condition(node)?;
     let since = ready.last_transition_time.as_ref()?.0;
@@ -219,29 +223,31 @@ fn of_node(node: &Node) -> Option<Symptom> {
         what,
         why: one_line(ready.message.as_deref().unwrap_or_default()),
         is_refusal: false,
-        // A kubelet reports every 10 s, also after `heal` has mended its node.
+        // The kubelet updates the status every 10 s, so a node that `recoup heal` has just repaired needs
+        // that long.
         patience: if is_stuck { UNSCHEDULED } else { Duration::MAX },
         failures: None,
     })
 }
 
-/// Why the pod's image cannot be pulled, and the way out.
+/// Explains why the pod's image cannot be pulled, and suggests a fix.
 fn missing_image(pod: &Pod) -> Option<String> {
     containers(pod).iter().find_map(|container| {
         let waiting = container.state.as_ref()?.waiting.as_ref()?;
         let reason = waiting.reason.as_deref().filter(|reason| WITHOUT_IMAGE.contains(reason))?;
         let message = one_line(waiting.message.as_deref().unwrap_or_default());
         Some(format!(
-            "{reason} (image {}): {message}; push the image that `{}` writes to a registry that the nodes can pull \
-             from, and name it with --workload-image (for a kind cluster, with --disrupt CONTEXT instead of --adopt)",
+            "{reason} (image {}): {message}; push the image that `{}` writes to a registry that the nodes \
+             can pull from, and pass it to --workload-image (for a kind cluster, use --disrupt CONTEXT \
+             instead of --adopt)",
             container.image,
             Remedy::ImageSave
         ))
     })
 }
 
-/// How a container that does not run has ended, and its restarts. recoup's containers have their last output as their
-/// termination message.
+/// Returns why a stopped container last exited, and its restart count. The termination message of recoup's
+/// containers is their last output.
 fn last_exit(pod: &Pod) -> Option<(String, i64)> {
     containers(pod).iter().find_map(|container| {
         let state = container.state.as_ref().filter(|state| state.running.is_none())?;
@@ -253,7 +259,8 @@ fn last_exit(pod: &Pod) -> Option<(String, i64)> {
     })
 }
 
-/// A message on one line of bounded length. Its end is kept, where chained errors have their cause.
+/// Shortens a message to one line of bounded length. The end is preserved, because a chain of errors has the
+/// root cause there.
 fn one_line(message: &str) -> String {
     let line: Vec<char> = message.split_whitespace().collect::<Vec<_>>().join(" ").chars().collect();
     if line.len() <= LONGEST {

@@ -11,7 +11,8 @@ use super::{
 };
 use crate::{ClusterError, agent, kubernetes::example::server};
 
-/// The first final cause and its second, if the objects are read once a second for a minute.
+/// Checks the objects once per second for a minute. Returns the first permanent cause, and the second at
+/// which it was found.
 fn diagnose(objects: impl Fn(u64) -> Objects) -> Option<(u64, Cause)> {
     let began = Instant::now();
     let mut history = History::default();
@@ -170,7 +171,7 @@ fn a_container_that_keeps_exiting_is_reported_with_its_last_output() {
     };
     let (_, cause) = diagnose(|second| exits(1 + second / 11)).unwrap();
     assert_eq!(sentence(cause), "pod recoup/w on n1 keeps exiting: exec format error (exit code 255)");
-    assert_eq!(diagnose(|_| exits(4)), None, "it only waits for the end of an earlier back-off");
+    assert_eq!(diagnose(|_| exits(4)), None, "the container is only waiting out an earlier back-off");
 }
 
 #[tokio::test]
@@ -202,7 +203,8 @@ async fn a_pod_that_fails_on_another_architecture_is_reported_with_the_cure() {
             format!("other has the architecture {other}"),
             format!("writes an image for {own}"),
             format!(
-                "set RECOUP_NODE_BIN to the program recoup-node of the release archive recoup-{machine}-linux"
+                "set RECOUP_NODE_BIN to the recoup-node binary from the release archive \
+                 recoup-{machine}-linux"
             ),
         ];
         assert!(parts.iter().all(|part| symptom.why.contains(part)), "{}", symptom.why);

@@ -1,4 +1,4 @@
-//! Follows the symptoms while recoup waits, and ends the wait when one of them is final.
+//! Tracks symptoms while recoup waits for its pods, and aborts the wait when a symptom is permanent.
 
 use std::collections::BTreeMap;
 
@@ -16,19 +16,19 @@ use crate::{
     },
 };
 
-/// Between two checks, in polling periods of the server: a second.
+/// The interval between checks, as a multiple of the server's polling interval. This is normally one second.
 const PERIODS: u32 = 5;
 
-/// A symptom that is final.
+/// A permanent symptom, which makes further waiting pointless.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cause {
-    /// The Deployment or DaemonSet, if its pods cannot even be created.
+    /// The name of the Deployment or DaemonSet, if the API server rejects the creation of its pods.
     pub refused: Option<String>,
-    /// What does not happen.
+    /// A summary of the problem.
     pub what: String,
-    /// The cluster's own words.
+    /// The message from the cluster.
     pub why: String,
-    /// An experiment with fewer pods may still run.
+    /// Whether some pods are ready, so that an experiment with fewer pods may still run.
     pub is_partial: bool,
 }
 
@@ -55,10 +55,11 @@ impl<'a> Diagnosis<'a> {
         Diagnosis { lb, members, nodes, history: History::default() }
     }
 
-    /// Waits for something that needs recoup's pods. If it times out, its error gets the symptom that lasted longest.
+    /// Awaits `wait`, which depends on recoup's pods. If `wait` times out, the oldest symptom is appended to
+    /// its error.
     ///
     /// # Errors
-    /// The cause, as soon as it is final; the wait is dropped then.
+    /// Returns a [`Cause`] and cancels `wait` as soon as a symptom is permanent.
     pub async fn during<T>(
         &mut self,
         wait: impl Future<Output = Result<T, ClusterError>>,
@@ -76,7 +77,7 @@ impl<'a> Diagnosis<'a> {
     }
 
     async fn find_cause(&mut self) -> Cause {
-        // Each check lists all nodes.
+        // Each check lists all nodes, so large clusters are checked less often.
         let mut pauses = node_list_factor(self.nodes.len());
         loop {
             sleep(self.lb.period * PERIODS * pauses).await;
@@ -90,7 +91,8 @@ impl<'a> Diagnosis<'a> {
     }
 }
 
-/// Fails if etcd has an alarm: it accepts no writes until somebody disarms it, which recoup leaves to the owner.
+/// Fails if etcd has an active alarm. etcd then rejects writes until the alarm is disarmed, which recoup
+/// leaves to the cluster's owner. See <https://etcd.io/docs/v3.6/op-guide/maintenance/>.
 pub async fn check_alarms(members: &[Member]) -> Result<(), Cause> {
     for member in members {
         let Ok(alarms) = member.alarms(REQUEST_TIMEOUT).await else { continue };
@@ -99,9 +101,9 @@ pub async fn check_alarms(members: &[Member]) -> Result<(), Cause> {
         }
         return Err(Cause {
             refused: None,
-            what: "etcd accepts no writes".to_owned(),
+            what: "etcd rejects writes".to_owned(),
             why: format!(
-                "it has the alarm {}; remove the cause, then run `etcdctl alarm disarm`",
+                "the alarm {} is active; fix the cause, then run `etcdctl alarm disarm`",
                 alarms.join(" and ")
             ),
             is_partial: false,
@@ -115,8 +117,8 @@ pub async fn check_alarms(members: &[Member]) -> Result<(), Cause> {
 pub(super) struct History(BTreeMap<String, (Instant, Symptom)>);
 
 impl History {
-    /// Takes in what the objects say `now`. Returns a symptom that is final; one of the probers only if there is no
-    /// other, because recoup can do without them.
+    /// Records the symptoms of `objects` at the time `now`, and returns a permanent symptom if there is one.
+    /// Symptoms of the probers have the lowest priority, because recoup can run without probers.
     pub(super) fn update(&mut self, objects: &Objects, now: Instant) -> Option<Cause> {
         let before = std::mem::take(&mut self.0);
         let mut finals = Vec::new();

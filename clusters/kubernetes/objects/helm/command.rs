@@ -1,4 +1,5 @@
-//! Runs `helm` against the cluster. The program is always the one on the PATH, and no name can be taken for an option.
+//! Runs `helm` against the cluster. The binary always comes from the `PATH`, and names are passed so that
+//! Helm cannot mistake them for flags.
 
 use std::{collections::BTreeSet, io::Write, path::PathBuf, time::Duration};
 
@@ -19,15 +20,15 @@ use crate::{
     subprocess,
 };
 
-/// How another program reaches a cluster.
+/// The kubeconfig with which an external command accesses a cluster.
 pub enum Kubeconfig {
     /// The content of a kubeconfig.
     Text(String),
-    /// The user's own file and context, or the default ones.
+    /// The user's kubeconfig file and context. `None` selects the default.
     Named { file: Option<PathBuf>, context: Option<String> },
 }
 
-/// Gives the kubeconfig of a cluster when a program needs it.
+/// Provides the kubeconfig of a cluster when an external command needs it.
 #[async_trait]
 pub trait KubeconfigSource: Send + Sync {
     async fn kubeconfig(&self) -> Result<Kubeconfig, ClusterError>;
@@ -43,7 +44,8 @@ pub fn chart_arguments(Helm { chart, release, version, values, set, hooks }: &He
     words
 }
 
-/// Escapes the commas at which Helm would begin another key. `{a,b}` is its syntax for a list.
+/// Escapes the commas in a `--set` value, which Helm would treat as separators between keys. A list such as
+/// `{a,b}` is not escaped.
 fn one_value(value: &str) -> String {
     if value.starts_with('{') && value.ends_with('}') {
         return value.to_owned();
@@ -57,15 +59,15 @@ fn one_value(value: &str) -> String {
     escaped
 }
 
-/// Helm's output without the lines that some versions print first about a chart from a registry.
+/// Strips the `Pulled:` and `Digest:` lines that some Helm versions print for a chart from a registry.
 pub fn without_preamble(output: &[u8]) -> &[u8] {
     let lines = output.split_inclusive(|byte| *byte == b'\n');
     let preamble = lines.take_while(|line| line.starts_with(b"Pulled: ") || line.starts_with(b"Digest: "));
     &output[preamble.map(<[u8]>::len).sum::<usize>()..]
 }
 
-/// Puts `---` between the files that Helm 3's `show crds` joins without it. The next one begins where a key of the top level
-/// comes again, or with the brace of a file in JSON.
+/// Inserts `---` between the files that `helm show crds` concatenates without separators in Helm 3. A new
+/// file starts where a top-level key repeats, or at the opening brace of a JSON file.
 pub(super) fn with_separators(output: &str) -> String {
     let mut separated = String::new();
     let mut keys = BTreeSet::new();
@@ -84,12 +86,12 @@ pub(super) fn with_separators(output: &str) -> String {
     separated
 }
 
-/// A failure of Helm. It is not tried again.
+/// Creates the failure of a Helm command, which recoup does not retry.
 pub(super) fn failed(why: impl std::fmt::Display) -> Failure {
     refusal(424, why)
 }
 
-/// The manifests in Helm's output. Some may have a `generateName` in place of a name.
+/// Parses the manifests in Helm's output. A manifest may have a `generateName` instead of a name.
 pub(super) fn manifests(output: &str) -> Result<Vec<Value>, Failure> {
     let check = |manifest: &Value| match manifest["metadata"]["generateName"] {
         Value::String(_) if !has_name(manifest) => Ok(()),
@@ -111,11 +113,13 @@ impl ObjectApi {
         last: &[String],
         limit: Duration,
     ) -> Result<String, Failure> {
-        let source = self.source.as_ref().ok_or_else(|| failed("there is no kubeconfig for helm"))?;
+        let source =
+            self.source.as_ref().ok_or_else(|| failed("recoup has no kubeconfig to pass to helm"))?;
         let kubeconfig = self.kubeconfig.get_or_try_init(|| source.kubeconfig()).await.map_err(failed)?;
         let mut command = Command::new("helm");
         command.args(words).arg(format!("--namespace={}", release.namespace));
-        // They would send Helm to another cluster than recoup's, or its record to where no undo finds it.
+        // The `HELM_KUBE*` variables could point Helm at another cluster, and `HELM_DRIVER` could store the
+        // release where the undo cannot find it.
         for (name, _) in
             std::env::vars_os().filter(|(name, _)| name.as_encoded_bytes().starts_with(b"HELM_KUBE"))
         {

@@ -19,11 +19,12 @@ use crate::{
     manifests::RENDER_LIMIT,
 };
 
-/// The release's namespace. If the chart has a manifest of it, it is marked so that Helm adopts it.
+/// Returns the manifest of the release's namespace. If the chart contains the namespace, Helm's ownership
+/// labels and annotations are added so that Helm adopts it.
 fn namespace(release: &Release, templates: Vec<Value>) -> Value {
     let is_it = |one: &Value| one["kind"] == "Namespace" && one["metadata"]["name"] == release.namespace;
     let Some(mut own) = templates.into_iter().find(is_it) else {
-        // As `--create-namespace` makes it.
+        // The same manifest as `helm install --create-namespace` uses.
         let metadata = json!({ "name": release.namespace, "labels": { "name": release.namespace } });
         return json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": metadata });
     };
@@ -44,14 +45,15 @@ impl ObjectApi {
         self.list_metadata(&secrets, selected, REQUEST_TIMEOUT).await
     }
 
-    /// What a release has recorded: its `manifest` or its `hooks`.
+    /// Runs `helm get` for a release. `what` is `manifest` or `hooks`.
     pub(super) async fn recorded(&self, release: &Release, what: &str) -> Result<Vec<Value>, Failure> {
         manifests(
             &self.helm(release, &["get", what], &["--".into(), release.name.clone()], RENDER_LIMIT).await?,
         )
     }
 
-    /// Renders a chart for this cluster's version and kinds, whatever objects it has.
+    /// Runs `helm template` with this cluster's Kubernetes version and API versions. Existing objects do not
+    /// affect the result.
     async fn template(
         &self,
         helm: &Helm,
@@ -71,7 +73,8 @@ impl ObjectApi {
     async fn prerequisites(&self, helm: &Helm, release: &Release) -> Result<Vec<Value>, Failure> {
         let (mut definitions, templates) = match self.template(helm, release, false).await {
             Ok(templates) => (self.template(helm, release, true).await?, templates),
-            // A template may insist on what only `lookup` finds. This also shows the CRDs of disabled subcharts.
+            // `helm template` fails if a template requires a result of `lookup`. The fallback also includes
+            // the CRDs of disabled subcharts.
             Err(_) => {
                 let version = helm.version.iter().map(|version| format!("--version={version}"));
                 let last = Vec::from_iter(version.chain(["--".into(), helm.chart.clone()]));
@@ -90,7 +93,7 @@ impl ObjectApi {
         let words = ["install", "--dry-run=server", "--skip-crds", "--output=json"];
         let output = self.helm(release, &words, &chart_arguments(helm), RENDER_LIMIT).await?;
         let tried: Value = serde_json::from_str(&output)
-            .map_err(|error| failed(format!("the output of `helm install` is no JSON: {error}")))?;
+            .map_err(|error| failed(format!("the output of `helm install` is not valid JSON: {error}")))?;
         let parts = [&tried].into_iter().chain(tried["hooks"].as_array().into_iter().flatten());
         manifests(&Vec::from_iter(parts.filter_map(|part| part["manifest"].as_str())).join("\n---\n"))
     }
@@ -117,7 +120,7 @@ impl ObjectApi {
         };
         for manifest in all.into_iter().filter(has_name) {
             let found = match self.find(&manifest, &release.namespace, part == ChartPart::Templates).await {
-                // Who may not read the namespace cannot create it either.
+                // A user who may not read the namespace cannot create it either.
                 Err(failure)
                     if part == ChartPart::Prerequisites
                         && manifest["kind"] == "Namespace"
@@ -146,7 +149,7 @@ impl ObjectApi {
         let last = chart_arguments(helm);
         tokio::select! {
             installed = self.helm(release, &words, &last, within + RENDER_LIMIT) => installed.map(|_| true),
-            why = self.stuck_hook(hooks) => Err(failed(format!("{why}; `hooks: false` leaves hooks out"))),
+            why = self.stuck_hook(hooks) => Err(failed(format!("{why}; set `hooks: false` to skip hooks"))),
         }
     }
 }

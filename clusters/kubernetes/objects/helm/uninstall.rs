@@ -1,6 +1,8 @@
-//! Removes a release that recoup has installed, with all that Helm leaves: hooks, objects that it keeps, and claims.
+//! Uninstalls a release that recoup installed, including what Helm leaves behind: hooks, retained objects and
+//! PVCs.
 //!
-//! The release's record is the proof that it is recoup's. So it goes last, and a removal that was killed can be repeated.
+//! The release's Secret proves that recoup installed the release. The Secret is deleted last, so an
+//! interrupted uninstall can be repeated.
 
 use std::{cmp::Reverse, collections::BTreeSet, time::Duration};
 
@@ -38,7 +40,11 @@ impl ObjectApi {
         with_hooks: bool,
     ) -> Result<bool, Failure> {
         if !Release::is_name(&release.name) || !is_name(&release.namespace) {
-            return Err(refusal(400, "that is no release's name, and recoup writes no such undo; remove it"));
+            return Err(refusal(
+                400,
+                "the undo entry has an invalid Helm release name, so recoup did not write it; remove the \
+                 entry",
+            ));
         }
         let revisions = self.revisions(release).await?;
         let marked = revisions.iter().filter(|revision| label(revision, MARK) == Some(mark));
@@ -46,7 +52,8 @@ impl ObjectApi {
         else {
             return Ok(false);
         };
-        // Names may be random, so the record knows better than the note. If Helm fails, that is said below.
+        // Charts may generate random names, so Helm's record is more accurate than the undo entry. If Helm
+        // fails, the error is logged below.
         let (manifests, hooks) =
             tokio::join!(self.recorded(release, "manifest"), self.recorded(release, "hooks"));
         let manifests = manifests.unwrap_or_default();
@@ -56,18 +63,22 @@ impl ObjectApi {
         let before = self.remaining(release, &objects, since).await?;
         // A second `helm uninstall` would delete the record.
         if !revisions.iter().any(|revision| label(revision, "status") == Some("uninstalled")) {
-            // Helm deletes a controller together with what it must finalize, unless a hook sees to that.
+            // Helm would delete a controller together with the custom resources that it must finalize. Delete
+            // the custom resources first, unless a pre-delete hook handles them.
             let has_hook =
                 with_hooks && hooks.iter().flat_map(hook_events).any(|event| event == "pre-delete");
             for (object, now) in before.iter().filter(|(_, now)| !has_hook && is_custom(now)) {
                 self.remove_found(object, now, true).await?;
             }
             if let Err(failure) = self.run_uninstall(release, &hooks, with_hooks).await {
-                tracing::error!("recoup removes the objects of {release} itself: {}", failure.message);
+                tracing::error!(
+                    "Helm could not uninstall {release}, so recoup deletes its objects directly: {}",
+                    failure.message
+                );
             }
         }
         objects.extend(self.objects_of(release, &hooks).await?);
-        // Before the volumes, which their claims keep.
+        // Delete the PVCs first, because they block the deletion of their PersistentVolumes.
         for set in before.iter().map(|(_, now)| now).chain(&manifests) {
             let namespace = set["metadata"]["namespace"].as_str().unwrap_or(&release.namespace);
             objects.extend(self.delete_claims(set, namespace, since).await?);
@@ -98,7 +109,7 @@ impl ObjectApi {
         let hooks = Vec::from_iter(self.objects_of(release, &hooks).await?);
         let timeout = format!("--timeout={}s", HOOK_LIMIT.as_secs());
         let no_hooks = format!("--no-hooks={}", !with_hooks);
-        // In the foreground, so that a workload is gone only when its pods are.
+        // With foreground deletion, a workload disappears only after its pods.
         let words = ["uninstall", "--keep-history", "--cascade=foreground", &timeout, &no_hooks];
         let last = ["--".to_owned(), release.name.clone()];
         tokio::select! {
@@ -107,7 +118,7 @@ impl ObjectApi {
         }
     }
 
-    /// The objects of those manifests whose kinds the cluster has.
+    /// Returns references to the objects of `manifests`. Kinds that the cluster does not serve are skipped.
     async fn objects_of(
         &self,
         release: &Release,
@@ -134,7 +145,7 @@ impl ObjectApi {
         Ok(objects)
     }
 
-    /// Those of the objects that exist and that the release has created, in the order of their removal.
+    /// Returns the `objects` that still exist and that the release created, in deletion order.
     async fn remaining(
         &self,
         release: &Release,
