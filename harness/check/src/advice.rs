@@ -1,4 +1,5 @@
-//! Weaknesses that follow plainly from the manifests. No trial is needed to see them, and they fail nothing.
+//! Advice on weaknesses that are visible in the manifests. Advice needs no trial and never affects the
+//! verdict.
 
 use recoup_model::cluster::json::items;
 
@@ -27,13 +28,15 @@ pub(crate) fn advice(manifests: &[Manifest], workloads: &[Workload]) -> Vec<Stri
             ));
         }
         if workload.keeps_state_in_pods() {
-            all.push(format!("{name} is a StatefulSet with an emptyDir, which a drain deletes"));
+            all.push(format!(
+                "{name} is a StatefulSet with an emptyDir volume, whose data is lost in a node drain"
+            ));
         }
     }
     all
 }
 
-/// True if an object of that kind selects the workload's pods with the labels at `pointer`.
+/// Whether an object of `kind` selects the workload's pods. `pointer` is the JSON pointer to its selector.
 fn is_selected(workload: &Workload, manifests: &[Manifest], kind: &str, pointer: &str) -> bool {
     manifests.iter().filter(|manifest| manifest.is(kind)).any(|manifest| {
         manifest

@@ -53,7 +53,7 @@ pub(crate) fn suite_text(plan: &Plan) -> String {
     text
 }
 
-/// The actions of an exercise, each with its expectation on a line of its own.
+/// Formats the actions of an exercise as YAML, with each expectation on its own line.
 fn actions_text(indent: &str, key: &str, actions: &[ExerciseAction]) -> String {
     let mut text = format!("{indent}{key}:{}\n", if actions.is_empty() { " []" } else { "" });
     for action in actions {
@@ -70,11 +70,13 @@ fn without_expectation(action: &ExerciseAction) -> ExerciseAction {
 }
 
 impl Knowledge {
-    /// The Application file with all that was derived. The expectations of the exercise are learned again each time.
+    /// Returns the Application file with the derived settings. It omits learned expectations, which each
+    /// check learns again.
     pub(crate) fn application_text(&self, setup: &[SetupStep]) -> String {
         let spec = &self.file.spec;
         let mut text =
-            "# Edit this file and check it, or put it under other experiments with --app.\n".to_owned();
+            "# Edit this file and run the check on it, or pass it to other experiments with --app.\n"
+                .to_owned();
         text += &header("Application", self.name());
         text += &setup_and_streams(setup, &self.streams);
         text += &list("assertions", &json!(self.stream_assertions()));
@@ -86,20 +88,21 @@ impl Knowledge {
             text += PROPOSED;
             text += &actions_text("  ", "exercise", &self.proposal);
         } else if self.doubts.is_empty() && !derived.is_empty() {
-            // A doubt about a sample must come again if the file is checked as it is.
+            // An inconclusive check writes no derived exercise, so that checking the unedited file is
+            // inconclusive too.
             text += &actions_text("  ", "exercise", &derived);
         }
         text + &format!("  accepted: {}\n", flow(&Value::from(spec.accepted.clone())))
     }
 }
 
-/// A list in a `spec`; nothing if it is empty.
+/// Formats a list field of a `spec`. An empty list is omitted.
 fn list(key: &str, entries: &Value) -> String {
     let lines: String = items(entries).map(|value| format!("    - {}\n", entry(value))).collect();
     if lines.is_empty() { lines } else { format!("  {key}:\n{lines}") }
 }
 
-/// Takes a field out if it has its default value.
+/// Removes the field `key` if it has its default value.
 fn without(settings: &mut Value, key: &str, default: &Value) {
     if let Some(fields) = settings.as_object_mut().filter(|fields| fields.get(key) == Some(default)) {
         fields.remove(key);

@@ -20,93 +20,100 @@ use crate::{
     services::{Candidates, candidates},
 };
 
-/// Users notice a longer outage. A fault that leaves the pods alone need not cause any.
+/// The longest outage allowed under a fault that does not touch the application's pods. Users notice a longer
+/// one.
 const OUTAGE: Span = Span::seconds(1);
-/// A container that has exited serves again within this time: a back-off of 10 s, and its start.
+/// The time allowed for a container to serve again after it exits: the kubelet's backoff of 10 s, plus
+/// startup.
 pub(crate) const RESTART: Span = Span::seconds(20);
-/// The probes only show that the cluster is sound. At their usual rates, those of several jobs overload a small machine.
+/// The probes only need to show that the cluster is healthy. At their default rates, several jobs would
+/// overload a small host.
 const PROBE_PERIOD: Span = Span::seconds(1);
-/// Thirty attempts of the workload's probe, which keeps its rate, and sixteen of a derived stream.
+/// The baseline of a confirmation run: enough for 30 attempts of the `workload` probe, which keeps its
+/// default rate, and 16 of a derived stream.
 pub(crate) const BASELINE: Span = Span::seconds(4);
-/// The same for a screening, which has no probes.
+/// The baseline of a first pass, which has no probes.
 const SCREENING_BASELINE: Span = Span::seconds(2);
-/// A stream needs so many attempts before the fault.
+/// The minimum number of attempts of a stream before the fault.
 pub(crate) const BASELINE_ATTEMPTS: u32 = 5;
-/// A controller that waits for events has reacted within this time.
+/// The time within which an event-driven controller reacts.
 const REACTION: Duration = Duration::from_secs(2);
 pub(crate) const NO_PANIC: Assertion = Assertion::NoPanic(Nothing {});
 
 /// Whose cluster a check runs on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ownership {
-    /// recoup has created it.
+    /// recoup created the cluster.
     Own,
-    /// Somebody else's, whose objects may stand for real data. Nothing that recoup derives by itself may touch them.
+    /// The user's cluster, whose objects may represent real data. No derived exercise may modify them.
     Foreign,
 }
 
-/// The application with this name has nothing that a fault could harm.
+/// The named application has no pods into which faults could be injected.
 #[derive(Debug, thiserror::Error)]
 #[error("the manifests of {0} have no Deployment, StatefulSet or DaemonSet")]
 pub struct NoPods(String);
 
-/// An application, as far as a check knows it.
+/// The model of an application: what its manifests declare, and what it did in runs without faults.
 #[derive(Clone, Debug)]
 pub struct Knowledge {
-    /// Shared, because its CRDs can be large, and each job and each variation has a copy of the rest.
+    /// The Application file. It is shared because CRDs can be large, and each job and variation clones the
+    /// model.
     pub(crate) file: Arc<ApplicationFile>,
     pub(crate) ownership: Ownership,
     profile: &'static str,
     pub(crate) workloads: Vec<(Workload, Behaviour)>,
-    /// The streams that are yet to be tried; none if the file has its own.
+    /// The candidate streams that have not been tested yet. Empty if the Application file declares streams.
     pub(crate) candidates: Vec<Candidates>,
     pub(crate) streams: Streams,
-    /// For how long a restart may interrupt them.
+    /// How long a restart may interrupt the streams.
     pub(crate) restart: Span,
     /// The objects from which an exercise may be derived.
     pub(crate) samples: Vec<Sample>,
     pub(crate) exercise: Vec<ExerciseAction>,
     /// For each action: the exact content that every run without faults has produced.
     pub(crate) content: Vec<Content>,
-    /// The duplicates that the exercise has shown without faults.
+    /// The duplicate objects that the exercise produced without faults.
     pub(crate) races: Vec<Race>,
     /// The owners of such duplicates, in any exercise.
     pub(crate) racing: Vec<ObjectRef>,
-    /// What that exercise is, unless it is the main one.
+    /// The variation that `exercise` belongs to, or `None` for the main exercise.
     pub(crate) variation: Option<Variation>,
-    /// Of each run of the exercise without faults.
+    /// The application's writes in each run of the exercise without faults.
     pub(crate) usual_writes: Vec<Writes>,
-    /// It changes no object during the exercise, which shows only that its webhooks answer.
+    /// Whether the application changes no object during the exercise, which then shows only that its webhooks
+    /// respond.
     pub(crate) only_admits: bool,
-    /// Its logs can be read, and have no panic at rest.
+    /// Whether trials look for panics. This requires readable logs with no panic while the application is
+    /// idle.
     pub(crate) seeks_panics: bool,
-    /// The assertions of trials that have failed without a fault.
+    /// The assertions that trials omit because they also failed without a fault.
     pub(crate) given_up: Vec<Assertion>,
-    /// The exercise that was derived, and that only the user may run.
+    /// A derived exercise that the user must review before it runs, because the cluster is not recoup's.
     pub(crate) proposal: Vec<ExerciseAction>,
     /// The longest time that the application needs for an action without faults.
     pub(crate) reaction: Duration,
-    /// The longest pause in the middle of its work that no status announces.
+    /// The longest pause during a reconciliation whose progress is not reported in a status.
     pub(crate) pause: Duration,
-    /// For an application with such pauses: the time that it needs for its samples after an installation.
+    /// The time that an application with such pauses needs to reconcile its samples after an installation.
     pub(crate) startup: Duration,
-    /// The custom resources that it watches and that no action is about, each with the reason.
+    /// Caveats about watched custom resources that the exercise does not cover.
     pub(crate) untested: Vec<String>,
-    /// What it changes during the exercise.
+    /// The collections to which the application writes during the exercise.
     pub(crate) written: BTreeSet<Collection>,
-    /// The objects that it leaves alone without faults.
+    /// The objects that the application does not modify without faults.
     pub(crate) untouched: Option<Unchanged>,
-    /// Why recoup cannot see its requests on this cluster.
+    /// Why recoup cannot observe the application's requests on this cluster.
     pub(crate) unseen: Option<String>,
     pub(crate) doubts: Vec<String>,
     pub(crate) advice: Vec<String>,
 }
 
 impl Knowledge {
-    /// What follows from an application whose manifests have been read.
+    /// Builds the initial model from an Application file whose manifests have been loaded.
     ///
     /// # Errors
-    /// If it has no pods.
+    /// If the application has neither pods nor a local process.
     pub fn of(file: ApplicationFile, ownership: Ownership) -> Result<Knowledge, NoPods> {
         let spec = &file.spec;
         let manifests = Manifest::all(&spec.setup);
@@ -153,7 +160,7 @@ impl Knowledge {
         })
     }
 
-    /// The smallest built-in profile that it fits on.
+    /// The smallest built-in cluster profile that the application fits on.
     pub fn profile(&self) -> &'static str {
         self.profile
     }
@@ -170,7 +177,7 @@ impl Knowledge {
         self.file.spec.setup.iter().any(|step| matches!(step, SetupStep::SimulateOperands(_)))
     }
 
-    /// Keeps the check from passing.
+    /// Records a reason that makes the check inconclusive, unless it has a finding.
     pub(crate) fn doubt(&mut self, why: String) {
         if !self.doubts.contains(&why) {
             self.doubts.push(why);
@@ -185,7 +192,7 @@ impl Knowledge {
             .any(|object| is_resource(&object.kind, resource))
     }
 
-    /// True if it writes objects of that resource during the exercise.
+    /// Whether the application writes objects of `resource` during the exercise.
     pub(crate) fn writes(&self, resource: &str) -> bool {
         self.written.iter().any(|collection| is_resource(&collection.kind, resource))
     }
@@ -221,12 +228,13 @@ impl Knowledge {
         !seen.is_of_election(kind) && (is_about_sample(kind) || is_unnamed_part)
     }
 
-    /// The indices of the actions that get faults.
+    /// The indices of the actions during which faults are injected.
     pub(crate) fn own_actions(&self) -> Range<usize> {
         self.variation.as_ref().map_or(0..self.exercise.len(), |variation| variation.own.clone())
     }
 
-    /// The streams whose failure is an outage for its users, whatever the state of the API.
+    /// The names of the streams that represent user traffic, which must succeed even if the API server is
+    /// down.
     pub(crate) fn served(&self) -> impl Iterator<Item = &String> {
         let is_request = |stream: &StreamSpec| {
             stream.http.is_some()
@@ -238,8 +246,9 @@ impl Knowledge {
         self.streams.iter().filter(move |(_, stream)| is_request(stream)).map(|(name, _)| name)
     }
 
-    /// What must hold for its streams if a fault leaves its pods alone: the file's assertions, and a `gap` for each served
-    /// stream that has none. The Application file gets exactly these.
+    /// Returns the assertions for faults that do not touch the pods: those of the Application file, and a
+    /// `gap` for each served stream without an assertion. The generated Application file contains exactly
+    /// these.
     pub(crate) fn stream_assertions(&self) -> Vec<Assertion> {
         let mut assertions = self.file.spec.assertions.clone();
         for stream in self.served() {
@@ -253,7 +262,8 @@ impl Knowledge {
         assertions
     }
 
-    /// An ordinary experiment without assertions. All have the same clients, so that the proxy stays in place.
+    /// Builds a full experiment without assertions. All plans list the same clients, so that the proxy stays
+    /// in place between them.
     pub(crate) fn plan(&self, id: String, steps: Vec<Step>, declared: Streams) -> Plan {
         let clients = self.workloads.iter().map(|(workload, _)| workload.client());
         let slow = RateSpec { period: Some(PROBE_PERIOD), ..RateSpec::default() };
@@ -281,7 +291,7 @@ impl Knowledge {
         }
     }
 
-    /// The same experiment without all that is about the cluster.
+    /// Turns `plan` into a first pass, which neither probes nor judges the cluster.
     pub(crate) fn screening(&self, mut plan: Plan, shortcuts: bool) -> Plan {
         let is_poller = |behaviour: &&Behaviour| behaviour.watches.is_empty();
         let polls = self.behaviours().filter(is_poller).flat_map(Behaviour::regular_work);
@@ -298,45 +308,58 @@ impl Knowledge {
         plan
     }
 
-    /// In which ways its result says less than that of an ordinary check, in sentences.
+    /// Returns a sentence for each limit on what the verdict proves.
     pub(crate) fn caveats(&self) -> Vec<String> {
         let mut all = Vec::new();
         for step in &self.file.spec.setup {
             match step {
-                SetupStep::Process(_) => all.push("it ran as a process on this machine, so its RBAC rules, its webhooks and faults of its pods are not tested"),
-                SetupStep::SimulateOperands(_) => all.push("the pods of its operands were SIMULATED: they became ready without running"),
+                SetupStep::Process(_) => all.push(
+                    "the application ran as a local process, so its RBAC \
+                    permissions, its webhooks and pod faults were not tested",
+                ),
+                SetupStep::SimulateOperands(_) => all.push(
+                    "the pods that the operator manages were \
+                    SIMULATED: they became ready without running",
+                ),
                 _ => {}
             }
         }
         if self.only_admits {
-            all.push("it changes no object in reaction to its samples, so its webhooks and watches are tested, and no reconciliation");
+            all.push(
+                "the application changed no object in response to its samples, so only its webhooks \
+                and watches were tested, not reconciliation",
+            );
         }
         all.into_iter().map(str::to_owned).chain(self.untested.clone()).collect()
     }
 
-    /// What is measured and what was seen, in sentences.
+    /// Describes the learned behaviour and what the trials will measure.
     pub(crate) fn sentences(&self) -> Vec<String> {
         let mut all = match &self.unseen {
-            Some(why) => vec![format!("its requests cannot be seen, so no fault of them is tried: {why}")],
+            Some(why) => vec![format!(
+                "request faults are skipped, because recoup cannot observe the application's requests: {why}"
+            )],
             None => self.workloads.iter().map(|(workload, seen)| describe(&workload.name, seen)).collect(),
         };
         if self.unseen.is_none() && !self.seeks_panics {
             all.push(
-                "panics are not judged, because its logs cannot be read or have one without a fault"
+                "panics are not checked, because the application's logs are unreadable or show a panic \
+                 without any fault"
                     .to_owned(),
             );
         }
         let served: Vec<&str> = self.served().map(String::as_str).collect();
         all.push(match &served[..] {
-            [] => "no stream shows outages for its users".to_owned(),
+            [] => "user-facing outages are not measured, because no stream sends requests to the application"
+                .to_owned(),
             names => format!("outages are measured by {}", names.join(", ")),
         });
         let objects: BTreeSet<String> =
             self.exercise.iter().filter_map(ExerciseAction::object).map(String::from).collect();
         all.push(if objects.is_empty() {
-            "there is no exercise, so its reaction to changes is not tested".to_owned()
+            "reconciliation is not tested, because there is no exercise".to_owned()
         } else {
-            format!("its reaction is tested with {}", Vec::from_iter(objects).join(" and "))
+            format!("reconciliation is tested with {}", Vec::from_iter(objects).join(" and "))
         });
         all
     }
@@ -347,7 +370,7 @@ pub(crate) fn is_about(assertion: &Assertion, stream: &str) -> bool {
     assertion.patterns().iter().any(|pattern| pattern.0.split('/').next() == Some(stream))
 }
 
-/// None without streams.
+/// Returns the baseline that `streams` need, which is at least `least`. Returns zero if there are no streams.
 fn baseline(streams: &Streams, least: Span) -> Span {
     let needed = streams.values().map(|stream| Span(stream.rate().period.0 * BASELINE_ATTEMPTS).max(least));
     needed.max().unwrap_or_default()
@@ -361,19 +384,23 @@ fn describe(workload: &str, seen: &Behaviour) -> String {
         parts.push(format!("watches {}", count(seen.watches.len(), "resource")));
     }
     if !kinds.is_empty() {
-        parts.push(format!("sends {} of requests", count(kinds.len(), "kind")));
+        parts.push(format!("sends {} of requests", count(kinds.len(), "type")));
     }
     if let Some(election) = &seen.election {
-        parts.push(format!("holds {} for {} at a time", election.lock.title(), Span(election.duration)));
+        parts.push(format!(
+            "holds {} with a lease duration of {}",
+            election.lock.title(),
+            Span(election.duration)
+        ));
     }
     if parts.is_empty() {
-        return format!("{workload} has no watch and sends no regular requests to the API");
+        return format!("{workload} has no watches and sends no periodic requests to the API server");
     }
     format!("{workload} {}", parts.join(" and "))
 }
 
-/// The text with objects as kubectl takes them: without the groups of their kinds and, if all have the same, without their
-/// namespace.
+/// Shortens the object references in `text` to kubectl's form, for example `deployments/web`. The API group
+/// is always removed, and the namespace if all objects share it.
 pub(crate) fn with_short_names(text: &str, known: &Knowledge) -> String {
     let mut collections = known.written.clone();
     collections.extend(

@@ -1,4 +1,4 @@
-//! What a check needs from its surroundings.
+//! The test environment through which a check runs experiments, writes files and reports progress.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ pub struct Ran {
     pub(crate) result: ExperimentResult,
     pub(crate) records: Vec<Record>,
     pub(crate) harms: Vec<Harm>,
-    /// False if it was skipped before it began.
+    /// False if the experiment was skipped before it started.
     pub(crate) has_started: bool,
 }
 
@@ -32,7 +32,8 @@ fn started_plan(record: &Record) -> Option<&ResolvedPlan> {
 }
 
 impl Ran {
-    /// An experiment with this result and this part of the record. Its samples are not needed.
+    /// Extracts the symptoms of an experiment from its result and records. `records` may omit the probe
+    /// samples.
     pub fn new(result: ExperimentResult, records: Vec<Record>, cluster: &Fingerprint) -> Ran {
         let plan = records.iter().find_map(started_plan);
         let mut harms = Vec::new();
@@ -44,7 +45,7 @@ impl Ran {
         Ran { result, records, harms, has_started: true }
     }
 
-    /// An experiment for which the cluster lacks something.
+    /// An experiment that was skipped because the cluster does not meet its requirements.
     pub fn skipped(why: String) -> Ran {
         let result =
             ExperimentResult { verdict: Verdict::Skipped, reasons: vec![why], ..ExperimentResult::default() };
@@ -56,14 +57,14 @@ impl Ran {
         Ran { has_started: true, ..Ran::skipped(why) }
     }
 
-    /// The objects that its exercises have listed.
+    /// The object listings that the experiment's exercises recorded.
     pub(crate) fn exercises(&self) -> Exercises {
         let mut all = Exercises::default();
         self.records.iter().for_each(|record| all.push(record));
         all
     }
 
-    /// The kind of the object that an action of its last exercise is about.
+    /// The kind of the object that action `index` of the last exercise targets.
     pub(crate) fn kind_of_action(&self, index: usize) -> Option<String> {
         let plan = self.records.iter().find_map(started_plan)?;
         let Step::Exercise(exercise) = plan.steps.iter().rfind(|step| matches!(step, Step::Exercise(_)))?
@@ -73,12 +74,12 @@ impl Ran {
         Some(exercise.actions.get(index)?.object()?.kind)
     }
 
-    /// Why it has not passed; none if it has.
+    /// Returns why the experiment did not pass, or `None` if it passed.
     pub fn obstacle(&self) -> Option<String> {
         (self.result.verdict != Verdict::Pass).then(|| self.reason())
     }
 
-    /// Why it has not passed.
+    /// The first reason for the verdict, or an empty string.
     pub(crate) fn reason(&self) -> String {
         self.result.reasons.first().cloned().unwrap_or_default()
     }
@@ -87,53 +88,53 @@ impl Ran {
 /// A line of the application's logs, or one of its events.
 #[derive(Clone, Debug)]
 pub struct LogLine {
-    /// When it was written.
+    /// When the line was logged.
     pub at: Timestamp,
-    /// Its text, without secrets.
+    /// The line, with secrets redacted.
     pub text: String,
 }
 
-/// How far a check has come.
+/// The progress of a check.
 #[derive(Clone, Copy, Debug)]
 pub struct Progress<'a> {
-    /// The number of the trial that begins, from 1.
+    /// The number of the trial that is starting, counted from 1.
     pub trial: usize,
-    /// The number of trials that are over.
+    /// The number of finished trials.
     pub done: usize,
-    /// The number of all trials.
+    /// The total number of trials.
     pub trials: usize,
-    /// Its fault.
+    /// The fault of the trial that is starting.
     pub fault: &'a str,
-    /// The findings so far.
+    /// The number of findings so far.
     pub findings: usize,
-    /// About how long the check will go on.
+    /// The estimated remaining time.
     pub left: Duration,
 }
 
-/// Runs experiments on one cluster with the application installed, and keeps files.
+/// A test environment: runs experiments on one cluster with the application installed, and saves files.
 pub trait Lab {
-    /// What ends the whole check, such as Ctrl-C.
+    /// An error that aborts the check, such as Ctrl-C.
     type Error;
 
     /// Runs an experiment, whose streams and assertions are all the application's.
     fn run(&mut self, plan: Plan) -> impl Future<Output = Result<Ran, Self::Error>>;
 
-    /// Reads from the cluster of the last experiment; none if that fails.
+    /// Sends a read request to the cluster of the last experiment. Returns `None` if the request fails.
     fn read(&mut self, request: ApiAction) -> impl Future<Output = Option<ApiReport>>;
 
     /// Reads the logs and events of the current installation, oldest first.
     fn logs(&mut self) -> impl Future<Output = Vec<LogLine>>;
 
-    /// Has the next experiment install the application again, for this reason.
+    /// Makes the next experiment reinstall the application, for the reason `why`.
     fn reinstall(&mut self, why: &str);
 
     /// True if the next experiment will install the application.
     fn will_install(&self) -> bool;
 
-    /// Waits a moment for the other labs.
+    /// Sleeps briefly, so that the other jobs can make progress.
     fn pause(&self) -> impl Future<Output = ()>;
 
-    /// The application's set-up, with paths as the files of [`Lab::keep`] need them.
+    /// The application's setup steps, with paths that are valid in the files that [`Lab::keep`] writes.
     fn setup(&self) -> Vec<SetupStep>;
 
     /// Writes a file whose name begins with `stem`, and returns its path.
@@ -145,7 +146,7 @@ pub trait Lab {
     /// The time since the check began.
     fn elapsed(&self) -> Duration;
 
-    /// Tells the user what is going on.
+    /// Prints a progress message.
     fn say(&self, text: &str);
 
     /// Tells the user that a trial begins.

@@ -1,7 +1,12 @@
-//! `recoup check`: learns what an application does, plans trials for it, and repeats those that do harm.
+//! `recoup check`: learns how an application behaves, plans trials for it, and confirms the trials that fail.
 //!
-//! It neither runs nor judges anything. A [`Lab`] runs its plans, and the model's judge says what is harm. Whatever is
-//! excused is therefore in a plan's assertions, and so in its replay.
+//! - An *exercise* is a sequence of user actions, such as creating and deleting a custom resource.
+//! - A *trial* runs the exercise under one fault, such as HTTP 500 for `create deployments`.
+//! - A *finding* is a symptom that appears in a trial's first pass, and again in a confirmation run.
+//!
+//! This crate neither runs nor judges experiments: [`Lab`] runs the plans, and `recoup_judge` reports the
+//! symptoms. Every tolerance is therefore part of a plan's assertions, and also applies when a finding is
+//! replayed.
 
 mod advice;
 mod catalogue;

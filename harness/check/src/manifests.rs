@@ -14,13 +14,13 @@ use serde_json::Value;
 /// A manifest with the object that it creates.
 #[derive(Clone, Debug)]
 pub(crate) struct Manifest {
-    /// It has a namespace even if its kind has none.
+    /// The object. Its namespace is set even if the kind is cluster-scoped.
     pub object: ObjectRef,
     pub value: Value,
 }
 
 impl Manifest {
-    /// Those of a set-up whose files have been read.
+    /// Returns the manifests of the setup steps, whose files must have been loaded.
     pub fn all(setup: &[SetupStep]) -> Vec<Manifest> {
         let applies = setup.iter().filter_map(|step| match step {
             SetupStep::Apply(apply) => Some(apply),
@@ -44,19 +44,19 @@ impl Manifest {
     }
 }
 
-/// Pods of the application that belong together.
+/// A group of the application's pods, such as those of one Deployment, or a local process.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Workload {
-    /// One word, for the names of trials.
+    /// The name used in trial names.
     pub name: String,
-    /// Their controller, unless the user has selected them.
+    /// The controller of the pods, unless the user selected them by label.
     pub object: Option<ObjectRef>,
     pub pods: PodSelector,
-    /// None for a DaemonSet, and if it is not known.
+    /// The replica count. `None` for a DaemonSet, or if the count is unknown.
     pub replicas: Option<u64>,
-    /// The template of its pods.
+    /// The pod template.
     pub template: Value,
-    /// It is a process on this machine, and has no pods.
+    /// Whether the workload is a process on the host, without pods.
     pub is_local: bool,
 }
 
@@ -94,12 +94,12 @@ impl Workload {
         }
     }
 
-    /// The `process` of a set-up.
+    /// The workload for a `process` setup step.
     pub fn local(name: &str) -> Workload {
         Workload { name: name.to_owned(), replicas: Some(1), is_local: true, ..Workload::default() }
     }
 
-    /// As rules name it.
+    /// The client by which proxy rules select this workload.
     pub fn client(&self) -> Client {
         if self.is_local { Client::LOCAL } else { Client::Pods(self.pods.clone()) }
     }
@@ -111,40 +111,45 @@ impl Workload {
         Workload { name, object: pods.deployment.as_ref().map(of), pods: pods.clone(), ..Workload::default() }
     }
 
-    /// True if a selector of labels in that namespace selects its pods.
+    /// Whether a label selector in `namespace` matches the workload's pods.
     pub fn has_labels(&self, namespace: &str, selector: &Value) -> bool {
         let own = &self.template["metadata"]["labels"];
         let selects = |all: &serde_json::Map<_, _>| all.iter().all(|(key, value)| own[key] == *value);
         self.pods.namespace == namespace && selector.as_object().is_some_and(selects)
     }
 
-    /// True if its pods lose data that their successors need.
+    /// Whether the workload is a StatefulSet that loses data when its pods are replaced.
     pub fn keeps_state_in_pods(&self) -> bool {
         self.object.as_ref().is_some_and(|object| object.kind.starts_with("StatefulSet"))
             && self.has_empty_dir()
     }
 
-    /// True if its pods have a volume that ends with them.
+    /// Whether the pods have a volume that is deleted with them. See `VolumeSource` in
+    /// <https://github.com/kubernetes/api/blob/v0.35.0/core/v1/types.go>.
     pub fn has_empty_dir(&self) -> bool {
         items(&self.template["spec"]["volumes"])
             .any(|volume| volume["emptyDir"].is_object() || volume["ephemeral"].is_object())
     }
 
-    /// True if its pods have a ServiceAccount of their own, which is of use only to a client of the API.
+    /// Whether the pods mount the token of a dedicated ServiceAccount, which suggests that they are API
+    /// clients.
     pub fn has_account(&self) -> bool {
         let spec = &self.template["spec"];
         !["", "default"].contains(&text(&spec["serviceAccountName"]))
             && spec["automountServiceAccountToken"] != false
     }
 
-    /// True if its replicas do not fit on one node.
+    /// Whether required pod anti-affinity keeps the replicas from sharing a node.
     pub fn needs_two_workers(&self) -> bool {
         let rules = &self.template["spec"]["affinity"]["podAntiAffinity"];
         self.replicas > Some(1) && items(&rules["requiredDuringSchedulingIgnoredDuringExecution"]).count() > 0
     }
 }
 
-/// True if no object of this kind can be created while an admission webhook of the manifests is down.
+/// Whether creating an object of `kind` fails while an admission webhook in `manifests` is down.
+///
+/// `failurePolicy` defaults to `Fail`. See `ValidatingWebhook` in
+/// <https://github.com/kubernetes/api/blob/v0.35.0/admissionregistration/v1/types.go>.
 pub(crate) fn needs_webhook(kind: &str, manifests: &[Manifest]) -> bool {
     let webhooks = manifests.iter().flat_map(|manifest| items(&manifest.value["webhooks"]));
     let mut rules = webhooks
@@ -156,7 +161,8 @@ pub(crate) fn needs_webhook(kind: &str, manifests: &[Manifest]) -> bool {
     })
 }
 
-/// An object with the plural by which requests name it, and with the scope of its CRD if that is among the manifests.
+/// Returns `object` as API requests refer to it: by its plural resource name, and without a namespace if
+/// `manifests` define it as cluster-scoped.
 pub(crate) fn as_requested(object: &ObjectRef, manifests: &[Manifest]) -> ObjectRef {
     let mut crds = manifests
         .iter()
@@ -184,14 +190,14 @@ pub(crate) fn spec_schema<'m>(resource: &Value, manifests: &'m [Manifest]) -> &'
     &Value::Null
 }
 
-/// True for a kind of which a spare object costs next to nothing.
+/// Whether a duplicate object of `kind` uses almost no resources.
 pub(crate) fn is_cheap(kind: &str) -> bool {
     const CHEAP: [&str; 7] =
         ["configmaps", "secrets", "controllerrevisions", "endpoints", "endpointslices", "events", "leases"];
     CHEAP.iter().any(|resource| is_resource(kind, resource))
 }
 
-/// True for a kind whose objects take data with them when they are deleted.
+/// Whether deleting an object of `kind` can lose data.
 pub(crate) fn holds_data(kind: &str) -> bool {
     const STATEFUL: [&str; 4] = ["persistentvolumeclaims", "persistentvolumes", "secrets", "statefulsets"];
     STATEFUL.iter().any(|resource| is_resource(kind, resource))
@@ -212,7 +218,7 @@ fn plural(kind: &str) -> String {
     }
 }
 
-/// True if a kind, in the singular or the plural, is that resource.
+/// Whether `kind`, which may be singular or plural, refers to `resource`.
 pub(crate) fn is_resource(kind: &str, resource: &str) -> bool {
     without_group(kind) == resource || plural(kind) == resource
 }

@@ -1,4 +1,5 @@
-//! Turns a trial into the plans of its screening and its confirmation, which say what must hold under its fault.
+//! Builds the plans for a trial's first pass and confirmation run, including the assertions that must hold
+//! under its fault.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,19 +24,20 @@ use crate::{
     trial::{Downtime, FaultKind, Trial},
 };
 
-/// A takeover with the usual Lease of 15 s, for which every trial's patience has room.
+/// The duration of a leader takeover with the usual 15 s Lease. Every trial's timeout allows for it.
 const USUAL_TAKEOVER: Duration = Duration::from_secs(25);
-/// For how long an experiment observes beyond its limits.
+/// How long an experiment keeps observing after its time limits have passed.
 const OVERTIME: Duration = Duration::from_secs(20);
 /// An application may notice a fault only in the next round of its loop.
 const NEXT_ROUND: Span = Span::seconds(12);
-/// A client that gives up after a fault does that within this time.
+/// A client that gives up after a fault does so within this time.
 const GIVEN_UP: Span = Span::seconds(1);
 /// The time in which an untouched object may return to its state.
 const RESTORED: Span = Span::seconds(30);
 
 impl Trial {
-    /// The cheapest experiment that shows a failure. It runs only the actions that the fault can affect.
+    /// Builds the first pass, the cheapest experiment that can show a failure. It runs only the actions that
+    /// the fault can affect.
     pub fn screening(&self, id: String, known: &Knowledge) -> Plan {
         let mut plan = self.narrowed_plan(id, known, &known.exercise_with_content(Value::clone));
 
@@ -53,7 +55,8 @@ impl Trial {
         plan
     }
 
-    /// Whether the screening `ran` has failed only because the content of objects differs from the runs without faults.
+    /// Whether the first pass `ran` failed only because the content of objects differs from the runs without
+    /// faults.
     pub fn differs_only_in_content(&self, ran: &Ran, known: &Knowledge) -> bool {
         let exercises = ran.exercises();
         let without_content = self.narrowed_plan(String::new(), known, &known.exercise);
@@ -62,12 +65,13 @@ impl Trial {
             && !(1..).zip(&without_content.steps).any(is_unmet)
     }
 
-    /// Whether its steps include an exercise, to which its rules then refer.
+    /// Whether the trial's steps include their own exercise. Action numbers in its rules then refer to that
+    /// exercise.
     pub fn has_own_exercise(&self) -> bool {
         self.steps.iter().any(|step| matches!(step, Step::Exercise(_)))
     }
 
-    /// The resource of its last rule.
+    /// The resource that the trial's last proxy rule matches.
     pub fn resource(&self) -> Option<&String> {
         self.rules().last()?.matching.resource.as_ref()?.words().first()
     }
@@ -105,12 +109,13 @@ impl Trial {
         trial.plan(id, known, &actions[range])
     }
 
-    /// The ordinary experiment, which is also its replay.
+    /// Builds the confirmation run, which also serves as the replay of a finding.
     pub fn experiment(&self, id: String, known: &Knowledge) -> Plan {
         if !self.needs_reference {
             return self.plan(id, known, &known.exercise);
         }
-        // A replay must not contain the texts, which may be secrets. It takes them from an exercise without the fault.
+        // A replay must not contain the expected strings, which may be secrets. It reads them from an
+        // exercise without the fault.
         let mut plan = self.plan(id, known, &known.exercise_with_content(|_| Expectation::SAME.into()));
         let reference = Exercise {
             actions: known.exercise.clone(),
@@ -122,7 +127,8 @@ impl Trial {
     }
 
     fn plan(&self, id: String, known: &Knowledge, actions: &[ExerciseAction]) -> Plan {
-        // After a fault in the last action, only more work shows that the application still does any.
+        // After a fault in the last action, only repeating the exercise shows that the application still
+        // reconciles.
         let is_in_last = self.action().is_some_and(|number| number as usize == actions.len());
         let is_repeated = is_in_last
             && is_repeatable(actions)
@@ -138,13 +144,13 @@ impl Trial {
         assertions.extend(known.watches_resume(patience, exercises_after_restart).map(Assertion::Resumes));
         assertions.extend(self.requests_resume(known, patience).map(Assertion::Resumes));
         assertions.extend(known.untouched_assertion(RESTORED));
-        // Other faults take the pods or the API away, and the logs with them.
+        // Faults other than proxy rules remove the pods or the API server, which makes the logs unavailable.
         if known.seeks_panics && self.rules().next().is_some() {
             assertions.push(NO_PANIC);
         }
         assertions.retain(|assertion| !known.given_up.contains(assertion));
         let mut plan = known.plan(id, self.steps.clone(), streams);
-        plan.hypothesis = format!("{} takes no harm from {}.", known.name(), self.fault);
+        plan.hypothesis = format!("{} tolerates {}.", known.name(), self.fault);
         plan.observe = Span(patience.0 + OVERTIME);
         let exercise = |actions| Step::Exercise(Exercise { actions, within: patience, records: Vec::new() });
         if !actions.is_empty() {
@@ -156,7 +162,8 @@ impl Trial {
             }
             plan.steps.push(exercise(actions));
         } else if assertions.is_empty() {
-            // An experiment needs an assertion, although every one checks that the application is ready at the end.
+            // A plan needs at least one assertion. The application's readiness is checked at the end in any
+            // case.
             assertions.push(Assertion::NoLostWrites(Nothing {}));
         } else if !plan.declared.is_empty() && known.behaviours().all(|seen| seen.regular.is_empty()) {
             plan.stable = NEXT_ROUND;
@@ -190,8 +197,10 @@ impl Trial {
         assertions
     }
 
-    /// A fault of an action spares the election, and the rest of the exercise shows that there is a leader. So such a trial
-    /// does not wait for the next renewal.
+    /// Returns assertions that the periodic requests resume.
+    ///
+    /// A trial whose fault is tied to an action does not wait for the next Lease renewal. The fault does not
+    /// affect leader election, and the rest of the exercise shows that there is a leader.
     fn requests_resume(&self, known: &Knowledge, patience: Span) -> impl Iterator<Item = Resumes> {
         let mut all: BTreeMap<&RequestKind, Resumes> = BTreeMap::new();
         for seen in known.behaviours() {
@@ -230,7 +239,7 @@ fn independent_parts(actions: &[ExerciseAction]) -> Vec<Range<usize>> {
     parts
 }
 
-/// True for an exercise that leaves no new object, and patches no other only once.
+/// Whether an exercise can run twice: it leaves no new objects, and reverts its changes to existing ones.
 fn is_repeatable(actions: &[ExerciseAction]) -> bool {
     let last = actions.last().and_then(|last| last.expect.as_ref());
     let is_taken_back = |action: &ExerciseAction| {
@@ -242,14 +251,15 @@ fn is_repeatable(actions: &[ExerciseAction]) -> bool {
 }
 
 impl Knowledge {
-    /// How much longer than usual the application may take, by its own times: a long Lease, and slow reactions.
+    /// The extra time that the application is allowed because of a long lease duration or slow reactions.
     pub(crate) fn slowness(&self) -> Duration {
         let takeovers = self.behaviours().flat_map(|seen| &seen.election).map(Election::takeover);
         takeovers.max().unwrap_or_default().saturating_sub(USUAL_TAKEOVER)
             + Duration::from_secs(self.reaction.as_secs() * 2)
     }
 
-    /// The resources that a workload watches: first those that it is there for, and then in the order of its start.
+    /// Returns the resources that a workload watches: its primary resources first, then in the order in which
+    /// the watches were opened.
     pub(crate) fn watched_by<'b>(&self, seen: &'b Behaviour) -> Vec<&'b str> {
         let mut watches = Vec::from_iter(&seen.watches);
         watches.sort_by_key(|(resource, watched)| {
@@ -259,7 +269,12 @@ impl Knowledge {
         watches.into_iter().map(|(resource, _)| resource.as_str()).collect()
     }
 
-    /// Clients open some watches only when they first read such an object. Every new container needs its main ones.
+    /// Whether a new process may lack the watch of `resource`. Only the watches of primary resources must
+    /// always be open.
+    ///
+    /// controller-runtime, for example, starts an informer on the first read of a kind. See
+    /// `ReaderFailOnMissingInformer` in
+    /// <https://github.com/kubernetes-sigs/controller-runtime/blob/v0.22.4/pkg/cache/cache.go>.
     pub(crate) fn is_watched_on_demand(&self, resource: &str) -> bool {
         self.behaviours().any(|seen| {
             let is_main = self.exercises(resource) || self.watched_by(seen).first() == Some(&resource);
@@ -282,7 +297,8 @@ impl Knowledge {
         self.exercise.iter().position(acts_on).or_else(|| self.exercise.iter().position(creates))
     }
 
-    /// A new process that has been through the whole exercise must also have opened the watches of its children again.
+    /// Returns assertions that the watches resume. If a new process ran the entire exercise (`is_exercised`),
+    /// it must also have reopened the watches of child resources.
     fn watches_resume(&self, within: Span, is_exercised: bool) -> impl Iterator<Item = Resumes> {
         let resources: BTreeSet<&String> = self.behaviours().flat_map(|seen| seen.watches.keys()).collect();
         resources.into_iter().map(move |resource| Resumes {

@@ -1,6 +1,6 @@
-//! The rules by which one trial stands for others.
+//! The rules for skipping redundant trials.
 
-/// Why a fault is left out.
+/// Why a fault needs no trial of its own.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Pruning {
     RepeatedRequest,
@@ -11,7 +11,7 @@ pub(crate) enum Pruning {
 }
 
 impl Pruning {
-    /// As it follows the word `because`.
+    /// The reason, as a clause that follows "because". It is also a key of `pruned` in `results.json`.
     pub fn reason(self) -> &'static str {
         match self {
             Pruning::RepeatedRequest => "an earlier request of the same kind gets the same fault",

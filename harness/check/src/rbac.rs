@@ -16,13 +16,14 @@ pub(crate) struct Account<'w> {
 }
 
 impl<'w> Account<'w> {
-    /// The one that a workload's pods run with.
+    /// The ServiceAccount of a workload's pods.
     pub fn of(workload: &'w Workload) -> Account<'w> {
         let name = workload.template["spec"]["serviceAccountName"].as_str().unwrap_or("default");
         Account { namespace: &workload.pods.namespace, name }
     }
 
-    /// The resources that it may watch. Of the built-in roles, only `cluster-admin` is known.
+    /// The resources that the ServiceAccount may watch. Of the built-in roles, only `cluster-admin` is
+    /// recognized.
     pub fn watchable<'m>(&self, manifests: &'m [Manifest]) -> Vec<&'m str> {
         let mut resources = Vec::new();
         for binding in manifests.iter().filter(|binding| self.is_subject_of(binding)) {

@@ -9,20 +9,20 @@ use serde_json::{Value, json};
 
 use crate::manifests::{Manifest, Workload};
 
-/// The most ports that are tried.
+/// The maximum number of ports to probe.
 const MOST_PORTS: usize = 8;
 const MOST_ROUTES: usize = 2;
-/// Four attempts a second show an outage of seconds well, and are no load.
+/// Four attempts per second detect an outage of a few seconds, and add negligible load.
 const PERIOD: &str = "250ms";
 
-/// The ways to ask one port or one route, the most telling first. The first that answers becomes a stream.
+/// The candidate streams for one Service port, the most informative first. The first that succeeds is used.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidates {
     pub name: String,
     pub ways: Vec<StreamSpec>,
 }
 
-/// What a `GET` asks for.
+/// The host and path of a `GET` request.
 #[derive(Clone)]
 struct Route {
     host: Option<String>,
@@ -32,7 +32,8 @@ struct Route {
 /// A port that is known to speak HTTP.
 struct HttpPort {
     is_tls: bool,
-    /// That of a readiness probe is left out, because it may rightly fail without the API while users are served.
+    /// The path of the liveness probe. A readiness probe is not used, because it may legitimately fail during
+    /// an API outage while users are still served.
     liveness_path: Option<String>,
 }
 
@@ -69,7 +70,8 @@ fn is_behind(workload: &Workload, service: &Manifest) -> bool {
     workload.has_labels(service.namespace(), selector)
 }
 
-/// True if it may serve the Ingresses. On kind, an ingress controller often has only a cluster IP.
+/// Whether `service` may belong to an ingress controller. On kind, such a Service often has only a cluster
+/// IP.
 fn is_entrance(service: &Manifest, behind: &[&Workload], manifests: &[Manifest]) -> bool {
     let may_be_controller = manifests.iter().any(|manifest| manifest.is("IngressClass"))
         && behind.iter().any(|workload| workload.has_account());
@@ -101,7 +103,8 @@ fn get(to: &Value, is_tls: bool, route: Route) -> Value {
     json!({ "http": http, "period": PERIOD })
 }
 
-/// False for a Service without an address, one for metrics, and one that only the API server calls.
+/// Whether users call `service`. Excludes headless, ExternalName and metrics Services, and those that only
+/// the API server calls.
 fn has_users(service: &Manifest, manifests: &[Manifest]) -> bool {
     let spec = &service.value["spec"];
     let name = &service.object.name;

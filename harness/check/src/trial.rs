@@ -1,4 +1,4 @@
-//! One fault for the application.
+//! A trial tests the application under one fault.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use crate::{Knowledge, learn::Race, pruning::Pruning};
 /// The longest duration of a quick trial.
 const QUICK: Duration = Duration::from_secs(20);
 
-/// The kinds of faults, the quickest and the likeliest to do harm first.
+/// The fault types. Those that are quickest and most likely to find a bug come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum FaultKind {
     BrokenWatch,
@@ -66,7 +66,9 @@ impl FaultKind {
         FaultKind::Pair,
     ];
 
-    /// Whether the informers of a client have a long back-off afterwards. client-go keeps it for two minutes.
+    /// Whether the fault leaves the client's informers with a long backoff. client-go resets it after two
+    /// minutes: see `NewReflectorWithOptions` in
+    /// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/cache/reflector.go>.
     pub fn leaves_backoff(self) -> bool {
         matches!(self, FaultKind::LastingWatchErrors | FaultKind::ApiOutage)
     }
@@ -76,7 +78,8 @@ impl FaultKind {
         matches!(self, FaultKind::FailedRequest | FaultKind::LastingErrors | FaultKind::LostAnswer)
     }
 
-    /// Its name in reports.
+    /// The `group` in `results.json`. It must not change: trial ids and shard assignments are derived from it
+    /// too.
     pub fn title(self) -> &'static str {
         match self {
             FaultKind::BrokenWatch => "broken watches",
@@ -103,7 +106,8 @@ impl FaultKind {
         }
     }
 
-    /// False if the kubelet's back-off or the wait for a Lease is a part of what is tried.
+    /// Whether a first pass may skip the kubelet's restart backoff and the wait for a Lease. False if the
+    /// fault tests those waits.
     pub fn allows_shortcuts(self) -> bool {
         !matches!(
             self,
@@ -112,62 +116,66 @@ impl FaultKind {
     }
 }
 
-/// Why a sound client may not send what a fault waits for.
+/// Why a correct client may never send the request that a fault targets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Miss {
-    /// A second try may hit.
+    /// The fault may match in a second attempt.
     Sometimes(&'static str),
-    /// Its library decides that, so a second try would miss too.
+    /// The client library never sends the request, so a second attempt would not match either.
     Always(&'static str),
 }
 
-/// For how long the application's users may go without it.
+/// The downtime that a fault is allowed to cause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Downtime {
-    /// The fault leaves its pods alone.
+    /// The fault does not touch the application's pods.
     None,
-    /// The fault kills its containers.
+    /// The fault kills the application's containers.
     Restart,
-    /// The fault takes its leader or its pods away, and nothing on so small a cluster stands in for them.
+    /// The fault removes the leader or the pods, and the small test cluster has no replacement ready.
     UntilReady,
 }
 
-/// A fault for the application.
+/// A test of the application under one fault.
 #[derive(Clone, Debug)]
 pub(crate) struct Trial {
-    /// One word, which no other trial has.
+    /// A unique slug.
     pub name: String,
     pub kind: FaultKind,
-    /// The end of a finding's name, as in `watch-error`. Faults that have the same and do the same harm are one finding.
+    /// The suffix of a finding's name, for example `watch-error`. Trials with the same cause and symptom form
+    /// one finding.
     pub cause: String,
-    /// The fault, as it follows the word `after`.
+    /// A description of the fault, as a noun phrase that can follow "after".
     pub fault: String,
     /// The steps before the exercise.
     pub steps: Vec<Step>,
-    /// About how long the fault and the recovery take.
+    /// The estimated duration of the fault and the recovery.
     pub lasts: Duration,
-    /// The time that an application with the usual timing gets to react.
+    /// The recovery timeout for an application with typical timing.
     pub patience: Duration,
     pub downtime: Downtime,
-    /// What must hold beside the assertions of all trials.
+    /// Assertions in addition to those that every trial has.
     pub assertions: Vec<Assertion>,
-    /// The names of the trials with a part of its fault. They come first, and a harm that they do is theirs.
+    /// The names of the trials that inject a part of this fault. They run first, and a symptom that they
+    /// cause is attributed to them.
     pub parts: Vec<String>,
     pub may_miss: Option<Miss>,
-    /// The rule by which another trial stands for it.
+    /// Why the trial is redundant, if it is.
     pub pruned: Option<Pruning>,
     /// A wait at the end, after which the exercise is run again.
     pub aftermath: Option<Span>,
-    /// Why it must not be tried.
+    /// Why the trial must be skipped, if it must.
     pub refusal: Option<&'static str>,
-    /// The name of its exercise, unless that is the main one.
+    /// The name of the trial's variation, or `None` for the main exercise.
     pub variation: Option<String>,
-    /// Its equivalence class, of which one trial is required. None if the trial is never required.
+    /// The equivalence class, of which one trial is required. `None` if the trial is never required.
     pub class: Option<String>,
-    /// How it differs from the others of its class, such as its status code. The required set rotates through these values.
+    /// What distinguishes the trial within its class, such as a status code. The required set rotates through
+    /// these values.
     pub choices: Vec<String>,
     pub set: TrialSet,
-    /// The confirmation first runs the exercise without the fault, and then expects the same content with it.
+    /// Whether the confirmation run first runs the exercise without the fault, to obtain the expected
+    /// content.
     pub needs_reference: bool,
     /// The race that the fault should reproduce. The original, and not a run without the fault, shows what is correct.
     pub race: Option<Race>,
@@ -176,7 +184,7 @@ pub(crate) struct Trial {
 }
 
 impl Trial {
-    /// A trial with a short fault that leaves the pods alone.
+    /// Creates a trial with the defaults for a short fault that does not touch the pods.
     pub fn new(kind: FaultKind, name: String, cause: String, fault: String, steps: Vec<Step>) -> Trial {
         Trial {
             class: Some(name.clone()),
@@ -191,7 +199,8 @@ impl Trial {
             fault,
             steps,
             lasts: Duration::from_secs(2),
-            // Some controllers try again only a minute after an error, and client-go's back-off grows to a minute.
+            // Some controllers retry only a minute after an error, and an informer's backoff grows to a
+            // minute.
             patience: Duration::from_secs(70),
             downtime: Downtime::None,
             assertions: Vec::new(),
@@ -209,17 +218,17 @@ impl Trial {
         self.fault.split_once(", when ").map_or(&self.fault, |(fault, _)| fault)
     }
 
-    /// About how long it takes if it does no harm.
+    /// The estimated duration of the trial if it passes.
     pub fn estimate(&self, known: &Knowledge) -> Duration {
         self.lasts + known.reaction
     }
 
-    /// True if it mostly waits, and so leaves the machine to other jobs.
+    /// Whether the trial mostly waits, and so leaves the CPU to other jobs.
     pub fn is_long(&self) -> bool {
         self.lasts > QUICK && !matches!(self.kind, FaultKind::OldView | FaultKind::LateEvents)
     }
 
-    /// Its steps that are rules of the proxy.
+    /// The steps that are proxy rules.
     pub fn rules(&self) -> impl Iterator<Item = &RequestsStep> {
         self.steps.iter().filter_map(|step| match step {
             Step::Requests(rule) => Some(rule),
@@ -227,12 +236,13 @@ impl Trial {
         })
     }
 
-    /// The number of the action with which its last rule begins, if it is bound to one.
+    /// The number of the last action that activates one of the trial's rules, counted from 1.
     pub fn action(&self) -> Option<u32> {
         self.rules().filter_map(|rule| rule.matching.from_action).max()
     }
 
-    /// The requests that its last rule hits, as in `create pods`, if they have one verb and one resource.
+    /// The requests that the last rule matches, for example `create pods`, if it has one verb and one
+    /// resource.
     pub fn request(&self) -> Option<String> {
         let rule = self.rules().last().filter(|_| self.members.is_empty())?;
         let mut matching = RequestMatch { name: None, ..rule.matching.clone() };

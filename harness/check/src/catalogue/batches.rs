@@ -42,7 +42,7 @@ pub(super) fn batches(subject: Subject<'_>, singles: &mut [Trial]) -> Vec<Trial>
         let batch = Trial::new(kind, name, first.cause.clone(), fault, steps);
         all.push(Trial {
             members,
-            may_miss: Some(Miss::Always("their faults were tried one by one instead")),
+            may_miss: Some(Miss::Always("the faults of these batches were split into separate trials")),
             ..batch
         });
         trials.into_iter().for_each(|trial| trial.class = None);

@@ -1,4 +1,4 @@
-//! Trials with outages of the API, restarts and drains.
+//! Trials with API server outages, container restarts and node drains.
 
 use std::time::Duration;
 
@@ -23,16 +23,17 @@ use crate::{
     trial::{Downtime, FaultKind, Trial},
 };
 
-/// Shorter than the time for which most leaders go on without the API.
+/// A short outage, which most leaders survive. The usual `RenewDeadline` is 10 s:
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>
 const SHORT: Duration = Duration::from_secs(8);
-/// Longer than the minute after which many clients give up.
+/// A long outage, which exceeds the minute after which many clients give up.
 const LONG: Duration = Duration::from_secs(65);
 /// An outage around a restart is this much longer than the restart may take.
 const BEYOND_RESTART: Duration = Duration::from_secs(20);
-/// About how long a cluster needs after an outage.
+/// The approximate time that a cluster needs to recover from an outage.
 const RECOVERY: Duration = Duration::from_secs(40);
-/// The API server's restart has a back-off, then a client's requests have one of up to a minute, and the
-/// controller-manager must win its Lease again.
+/// The recovery timeout. It covers the restart backoff of the API server, the client's backoff of up to a
+/// minute, and the time until kube-controller-manager acquires its Lease again.
 const PATIENCE: Duration = Duration::from_secs(150);
 const ALL: Percent = Percent(1_000_000);
 
@@ -46,8 +47,11 @@ fn api_down(length: Duration) -> Step {
     })
 }
 
-/// An outage that only the application notices: its watches break, and a load balancer rejects all its requests. None if a
-/// workload has no watch, or the application serves users, whose traffic a real outage may affect in other ways.
+/// Returns the steps of an outage that only the application sees: the proxy disconnects its watches and
+/// rejects all its requests, as a load balancer would.
+///
+/// Returns `None` if a workload has no watch, or if the application serves user traffic, which a real outage
+/// may affect in other ways.
 fn simulated_outage(known: &Knowledge, length: Duration) -> Option<Vec<Step>> {
     if known.served().next().is_some() || known.behaviours().any(|seen| seen.watches.is_empty()) {
         return None;
@@ -66,11 +70,12 @@ fn simulated_outage(known: &Knowledge, length: Duration) -> Option<Vec<Step>> {
     Some(rules.map(Step::Requests).collect())
 }
 
-/// Returns the trial with a real outage, after its simulated equivalent if there is one. The first one is then required.
+/// Returns the simulated equivalent of `real`, if there is one, followed by `real`. Only the first trial is
+/// required.
 fn with_simulation(known: &Knowledge, real: Trial, length: Duration) -> Vec<Trial> {
     let simulated = simulated_outage(known, length).map(|rules| Trial {
         name: format!("simulated-{}", real.name),
-        fault: real.fault.replace("without API servers", "of 503 to all its requests"),
+        fault: real.fault.replace("without API servers", "of HTTP 503 responses to all requests"),
         steps: [&rules[..], &real.steps[1..]].concat(),
         lasts: length + length.min(RECOVERY),
         ..real.clone()
@@ -117,13 +122,13 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
             FaultKind::Restart,
             "restart",
             "restart",
-            "a restart of its containers",
+            "a container restart",
             vec![restart_of(workload)],
         )
     };
     let length = known.restart.0 + BEYOND_RESTART;
     let name = "restart-without-api";
-    let fault = format!("a restart of its containers during {} s without API servers", length.as_secs());
+    let fault = format!("a container restart during {} s without API servers", length.as_secs());
     let steps = vec![api_down(length), Step::Wait(Wait(Span::seconds(2))), restart_of(workload)];
     let without_api = Trial {
         lasts: length + RECOVERY,
@@ -141,7 +146,8 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     [restart].into_iter().chain(with_simulation(known, without_api, length)).chain(drain(subject)).collect()
 }
 
-/// None for a DaemonSet, and for pods that cannot do without what a drain deletes.
+/// Returns the trial that drains the workload's node, except for a DaemonSet and for pods that would lose
+/// their state.
 fn drain(subject: Subject<'_>) -> Option<Trial> {
     let Subject { known, workload, .. } = subject;
     if workload.replicas.is_none() || workload.keeps_state_in_pods() {
@@ -161,8 +167,8 @@ fn drain(subject: Subject<'_>) -> Option<Trial> {
         patience: Duration::from_secs(90),
         downtime: Downtime::UntilReady,
         refusal: is_foreign.then_some(
-            "recoup deletes none of your pods and no emptyDir on a cluster that it did not create",
+            "recoup does not delete your pods or emptyDir volumes on a cluster that it did not create",
         ),
-        ..subject.trial(FaultKind::Drain, "drain", "drain", "a drain of its node", vec![step])
+        ..subject.trial(FaultKind::Drain, "drain", "drain", "a node drain", vec![step])
     })
 }

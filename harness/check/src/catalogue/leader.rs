@@ -1,4 +1,5 @@
-//! Trials with the loss of the leader. Their times follow from its lock.
+//! Trials in which the application loses its leader. Their durations are derived from the leader election
+//! lock.
 
 use std::time::Duration;
 
@@ -16,9 +17,9 @@ use crate::{
     trial::{Downtime, FaultKind, Trial},
 };
 
-/// For how long a former leader stays cut off after the takeover, to see whether it goes on working.
+/// How long a former leader stays cut off from its lock after the takeover, to see whether it keeps writing.
 const DEPOSED: Duration = Duration::from_secs(12);
-/// A leader that exits has a back-off before it stands for election again.
+/// The recovery timeout. It includes the restart backoff of a leader that exits.
 const PATIENCE: Duration = Duration::from_secs(90);
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
@@ -28,7 +29,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
             crash(subject, election),
             cut_off(subject, election, Some(WRITE_TIMEOUT)),
         ],
-        // It may have a leader that no request shows.
+        // The replicas may elect a leader without using the Kubernetes API.
         None if subject.workload.replicas > Some(1) => vec![crash_of_replica(subject)],
         None => Vec::new(),
     };
@@ -43,7 +44,8 @@ fn next_renewal(election: &Election) -> Option<Span> {
     Some(Span(election.pause * 2 + PATIENCE))
 }
 
-/// Whoever renews the lock is the leader, whatever it calls itself.
+/// Kills the replica that next renews the lock. This finds the leader without interpreting its holder
+/// identity.
 fn crash(subject: Subject<'_>, election: &Election) -> Trial {
     let rule = RequestsStep {
         kill: Some(Kill::AfterWrite),
@@ -74,7 +76,7 @@ fn crash_of_replica(subject: Subject<'_>) -> Trial {
     Trial { lasts: subject.known.restart.0, ..trial }
 }
 
-/// The leader's requests for the lock fail, at once or after a delay, while all its others work.
+/// Fails the leader's requests for the lock, immediately or after `delay`. Its other requests succeed.
 fn cut_off(subject: Subject<'_>, election: &Election, delay: Option<Span>) -> Trial {
     let lock = &election.lock;
     let matching = RequestMatch {
@@ -98,8 +100,8 @@ fn cut_off(subject: Subject<'_>, election: &Election, delay: Option<Span>) -> Tr
         ..subject.rule(matching)
     };
     let name = if delay.is_some() { "leader-hanging" } else { "leader-cut-off" };
-    let verb = if delay.is_some() { "hang" } else { "fail" };
-    let fault = format!("{} s in which the leader's renewals of {} {verb}", length.as_secs(), lock.title());
+    let verb = if delay.is_some() { "hanging" } else { "failed" };
+    let fault = format!("{} s of {verb} renewals of {}", length.as_secs(), lock.title());
     let steps = before_exercise(subject.known, vec![Step::Requests(rule)], expired);
     let mut trial = subject.trial(FaultKind::LeaderLoss, name, "leader-cut-off", &fault, steps);
     if election.has_standby {

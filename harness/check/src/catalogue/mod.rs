@@ -1,4 +1,5 @@
-//! The trials for an application. Each fault is one that production has, and docs/reference/check.md names its cause.
+//! Generates the trials for an application. Each fault occurs in production; docs/reference/check.md lists
+//! the causes.
 
 mod batches;
 mod control_plane;
@@ -30,14 +31,18 @@ use crate::{
     trial::{FaultKind, Trial},
 };
 
-/// An API server gives up a write after this time, and answers 504.
+/// The API server aborts a write after this time and responds with 504. See `requestTimeoutUpperBound` in
+/// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/endpoints/handlers/rest.go>.
 const WRITE_TIMEOUT: Span = Span::seconds(34);
-/// The same for a read.
+/// The API server's default timeout for a read. See `RequestTimeout` in
+/// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/config.go>.
 const READ_TIMEOUT: Span = Span::seconds(60);
-/// At most 20 retries a second. A back-off that doubles from 5 ms stays far below that.
+/// Allows at most 20 retries per second. The backoff of a work queue doubles from 5 ms and stays far below
+/// that. See `DefaultTypedControllerRateLimiter` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/util/workqueue/default_rate_limiters.go>.
 const NO_RETRY_STORM: Assertion = Assertion::NoRetryStorm(NoRetryStorm { max: Frequency(20_000) });
 
-/// The workload that trials are written for.
+/// The workload for which trials are generated, with its learned behaviour.
 #[derive(Clone, Copy)]
 struct Subject<'k> {
     known: &'k Knowledge,
@@ -46,7 +51,7 @@ struct Subject<'k> {
 }
 
 impl<'k> Subject<'k> {
-    /// The workload's name, if there are several.
+    /// The workload's name, or an empty string if the application has only one workload.
     fn which(self) -> &'k str {
         if self.known.workloads.len() > 1 { &self.workload.name } else { "" }
     }
@@ -67,7 +72,7 @@ impl<'k> Subject<'k> {
         Trial::new(kind, self.name(name), slug(&format!("{cause} {which}")), fault, steps)
     }
 
-    /// A rule for its pods that has yet to get its fault.
+    /// Returns a proxy rule for the workload's requests. The caller sets the fault.
     fn rule(self, matching: RequestMatch) -> RequestsStep {
         RequestsStep {
             of: self.workload.client(),
@@ -89,7 +94,7 @@ impl<'k> Subject<'k> {
     }
 }
 
-/// The steps, and a wait before the exercise if there is one.
+/// Appends a wait to `steps` if an exercise will follow them.
 fn before_exercise(known: &Knowledge, mut steps: Vec<Step>, wait: Duration) -> Vec<Step> {
     if !known.exercise.is_empty() {
         steps.push(Step::Wait(Wait(Span(wait))));
@@ -97,7 +102,7 @@ fn before_exercise(known: &Knowledge, mut steps: Vec<Step>, wait: Duration) -> V
     steps
 }
 
-/// A field of a `match`; none without words.
+/// Builds a field of a rule's `match`. Returns `None`, which matches everything, if `words` is empty.
 fn any_of<'w>(words: impl IntoIterator<Item = &'w str>) -> Option<AnyOf> {
     let mut words: Vec<String> = words.into_iter().map(str::to_owned).collect();
     words.sort();
@@ -110,7 +115,7 @@ fn action_number(index: usize) -> Option<u32> {
     u32::try_from(index + 1).ok()
 }
 
-/// All trials, in the order in which they are tried, and then the pruned ones. The seed chooses the pairs.
+/// Returns all trials in execution order, followed by the pruned trials. `seed` selects the pairs of faults.
 pub(crate) fn trials(known: &Knowledge, seed: u64) -> Vec<Trial> {
     let mut all = control_plane::outages(known);
     for (workload, seen) in &known.workloads {
@@ -128,8 +133,8 @@ pub(crate) fn trials(known: &Knowledge, seed: u64) -> Vec<Trial> {
     [order::in_order(all), pruned].concat()
 }
 
-/// The trials for the own actions of a variation, which `known` has as its exercise. Faults of its writes are required
-/// only if it `has_new_writes`.
+/// Returns the trials for the actions that are specific to `variation`, which must be the exercise of
+/// `known`. Trials with faults on writes can be required only if `has_new_writes` is true.
 pub(crate) fn trials_of_variation(
     known: &Knowledge,
     variation: &Variation,

@@ -6,7 +6,7 @@ use recoup_model::hash::stable;
 
 use crate::trial::{FaultKind, Trial};
 
-/// The most pairs for each workload.
+/// The maximum number of fault pairs per workload.
 const MOST_PAIRS: usize = 6;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -16,7 +16,7 @@ enum Round {
     Long,
 }
 
-/// A broken watch together with a lost answer or a crash.
+/// Returns trials that combine a watch disconnect with a lost response or a crash.
 pub(super) fn pairs(singles: &[Trial], seed: u64) -> Vec<Trial> {
     let certain = || singles.iter().filter(|trial| trial.may_miss.is_none() && trial.pruned.is_none());
     let mut all = Vec::new();
@@ -41,8 +41,10 @@ pub(super) fn pairs(singles: &[Trial], seed: u64) -> Vec<Trial> {
     all
 }
 
-/// Every kind of fault is tried once before any is tried twice. After that, each kind is spread evenly, so that crashes
-/// reset the back-off which a client has from the faults between them. The kinds that most often do harm fill the first quarter.
+/// Sorts trials so that every fault type runs once before any type runs twice.
+///
+/// The remaining trials of each type are spread evenly, so that crashes reset the backoff that the client
+/// built up in between. The types that most often find bugs are placed in the first quarter.
 pub(super) fn in_order(trials: Vec<Trial>) -> Vec<Trial> {
     let mut by_kind: BTreeMap<FaultKind, Vec<Trial>> = BTreeMap::new();
     for trial in trials {
@@ -65,7 +67,8 @@ pub(super) fn in_order(trials: Vec<Trial>) -> Vec<Trial> {
                     | FaultKind::LateEvents
             );
             let permille = index * if is_likely { 250 } else { 1000 } / count;
-            // A restart makes a controller forget where its work stood, which is what a variation differs in.
+            // Variations differ in their intermediate states, which a controller forgets when it restarts. So
+            // their trials with a restart come first.
             let is_later = trial.variation.is_some()
                 && !matches!(trial.kind, FaultKind::CrashAfterWrite | FaultKind::OldView);
             placed.push(((round, permille, is_later), trial));

@@ -1,7 +1,7 @@
-//! Trials with faults of single requests: those that come regularly, and those that the exercise causes.
+//! Trials with faults on single requests, both periodic requests and those that the exercise causes.
 //!
-//! None answers 409. A conflict comes with a changed object and its event, so it is left to the API server, which gives it
-//! after a lost answer or a late event.
+//! No trial injects 409 Conflict, because a real conflict comes with a changed object and a watch event. The
+//! API server itself returns 409 after a lost response or a delayed event.
 
 use std::time::Duration;
 
@@ -23,25 +23,27 @@ use crate::{
     trial::{Downtime, FaultKind, Miss, Trial},
 };
 
-/// Clients expect an API server to be overloaded, and seldom to refuse them.
+/// The injected status codes. 403 is first because clients expect an overloaded API server, but seldom a
+/// denial.
 const STATUSES: [u16; 6] = [403, 500, 401, 429, 503, 502];
-/// The one that every occurrence of a request gets. The others go to its first.
+/// The status code injected into every occurrence of a write. Other codes are injected only into the first.
 const COMMON_STATUS: u16 = 500;
-/// The most creations of one kind in one action that are hit, each in a trial of its own.
+/// The maximum number of creates, per resource and action, that get their own trials.
 const MOST_CREATIONS: u32 = 6;
-/// The same for the writes to one object.
+/// The maximum number of other writes, per object and action, that get their own trials.
 const MOST_CHANGES: u32 = 2;
-/// About how long a crash takes.
+/// The approximate duration of a crash and the restart after it.
 pub(super) const CRASH: Duration = Duration::from_secs(15);
 const LASTING_ERRORS: &str = "lasting-write-errors";
 const DELAY: Span = Span::seconds(5);
 const FAILING: Span = Span::seconds(10);
-/// The time in which a controller handles the events that it has got.
+/// The time that a controller needs to handle the events that it has received.
 const HANDLED: Span = Span::seconds(2);
-/// The time in which small pods become ready. With a back-off that doubles from 5 ms, the next retry comes soon after it.
+/// The time that small pods need to become ready. With a backoff that doubles from 5 ms, the next retry
+/// follows soon after.
 const PODS_STARTED: Span = Span::seconds(8);
 
-/// What one request gets.
+/// A fault that is injected into one request.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum InjectedFault {
     Status(u16),
@@ -49,9 +51,9 @@ enum InjectedFault {
     Delay,
     LostAnswer,
     Crash,
-    /// The answer comes after the event.
+    /// The response to a write arrives after the watch event for that write.
     LateAnswer,
-    /// Errors until all else is quiet, so that no later event hides a missing retry.
+    /// The request fails until the exercise causes no more events, so that no event hides a missing retry.
     Failing,
 }
 
@@ -75,7 +77,8 @@ impl InjectedFault {
         matches!(self, InjectedFault::LostAnswer | InjectedFault::Crash)
     }
 
-    /// The trial in which the request of a rule gets this. `name` and `words` stand for that request.
+    /// Returns the trial that injects this fault into the request that `rule` matches. `name` identifies the
+    /// request in the trial's name, and `words` in its description.
     fn trial(
         self,
         subject: Subject<'_>,
@@ -88,20 +91,24 @@ impl InjectedFault {
         let (kind, word, fault) = match self {
             InjectedFault::Status(code) => {
                 rule.answer = Some(Answer::Status(code));
-                (FaultKind::FailedRequest, code.to_string(), format!("one {code} to {words}"))
+                (FaultKind::FailedRequest, code.to_string(), format!("one HTTP {code} response to {words}"))
             }
             InjectedFault::Timeout => {
                 rule.answer = Some(Answer::Status(504));
                 rule.delay = Some(timeout);
-                (FaultKind::SlowRequest, "hanging".to_owned(), format!("a 504 after {timeout} to {words}"))
+                (
+                    FaultKind::SlowRequest,
+                    "hanging".to_owned(),
+                    format!("a timeout of {words} (HTTP 504 after {timeout})"),
+                )
             }
             InjectedFault::Delay => {
                 rule.delay = Some(DELAY);
-                (FaultKind::SlowRequest, "slow".to_owned(), format!("a delay of {DELAY} of {words}"))
+                (FaultKind::SlowRequest, "slow".to_owned(), format!("a {DELAY} delay of {words}"))
             }
             InjectedFault::LostAnswer => {
                 rule.answer = Some(Answer::Missing(NoAnswer::Lost));
-                (FaultKind::LostAnswer, "lost".to_owned(), format!("a lost answer to {words}"))
+                (FaultKind::LostAnswer, "lost".to_owned(), format!("a lost response to {words}"))
             }
             InjectedFault::LateAnswer => {
                 rule.answer = Some(Answer::Status(200));
@@ -109,7 +116,7 @@ impl InjectedFault {
                 (
                     FaultKind::LateAnswer,
                     "late".to_owned(),
-                    format!("an answer to {words} that comes {HANDLED} after its event"),
+                    format!("a response to {words} that arrives {HANDLED} after the watch event"),
                 )
             }
             InjectedFault::Failing => {
@@ -119,7 +126,7 @@ impl InjectedFault {
                 (
                     FaultKind::LastingErrors,
                     "failing".to_owned(),
-                    format!("{time} of {COMMON_STATUS} to {words}"),
+                    format!("{time} of HTTP {COMMON_STATUS} responses to {words}"),
                 )
             }
             InjectedFault::Crash => {
@@ -162,10 +169,11 @@ fn time_until_quiet(known: &Knowledge) -> Span {
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     let seen = subject.seen;
-    // Work that is half done is the risk, and most of all after a creation.
+    // Creates come first, then other writes, because they are the most likely to leave work half done.
     let mut exercised = Vec::from_iter(&seen.exercised);
     exercised.sort_by_key(|request| (request.kind.verb != "create", !request.kind.is_write()));
-    // Libraries for leader election retry, and a failed read is seldom acted on.
+    // Leases and reads come last: leader election libraries retry, and controllers seldom act on a failed
+    // read.
     let mut regular = Vec::from_iter(seen.regular.iter().map(|(kind, rhythm)| (kind, rhythm.pause)));
     regular.extend(
         seen.election
@@ -182,12 +190,13 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     all
 }
 
-/// For a variation: the faults that depend on where the work stands. The main exercise has tried the other statuses.
+/// Returns the trials for the writes of a variation. They use only the faults whose effect depends on the
+/// state of the reconciliation, because the main exercise covers the other status codes.
 pub(super) fn of_own_writes(subject: Subject<'_>) -> Vec<Trial> {
     let own = subject.known.own_actions();
     let mut writes = Vec::from_iter(&subject.seen.exercised);
     writes.retain(|request| own.contains(&request.action) && request.kind.is_write());
-    // After a deletion, nothing may tell that there is work left.
+    // Deletes come first, because afterwards no object may be left to show that work remains.
     writes.sort_by_key(|request| (request.kind.verb != "delete", !request.kind.subresource.is_empty()));
     let mut all = Vec::new();
     for request in writes {
@@ -229,7 +238,8 @@ fn of_regular(
             subject.class(&format!("resync {} {}", kind.verb, trial.kind.title()))
         }
         _ if is_resync => None,
-        // A library for leader election treats all errors alike.
+        // Leader election libraries treat these errors alike. See `tryAcquireOrRenew` in
+        // <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
         InjectedFault::Status(429) | InjectedFault::Delay if is_lease => None,
         InjectedFault::Status(_) if is_lease => subject.class(&format!("regular {} error", kind.operation())),
         InjectedFault::Status(code) => {
@@ -279,7 +289,8 @@ fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, fault: Injecte
     let mut trial = fault.trial(subject, kind, rule_for(subject, request), &name, &words);
     trial.class = class_of(subject, request, fault, trial.kind);
     if alike[0] != request || !kind.is_write() {
-        trial.may_miss = Some(Miss::Sometimes("the client does not send that request every time"));
+        trial.may_miss =
+            Some(Miss::Sometimes("the application does not send the targeted request every time"));
     }
     if fault == InjectedFault::Failing {
         trial.parts.push(subject.name(&format!("{name} {COMMON_STATUS}")));
@@ -299,14 +310,15 @@ fn class_of(
 ) -> Option<String> {
     let known = subject.known;
     let operation = request.kind.operation();
-    // Each input, such as a ConfigMap with settings, is read by other code.
+    // Each input, such as a ConfigMap with settings, is read by different code.
     let is_input = !request.kind.is_write()
         && known.samples.iter().any(|sample| !sample.is_custom && sample.object.name == request.kind.name);
     let name = if is_input { &request.kind.name } else { "" };
     // The actions of the main exercise reach different code: creation, finalization, and the controllers of several kinds.
     let action = if known.variation.is_none() { request.action } else { 0 };
     match fault {
-        // The client library retries this status, whatever the request.
+        // The client library retries this status for any request. See `checkWait` in
+        // <https://github.com/kubernetes/client-go/blob/v0.35.0/rest/with_retry.go>.
         InjectedFault::Status(429) => subject.class("throttled"),
         InjectedFault::Timeout => None,
         InjectedFault::Delay if request.kind.is_write() => None,
@@ -315,7 +327,7 @@ fn class_of(
     }
 }
 
-/// Every write of the exercise fails for some time.
+/// Returns the trial in which all writes of the exercise fail for [`FAILING`].
 fn failing_writes(subject: Subject<'_>) -> Option<Trial> {
     let writes = || subject.seen.exercised.iter().map(|request| &request.kind).filter(|kind| kind.is_write());
     let matching = RequestMatch {
@@ -326,7 +338,7 @@ fn failing_writes(subject: Subject<'_>) -> Option<Trial> {
     };
     let rule =
         RequestsStep { answer: Some(Answer::Status(500)), duration: Some(FAILING), ..subject.rule(matching) };
-    let fault = format!("{FAILING} of 500 to its writes");
+    let fault = format!("{FAILING} of HTTP 500 responses to the application's writes");
     let trial = subject.trial(
         FaultKind::LastingErrors,
         "writes-failing",
@@ -342,7 +354,7 @@ fn failing_writes(subject: Subject<'_>) -> Option<Trial> {
     })
 }
 
-/// A crash after the last kind of write of an action.
+/// Returns the trial that kills the application after the last distinct write of `action`.
 pub(super) fn crash_after_last_write(subject: Subject<'_>, action: usize) -> Option<Trial> {
     let is_first_of_kind =
         |request: &&ExercisedRequest| request.kind.is_write() && request.action == action && request.nth == 1;

@@ -49,7 +49,7 @@ impl RequiredSet {
 }
 
 /// A finding is named after the smallest fault that causes it, so the parts of a required fault must run too. Returns the
-/// name of the required trial that stands for the part.
+/// name of the required trial that represents the part.
 fn require_part(trials: &mut [Trial], name: &str) -> Option<String> {
     let index = trials.iter().position(|trial| trial.name == name)?;
     let part = &trials[index];
@@ -63,7 +63,7 @@ fn require_part(trials: &mut [Trial], name: &str) -> Option<String> {
     Some(trials[chosen].name.clone())
 }
 
-/// The status codes that clients handle alike.
+/// Returns the class of a status code. Clients handle the codes of one class alike.
 pub(super) fn status_class(status: u16) -> &'static str {
     match status {
         401 | 403 => "denied",

@@ -1,4 +1,5 @@
-//! Trials in which the client's cache is behind: it gets events late, misses them, or starts from an older view.
+//! Trials with a stale cache: the client receives watch events late, misses them, or starts from a stale
+//! list.
 
 use std::time::Duration;
 
@@ -26,14 +27,15 @@ use crate::{
 const LATE: Span = Span::seconds(3);
 /// Longer than the few seconds for which some controllers wait for their cache.
 const VERY_LATE: Span = Span::seconds(15);
-/// Long enough for an action to happen unseen.
+/// A gap in a watch that is long enough to hide one action.
 const GAP: Span = Span::seconds(2);
-/// The same for a deletion and the creation after it.
+/// A gap in a watch that is long enough to hide the deletion and recreation of an object.
 const LONG_GAP: Span = Span::seconds(10);
-/// A new process may list at once, and act only when it has the Lease.
+/// How long the cache stays stale after a restart. A new process may list immediately, but act only once it
+/// holds the Lease.
 const BEHIND: Span = Span::seconds(20);
 const BEHIND_WITHOUT_LEASE: Span = Span::seconds(6);
-const OLD_LIST_REFUSED: Miss = Miss::Always("the client accepts no outdated list");
+const OLD_LIST_REFUSED: Miss = Miss::Always("the application's client does not accept stale lists");
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     let known = subject.known;
@@ -57,12 +59,13 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     if known.variation.is_none() {
         all.extend(view_of_creation(subject));
     }
-    // A late cache does most harm where the application creates objects, and these trials have a limit for that.
+    // A stale cache is most dangerous where the application creates objects. Those trials assert a limit on
+    // creates, and come first.
     all.sort_by_key(|trial| (trial.race.is_none(), trial.assertions.is_empty()));
     all
 }
 
-/// The indices of the actions on a resource that get faults.
+/// Returns the indices of the actions on `resource` during which faults are injected.
 fn actions_on(known: &Knowledge, resource: &str) -> Vec<usize> {
     let is_on = |index: &usize| {
         known.exercise[*index].object().is_some_and(|object| is_resource(&object.kind, resource))
@@ -70,13 +73,13 @@ fn actions_on(known: &Knowledge, resource: &str) -> Vec<usize> {
     known.own_actions().filter(is_on).collect()
 }
 
-/// True if an action creates the object that the one before it has deleted.
+/// Whether `action` recreates the object that the previous action deleted.
 fn brings_back(known: &Knowledge, action: usize) -> bool {
     let created = known.exercise[action].created();
     action > 0 && created.is_some() && created == known.exercise[action - 1].delete
 }
 
-/// A rule for the watches of a resource that begins with an action.
+/// Returns a rule for the watches of `resource` that takes effect when `action` starts.
 fn from_action(
     subject: Subject<'_>,
     resource: &str,
@@ -89,7 +92,7 @@ fn from_action(
     rule
 }
 
-/// No more of these writes in an action than any run without faults had.
+/// Limits the matching writes in `action` to the highest count of any run without faults.
 fn usual_limit(known: &Knowledge, verb: &str, resource: &str, action: usize) -> AtMost {
     let matching = RequestMatch {
         verb: any_of([verb]),
@@ -108,11 +111,12 @@ fn usual_limit(known: &Knowledge, verb: &str, resource: &str, action: usize) -> 
     AtMost { matching, count, in_action: action_number(action) }
 }
 
-/// A watch that misses events and then ends with 410 Gone, so that its client learns of them only from a list.
+/// Returns trials in which a watch misses events and then expires with 410 Gone, so that the client sees the
+/// changes only when it relists.
 fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
     let known = subject.known;
     let trial = |word: &str, missed: &str, steps: Vec<Step>| {
-        let fault = format!("a watch of {resource} that {missed}ends with 410 Gone");
+        let fault = format!("a watch of {resource} that {missed}expires with 410 Gone");
         subject.trial(
             FaultKind::ExpiredWatch,
             &format!("watch {resource} expired {word}"),
@@ -135,14 +139,16 @@ fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
             vec![rule(action)],
         )
     };
-    // A deletion is the likeliest to be missed for good.
+    // Reversed, because the deletion at the end is the most likely to be missed permanently.
     let mut all: Vec<Trial> = actions_on(known, resource).into_iter().rev().map(during).collect();
-    // The list then shows another object under a known name, which an informer reports as an update.
+    // The relist shows a different object under a known name, which an informer reports as an update. See
+    // `SharedInformer` in
+    // <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/cache/shared_informer.go>.
     if let Some(creation) = actions_on(known, resource).into_iter().find(|action| brings_back(known, *action))
     {
         let deletion = creation - 1;
         let rule = from_action(subject, resource, WatchFault::Expired, deletion, LONG_GAP);
-        let missed = format!("misses both {} and its return, and ", known.exercise[deletion].title());
+        let missed = format!("misses both {} and its recreation, and ", known.exercise[deletion].title());
         let mut replaced = trial("replaced", &missed, vec![Step::Requests(rule)]);
         replaced.lasts = LONG_GAP.0;
         replaced.patience += LONG_GAP.0;
@@ -152,11 +158,7 @@ fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
         return all;
     }
     if let Some(exercise) = bystander(subject, resource) {
-        all.push(trial(
-            "other",
-            "misses the deletion of somebody else's object and ",
-            vec![rule(1), exercise],
-        ));
+        all.push(trial("other", "misses the deletion of an unrelated object and ", vec![rule(1), exercise]));
     }
     if known.writes(resource) {
         all.extend(
@@ -178,7 +180,8 @@ fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
     all
 }
 
-/// Creates and deletes an empty object that is of no concern to the application, but passes through its cache.
+/// Returns a step that creates and deletes an empty dummy object, which passes through the application's
+/// cache.
 fn bystander(subject: Subject<'_>, resource: &str) -> Option<Step> {
     let kind = ["Secret", "ConfigMap"].into_iter().find(|kind| is_resource(kind, resource))?;
     if subject.known.ownership == Ownership::Foreign {
@@ -200,10 +203,10 @@ fn bystander(subject: Subject<'_>, resource: &str) -> Option<Step> {
     }))
 }
 
-/// The events of one resource are late, while the others are current.
+/// Returns trials that delay the watch events of `resource`, while other watches stay current.
 fn late(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
     let known = subject.known;
-    // Every controller creates a child again while it has not heard that the owner is gone, so deletions do not count.
+    // Deletions do not count: any controller recreates a child until it sees that the owner is gone.
     let creating = known.own_actions().filter(|action| known.exercise[*action].delete.is_none());
     let limit = creating
         .map(|action| (action, usual_limit(known, "create", resource, action)))
@@ -212,7 +215,7 @@ fn late(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
         let first = known.first_action_with(resource).unwrap_or_default().max(known.own_actions().start);
         let action = limit.as_ref().map_or(first, |(action, _)| *action);
         let rule = from_action(subject, resource, WatchFault::Late(delay), action, VERY_LATE);
-        let fault = format!("events of {resource} that are {delay} late");
+        let fault = format!("a {delay} delay of watch events for {resource}");
         let name = format!("watch {resource} {word}");
         let mut trial =
             subject.trial(FaultKind::LateEvents, &name, "late-events", &fault, vec![Step::Requests(rule)]);
@@ -250,7 +253,8 @@ fn has_events(subject: Subject<'_>, resource: &str) -> bool {
         || own.any(|request| request.kind.is_write() && request.kind.resource == resource)
 }
 
-/// The process dies at its next renewal, before it hears of a change or a deletion. A restart covers creations.
+/// Returns a trial that kills the process at its next Lease renewal, before it receives the event for a
+/// change or a deletion. The restart trial covers creations.
 fn missed_while_dead(subject: Subject<'_>, resource: &str) -> Option<Trial> {
     let known = subject.known;
     let election = subject.seen.election.as_ref().filter(|election| election.pause < VERY_LATE.0)?;
@@ -262,7 +266,7 @@ fn missed_while_dead(subject: Subject<'_>, resource: &str) -> Option<Trial> {
         RequestsStep { kill: Some(Kill::AfterWrite), ..subject.rule(renewal) },
         from_action(subject, resource, WatchFault::Late(unheard), action, Span::seconds(1)),
     ];
-    let fault = format!("a crash before it has heard of {}", known.exercise[action].title());
+    let fault = format!("a crash before the application sees {}", known.exercise[action].title());
     let name = format!("watch {resource} dead {}", action + 1);
     Some(Trial {
         class: subject.class(&format!("dead {resource} {}", verb_of(&known.exercise[action]))),
@@ -278,7 +282,7 @@ fn missed_while_dead(subject: Subject<'_>, resource: &str) -> Option<Trial> {
     })
 }
 
-/// A rule for the next list of each of these resources, with the view right after an action.
+/// Returns a rule that serves the next list of each resource from the state right after `action`.
 fn old_lists(subject: Subject<'_>, resources: &[&str], action: usize) -> Option<Step> {
     let matching = RequestMatch {
         verb: any_of(["list"]),
@@ -290,13 +294,17 @@ fn old_lists(subject: Subject<'_>, resources: &[&str], action: usize) -> Option<
     Some(Step::Requests(RequestsStep { view: Some(View::Old), times, ..subject.rule(matching) }))
 }
 
-/// A crash after a late write of the first action, and then lists without its writes. Only informers accept such a list,
-/// and their watches have a timeout.
+/// Returns a trial that kills the application late in the first action, and then serves lists that lack its
+/// writes.
+///
+/// Only informers accept such a list, and they are recognized by the timeout on their watches. See
+/// `relistResourceVersion` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/cache/reflector.go>.
 fn view_of_creation(subject: Subject<'_>) -> Option<Trial> {
     let crash = crash_after_last_write(subject, 0)?;
     let informed = subject.seen.watches.iter().filter(|(_, watched)| watched.timeout.is_some());
     let informed: Vec<&str> = informed.map(|(resource, _)| resource.as_str()).collect();
-    let fault = format!("{} and a start with outdated lists", crash.fault);
+    let fault = format!("{} and a restart with a stale cache", crash.fault);
     let steps = [vec![old_lists(subject, &informed, 0)?], crash.steps].concat();
     Some(Trial {
         lasts: CRASH,
@@ -308,14 +316,14 @@ fn view_of_creation(subject: Subject<'_>) -> Option<Trial> {
     })
 }
 
-/// A new process still sees an object as it was before an action: in its deletion although it was created again, or without
-/// a change.
+/// Returns a trial in which a restarted process sees an object as it was before `action`: still terminating
+/// although it was recreated, or without a change to its spec.
 fn view_of_former_state(subject: Subject<'_>, resource: &str, action: usize) -> Option<Trial> {
     let known = subject.known;
     let watched = subject.seen.watches.get(resource).filter(|watched| watched.timeout.is_some())?;
     let is_final = brings_back(known, action)
         || known.variation.as_ref().is_some_and(|variation| variation.is_irreversible);
-    // A change of a child is undone by the operator, so the view before it is the correct state.
+    // The operator reverts a change to a child, so the stale state of a child would be the correct one.
     let is_change = known.exercise[action].patch.is_some()
         && known.samples.iter().any(|sample| is_resource(&sample.object.kind, resource));
     if !is_final && !is_change {
@@ -324,7 +332,7 @@ fn view_of_former_state(subject: Subject<'_>, resource: &str, action: usize) -> 
     let delay = if subject.seen.election.is_some() { BEHIND } else { BEHIND_WITHOUT_LEASE };
     let crash = crash_after_last_write(subject, action)?;
     let viewed = if brings_back(known, action) { action - 1 } else { action };
-    // The first matches are the watches that are open.
+    // Skip the watches that are already open, which match first.
     let behind = RequestsStep {
         nth: Some(watched.count + 1),
         ..from_action(subject, resource, WatchFault::Late(delay), action, GAP)

@@ -14,20 +14,24 @@ use crate::{
     trial::{FaultKind, Miss, Trial},
 };
 
-/// client-go notices a dead connection after 45 s, and other clients a silent watch after little more than a minute.
+/// The time allowed to detect a dead connection or a silent watch. Some clients need just over a minute.
+/// client-go needs 45 s: see `readIdleTimeoutSeconds` and `pingTimeoutSeconds` in
+/// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>.
 pub(crate) const NOTICED: Duration = Duration::from_secs(85);
-/// About how long that takes.
+/// The typical detection time, for estimates.
 const NOTICING: Duration = Duration::from_secs(55);
-/// A client may leave that to the timeout of its watch, if that is shorter than this.
+/// The longest watch timeout that a client may rely on to detect a dead connection.
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(300);
-/// The time from that timeout until the watch is back.
+/// The time from a watch's timeout until the client watches again.
 const AFTER_TIMEOUT: Duration = Duration::from_secs(30);
-/// Longer than the minute after which many clients stop retrying.
+/// The duration of sustained errors, which exceeds the minute after which many clients stop retrying.
 const FAILING: Span = Span::seconds(70);
-/// Longer than the back-off of client-go.
+/// How long to wait for the client to reconnect. client-go's backoff is at most 60 s with jitter. See
+/// `NewReflectorWithOptions` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/cache/reflector.go>.
 pub(super) const NEXT_REQUEST: Span = Span::seconds(70);
-pub(super) const ON_DEMAND: Miss = Miss::Sometimes("the client does not have that watch all the time");
-/// The answers to the first request after a cut.
+pub(super) const ON_DEMAND: Miss = Miss::Sometimes("the application does not keep the targeted watch open");
+/// The status codes injected into the first request after a disconnect.
 const STATUSES: [u16; 7] = [429, 403, 500, 401, 503, 502, 504];
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
@@ -53,7 +57,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
         }
         all.extend(trials);
     }
-    // A client that exits and recovers when all of its watches fail may run on without a single one.
+    // A client may exit and recover when all its watches fail, but keep running when it loses only one.
     if resources.len() > 1 {
         all.push(failing(subject, main, Some(main)));
     }
@@ -61,7 +65,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     all
 }
 
-/// A rule for the open watches of a resource, or of all.
+/// Returns a rule that injects `fault` into the open watches of `resource`, or of all resources.
 pub(super) fn strike(subject: Subject<'_>, resource: Option<&str>, fault: WatchFault) -> RequestsStep {
     RequestsStep {
         watches: Some(fault),
@@ -69,7 +73,7 @@ pub(super) fn strike(subject: Subject<'_>, resource: Option<&str>, fault: WatchF
     }
 }
 
-/// A rule for the requests that would open them again.
+/// Returns a rule that rejects the list and watch requests with which a client reconnects.
 fn refusal(subject: Subject<'_>, resource: Option<&str>, status: u16) -> RequestsStep {
     let matching = RequestMatch {
         verb: any_of(["list", "watch"]),
@@ -85,15 +89,15 @@ fn refusal(subject: Subject<'_>, resource: Option<&str>, status: u16) -> Request
 
 fn cut(subject: Subject<'_>, resource: &str) -> Trial {
     let steps = vec![Step::Requests(strike(subject, Some(resource), WatchFault::Cut))];
-    let fault = format!("a broken watch of {resource}");
+    let fault = format!("a disconnected watch of {resource}");
     subject.trial(FaultKind::BrokenWatch, &format!("watch {resource} cut"), "watch-error", &fault, steps)
 }
 
-/// A cut watch whose next request gets a status.
+/// Returns a trial that disconnects a watch and responds with `status` when the client reconnects.
 fn refused(subject: Subject<'_>, resource: &str, status: u16) -> Trial {
     let cut = cut(subject, resource);
     let steps = [vec![Step::Requests(refusal(subject, Some(resource), status))], cut.steps].concat();
-    let fault = format!("a broken watch of {resource} and one {status} to the next request for it");
+    let fault = format!("a disconnected watch of {resource} and one HTTP {status} response on reconnect");
     let trial = subject.trial(
         FaultKind::WatchError,
         &format!("watch {resource} {status}"),
@@ -109,13 +113,15 @@ fn refused(subject: Subject<'_>, resource: &str, status: u16) -> Trial {
     }
 }
 
-/// None for a watch with a timeout, which the server ends after that time by design.
+/// Returns a trial in which a watch stays open but delivers no events. Returns `None` if the watch has a
+/// timeout, after which the server closes it. See `ListOptions.TimeoutSeconds` in
+/// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/apis/meta/v1/types.go>.
 fn silent(subject: Subject<'_>, resource: &str) -> Option<Trial> {
     if subject.seen.watches[resource].timeout.is_some() {
         return None;
     }
     let steps = vec![Step::Requests(strike(subject, Some(resource), WatchFault::Silent))];
-    let fault = format!("a watch of {resource} that goes silent");
+    let fault = format!("a watch of {resource} that stops delivering events");
     let trial = subject.trial(
         FaultKind::SilentWatch,
         &format!("watch {resource} silent"),
@@ -126,16 +132,17 @@ fn silent(subject: Subject<'_>, resource: &str) -> Option<Trial> {
     Some(Trial { lasts: NOTICING, patience: NOTICED, ..trial })
 }
 
-/// Cut watches whose requests then fail for long: those of one resource, or all.
+/// Returns a trial that disconnects the watches of `only`, or all watches, and rejects reconnects for
+/// [`FAILING`].
 fn failing(subject: Subject<'_>, main: &str, only: Option<&str>) -> Trial {
     let seconds = FAILING.0.as_secs();
     let name =
         only.map_or_else(|| "watches failing".to_owned(), |resource| format!("watch {resource} failing"));
     let fault = match only {
         Some(resource) => {
-            format!("a broken watch of {resource} and {seconds} s of 500 to the requests for it")
+            format!("a disconnected watch of {resource} and {seconds} s of HTTP 500 responses on reconnect")
         }
-        None => format!("broken watches and {seconds} s of 500 to every list and watch"),
+        None => format!("disconnected watches and {seconds} s of HTTP 500 responses to every list and watch"),
     };
     let rules = [
         RequestsStep { duration: Some(FAILING), ..refusal(subject, only, 500) },
@@ -145,7 +152,7 @@ fn failing(subject: Subject<'_>, main: &str, only: Option<&str>) -> Trial {
     Trial {
         lasts: FAILING.0 + AFTER_TIMEOUT,
         class: subject.class("watches failing"),
-        // One that exits meanwhile has the kubelet's back-off.
+        // A client that exits during the fault must wait for the kubelet's restart backoff.
         patience: Duration::from_secs(100),
         assertions: vec![NO_RETRY_STORM],
         parts: vec![cut(subject, main).name, refused(subject, main, 500).name],
@@ -155,7 +162,7 @@ fn failing(subject: Subject<'_>, main: &str, only: Option<&str>) -> Trial {
 
 fn dead_connections(subject: Subject<'_>) -> Trial {
     let rule = RequestsStep { connections: Some(Connections::Dead), ..subject.rule(RequestMatch::default()) };
-    let fault = "connections to the API that die silently";
+    let fault = "silently dropped connections to the API server";
     let timeouts = subject.seen.watches.values().filter_map(|watched| watched.timeout);
     let timeout = timeouts.filter(|timeout| *timeout <= LONGEST_TIMEOUT).max().unwrap_or_default();
     Trial {
@@ -165,7 +172,7 @@ fn dead_connections(subject: Subject<'_>) -> Trial {
             .seen
             .watches
             .is_empty()
-            .then_some(Miss::Sometimes("the client keeps no connection open")),
+            .then_some(Miss::Sometimes("the application keeps no connection to the API server open")),
         ..subject.trial(
             FaultKind::DeadConnections,
             "dead-connections",

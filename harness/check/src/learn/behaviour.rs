@@ -1,4 +1,4 @@
-//! What the pods of a workload ask of the API without faults.
+//! The API requests that a workload sends without faults.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,23 +14,24 @@ use recoup_model::{
 use super::{Election, requests::Requests};
 use crate::manifests::Workload;
 
-/// The least time between the first and the last of some regular requests. Those of a start come in one burst.
+/// Requests count as periodic only if they span at least this time. Requests at startup come in one burst.
 const SPREAD: Duration = Duration::from_secs(5);
-/// A watch that has timed out is open again within this time.
+/// The time within which a client reopens a watch that timed out.
 const REOPENED: Duration = Duration::from_secs(2);
 
-/// Requests that a rule can tell from all others.
+/// A type of request that a proxy rule can distinguish from all others.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct RequestKind {
     pub verb: String,
     pub resource: String,
     pub subresource: String,
-    /// Empty for any.
+    /// The object's name. Empty matches any name.
     pub name: String,
 }
 
 impl RequestKind {
-    /// Another installation has other pods, so a name that is made from theirs is left out.
+    /// Classifies a request. An object name derived from the sender's pod name is omitted, because it changes
+    /// with each installation.
     pub(super) fn of(exchange: &Exchange) -> RequestKind {
         let request = &exchange.request;
         RequestKind {
@@ -63,7 +64,7 @@ impl RequestKind {
         RequestKind { name: String::new(), ..self.clone() }.title()
     }
 
-    /// As in `patch pods/status web`.
+    /// The verb, resource and name, for example `patch pods/status web`.
     pub fn title(&self) -> String {
         let slash = if self.subresource.is_empty() { "" } else { "/" };
         format!("{} {}{slash}{} {}", self.verb, self.resource, self.subresource, self.name)
@@ -75,48 +76,49 @@ impl RequestKind {
 /// The watches of one resource.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Watched {
-    /// How many different ones are open.
+    /// The number of distinct open watches.
     pub count: u32,
-    /// The longest of their timeouts; none if one has no timeout.
+    /// The longest timeout of the watches, or `None` if any watch has no timeout.
     pub timeout: Option<Duration>,
-    /// When the first one was opened.
+    /// When the first watch was opened.
     pub since: Offset,
-    /// They are open before any exercise.
+    /// Whether the watches were open before any exercise ran.
     pub is_standing: bool,
 }
 
-/// How a regular request is sent.
+/// The timing of a periodic request.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Rhythm {
-    /// The longest pause of an instance, rounded up to seconds.
+    /// The longest interval between two requests of one instance, rounded up to seconds.
     pub pause: Duration,
-    /// The number of instances that send it.
+    /// The number of instances that send the request.
     pub senders: u32,
 }
 
-/// A request that an action causes. Its number in the whole exercise is not stable, because work queues merge events.
+/// A request that an action causes. It is numbered within the action: work queues merge events, so its
+/// position in the entire exercise varies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ExercisedRequest {
     pub kind: RequestKind,
     /// The index of the action.
     pub action: usize,
-    /// Its number among the requests of that kind in that action, from 1.
+    /// The position among the requests of this type in the action, counted from 1.
     pub nth: u32,
 }
 
 /// The requests of one workload.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Behaviour {
-    /// By resource.
+    /// The open watches, by resource.
     pub watches: BTreeMap<String, Watched>,
-    /// What it sends again and again by itself.
+    /// The periodic requests.
     pub regular: BTreeMap<RequestKind, Rhythm>,
-    /// What it sends in every exercise, in order.
+    /// The requests that occur in every run of the exercise, in order.
     pub exercised: Vec<ExercisedRequest>,
     pub election: Option<Election>,
 }
 
-/// True for a read of objects that was answered, and for a write that was applied.
+/// Whether `exchange` is a successful read of objects, or an applied write of anything but an Event.
 fn is_work(exchange: &Exchange) -> bool {
     let request = &exchange.request;
     let is_read = ["get", "list"].contains(&request.verb.as_str()) && !request.resource.starts_with('/');
@@ -150,7 +152,7 @@ fn is_backoff(times: &[Offset]) -> bool {
     last.len() == 3 && last.windows(2).all(|pair| (1.5..2.6).contains(&(pair[0] / pair[1])))
 }
 
-/// The rhythm of the instances that have sent a request again and again, up to the end.
+/// Returns the timing of a request, if any instance sent it periodically until the end of the runs.
 pub(super) fn rhythm(kind: &RequestKind, workload: &Workload, requests: &Requests<'_>) -> Option<Rhythm> {
     let mut times: BTreeMap<&Instance, Vec<Offset>> = BTreeMap::new();
     for exchange in
@@ -170,18 +172,19 @@ pub(super) fn rhythm(kind: &RequestKind, workload: &Workload, requests: &Request
 }
 
 impl Behaviour {
-    /// What a workload does while nobody acts on its objects.
+    /// Learns the watches and periodic requests of an idle workload.
     pub(super) fn at_rest(workload: &Workload, requests: &Requests<'_>) -> Behaviour {
         let watches = watches(workload, requests);
         let mut kinds: BTreeSet<RequestKind> = requests.by(workload).map(RequestKind::of).collect();
-        // Such a list belongs to its watch.
+        // A list of a watched resource is a relist, not polling.
         kinds.retain(|kind| !(kind.verb == "list" && watches.contains_key(&kind.resource)));
         let regular =
             kinds.into_iter().filter_map(|kind| Some((kind.clone(), rhythm(&kind, workload, requests)?)));
         Behaviour { regular: regular.collect(), watches, ..Behaviour::default() }
     }
 
-    /// Keeps what has gone on through all runs, and adds the watches that the exercise has made it open.
+    /// Keeps the periodic requests that continued through all runs, and adds the watches opened during the
+    /// exercise.
     pub(super) fn confirm(&mut self, workload: &Workload, requests: &Requests<'_>) {
         self.regular.retain(|kind, _| rhythm(kind, workload, requests).is_some());
         let standing = std::mem::replace(&mut self.watches, watches(workload, requests));
@@ -193,38 +196,39 @@ impl Behaviour {
         }
     }
 
-    /// True if it neither watches nor polls.
+    /// Whether the workload has no watches and no periodic requests.
     pub fn is_silent(&self) -> bool {
         self.watches.is_empty() && self.regular.is_empty()
     }
 
-    /// True if it was seen neither to watch nor to poll.
+    /// Whether the workload neither watches nor polls anything, apart from leader election.
     pub fn follows_nothing(&self) -> bool {
         self.watches.is_empty() && self.regular_work().next().is_none()
     }
 
-    /// True if it watches or polls that resource.
+    /// Whether the workload watches or polls `resource`.
     pub fn follows(&self, resource: &str) -> bool {
         self.watches.contains_key(resource)
             || self.regular.keys().any(|kind| kind.resource == resource && !kind.is_write())
     }
 
-    /// True for a request about a Lease or its lock.
+    /// Whether the request targets a Lease or the workload's leader election lock.
     pub fn is_of_election(&self, kind: &RequestKind) -> bool {
         kind.resource == "leases"
             || self.election.as_ref().is_some_and(|election| {
-                // client-go's multi-lock keeps a ConfigMap or Endpoints object beside its Lease.
+                // client-go's `MultiLock` keeps a ConfigMap or Endpoints object in addition to the Lease:
+                // <https://github.com/kubernetes/client-go/blob/v0.26.0/tools/leaderelection/resourcelock/interface.go>
                 [election.lock.resource.as_str(), "configmaps", "endpoints"].contains(&kind.resource.as_str())
                     && election.lock.name == kind.name
             })
     }
 
-    /// Its regular requests, without those of the election.
+    /// The periodic requests, excluding leader election.
     pub fn regular_work(&self) -> impl Iterator<Item = (&RequestKind, &Rhythm)> {
         self.regular.iter().filter(|(kind, _)| !self.is_of_election(kind))
     }
 
-    /// Its requests that an action has caused, each with the index of that action.
+    /// Returns the workload's requests that the exercise caused, each with the index of its action.
     pub(super) fn reactions<'r>(
         &self,
         workload: &Workload,

@@ -1,7 +1,8 @@
 //! The exact content of the objects that the application writes.
 //!
-//! Most texts are known only as hashes whose key ends with this process. So a screening can expect them, but a replay must
-//! take them from an exercise of its own.
+//! Most string values are known only as keyed hashes, and the key is lost when this process exits. A first
+//! pass can compare against the hashes, but a replay must first run its own exercise to obtain reference
+//! values.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,8 @@ use serde_json::Value;
 use super::expectations::is_of_this_installation;
 use crate::{Knowledge, Ran};
 
-/// A label or annotation with one of these words records how the object came about, which a harmless fault may change.
+/// A label or annotation with one of these words records the object's history, which a fault may legitimately
+/// change.
 const HISTORY_WORDS: [&str; 9] = [
     "applied",
     "revision",
@@ -34,11 +36,11 @@ const HISTORY_WORDS: [&str; 9] = [
 /// An object and the path of one of its fields.
 pub(crate) type ContentField = (ObjectRef, String);
 
-/// What all runs of one action have written.
+/// The field values that were identical in all runs of one action.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Content {
     values: BTreeMap<ContentField, Value>,
-    /// The collections whose new objects have other names in each run.
+    /// The collections whose new objects have different names in each run.
     pub generated: BTreeSet<Collection>,
 }
 
@@ -113,7 +115,8 @@ impl Knowledge {
         self.content = self.exercise.iter().enumerate().map(of_action).collect();
     }
 
-    /// Returns the exercise with an expectation for each field of the content. `expected` gets the learned value.
+    /// Returns the exercise with an expectation for each learned field. `expected` maps the learned value to
+    /// the expectation.
     pub(crate) fn exercise_with_content(&self, expected: fn(&Value) -> Value) -> Vec<ExerciseAction> {
         let mut actions = self.exercise.clone();
         for (action, content) in actions.iter_mut().zip(&self.content) {
@@ -127,7 +130,8 @@ impl Knowledge {
         actions
     }
 
-    /// Returns the fields that have another value in the first step of `ran`, which must be the exercise without faults.
+    /// Returns the fields whose values differ in the first step of `ran`, which must be the exercise without
+    /// faults.
     pub(crate) fn varying_content(&self, ran: &Ran) -> Vec<ContentField> {
         let mut varying: Vec<ContentField> = Vec::new();
         for ((run, _), content) in ran.exercises().actions(1).zip(&self.content) {
@@ -142,7 +146,8 @@ impl Knowledge {
         varying
     }
 
-    /// Stops comparing these fields, for example because they have the address of a Service of one installation.
+    /// Stops comparing these fields, for example because they contain a Service IP that differs between
+    /// installations.
     pub(crate) fn forget_content(&mut self, fields: &[ContentField]) {
         for content in &mut self.content {
             content.values.retain(|field, _| !fields.contains(field));

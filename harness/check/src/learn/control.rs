@@ -1,4 +1,7 @@
-//! Doubts what was learned: a harm counts only if the same run without its fault does not show it.
+//! Control runs, which rule out false positives.
+//!
+//! When the application deviates from its learned behaviour, recoup repeats the exercise without the fault.
+//! If the same symptom appears, it is not a finding.
 
 use std::time::Duration;
 
@@ -26,14 +29,14 @@ use crate::{
     knowledge::{BASELINE, NO_PANIC},
 };
 
-/// The longest time for which a control waits for what might happen by itself.
+/// The maximum time that a control run waits for a symptom to appear without the fault.
 const LONGEST_WAIT: Duration = Duration::from_secs(120);
 
-/// What a run without faults says about what was learned.
+/// The result of a control run.
 pub(crate) enum Control {
-    /// It is true.
+    /// The application behaved as learned.
     Holds,
-    /// A part of it varies by itself, and is forgotten.
+    /// Part of the learned behaviour varies without faults, and the model was corrected.
     Varies,
     /// The application does not work, or the run has no result.
     Fails(String),
@@ -53,7 +56,8 @@ fn is_work_undone(difference: &Difference, action: &ExerciseAction) -> bool {
 }
 
 impl Knowledge {
-    /// Looks for a harm without the fault. `lasted` is the duration of the run that has shown it.
+    /// Checks whether a symptom also appears without the fault. `lasted` is the duration of the run that
+    /// showed it.
     pub(crate) async fn control<L: Lab>(
         &mut self,
         id: &str,
@@ -74,7 +78,7 @@ impl Knowledge {
                     screening.lingers = true;
                 }
                 let ran = lab.run(plan).await?;
-                // Every run before has agreed on the numbers, and to forget one would let its duplicates pass.
+                // All earlier runs agreed on the object counts. Dropping a count would let duplicates pass.
                 let miscount = ran.harms.iter().find(|harm| {
                     matches!(harm.kind, HarmKind::Objects { difference: Difference::Count { .. }, .. })
                 });
@@ -92,7 +96,8 @@ impl Knowledge {
             HarmKind::LostWatch { resource } if self.is_watched_on_demand(resource) => {
                 self.control_watch(id, resource, lasted, lab).await?
             }
-            // Nothing of these was learned, or the trial's own baseline has shown it.
+            // These symptoms do not depend on learned behaviour, or the trial's baseline served as their
+            // control.
             _ => Control::Holds,
         };
         if let Control::Fails(why) = &control {
@@ -101,27 +106,30 @@ impl Knowledge {
         Ok(control)
     }
 
-    /// Brings a fresh installation into the state in which the application was learned: its first work is done, and the
-    /// watches are open that only the exercise needs. Returns the content that differs on this installation.
+    /// Brings a fresh installation into the state in which the application was learned: the initial
+    /// reconciliation is done, and on-demand watches are open. Returns the fields whose values differ on this
+    /// installation.
     pub(crate) async fn warm_up<L: Lab>(
         &mut self,
         id: &str,
         lab: &mut L,
     ) -> Result<Vec<ContentField>, L::Error> {
         let ran = lab.run(self.lingering(id, Duration::ZERO)).await?;
-        // Other differences may be those of a first time.
+        // Only unfinished work counts. Other differences may be normal in the first run after an
+        // installation.
         for harm in &ran.harms {
             if let HarmKind::Objects { action, difference } = &harm.kind
                 && is_work_undone(difference, &self.exercise[*action])
             {
                 self.doubt(disagreement(&harm.evidence));
-                lab.reinstall("it has failed without a fault");
+                lab.reinstall("the application failed without a fault");
             }
         }
         Ok(if ran.harms.is_empty() { self.varying_content(&ran) } else { Vec::new() })
     }
 
-    /// A control follows a fresh installation, whose first work may not be done. It waits as long as the confirmation did.
+    /// Builds a control run. Its baseline is as long as a confirmation run's, so that a fresh installation
+    /// can finish its initial reconciliation.
     fn control_plan(&self, id: &str, actions: Vec<ExerciseAction>) -> Plan {
         let plan = self.exercising(id, actions);
         Plan { baseline: plan.baseline.max(BASELINE).max(Span(self.startup)), ..plan }
@@ -144,14 +152,16 @@ impl Knowledge {
             if let Difference::Field { object, path, .. } = difference {
                 self.forget_content(&[(object.clone(), path.clone())]);
             }
-            self.advice
-                .push(format!("this is not compared, because it also happens without a fault: {difference}"));
+            self.advice.push(format!(
+                "recoup ignores this difference, because it also occurs without a fault: {difference}"
+            ));
             control = Control::Varies;
         }
         control
     }
 
-    /// The expected state may itself be a passing one, which the object leaves if it is given the time.
+    /// Checks whether the expected status is only transient, so that the object leaves it even without a
+    /// fault.
     async fn control_goal<L: Lab>(
         &mut self,
         id: &str,
@@ -178,7 +188,7 @@ impl Knowledge {
         Ok(self.compare_exercise(&ran))
     }
 
-    /// The exercise, if there is one, and then a wait.
+    /// Builds a run that executes the exercise, if there is one, and then waits for `time`.
     fn lingering(&self, id: &str, time: Duration) -> Plan {
         let mut plan = self.control_plan(id, self.exercise.clone());
         if self.exercise.is_empty() {
@@ -188,7 +198,7 @@ impl Knowledge {
         plan
     }
 
-    /// An assertion that fails without a fault is given up.
+    /// Checks `assertion` without a fault. If it fails, later trials omit it.
     async fn control_assertion<L: Lab>(
         &mut self,
         id: &str,
@@ -202,7 +212,7 @@ impl Knowledge {
             Verdict::Pass => self.compare_exercise(&ran),
             Verdict::Fail => {
                 self.advice.push(format!(
-                    "this is not judged, because it also happens without a fault: {}",
+                    "recoup ignores this failure, because it also occurs without a fault: {}",
                     outcome.detail
                 ));
                 self.given_up.push(assertion);
@@ -226,7 +236,7 @@ impl Knowledge {
         })
     }
 
-    /// What seemed regular may have been the work of a start.
+    /// Checks that a request is really periodic, and was not just part of the application's startup.
     async fn control_request<L: Lab>(
         &mut self,
         id: &str,
@@ -251,7 +261,7 @@ impl Knowledge {
         Ok(Control::Varies)
     }
 
-    /// A client may give up a watch that it does not need any more.
+    /// Checks whether the client also closes an on-demand watch without a fault.
     async fn control_watch<L: Lab>(
         &mut self,
         id: &str,

@@ -1,4 +1,5 @@
-//! Derives the main exercise from the samples: for each watched kind, the first way to which the application reacts.
+//! Derives the main exercise from the samples. For each watched kind, it uses the first candidate actions
+//! that the application reacts to.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -24,23 +25,24 @@ use crate::{
     manifests::{Manifest, is_resource, without_group},
 };
 
-/// The most objects of built-in kinds that are tried, if no custom resource gives an exercise.
+/// The maximum number of objects of built-in kinds to try if no custom resource yields an exercise.
 const MAX_BUILT_IN: usize = 8;
 /// How long the last attempt waits for a reaction. The operator's only worker may be busy with another object.
 const SLOW_REACTION: Duration = Duration::from_secs(30);
 /// Kinds that a sample may own although the operator does not watch them.
 const COMMON_CHILDREN: [&str; 5] =
     ["deployments.apps", "statefulsets.apps", "services", "configmaps", "secrets"];
-const WRITE_ONE: &str = "write an `exercise` into the Application file, or `exercise: []` for none";
+const WRITE_ONE: &str = "set `spec.exercise` in the Application file (`exercise: []` disables the exercise)";
 
-/// Why a sample gives no exercise.
+/// Why no exercise can be derived from a sample.
 enum Unfit {
     Ignored,
     Failed(String),
 }
 
 impl Knowledge {
-    /// The samples of the kinds that it watches or polls. If that is not known, all custom resources.
+    /// Returns the samples of the kinds that the application watches or polls. If those are unknown, returns
+    /// all custom resources.
     fn followed_samples(&self) -> Vec<Sample> {
         let custom = self
             .samples
@@ -51,7 +53,8 @@ impl Knowledge {
         custom.chain(built_in.take(MAX_BUILT_IN)).cloned().collect()
     }
 
-    /// Tries the samples, and keeps the actions to which it reacts. Returns their runs. `idle` are the runs so far.
+    /// Tries the samples, keeps the actions that the application reacts to, and returns their runs. `idle`
+    /// holds the runs of the idle application.
     pub(super) async fn derive_exercise<L: Lab>(
         &mut self,
         idle: &[Ran],
@@ -80,7 +83,7 @@ impl Knowledge {
             match self.try_sample(sample, &kinds, lab).await? {
                 Ok(ran) => runs.push(ran),
                 Err(Unfit::Failed(why)) if is_watched => self.doubt(format!(
-                    "{} gives no exercise, because without any fault, {why}; {WRITE_ONE}",
+                    "no exercise could be derived from {}: without any fault, {why}; {WRITE_ONE}",
                     sample.object
                 )),
                 Err(Unfit::Ignored) if is_watched => ignored.push(sample),
@@ -112,7 +115,12 @@ impl Knowledge {
                     sample.object
                 ));
             } else {
-                self.doubt(format!("it watches {}, but changes no object in reaction to {}, so nothing shows that this controller works; add a stream, or {WRITE_ONE}", sample.resource(), sample.object));
+                self.doubt(format!(
+                    "the application watches {}, but changed no object in response to {}, \
+                    so nothing shows that this controller works; add a stream, or {WRITE_ONE}",
+                    sample.resource(),
+                    sample.object
+                ));
             }
         }
         let manifests = Manifest::all(&self.file.spec.setup);
@@ -134,7 +142,7 @@ impl Knowledge {
         }
     }
 
-    /// Whether another sample names this one, or has a field such as `serviceMonitorSelector` for its kind.
+    /// Whether another sample references `sample`, by name or with a field such as `serviceMonitorSelector`.
     fn is_referenced(&self, sample: &Sample) -> bool {
         let name = Value::from(sample.object.name.as_str()).to_string();
         let selector = format!("{}selector", sample.resource().trim_end_matches('s'));
@@ -146,7 +154,8 @@ impl Knowledge {
         specs.any(|spec| spec.contains(&name) || spec.contains(&selector))
     }
 
-    /// Adds the first way to exercise a sample that works. `kinds` are those that its children may have.
+    /// Adds the first candidate actions for `sample` that work to the exercise. `kinds` are the possible
+    /// kinds of its children.
     async fn try_sample<L: Lab>(
         &mut self,
         sample: &Sample,
@@ -166,9 +175,12 @@ impl Knowledge {
                 && let Some(kind) =
                     children.iter().map(|of| without_group(&of.kind)).find(|kind| !has_created(&ran, kind))
             {
-                lab.say(&format!("a copy gets no {kind} of its own, so the original is exercised"));
-                // The deletion of the copy may have taken the original's children with it.
-                lab.reinstall("a copy has collided with its original");
+                lab.say(&format!(
+                    "the application created no {kind} for a copy of the sample, so the \
+                    exercise will use the original"
+                ));
+                // Deleting the copy may also have deleted the original's children.
+                lab.reinstall("a copy of a sample conflicted with the original");
                 lab.run(self.without_faults(
                     &format!("learn/{}-restored", sample.resource()),
                     vec![self.wait_for_startup()],
@@ -209,7 +221,7 @@ impl Knowledge {
         number: usize,
         lab: &mut L,
     ) -> Result<Ran, L::Error> {
-        lab.say(&format!("trying whether it reacts to {}", actions[0].title()));
+        lab.say(&format!("testing whether the application reacts to {}", actions[0].title()));
         let id = slug(&format!("{} {} {number}", sample.resource(), sample.object.name));
         let mut plan = self.exercising(&format!("learn/{id}"), actions.to_vec());
         // It is not known yet what the operator writes, so its pods must show that it is making progress.
@@ -220,7 +232,7 @@ impl Knowledge {
         }
         let ran = lab.run(plan).await?;
         if !ran.harms.is_empty() {
-            lab.reinstall("an exercise has failed");
+            lab.reinstall("an exercise failed");
         }
         Ok(ran)
     }
@@ -251,7 +263,7 @@ impl Knowledge {
     }
 }
 
-/// Returns those of `kinds` of which a custom resource owns an object.
+/// Returns the collections, among `kinds`, in which the custom resource `sample` owns an object.
 async fn owned_kinds<L: Lab>(sample: &Sample, kinds: &BTreeSet<String>, lab: &mut L) -> Vec<Collection> {
     let is_sample = |owner: &Value| {
         owner["name"] == sample.object.name && is_resource(text(&owner["kind"]), sample.resource())
@@ -264,7 +276,7 @@ async fn owned_kinds<L: Lab>(sample: &Sample, kinds: &BTreeSet<String>, lab: &mu
             owned.push(of);
         }
     }
-    // A StatefulSet may have created them, with the operator's owner reference.
+    // A StatefulSet may have created the PVCs, with an owner reference that the operator put in its template.
     owned.retain(|of| of.kind != "persistentvolumeclaims");
     owned
 }

@@ -1,4 +1,4 @@
-//! Recognises a leader by what it does: it keeps writing an object that the other replicas only read.
+//! Detects leader election from requests: a leader keeps writing an object that the other replicas only read.
 
 use std::time::Duration;
 
@@ -12,36 +12,40 @@ use serde_json::Value;
 use super::{Behaviour, RequestKind, exercise::collection_of, requests::Requests};
 use crate::{Lab, manifests::Workload};
 
-/// The usual duration of a lock.
+/// The lease duration that Kubernetes components use by default. See `LeaderElectionConfig` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
 pub(crate) const USUAL_DURATION: Duration = Duration::from_secs(15);
-/// A lock is renewed about so often within its duration.
+/// The typical number of renewals per lease duration.
 const RENEWALS: u32 = 5;
-/// The names under which locks state their duration in seconds.
+/// The keys under which locks store their duration in seconds.
 const DURATION_KEYS: [&str; 3] = ["leaseDurationSeconds", "leaseDuration", "ttl"];
 
 /// How the replicas of a workload elect their leader.
 #[derive(Clone, Debug)]
 pub(crate) struct Election {
     pub lock: Lock,
-    /// The request that renews it.
+    /// The request that renews the lock.
     pub renewal: RequestKind,
     /// The longest time between two renewals.
     pub pause: Duration,
-    /// The time after the last renewal from which another replica may take it.
+    /// The time after the last renewal when another replica may acquire the lock.
     pub duration: Duration,
-    /// Another replica could take it, and writes nothing else meanwhile.
+    /// Whether another replica is waiting for the lock, and writes nothing else while it waits.
     pub has_standby: bool,
 }
 
 impl Election {
-    /// The time from the last renewal until another instance leads. A candidate may see that renewal and the expiry each one
-    /// of its retries late, and client-go's retries take up to twice the pause.
+    /// The time from the last renewal until another instance leads.
+    ///
+    /// A candidate may see both that renewal and the expiry one retry late, and jitter can roughly double the
+    /// retry period. See `JitterFactor` in
+    /// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
     pub fn takeover(&self) -> Duration {
         self.duration + self.pause * 3
     }
 }
 
-/// Why an object is taken for a lock, the weakest sign first.
+/// Evidence that an object is a leader election lock, from weakest to strongest.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Sign {
     WatchedByOthers,
@@ -100,14 +104,15 @@ pub(super) async fn find<L: Lab>(
     best.map(|(_, election)| election)
 }
 
-/// The last write of each object that one instance alone keeps writing. A long Lease may be renewed too seldom to show that.
+/// Returns the last write to each object that exactly one instance writes periodically. A Lease counts even
+/// if its renewals were too rare to look periodic.
 fn renewals<'r>(all: &[&'r Exchange], seen: &Behaviour) -> Vec<&'r Exchange> {
     let mut found: Vec<&Exchange> = Vec::new();
     for exchange in all.iter().rev().filter(|exchange| exchange.applied && exchange.request.is_write()) {
         let lock = Lock::of(&exchange.request);
         let kind = RequestKind::of(exchange);
         let is_kept = seen.regular.get(&kind).map_or(lock.is_lease(), |rhythm| rhythm.senders == 1);
-        // An object that is named after its writer, as a node's Lease is, elects nobody.
+        // An object that is named after its writer, such as a node's Lease, is a heartbeat and not a lock.
         let is_of_node = !exchange.by.node.is_empty() && lock.name.contains(&exchange.by.node);
         let is_shared = !kind.name.is_empty() && !lock.namespace.is_empty() && !is_of_node;
         if is_kept && is_shared && !found.iter().any(|known| lock.is_subject_of(&known.request)) {
@@ -117,7 +122,7 @@ fn renewals<'r>(all: &[&'r Exchange], seen: &Behaviour) -> Vec<&'r Exchange> {
     found
 }
 
-/// The duration in a lock's `spec`, in an annotation of its own, or in one that holds JSON.
+/// Reads the lease duration from the lock's `spec`, from an annotation, or from JSON inside an annotation.
 fn stated_duration(lock: &Value) -> Option<Duration> {
     let annotations = &lock["metadata"]["annotations"];
     let texts = annotations.as_object().into_iter().flatten().filter_map(|(_, value)| value.as_str());

@@ -1,4 +1,5 @@
-//! The errors of an application without any fault. Its retries would hide missing ones, so its trials prove little.
+//! Detects an application that keeps failing without any fault. Its constant requeues would hide a missing
+//! retry, so trials would prove little.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -10,9 +11,10 @@ use jiff::Timestamp;
 use super::requests::Requests;
 use crate::{LogLine, Ran};
 
-/// What controller-runtime logs when `Reconcile` returns an error.
+/// The message that controller-runtime logs when `Reconcile` returns an error. See `reconcileHandler` in
+/// <https://github.com/kubernetes-sigs/controller-runtime/blob/v0.22.4/pkg/internal/controller/controller.go>.
 const RECONCILER_ERROR: &str = "Reconciler error";
-/// A back-off that doubles from 5 ms reaches this many attempts within 3 s.
+/// A backoff that doubles from 5 ms reaches this many attempts within 3 s.
 const MIN_ERRORS: usize = 10;
 const MIN_REJECTIONS: usize = 3;
 /// The scheduler and the EndpointSlice controller warn of each simulated pod, which says nothing about the application.
@@ -21,7 +23,7 @@ const MAX_LINES: usize = 6;
 const MAX_LINE_LENGTH: usize = 500;
 const ERROR_WORDS: [&str; 5] = ["error", "fail", "panic", "exception", "warning "];
 
-/// An error that recurs. An exponential back-off has an attempt in the second half of any period, so that is required.
+/// An error that keeps recurring. Its last occurrence must be recent enough to fit an exponential backoff.
 pub(super) struct Failing {
     what: String,
     pub count: usize,
@@ -46,14 +48,14 @@ impl Failing {
                     || (exchange.status == Some(404) && exchange.request.subresource == "exec")
             });
             let continues = requests.end.since(last.sent) <= last.sent.since(first.sent) * 2;
-            let what = format!("`{kind}` got status {}", last.status?);
+            let what = format!("`{kind}` returned HTTP {}", last.status?);
             (is_rejected && continues && all.len() >= MIN_REJECTIONS)
                 .then_some(Failing { what, count: all.len() })
         })
     }
 
     fn in_logs(logs: &[LogLine], now: Timestamp) -> Option<Failing> {
-        // A copy's errors may only say that its pods are starting, and a conflict is retried with success.
+        // Errors about a copy may only mean that its pods are starting, and a conflict succeeds on retry.
         let counts = |line: &&LogLine| {
             line.text.contains(RECONCILER_ERROR)
                 && !line.text.contains("-copy")
@@ -73,7 +75,7 @@ impl fmt::Display for Failing {
     }
 }
 
-/// Returns the last different errors and warning events. If there are none, returns the last lines.
+/// Returns the last distinct errors and warning events. If there are none, returns the last lines.
 pub(crate) fn last_errors(logs: &[LogLine]) -> Vec<String> {
     // The frames of a stack trace are indented, or are a single word.
     let messages = || {

@@ -1,4 +1,4 @@
-//! Finds an exercise to which the application reacts, and learns what follows from it.
+//! Runs the exercise without faults, and learns the expected result of each action.
 
 use std::collections::BTreeSet;
 
@@ -21,15 +21,16 @@ use crate::{
     manifests::{Manifest, needs_webhook},
 };
 
-/// The garbage collector learns of a new kind only after half a minute.
+/// The timeout of an action. It allows for the garbage collector, which can take 30 s to discover a new kind.
 const ACTION_LIMIT: Span = Span::seconds(75);
-/// An action of a variation may rightly leave its object unready, and then takes all of this time while it is learned.
+/// The timeout of an action while a variation is learned. It is short because the action may legitimately
+/// leave its object unready.
 const VARIATION_LIMIT: Span = Span::seconds(15);
 
-/// The most runs for two in a row that are as expected.
+/// The maximum number of control runs in which two consecutive runs must match the expectations.
 const MOST_CONTROLS: usize = 5;
 
-/// The objects that a request is about.
+/// Returns the collection that `request` targets.
 pub(super) fn collection_of(request: &ApiRequest) -> Collection {
     Collection {
         namespace: Some(request.namespace.clone()).filter(|name| !name.is_empty()),
@@ -47,7 +48,7 @@ impl Knowledge {
         self.without_faults(id, vec![Step::Exercise(Exercise { actions, within, records })])
     }
 
-    /// The id of a run in which its exercise is learned.
+    /// Returns the experiment id of a run in which the current exercise is learned.
     pub(super) fn learning_id(&self, name: &str) -> String {
         match &self.variation {
             Some(variation) => format!("learn/{}-{name}", variation.name),
@@ -65,27 +66,31 @@ impl Knowledge {
         self.behaviours().all(|seen| seen.follows_nothing())
     }
 
-    /// True if the creation of such an object needs one of its webhooks.
+    /// Whether creating `object` requires one of the application's admission webhooks.
     pub(super) fn admits(&self, object: &ObjectRef) -> bool {
         needs_webhook(&object.kind, &Manifest::all(&self.file.spec.setup))
     }
 
     /// Runs the file's exercise once.
     pub(super) async fn try_written_exercise<L: Lab>(&mut self, lab: &mut L) -> Result<Ran, Stop<L::Error>> {
-        lab.say("trying whether it reacts to the exercise");
+        lab.say("testing whether the application reacts to the exercise");
         let ran = usable(lab.run(self.exercising("learn/exercise", self.exercise.clone())).await?)?;
         let has_reacted = self.has_reacted(&ran, &self.exercise);
         self.only_admits = !has_reacted
             && refused_request(&ran).is_none()
             && self.exercise.iter().filter_map(ExerciseAction::created).any(|object| self.admits(&object));
         if !has_reacted && !self.only_admits {
-            self.doubt("it changes no object in reaction to the exercise, which therefore tests nothing; act on a kind that it watches".to_owned());
+            self.doubt(
+                "the application changed no object in response to the exercise, so the exercise \
+                tests nothing; make `spec.exercise` act on a kind that the application watches"
+                    .to_owned(),
+            );
         }
         self.written = self.written_in(&ran);
         Ok(ran)
     }
 
-    /// The collections in which it has written because of an action.
+    /// Returns the collections to which the application wrote in response to an action.
     pub(super) fn written_in(&self, ran: &Ran) -> BTreeSet<Collection> {
         let requests = Requests::of([ran]);
         let reactions =
@@ -97,7 +102,7 @@ impl Knowledge {
             .collect()
     }
 
-    /// True if it has written, or a custom resource has got another status or a finalizer.
+    /// Whether the application wrote an object, or the status or finalizers of a custom resource changed.
     pub(super) fn has_reacted(&self, ran: &Ran, actions: &[ExerciseAction]) -> bool {
         let is_built_in = |action: &ExerciseAction| {
             action.copy.as_ref().is_some_and(|copy| {
@@ -112,8 +117,8 @@ impl Knowledge {
                 .any(|((listings, _), action)| !is_built_in(action) && is_handled(action, listings))
     }
 
-    /// Runs the exercise twice to learn what follows from it, and then until that has held twice. Returns these runs, of
-    /// which the caller may have the first.
+    /// Runs the exercise twice to learn its expectations, and then until two consecutive runs meet them.
+    /// Returns the runs. `runs` may hold a first run that the caller already made.
     pub(super) async fn learn_consequences<L: Lab>(
         &mut self,
         mut runs: Vec<Ran>,
@@ -128,7 +133,7 @@ impl Knowledge {
                 return Err(Stop::Problem(disagreement(&why)));
             }
             if self.doubts.is_empty() && !self.only_admits && !self.has_reacted(&ran, &self.exercise) {
-                return Err(Stop::Problem(disagreement("it did not react to the exercise")));
+                return Err(Stop::Problem(disagreement("the application did not react to the exercise")));
             }
             self.note_latency(&ran);
             let written = self.written_in(&ran);
@@ -163,10 +168,11 @@ impl Knowledge {
                 return Ok(runs);
             }
         }
-        Err(Stop::Problem(disagreement("its objects were different each time")))
+        Err(Stop::Problem(disagreement("the resulting objects differed from all earlier runs")))
     }
 
-    /// An action whose file says what it expects keeps that.
+    /// Sets each action's expectation to what both runs have in common, unless the Application file specifies
+    /// one.
     fn expect_what_recurs(&mut self, runs: [&Ran; 2]) -> Result<(), Disagreement> {
         let requests = Requests::of(runs);
         let mut varying = requests.pods();
@@ -197,7 +203,7 @@ impl Knowledge {
         Ok(())
     }
 
-    /// Notes the requests and the times of two runs at the pace of the trials.
+    /// Records the requests and reaction times of two runs that were paced like trials.
     fn note_pace(&mut self, runs: [&Ran; 2], earlier: &Ran) {
         let requests = runs.map(|ran| Requests::of([ran]));
         let earlier = Requests::of([earlier]);
@@ -212,20 +218,20 @@ impl Knowledge {
     }
 }
 
-/// The first request that the API server has refused as forbidden or invalid, in words.
+/// Describes the first request that the API server rejected as forbidden or invalid.
 pub(super) fn refused_request(ran: &Ran) -> Option<String> {
     let requests = Requests::of([ran]);
     let mut work = requests.all().filter(|exchange| !exchange.request.is_bookkeeping());
     let refused = work.find(|exchange| matches!(exchange.status, Some(400 | 403 | 422)))?;
-    Some(format!("its `{}` gets {}", refused.request, refused.status?))
+    Some(format!("the API server rejected `{}` with HTTP {}", refused.request, refused.status?))
 }
 
-/// The words for an application that has worked without faults, and at another time has not.
+/// The message for an application that worked in one run without faults, but not in another.
 pub(super) fn disagreement(why: &str) -> String {
-    format!("runs without faults disagree on whether it works: in one of them, {why}")
+    format!("the application behaves inconsistently without faults: in one run, {why}")
 }
 
-/// True if the action's object has got another status or other finalizers.
+/// Whether the status or the finalizers of the action's object changed.
 fn is_handled(action: &ExerciseAction, listings: Listings<'_>) -> bool {
     let Some(object) = action.object() else { return false };
     let before = listings.before.get(&object);

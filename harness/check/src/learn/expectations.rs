@@ -1,4 +1,5 @@
-//! What must follow from an action: the goal that two runs without faults have reached, and not the way to it.
+//! Derives the expectation of an action from the final state of two runs without faults. Intermediate states
+//! are ignored.
 
 use recoup_model::{
     actions::MARK,
@@ -11,12 +12,12 @@ use recoup_model::{
 };
 use serde_json::Value;
 
-/// The most fields of one object that are expected, beside its goal.
+/// The maximum number of expected fields per object, in addition to its phase and conditions.
 const MOST_FIELDS: usize = 20;
 
-/// Two runs of an action without faults have led its object to different goals.
+/// An object had a different phase or different conditions after two runs of an action without faults.
 #[derive(Debug, thiserror::Error)]
-#[error("{0} had another phase or other conditions than in the other")]
+#[error("{0} had a different phase or different conditions than in the other run")]
 pub(super) struct Disagreement(ObjectRef);
 
 /// True for the fields of a user's object that its controller sets.
@@ -24,7 +25,8 @@ pub(super) fn is_of_controller(path: &str) -> bool {
     path.starts_with(".status") || path == Digest::FINALIZERS
 }
 
-/// What both runs of an action have led to. Other objects with one of the `varying` names change by themselves.
+/// Returns the state that both runs of `action` reached. `varying` lists the names of objects that change on
+/// their own, which are ignored unless the action targets them.
 pub(super) fn common(
     action: &ExerciseAction,
     exercise: &Exercise,
@@ -32,7 +34,7 @@ pub(super) fn common(
     varying: &[&str],
 ) -> Result<Expectation, Disagreement> {
     let mut expected = Expectation::default();
-    // What is left at the end of an action may be gone a moment later.
+    // While a cleanup is in progress, the remaining objects may be gone a moment later.
     if runs.iter().any(|run| run.is_cleaning_up()) {
         return Ok(expected);
     }
@@ -44,7 +46,7 @@ pub(super) fn common(
             expected.created.insert(of, first);
         }
     }
-    // The numbers above cover only objects that are new.
+    // The counts above cover only new objects.
     let is_deleted = |object: &&ObjectRef| {
         runs.iter().all(|run| run.before.contains_key(object) && !run.now.contains_key(object))
     };
@@ -86,7 +88,8 @@ pub(super) fn common(
     Ok(expected)
 }
 
-/// Helm stores each revision of a release under another name, and a rollback after an error is a further revision.
+/// Whether `object` is a Helm release. Each revision has a new name, and a rollback after an error adds a
+/// revision.
 fn is_helm_release(object: &ObjectRef) -> bool {
     object.name.starts_with("sh.helm.release.")
 }
@@ -99,7 +102,7 @@ pub(super) fn is_of_this_installation(path: &str) -> bool {
     path.contains(MARK) || path.as_bytes().windows(UID.len()).any(|window| window.iter().zip(UID).all(fits))
 }
 
-/// The fields of a patch that the application has given their former values in both runs.
+/// Returns the patched fields that the application reverted in both runs.
 fn taken_back(object: &ObjectRef, patch: &Value, runs: [Listings<'_>; 2]) -> Fields {
     let mut fields = Fields::new();
     for (path, value) in &runs[0].now[object].fields {
@@ -114,7 +117,8 @@ fn taken_back(object: &ObjectRef, patch: &Value, runs: [Listings<'_>; 2]) -> Fie
     fields
 }
 
-/// None if it is still under way: a passing state is no goal.
+/// Returns the phase and conditions that both runs reached. They are empty if the object is still
+/// progressing.
 fn common_goal(object: &ObjectRef, runs: [Listings<'_>; 2]) -> Result<Fields, Disagreement> {
     let [first, second] = runs.map(|run| &run.now[object]);
     let mut goal = first.goal();
@@ -128,7 +132,8 @@ fn common_goal(object: &ObjectRef, runs: [Listings<'_>; 2]) -> Result<Fields, Di
     if agrees { Ok(goal) } else { Err(Disagreement(object.clone())) }
 }
 
-/// The fields that the action has changed, each with its former value. One that it has removed is null.
+/// Returns the path, old value and new value of each field that changed. The new value of a removed field is
+/// null.
 fn changes<'a>(object: &ObjectRef, run: Listings<'a>) -> Vec<(&'a String, Option<&'a Value>, &'a Value)> {
     let before = run.before.get(object).map(|digest| &digest.fields);
     let now = &run.now[object].fields;
@@ -139,12 +144,13 @@ fn changes<'a>(object: &ObjectRef, run: Listings<'a>) -> Vec<(&'a String, Option
         .collect()
 }
 
-/// The expectation of a value that another run need not have.
+/// Expects only that a field is set or changed, for values that may differ between runs.
 fn any_new_value(old: Option<&Value>) -> Value {
     if old.is_some() { Expectation::CHANGED } else { Expectation::SET }.into()
 }
 
-/// What the application has written into an object of its own. Its status is another controller's.
+/// Returns the fields that the application wrote to a child object. The status is excluded, because another
+/// controller writes it.
 fn content(object: &ObjectRef, run: Listings<'_>) -> Fields {
     let mut changed = changes(object, run);
     changed.retain(|(path, ..)| !path.starts_with(".status") && !path.starts_with(Digest::ANNOTATIONS));
@@ -156,8 +162,10 @@ fn content(object: &ObjectRef, run: Listings<'_>) -> Fields {
     expected.take(MOST_FIELDS).collect()
 }
 
-/// What shows that the action's object was handled, beside its goal. A field of the status has an exact value only if it
-/// follows the spec. Any other may count attempts or name the last error, and so keep a trace of a harmless fault.
+/// Returns the fields, besides phase and conditions, which show that the action's object was reconciled.
+///
+/// A status field is compared exactly only if it mirrors the spec. Other fields may hold a retry count or the
+/// last error, which a fault legitimately changes.
 fn progress(object: &ObjectRef, run: Listings<'_>) -> Fields {
     let digest = &run.now[object];
     let mut changed = changes(object, run);
@@ -189,7 +197,7 @@ fn follows_spec(digest: &Digest, path: &str, value: &Value) -> bool {
     })
 }
 
-/// Takes out of an expectation what has turned out to vary by itself.
+/// Removes the part of `expected` that caused `difference`, because it varies without faults.
 pub(super) fn forget(expected: &mut Expectation, difference: &Difference) {
     match difference {
         Difference::NotDeleted { .. } => {}

@@ -1,22 +1,24 @@
-//! The changes of a custom resource's `spec` that are likely to be valid, by its values and by its CRD's schema.
+//! Proposes changes to a custom resource's `spec` that are likely to be valid, based on its values and its
+//! CRD schema.
 
 use recoup_model::cluster::{json::items, redaction::is_plain_word};
 use serde_json::{Value, json};
 
-/// The endings of the fields that count instances.
+/// The name suffixes of fields that count instances.
 const COUNTS: [&str; 6] = ["replicas", "size", "instances", "count", "members", "shards"];
-/// A field with one of these words names something that must exist, so another value would only break the object.
+/// A field with one of these words references something that must exist, so changing it would only break the
+/// object.
 const REFERENCES: [&str; 10] =
     ["image", "name", "ref", "kind", "version", "class", "port", "host", "selector", "metadata"];
 const UNITS: [&str; 6] = ["Mi", "Gi", "Ti", "M", "G", "T"];
 /// Fields that the object does not have are taken from the schema only up to this depth.
 const DEEPEST_NEW: usize = 2;
 
-/// What a change does, the likeliest to have consequences first.
+/// The purpose of a change. Those most likely to cause a reaction come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Purpose {
     Scale,
-    /// Of a volume, which cannot be taken back.
+    /// Expands a volume, which cannot be reverted.
     Grow,
     Switch,
     Change,
@@ -24,7 +26,7 @@ pub(crate) enum Purpose {
     Unset,
 }
 
-/// Another value for one field.
+/// A new value for one field.
 #[derive(Clone, Debug)]
 pub(crate) struct FieldChange {
     pub purpose: Purpose,
@@ -48,7 +50,8 @@ impl FieldChange {
         self.path.last().is_some_and(|key| key.starts_with("min") || key.starts_with("max"))
     }
 
-    /// The patch that gives the field a value. A merge patch would have to repeat a whole list, with its private texts.
+    /// Returns the patch that sets the field to `value`. Inside a list it is a JSON patch, because a merge
+    /// patch would repeat the entire list, including sensitive strings.
     pub fn patch(&self, value: &Value) -> Value {
         if self.is_in_list() {
             let keys: Vec<String> =
@@ -62,7 +65,8 @@ impl FieldChange {
     }
 }
 
-/// By their purposes, and then those first that the object has, that are no bounds and that are not deep in it.
+/// Returns the candidate changes, sorted by purpose. Within a purpose, it prefers fields that are set, are
+/// not a minimum or maximum, and are near the top of the spec.
 pub(super) fn changes(spec: &Value, schema: &Value) -> Vec<FieldChange> {
     let mut all = Vec::new();
     collect(spec, schema, &[], &mut all);
@@ -75,7 +79,7 @@ pub(super) fn changes(spec: &Value, schema: &Value) -> Vec<FieldChange> {
 
 fn collect(value: &Value, schema: &Value, path: &[String], all: &mut Vec<FieldChange>) {
     let below = |key: &str| [path, &[key.to_owned()]].concat();
-    // An operator hands the settings of a pod on without reading them.
+    // Operators pass a pod spec through without interpreting it.
     if !value["containers"].is_null() || !schema["properties"]["containers"].is_null() {
         return;
     }
@@ -106,7 +110,7 @@ fn collect(value: &Value, schema: &Value, path: &[String], all: &mut Vec<FieldCh
     }
 }
 
-/// A patch is part of the record, so private texts are left alone.
+/// Proposes a new value for a field. Strings that may be sensitive are skipped, because patches are recorded.
 fn another(value: &Value, schema: &Value, path: &[String]) -> Option<(Purpose, Value)> {
     let whole = path.join(".").to_lowercase();
     let is_count = COUNTS.iter().any(|end| whole.ends_with(end));
@@ -139,7 +143,7 @@ fn another(value: &Value, schema: &Value, path: &[String]) -> Option<(Purpose, V
     }
 }
 
-/// A quantity of bytes with one more of its unit.
+/// Increases a quantity of bytes by one unit, for example from `10Gi` to `11Gi`.
 fn larger(quantity: &str) -> Option<String> {
     UNITS.iter().find_map(|unit| {
         let number: u32 = quantity.strip_suffix(unit)?.parse().ok()?;

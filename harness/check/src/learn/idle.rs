@@ -1,5 +1,5 @@
-//! A controller that does nothing at all, for example because it cannot reach the API. No fault can harm it, so its
-//! trials would all pass.
+//! Detects a controller that does nothing, for example because it cannot reach the API server. No fault
+//! affects such a controller, so all trials would pass.
 
 use crate::{
     Knowledge,
@@ -8,7 +8,8 @@ use crate::{
 };
 
 impl Knowledge {
-    /// Doubts a workload that follows nothing, although its RBAC rules are those of a controller.
+    /// Makes the check inconclusive if a workload has the RBAC permissions of a controller, but neither
+    /// watches nor polls.
     pub(super) fn doubt_idleness(&mut self) {
         let reacts_without_watch = self.follows_nothing() && !self.exercise.is_empty();
         let is_exercised = self.file.spec.exercise.is_some() || reacts_without_watch;
@@ -22,7 +23,7 @@ impl Knowledge {
         };
         self.doubt(format!(
             "the workload {} has the permissions of a controller but watches nothing, so nothing shows that it \
-             works; see whether it can reach the API and DNS, or write `exercise` into the Application file",
+             works; verify that it can reach the API server and DNS, or set `spec.exercise` in the Application file",
             workload.name
         ));
     }
@@ -47,7 +48,7 @@ impl Knowledge {
         })
     }
 
-    /// The kinds of the custom resources among its samples that no workload watches or polls.
+    /// The kinds of the sample custom resources that no workload watches or polls.
     fn unfollowed_kinds(&self) -> impl Iterator<Item = &str> {
         let custom = self.samples.iter().filter(|sample| sample.is_custom);
         let kinds = custom.map(|sample| sample.object.kind.as_str());

@@ -1,4 +1,5 @@
-//! The runs without faults, which show what the application does and what varies by itself.
+//! The learning phase: runs without faults, which show how the application behaves and what varies between
+//! runs.
 
 mod behaviour;
 mod content;
@@ -38,7 +39,7 @@ use recoup_model::result::{Kind, Verdict};
 use self::requests::Requests;
 use crate::{Knowledge, Lab, Ran};
 
-/// Why learning has ended early.
+/// Why learning stopped early.
 pub(crate) enum Stop<E> {
     /// Nothing can be measured, for this reason.
     Problem(String),
@@ -52,7 +53,7 @@ impl<E> From<E> for Stop<E> {
 }
 
 impl Knowledge {
-    /// Installs the application, and finds out what its trials must check.
+    /// Installs the application and learns the behaviour that the trials will expect.
     pub(crate) async fn learn<L: Lab>(&mut self, lab: &mut L) -> Result<(), Stop<L::Error>> {
         let mut runs = self.observe_at_rest(lab).await?;
         let idle_failure = errors::Failing::find(&runs, &lab.logs().await);
@@ -69,7 +70,7 @@ impl Knowledge {
         if self.exercise.is_empty() {
             runs.push(self.observe_untouched(lab).await?);
         } else {
-            lab.say("exercising it again, to see what follows from each action");
+            lab.say("repeating the exercise to learn the expected result of each action");
             runs.extend(self.learn_consequences(Vec::new(), lab).await?);
         }
         let requests = Requests::of(&runs);
@@ -90,7 +91,7 @@ impl Knowledge {
     }
 }
 
-/// Why a run without faults does not count, if it has a reason against it that concerns the application or the run itself.
+/// Returns why a run without faults is unusable. Only problems of the application or of the run itself count.
 fn objection(ran: &Ran) -> Option<String> {
     if ran.result.verdict == Verdict::Skipped {
         return Some(ran.reason());
@@ -100,7 +101,7 @@ fn objection(ran: &Ran) -> Option<String> {
     Some(reason.detail().to_owned())
 }
 
-/// Ends the check if a run without faults does not count.
+/// Returns `ran`, or an error that stops the check if the run is unusable.
 fn usable<E>(ran: Ran) -> Result<Ran, Stop<E>> {
     match objection(&ran) {
         Some(why) => Err(Stop::Problem(format!("without any fault, {why}"))),

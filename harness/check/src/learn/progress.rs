@@ -1,4 +1,5 @@
-//! Waits while an operator is still working on its samples. Its pods show that even if it writes no status.
+//! Waits until an operator has reconciled its samples. The operand pods show its progress even if it writes
+//! no status.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -21,21 +22,22 @@ const ROUND: Span = Span::seconds(10);
 const MAX_ROUNDS: u32 = 30;
 /// The operator is taken to be idle if no pod has been created or become ready for this long.
 const IDLE: Duration = Duration::from_secs(15);
-/// The same while a pod is not ready.
+/// Replaces [`IDLE`] while a pod is not ready.
 const STARTING: Duration = Duration::from_secs(45);
-/// Timestamps have whole seconds, so a shorter pause is no evidence.
+/// Shorter pauses cannot be detected, because timestamps have a resolution of one second. See
+/// `Time.MarshalJSON` in <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/apis/meta/v1/time.go>.
 const MIN_PAUSE: Duration = Duration::from_secs(3);
-/// A longer silence within a reconciliation comes close to the time after which an action counts as finished.
+/// A longer gap between writes comes close to the quiet period after which an action counts as finished.
 const SLOW_WRITE: Duration = Duration::from_secs(1);
-/// The pause that an application with such silences is allowed.
+/// The pause allowed for an application whose writes are more than [`SLOW_WRITE`] apart.
 pub(super) const SLOW_RECONCILE: Duration = Duration::from_secs(5);
 const MAX_PAUSE: Duration = Duration::from_secs(45);
 
-/// What the timestamps of the operands' pods say.
+/// The operator's timing, derived from the timestamps of the operand pods.
 struct PodTimes {
     /// The longest time between the creations of two pods.
     pause: Duration,
-    /// From the first creation to the last change.
+    /// The time from the first pod creation to the last change.
     duration: Duration,
     is_idle: bool,
 }

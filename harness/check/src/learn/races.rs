@@ -13,7 +13,7 @@ use crate::{
     manifests::{is_cheap, without_group},
 };
 
-/// A copy has owned more objects of one kind than its original, which has the same spec.
+/// A copy owned more objects of one kind than its original, although both have the same spec.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Race {
     /// The index of the action that creates the copy.
@@ -37,7 +37,7 @@ impl Knowledge {
     /// Notes the races in a run without faults. Each prevents a PASS, and gets a trial that should reproduce it.
     pub(super) fn note_races(&mut self, ran: &Ran) {
         for (action, (listings, _)) in ran.exercises().actions(1).enumerate() {
-            // A new object may have pods and Jobs for its start, which the original has removed.
+            // A new object may own startup pods and Jobs that were already deleted for the original.
             let mut kinds = self.written.clone();
             kinds.retain(|of| !is_cheap(&of.kind) && !["pods", "jobs"].contains(&without_group(&of.kind)));
             for of in kinds {
@@ -58,7 +58,8 @@ impl Knowledge {
             return;
         }
         self.doubt(format!(
-            "without any fault, {copy} owned {found} {}, and its original only {normal}",
+            "without any fault, {copy} owned {found} {}, but the sample that it was copied from owned only \
+             {normal}",
             without_group(&of.kind)
         ));
         let created = listings.created().filter(|(object, _)| Collection::of(object) == of).count();

@@ -1,4 +1,4 @@
-//! The requests in the records of some runs.
+//! Queries over the API requests that were recorded in one or more runs.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -16,11 +16,12 @@ use crate::{Ran, manifests::Workload};
 /// The requests of consecutive runs.
 #[derive(Default)]
 pub(super) struct Requests<'r> {
-    /// By their numbers. A watch is recorded in every run during which it is open.
+    /// The requests by id, which deduplicates watches: a watch is recorded in every run during which it is
+    /// open.
     all: BTreeMap<u64, &'r Exchange>,
     /// When each watch was last known to be open.
     open_until: BTreeMap<u64, Offset>,
-    /// The controller of each pod, by its name.
+    /// The controller of each pod, by pod name.
     controllers: BTreeMap<&'r str, &'r ObjectRef>,
     /// The pods whose connections recoup has closed.
     interrupted: BTreeSet<&'r str>,
@@ -71,7 +72,7 @@ impl<'r> Requests<'r> {
         workload.object.as_ref().zip(self.controllers.get(pod)).is_none_or(|(wanted, found)| wanted == *found)
     }
 
-    /// Those of a workload, in the order in which they were sent.
+    /// The requests of `workload`, in the order in which they were sent.
     pub fn by(&self, workload: &Workload) -> impl Iterator<Item = &'r Exchange> {
         self.all().filter(|exchange| {
             exchange.by.namespace == workload.pods.namespace && self.is_pod_of(workload, &exchange.by.name)

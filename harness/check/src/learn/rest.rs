@@ -1,4 +1,4 @@
-//! The first run: what the application does while nobody acts on it.
+//! The first learning run, which observes the idle application.
 
 use std::time::Duration;
 
@@ -13,20 +13,20 @@ use recoup_model::{
 use super::{Behaviour, Stop, requests::Requests, usable};
 use crate::{Knowledge, Lab, Ownership, Ran, knowledge::NO_PANIC, manifests::Workload};
 
-/// Long enough for two requests that come every 10 s.
+/// How long the idle application is observed: enough to see a request with a 10 s period twice.
 pub(super) const AT_REST: Duration = Duration::from_secs(22);
-/// With this much more, it is long enough for two that come every minute.
+/// The additional time needed to see a request with a period of one minute twice.
 const LONGER: Duration = Duration::from_secs(105);
 
 impl Knowledge {
-    /// A screening without faults and without streams.
+    /// Builds a first pass without faults or streams.
     pub(super) fn without_faults(&self, id: &str, steps: Vec<Step>) -> Plan {
         let mut plan = self.screening(self.plan(id.to_owned(), steps, Streams::new()), false);
         plan.assertions.extend(self.untouched_assertion(Span::default()));
         plan
     }
 
-    /// A run that only installs it.
+    /// Builds a run that only installs the application.
     pub(crate) fn installation(&self, id: &str) -> Plan {
         self.without_faults(id, vec![Step::Wait(Wait(Span::seconds(1)))])
     }
@@ -41,9 +41,9 @@ impl Knowledge {
         plan
     }
 
-    /// Tries every candidate for a stream, and notes the watches and the regular requests.
+    /// Tests every candidate stream, and records the application's watches and periodic requests.
     pub(super) async fn observe_at_rest<L: Lab>(&mut self, lab: &mut L) -> Result<Vec<Ran>, Stop<L::Error>> {
-        lab.say("installing the application, and watching what it does without faults");
+        lab.say("installing the application and observing it without faults");
         let mut first = lab.run(self.first_run()).await?;
         if first.result.verdict == Verdict::Skipped {
             self.unseen = Some(first.reason());
@@ -59,13 +59,13 @@ impl Knowledge {
         }
         self.note_behaviour(&runs);
         let requests = Requests::of(&runs);
-        // It may poll slowly, or wait for a Lease that an earlier installation has held.
+        // The workload may poll slowly, or be waiting for a Lease that an earlier installation held.
         let may_be_slow = |(workload, seen): &(Workload, Behaviour)| {
             let is_client = workload.has_account() || requests.by(workload).next().is_some();
             is_client && seen.follows_nothing()
         };
         if self.unseen.is_none() && self.workloads.iter().any(may_be_slow) {
-            lab.say("watching longer, in case it polls slowly");
+            lab.say("observing longer, in case the application polls slowly");
             let plan = self.without_faults("learn/slow-requests", vec![Step::Wait(Wait(Span(LONGER)))]);
             runs.push(usable(lab.run(plan).await?)?);
             self.note_behaviour(&runs);
@@ -73,7 +73,8 @@ impl Knowledge {
         Ok(runs)
     }
 
-    /// The requests of a reconciliation that keeps failing look regular, but become ever rarer.
+    /// Discards the periodic requests of a failing controller. They are retries, which backoff makes ever
+    /// rarer.
     pub(super) fn forget_retries(&mut self) {
         for (_, seen) in self.workloads.iter_mut().filter(|(_, seen)| !seen.watches.is_empty()) {
             seen.regular.retain(|kind, _| kind.resource == "leases");
@@ -87,21 +88,22 @@ impl Knowledge {
         }
     }
 
-    /// Seeing no requests is a result only if recoup would have seen them, and has not ended them itself.
+    /// Makes the check inconclusive if the absence of requests may be recoup's fault: it could not observe
+    /// them, or it closed the application's connections.
     pub(super) fn doubt_silence(&mut self, requests: &Requests<'_>) {
         if let Some(why) = &self.unseen {
             if self.ownership == Ownership::Own
                 && self.workloads.iter().any(|(workload, _)| workload.has_account())
             {
-                self.doubts.push(format!("its requests cannot be seen: {why}"));
+                self.doubts.push(format!("the application's requests cannot be observed: {why}"));
             }
             return;
         }
         for (workload, seen) in &self.workloads {
             if seen.follows_nothing() && requests.was_interrupted(workload) {
                 self.doubts.push(format!(
-                    "recoup has closed the connections of {} to lead them through its proxy, and has seen no watch and no \
-                     regular request since; it may have stopped working, so restart it",
+                    "the workload {} sent no watch or periodic request after recoup closed its connections \
+                     to route them through the proxy; it may have stopped working, so restart it",
                     workload.name
                 ));
             }
@@ -110,8 +112,10 @@ impl Knowledge {
             && self.behaviours().all(|seen| seen.is_silent() && seen.exercised.is_empty())
         {
             self.doubts.push(
-                "something reacts to the exercise, but not through the proxy; list the controller's pods under `pods`, and \
-                 let them use the Service `kubernetes`".to_owned(),
+                "a controller reacted to the exercise, but its requests bypassed recoup's proxy; list its \
+                 pods under `spec.pods` in the Application file, and make them connect through the \
+                 `kubernetes` Service"
+                    .to_owned(),
             );
         }
     }

@@ -1,4 +1,4 @@
-//! The objects in the manifests that an exercise may act on, and the ways to do that.
+//! Samples are the objects in the manifests that an exercise may create copies of, change or delete.
 
 use std::collections::BTreeSet;
 
@@ -11,15 +11,15 @@ use serde_json::{Value, json};
 use super::fields::{self, Purpose};
 use crate::manifests::{Manifest, as_requested, without_group};
 
-/// The built-in kinds of which a copy is an input for a controller, and no second installation.
+/// The built-in kinds whose copies are input for a controller, rather than a second installation of it.
 const INPUTS: [&str; 5] = ["ConfigMap", "Secret", "Ingress", "Job", "PersistentVolumeClaim"];
-/// The most fields of a singleton that are tried.
+/// The maximum number of fields to try patching on a singleton.
 const MOST_PATCHES: usize = 3;
 
 /// An object of the manifests.
 #[derive(Clone, Debug)]
 pub(crate) struct Sample {
-    /// With the plural of its kind.
+    /// The object, with its kind as a plural resource name.
     pub object: ObjectRef,
     pub is_custom: bool,
     pub spec: Value,
@@ -30,7 +30,7 @@ pub(crate) fn samples(manifests: &[Manifest]) -> Vec<Sample> {
     let mut kinds = BTreeSet::new();
     let custom =
         manifests.iter().filter(|manifest| is_custom(&manifest.value) && kinds.insert(&manifest.object.kind));
-    // Examples tend to follow the installation.
+    // Reversed, because examples usually come after the installation manifests.
     let built_in = manifests.iter().rev().filter(|manifest| INPUTS.iter().any(|kind| manifest.is(kind)));
     let crds: Vec<Manifest> =
         manifests.iter().filter(|manifest| manifest.is("CustomResourceDefinition")).cloned().collect();
@@ -51,12 +51,12 @@ pub(super) fn deleting(object: &ObjectRef) -> ExerciseAction {
 }
 
 impl Sample {
-    /// The plural of its kind, without the group.
+    /// The plural resource name, without the API group.
     pub fn resource(&self) -> &str {
         without_group(&self.object.kind)
     }
 
-    /// The copy of [`Sample::copying`].
+    /// The object that [`Sample::copying`] creates.
     pub fn copy(&self) -> ObjectRef {
         ObjectRef { name: format!("{}-copy", self.object.name), ..self.object.clone() }
     }
@@ -73,7 +73,7 @@ impl Sample {
         vec![self.creating(self.copy().name), deleting(&self.copy())]
     }
 
-    /// Deletes it, and creates it again under its name.
+    /// Deletes the sample and recreates it under the same name.
     pub fn recreating(&self) -> Vec<ExerciseAction> {
         vec![deleting(&self.object), self.creating(self.object.name.clone())]
     }
@@ -86,7 +86,8 @@ impl Sample {
         ["configmaps", "secrets"].contains(&self.object.kind.as_str()).then(|| actions.into())
     }
 
-    /// The ways to exercise it, those first that leave the original alone.
+    /// Returns the candidate exercises for the sample, starting with the one that does not modify the
+    /// original.
     pub fn ways(&self) -> Vec<Vec<ExerciseAction>> {
         let mut ways = vec![self.copying()];
         ways.extend(self.editing());

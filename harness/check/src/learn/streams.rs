@@ -1,4 +1,4 @@
-//! Which streams answer, and for how long a plain restart interrupts them.
+//! Learns which candidate streams work, and how long a container restart interrupts them.
 
 use std::time::Duration;
 
@@ -13,18 +13,18 @@ use crate::{Knowledge, Lab, catalogue::restart_of, knowledge::RESTART};
 
 /// A candidate may fail for this long after the installation.
 const STARTING: Duration = Duration::from_secs(15);
-/// The longest start that is measured.
+/// The longest startup time that can be measured.
 const LONGEST_START: Span = Span::seconds(150);
-/// What a kubelet's back-off and a probe's period may add to a start.
+/// The seconds that the kubelet's restart backoff and a probe period may add to the startup time.
 const BACK_OFF: u64 = 15;
 
 impl Knowledge {
-    /// The file's streams, and every way to every candidate.
+    /// Returns the streams of the Application file and all candidate streams.
     pub(super) fn streams_to_try(&self) -> Streams {
         let mut streams = self.streams.clone();
         for candidates in &self.candidates {
             for (number, way) in candidates.ways.iter().enumerate() {
-                // Such a stream need not answer before the baseline.
+                // A candidate does not have to succeed before the baseline starts.
                 streams.insert(
                     format!("{}-{number}", candidates.name),
                     StreamSpec { fails_at_first: true, ..way.clone() },
@@ -34,7 +34,7 @@ impl Knowledge {
         streams
     }
 
-    /// Keeps the first way to each port that has answered without a break since its start.
+    /// Keeps, for each port, the first candidate stream that had no outage after startup.
     pub(super) fn choose_streams(&mut self, result: &ExperimentResult) {
         let started = result.started.plus(STARTING);
         let answers = |name: &str| {
@@ -55,8 +55,8 @@ impl Knowledge {
         }
     }
 
-    /// Measures a restart on a healthy cluster, unless the file says how long one may take. A slow start then excuses that
-    /// much of an outage, and no more.
+    /// Measures the downtime of a restart on a healthy cluster, unless the Application file sets a limit.
+    /// Trials that kill containers then allow that downtime plus [`BACK_OFF`].
     pub(super) async fn time_restart<L: Lab>(&mut self, lab: &mut L) -> Result<(), L::Error> {
         let stated = self.file.spec.assertions.iter().filter_map(|assertion| match assertion {
             Assertion::Gap(gap) => gap.restart,
@@ -69,7 +69,7 @@ impl Knowledge {
         if self.served().next().is_none() || self.workloads.iter().any(|(workload, _)| workload.is_local) {
             return Ok(());
         }
-        lab.say("restarting its containers, to see how long its start takes");
+        lab.say("restarting the application's containers to measure their startup time");
         let steps = self.workloads.iter().map(|(workload, _)| restart_of(workload)).collect();
         let mut plan = self.plan("learn/restart".to_owned(), steps, self.streams.clone());
         plan.hypothesis = format!("{} serves again after a restart.", self.name());
@@ -78,8 +78,8 @@ impl Knowledge {
         plan.observe = LONGEST_START;
         let result = lab.run(self.screening(plan, false)).await?.result;
         if result.verdict > Verdict::Skipped {
-            // The trial with a restart will say why.
-            lab.reinstall("it has not recovered from a restart");
+            // The restart trial will report the failure.
+            lab.reinstall("the application did not recover from a restart");
             return Ok(());
         }
         let gaps = result.assertions.iter().filter(|assertion| assertion.kind() == Kind::Gap);
@@ -91,7 +91,8 @@ impl Knowledge {
         self.restart = RESTART.max(Span::seconds(start.0.as_secs() + BACK_OFF));
         if start > RESTART {
             self.advice.push(format!(
-                "its start is slow: a restart interrupts it for {start}, so up to {} count as no harm",
+                "the application was unavailable for {start} after a restart, so trials that kill its \
+                 containers allow up to {} of downtime",
                 self.restart
             ));
         }

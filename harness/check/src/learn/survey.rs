@@ -1,4 +1,4 @@
-//! Finds the variations that reach new requests. Only those add trials to the required set.
+//! Finds the variations that trigger new types of requests. Only those add trials to the required set.
 
 use std::{collections::BTreeSet, ops::Range, time::Duration};
 
@@ -18,12 +18,13 @@ pub(crate) struct Reach(BTreeSet<Write>);
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Write {
     operation: String,
-    /// Operators have other code for a change than for a creation or deletion, even if it sends the same request.
+    /// Operators handle an update with different code than a creation or deletion, even if they send the same
+    /// request.
     follows_change: bool,
 }
 
 impl Reach {
-    /// Whether it has a write that `other` lacks.
+    /// Whether `self` contains a write that `other` lacks.
     pub fn exceeds(&self, other: &Reach) -> bool {
         !self.0.is_subset(&other.0)
     }
@@ -96,7 +97,7 @@ impl Knowledge {
         lab: &mut L,
     ) -> Result<Vec<TrialSet>, L::Error> {
         lab.say(&format!(
-            "trying {} changes of {}, to see which reach new requests",
+            "testing {} changes to {} to find those that trigger new API requests",
             changes.len(),
             target.object()
         ));
@@ -111,7 +112,7 @@ impl Knowledge {
         plan.screening.iter_mut().for_each(|screening| screening.quiet = Span(self.time_to_reconcile()));
         let ran = lab.run(plan).await?;
         if objection(&ran).is_some() || !target.is_copy {
-            lab.reinstall("its sample has been changed");
+            lab.reinstall("a sample was modified");
         }
         let done = ran.exercises().actions(1).count();
         let mut reached = Reach::default();

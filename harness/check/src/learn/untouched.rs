@@ -1,4 +1,5 @@
-//! The objects that the application leaves alone without faults, and so must leave alone with them.
+//! Finds the objects that the application does not modify without faults. It must not modify them under
+//! faults either.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +36,8 @@ impl Knowledge {
         Some(Assertion::Unchanged(Unchanged { within, ..self.untouched.clone()? }))
     }
 
-    /// Chooses the stores in its namespaces, and the kinds that it is exercised with or writes, as far as recoup may list them.
+    /// Selects the collections to compare: the [`STORES`] in the application's namespaces, and the kinds that
+    /// the exercise or the application writes. Collections that recoup cannot list are skipped.
     pub(super) async fn choose_untouched<L: Lab>(&mut self, lab: &mut L) {
         let acted_on: Vec<ObjectRef> =
             self.exercise.iter().chain(&self.proposal).filter_map(ExerciseAction::object).collect();
@@ -44,14 +46,14 @@ impl Knowledge {
         let mut namespaces: BTreeSet<String> =
             wanted.iter().filter_map(|collection| collection.namespace.clone()).collect();
         namespaces.extend(self.workloads.iter().map(|(workload, _)| workload.pods.namespace.clone()));
-        // A process on this machine has none.
+        // A local process has no namespace.
         namespaces.remove("");
         for namespace in namespaces {
             wanted.extend(
                 STORES.map(|kind| Collection { namespace: Some(namespace.clone()), kind: kind.to_owned() }),
             );
         }
-        // What belongs to a deleted original comes back, and maybe under other names.
+        // The children of a deleted sample are recreated, possibly under different names.
         if self.exercise.iter().any(|action| action.brought_back().is_some()) {
             wanted.retain(|collection| !self.written.contains(collection));
         }
@@ -68,7 +70,7 @@ impl Knowledge {
         self.untouched = (!of.is_empty()).then_some(Unchanged { of, except, within: Span::default() });
     }
 
-    /// For an application without an exercise: a run in which each of its regular requests comes once more.
+    /// Observes an application without an exercise until each periodic request has occurred once more.
     pub(super) async fn observe_untouched<L: Lab>(&self, lab: &mut L) -> Result<Ran, Stop<L::Error>> {
         let pauses =
             self.behaviours().flat_map(|seen| seen.regular.values()).map(|rhythm| Span(rhythm.pause));
@@ -76,7 +78,8 @@ impl Knowledge {
         usable(lab.run(self.without_faults("learn/objects", vec![Step::Wait(Wait(wait))])).await?)
     }
 
-    /// Excepts the objects that it writes regularly, and those that have changed in the runs without faults.
+    /// Exempts the objects that the application writes periodically, and those that changed in runs without
+    /// faults.
     pub(super) fn except_what_varies(&mut self, runs: &[Ran], requests: &Requests<'_>) {
         let mut varying = Vec::new();
         for write in
@@ -93,13 +96,13 @@ impl Knowledge {
         self.except_changes(runs);
     }
 
-    /// Excepts the objects that differ between the listings of these runs; true if there were any.
+    /// Exempts the objects that differ between the listings of `runs`. Returns whether there were any.
     pub(super) fn except_changes(&mut self, runs: &[Ran]) -> bool {
         let Some(untouched) = &self.untouched else { return false };
         let all: Vec<&Listing> = runs.iter().flat_map(listings).collect();
         let differences: Vec<Difference> =
             all.windows(2).flat_map(|pair| untouched.differences(pair[0], pair[1])).collect();
-        // The next run consumes another member of a pool, so its name is of no use.
+        // Exempt the entire collection, because the next run would consume a different member of a pool.
         for difference in &differences {
             if let (Difference::Missing { object }, Some(untouched)) = (difference, &mut self.untouched)
                 && self.written.contains(&Collection::of(object))
@@ -114,8 +117,8 @@ impl Knowledge {
         has_changed
     }
 
-    /// Lists the objects that are named after a copy and have outlived it, such as the PVC of a further replica. The next
-    /// copy takes them over, so the application may change them.
+    /// Lists the objects that are named after a copy and outlived it, such as the PVC of an additional
+    /// replica. The next copy adopts them, so the application may change them.
     pub(crate) async fn leftovers<L: Lab>(&self, lab: &mut L) -> Vec<ObjectRef> {
         let copies: Vec<ObjectRef> = self
             .exercise
@@ -149,7 +152,7 @@ impl Knowledge {
     }
 }
 
-/// The one object that a difference is about.
+/// Returns the object that `difference` concerns, unless it concerns a count.
 pub(super) fn object_of(difference: &Difference) -> Option<&ObjectRef> {
     match difference {
         Difference::Count { .. } => None,

@@ -1,7 +1,8 @@
-//! Further exercises, each with one thing that users do to an object between its creation and its deletion.
+//! Variations are additional exercises. Each covers one user operation, such as scaling an object up and
+//! down.
 //!
-//! One long exercise would slow every trial down. So each variation is learned by itself, and gets only the faults of its
-//! own actions.
+//! One long exercise would slow down every trial. Instead, each variation is learned separately, and faults
+//! are injected only into the actions that are specific to it.
 
 use std::{collections::BTreeSet, ops::Range};
 
@@ -25,28 +26,28 @@ use crate::{
     manifests::{Manifest, spec_schema, without_group},
 };
 
-/// The most variations of one sample with the same purpose.
+/// The maximum number of variations per sample and purpose.
 const MOST_ALIKE: usize = 3;
-/// The most changes of one sample that are offered to the API server.
+/// The maximum number of changes per sample that are validated with a server-side dry run.
 const MOST_DRY_RUNS: usize = 120;
-/// The most changes of one sample with the same purpose that a survey tries.
+/// The maximum number of changes per sample and purpose in a survey.
 const MAX_SURVEYED: usize = 10;
 
-/// An exercise beside the main one.
+/// An exercise in addition to the main exercise.
 #[derive(Clone, Debug)]
 pub(crate) struct Variation {
-    /// One word, with which the names of its trials begin.
+    /// The slug that prefixes the names of the variation's trials.
     pub name: String,
-    /// As in `scaling spec.size of widgets/a-copy up and down`.
+    /// A description, for example `scaling spec.size of widgets/a-copy up and down`.
     pub title: String,
     pub actions: Vec<ExerciseAction>,
     /// The indices of the actions that the main exercise does not have.
     pub own: Range<usize>,
-    /// It changes a field that must never get its former value again.
+    /// Whether the variation makes a change that cannot be reverted, such as expanding a volume.
     pub is_irreversible: bool,
     /// What the user does, for example `again`. The first variation of each type is required even without new requests.
     pub sort: String,
-    /// Extended once it is known to reach no new requests.
+    /// Becomes `Extended` once the variation is known to trigger no new requests.
     pub set: TrialSet,
 }
 
@@ -99,19 +100,20 @@ impl Variation {
         }
     }
 
-    /// True if its own actions are those of the main exercise in another order, and so cause the same writes.
+    /// Whether the variation only reorders the actions of the main exercise, and so causes the same writes.
     pub fn repeats_writes(&self) -> bool {
         self.own.start > 0 && self.actions[self.own.clone()].contains(&self.actions[0])
     }
 }
 
-/// As kubectl takes it.
+/// Formats an object for kubectl, for example `deployments/web`.
 fn short(object: &ObjectRef) -> String {
     format!("{}/{}", without_group(&object.kind), object.name)
 }
 
 impl Knowledge {
-    /// The variations of the samples that the exercise uses as recoup would. Each way to vary comes once before any comes twice.
+    /// Returns the variations of the exercised samples. Each type of variation comes once before any type
+    /// comes twice.
     /// Only resources for which `is_selected` holds get a survey of their fields.
     pub(crate) async fn variations<L: Lab>(
         &self,
@@ -140,7 +142,7 @@ impl Knowledge {
             let target =
                 Target { sample, is_copy: creation.is_some_and(|action| action.brought_back().is_none()) };
             groups.extend(self.of_fields(target, &live, is_selected(sample.resource()), lab).await?);
-            let title = format!("deleting {} and creating it again", short(&target.object()));
+            let title = format!("deleting and recreating {}", short(&target.object()));
             if target.is_copy {
                 groups.push(vec![target.variation(
                     "again",
@@ -173,7 +175,7 @@ impl Knowledge {
         let mut dry_runs = 0;
         for change in fields::changes(&live["spec"], spec_schema(live, &manifests)) {
             let alike = accepted.iter().filter(|other| other.purpose == change.purpose).count();
-            // The original must get its former spec back with a merge patch.
+            // A change to the original must be revertible with a merge patch.
             let is_possible = target.is_copy || !(change.purpose == Purpose::Grow || change.is_in_list());
             if !is_possible || alike == MAX_SURVEYED || dry_runs == MOST_DRY_RUNS {
                 continue;
@@ -185,7 +187,7 @@ impl Knowledge {
                 accepted.push(change);
             }
         }
-        // Scaling and growing may take long, and are always tried by themselves.
+        // Scaling and volume expansion can be slow, so they always run separately from the survey.
         let first_surveyed = accepted.partition_point(|change| change.purpose < Purpose::Switch);
         let mut sets: Vec<Option<TrialSet>> = vec![None; first_surveyed];
         if may_survey && self.pause <= SLOW_RECONCILE && accepted.len() - first_surveyed > 1 {
@@ -204,7 +206,7 @@ impl Knowledge {
         Ok(groups)
     }
 
-    /// The deletions and the changes of the objects that it creates for the copy, one of each kind that it watches.
+    /// Returns variations that delete or modify the target's children, using one child of each watched kind.
     fn of_children(&self, target: Target<'_>, creation: &ExerciseAction) -> [Vec<Variation>; 2] {
         let copy = target.object();
         let mut kinds = BTreeSet::new();
@@ -213,7 +215,8 @@ impl Knowledge {
         for (child, fields) in creation.expect.iter().flat_map(|expect| &expect.fields) {
             let resource = without_group(&child.kind);
             let is_child = *child != copy && (!target.is_copy || child.name.contains(&copy.name));
-            // A claim stays for as long as a pod uses it.
+            // A PVC is not removed while a pod uses it:
+            // <https://kubernetes.io/docs/concepts/storage/persistent-volumes/#storage-object-in-use-protection>
             if !is_child
                 || !self.watches(resource)
                 || resource == "persistentvolumeclaims"
@@ -221,10 +224,10 @@ impl Knowledge {
             {
                 continue;
             }
-            let title = format!("deleting its {}", short(child));
+            let title = format!("deleting the managed object {}", short(child));
             deletions.push(target.variation(&format!("lose {resource}"), title, vec![deleting(child)]));
             if let Some(patch) = drift(fields) {
-                let title = format!("changing its {}", short(child));
+                let title = format!("changing the managed object {}", short(child));
                 changes.push(target.variation(
                     &format!("drift {resource}"),
                     title,
@@ -235,7 +238,7 @@ impl Knowledge {
         [deletions, changes].map(|group| group.into_iter().take(MOST_ALIKE).collect())
     }
 
-    /// The changes of the ConfigMaps and Secrets that a sample names.
+    /// Returns variations that edit the ConfigMaps and Secrets that `sample` references.
     fn of_inputs(&self, sample: &Sample) -> Vec<Variation> {
         let spec = sample.spec.to_string();
         let is_input = |other: &&Sample| {
@@ -263,8 +266,8 @@ fn of_field(target: Target<'_>, change: &FieldChange) -> Variation {
     let field = format!("spec.{} of {}", change.path.join("."), short(&copy));
     let (word, title) = match change.purpose {
         Purpose::Scale => ("scale", format!("scaling {field} up and down")),
-        Purpose::Grow => ("grow", format!("growing {field}")),
-        Purpose::Switch => ("switch", format!("switching {field} and back")),
+        Purpose::Grow => ("grow", format!("increasing {field}")),
+        Purpose::Switch => ("switch", format!("toggling {field}")),
         Purpose::Unset => ("unset", format!("removing {field} and setting it again")),
         Purpose::Change => ("change", format!("changing {field}")),
     };
@@ -276,7 +279,7 @@ fn of_field(target: Target<'_>, change: &FieldChange) -> Variation {
     Variation { is_irreversible: change.purpose == Purpose::Grow, ..variation }
 }
 
-/// A patch that an operator should take back: another number of replicas, or the loss of a key.
+/// Returns a patch that an operator should revert: one more replica, or the removal of a data key.
 fn drift(fields: &Fields) -> Option<Value> {
     if let Some(replicas) = fields.get(".spec.replicas").and_then(Value::as_u64) {
         return Some(json!({ "spec": { "replicas": replicas + 1 } }));

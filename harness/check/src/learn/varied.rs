@@ -1,4 +1,4 @@
-//! Learns what follows from a variation of the exercise.
+//! Learns the expected results of a variation.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use super::{Reach, Stop, Variation, exercise::refused_request, objection, reques
 use crate::{Knowledge, Lab, Ran, manifests::is_resource};
 
 impl Knowledge {
-    /// What is known with the variation as the exercise. A problem only means that it gives no trials.
+    /// Returns the model with `variation` as its exercise. [`Stop::Problem`] skips only this variation.
     /// Returns `None` after the first run if `is_needed` rejects the variation's writes.
     pub(crate) async fn learn_variation<L: Lab>(
         &mut self,
@@ -25,7 +25,7 @@ impl Knowledge {
         let first =
             lab.run(varied.exercising(&varied.learning_id("trying"), variation.actions.clone())).await?;
         if let Some(why) = objection(&first) {
-            lab.reinstall("an exercise has failed");
+            lab.reinstall("an exercise failed");
             return Err(Stop::Problem(format!("without any fault, {why}")));
         }
         if let Some(why) = self.unfitness_of(variation, &first) {
@@ -36,26 +36,26 @@ impl Knowledge {
             return Ok(None);
         }
         varied.written.extend(self.written_in(&first));
-        // If it has recorded all kinds, it shows what is different the first time.
+        // Reuse the first run if it listed all written kinds, because it shows what differs on first use.
         let earlier = if varied.written == self.written { vec![first] } else { Vec::new() };
         let learned = varied.learn_consequences(earlier, lab).await;
         // A duplicate without a fault prevents a PASS, even if the variation turns out to be unusable.
         self.doubts.clone_from(&varied.doubts);
-        let runs = learned.inspect_err(|_| lab.reinstall("an exercise has failed"))?;
+        let runs = learned.inspect_err(|_| lab.reinstall("an exercise failed"))?;
         varied.choose_untouched(lab).await;
         varied.except(self.untouched.iter().flat_map(|untouched| untouched.except.clone()).collect());
         varied.except_what_varies(&runs, &Requests::of(&runs));
         Ok(Some((varied, reach)))
     }
 
-    /// About how long that takes.
+    /// The estimated time to learn one variation.
     pub(crate) fn time_to_vary(&self) -> Duration {
         Duration::from_secs(20) + self.reaction * 8
     }
 
     fn unfitness_of(&self, variation: &Variation, ran: &Ran) -> Option<&'static str> {
         let object = variation.actions.first().and_then(ExerciseAction::object)?;
-        // Many controllers note every change in the status.
+        // Many controllers record every change in the status, which alone is not a reaction.
         let writes_others = self.written.iter().any(|collection| collection.kind != object.kind);
         let requests = Requests::of([ran]);
         let mut reactions =
@@ -65,7 +65,7 @@ impl Knowledge {
             variation.own.contains(&action) && exchange.request.is_write() && !is_note
         });
         if !has_reacted {
-            return Some("the application does not react to it");
+            return Some("the application did not react to the change");
         }
         let exercises = ran.exercises();
         let stages = exercises.0.get(&1)?;
@@ -73,6 +73,6 @@ impl Knowledge {
         let after = goal_at(variation.own.end).unwrap_or_default();
         let is_as_before =
             goal_at(variation.own.start)?.iter().all(|(path, value)| after.get(path) == Some(value));
-        (!is_as_before).then_some("the object does not return to its phase and its conditions")
+        (!is_as_before).then_some("the object did not return to its previous phase and conditions")
     }
 }

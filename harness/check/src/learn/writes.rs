@@ -7,7 +7,7 @@ use recoup_model::record::request::Exchange;
 use super::{RequestKind, requests::Requests};
 use crate::{Knowledge, Ran};
 
-/// By the index of the action, in their order, and with those that have failed.
+/// The writes by action index, in the order in which they were sent. Failed writes are included.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Writes(BTreeMap<usize, Vec<Exchange>>);
 

@@ -1,4 +1,4 @@
-//! What the jobs of a check share. They take turns on one thread.
+//! The state that the jobs of a check share. All jobs run on one thread.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -19,16 +19,16 @@ use crate::{
     trial::Trial,
 };
 
-/// No trial begins in the last eighth of the time, or in this much of it: the clean-up needs it.
+/// The time reserved for cleanup, in which no trial starts. It is capped at an eighth of the time limit.
 const RESERVE: Duration = Duration::from_secs(30);
 
-const UNRELIABLE: &str = "their exercise has other consequences from time to time, even without a fault";
+const UNRELIABLE: &str = "the exercise of these trials has inconsistent results even without a fault";
 
-/// What came of a trial.
+/// The final result of a trial.
 #[derive(Debug)]
 pub(super) struct Conclusion {
     pub outcome: TrialOutcome,
-    /// The harm, or why there is no result.
+    /// The symptom, or why there is no result.
     pub detail: String,
 }
 
@@ -41,7 +41,7 @@ impl Conclusion {
         matches!(self.outcome, TrialOutcome::Undecided | TrialOutcome::Unmeasured)
     }
 
-    /// As the result of a check lists it.
+    /// Converts the conclusion into the trial's entry in the check result.
     pub fn entry(self, trial: &Trial) -> CheckTrial {
         CheckTrial {
             id: format!("check/{}", trial.name),
@@ -58,33 +58,33 @@ impl Conclusion {
 /// The state of the search.
 #[derive(Debug)]
 pub(super) struct Board {
-    /// With the main exercise.
+    /// The application model for the main exercise.
     pub known: Knowledge,
-    /// With each variation that was learned, by its name.
+    /// The application model for each learned variation, by name.
     pub varied: BTreeMap<String, Knowledge>,
-    /// Why variations have given no trials.
+    /// A message for each variation that was unusable.
     pub unfit: Vec<String>,
     /// The names of the variations that have failed without a fault.
     pub unreliable: Vec<String>,
-    /// The words of `--only`.
+    /// The values of `--only`.
     pub only: Vec<String>,
-    /// For those that are about variations: whether they have selected a trial.
+    /// For each `--only` value that refers to a variation, whether it selected a trial.
     pub used_words: BTreeMap<String, bool>,
     pub schedule: Schedule,
     pub findings: Findings,
     pub trials: Vec<CheckTrial>,
-    /// The trials that have run, and have no result.
+    /// The trials that ran without producing a result.
     pub open: Vec<Trial>,
-    /// By trial: the suspicions whose confirmations gave no result.
+    /// The unconfirmed findings whose confirmation runs had no result, by trial name.
     pub undecided: BTreeMap<String, Suspicion>,
     pub required: RequiredSet,
     /// The writes of the main exercise and of the required variations.
     pub reached: Reach,
-    /// The variations, or none for the main exercise, whose expected objects a control has shown to last.
+    /// The variations whose expectations a control run has verified. `None` is the main exercise.
     pub controlled: Vec<Option<String>>,
-    /// The time of the check.
+    /// The time limit of the check.
     time: Duration,
-    /// The last number of the experiments whose ids begin alike.
+    /// The last sequence number used for each prefix of experiment ids.
     numbers: BTreeMap<String, u32>,
 }
 
@@ -110,7 +110,7 @@ impl Board {
         }
     }
 
-    /// What is known with the exercise of a trial.
+    /// The application model for the exercise that `trial` uses.
     pub fn known_for(&self, trial: &Trial) -> &Knowledge {
         trial.variation.as_ref().and_then(|name| self.varied.get(name)).unwrap_or(&self.known)
     }
@@ -120,10 +120,10 @@ impl Board {
         trial.variation.as_ref().is_some_and(|name| self.unreliable.contains(name))
     }
 
-    /// Why a trial is not to be run, and the set in which the result lists it.
+    /// If `trial` must be skipped, returns the reason and the set in which the result lists it.
     pub fn refusal(&self, trial: &Trial) -> Option<(&'static str, TrialSet)> {
         if self.findings.has_lost_watch_in_part_of(trial) {
-            Some(("a part of their fault is enough to end the watch", TrialSet::Inapplicable))
+            Some(("a simpler fault already made the application stop watching", TrialSet::Inapplicable))
         } else if self.is_unreliable(trial) {
             Some((UNRELIABLE, trial.set))
         } else {
@@ -141,7 +141,7 @@ impl Board {
         self.schedule.next(job, &self.known, left)
     }
 
-    /// The progress when a trial has been taken.
+    /// The progress of the check at the start of `trial`.
     pub fn progress<'t>(&self, trial: &'t Trial, elapsed: Duration) -> Progress<'t> {
         let begun = self.schedule.started;
         let needed = self.schedule.estimate(&self.known).max(trial.estimate(&self.known));
@@ -155,14 +155,14 @@ impl Board {
         }
     }
 
-    /// An id that no experiment of any job has.
+    /// Returns an experiment id that is unique across all jobs.
     pub fn new_id(&mut self, stem: &str) -> String {
         let number = self.numbers.entry(stem.to_owned()).or_default();
         *number += 1;
         format!("{stem}-{number}")
     }
 
-    /// Sets what came of a trial.
+    /// Records the result of `trial`, replacing any earlier result.
     pub fn conclude(&mut self, trial: &Trial, conclusion: Conclusion) {
         self.open.retain(|open| open.name != trial.name);
         if conclusion.is_open() {
@@ -175,7 +175,7 @@ impl Board {
         }
     }
 
-    /// Gives up the trials that wait. `why` is empty if there is no time for them.
+    /// Marks all pending trials as not run. An empty `why` means that the time ran out.
     pub fn give_up_waiting(&mut self, why: &str) {
         for trial in std::mem::take(&mut self.schedule.waiting) {
             self.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, why));
@@ -185,7 +185,7 @@ impl Board {
         }
     }
 
-    /// Takes over the doubts and the advice of a job.
+    /// Merges a job's advice and its reasons for an inconclusive verdict into the shared model.
     pub fn add_remarks(&mut self, of_job: &Knowledge) {
         of_job.doubts.iter().for_each(|doubt| self.known.doubt(doubt.clone()));
         for advice in &of_job.advice {
@@ -195,7 +195,8 @@ impl Board {
         }
     }
 
-    /// Lets these objects change in all exercises, and also those that may change in the main one.
+    /// Allows `objects` to change in all exercises, and copies the main exercise's exemptions to the
+    /// variations.
     pub fn except(&mut self, objects: Vec<ObjectRef>) {
         self.known.except(objects);
         let all = self.known.untouched.as_ref().map(|untouched| untouched.except.clone()).unwrap_or_default();
@@ -209,7 +210,7 @@ impl Board {
         }
     }
 
-    /// Takes over what a job has found to vary by itself.
+    /// Replaces the shared model with a job's copy, which a control run has corrected.
     pub fn correct(&mut self, of_job: &Knowledge) {
         if let Some(variation) = &of_job.variation {
             self.varied.insert(variation.name.clone(), of_job.clone());
@@ -220,7 +221,7 @@ impl Board {
     }
 }
 
-/// A variation that was not learned, as the result lists it. `why` is empty if there was no time for it.
+/// Returns the result entry for a variation that was not learned. An empty `why` means that the time ran out.
 pub(super) fn variation_entry(variation: &Variation, why: &str) -> CheckTrial {
     CheckTrial {
         id: format!("check/{}", variation.name),

@@ -1,4 +1,5 @@
-//! From a suspect to a finding: the same harm in an ordinary experiment on a fresh installation, and not without the fault.
+//! Confirms findings. A symptom must appear again on a fresh installation, and must not appear without the
+//! fault.
 
 use recoup_judge::HarmKind;
 use recoup_model::{
@@ -24,21 +25,21 @@ use crate::{
     trial::Trial,
 };
 
-/// The most confirmations of a trial.
+/// The maximum number of confirmation runs per trial.
 const MOST_CONFIRMATIONS: u32 = 3;
-/// A suspect is dropped once so many of them have not shown it.
+/// An unconfirmed symptom is dropped after this many confirmation runs without it.
 const CLEARED: u32 = 2;
 
-/// A harm that was seen once.
+/// A symptom that was seen once and is not confirmed yet.
 struct Suspect {
     harm: NamedHarm,
-    /// The number of confirmations that have not shown it.
+    /// The number of confirmation runs that did not show the symptom.
     absent: u32,
-    /// A run without the fault has shown it too.
+    /// Whether a run without the fault also showed the symptom.
     is_explained: bool,
 }
 
-/// What the confirmation runs of a trial have left, besides findings.
+/// The result of a trial's confirmation runs, apart from the findings.
 enum Confirmation {
     /// Each symptom is a finding, or also occurs without the fault.
     Decided,
@@ -55,7 +56,8 @@ fn evidence_of(harms: &[NamedHarm]) -> String {
 }
 
 impl<L: Lab> Job<'_, L> {
-    /// Files the known harms of a screening, and leaves the others for a confirmation. Returns why it must be screened again.
+    /// Records the symptoms of a first pass that belong to known findings, and queues the others for
+    /// confirmation. Returns a reason if the first pass must be repeated.
     pub(super) fn suspect(
         &self,
         trial: &Trial,
@@ -71,7 +73,7 @@ impl<L: Lab> Job<'_, L> {
             let draft = self.draft(trial, harm, &experiment);
             if !self.file_if_known(trial, harm, &draft) {
                 if findings.is_empty() {
-                    self.lab.say(&format!("  suspect: {}", draft.evidence));
+                    self.lab.say(&format!("  unconfirmed finding: {}", draft.evidence));
                 }
                 findings.push(draft.name);
             }
@@ -84,13 +86,14 @@ impl<L: Lab> Job<'_, L> {
         self.conclude(
             trial,
             TrialOutcome::Undecided,
-            format!("{}; it was not repeated", evidence_of(&suspicion.harms)),
+            format!("{}; no confirmation run completed", evidence_of(&suspicion.harms)),
         );
         self.board.borrow_mut().schedule.add(suspicion);
         None
     }
 
-    /// An accepted harm must not hide what could not be judged beside it, which is returned.
+    /// Records a failed trial. If all its findings are accepted and another condition was inconclusive, the
+    /// trial is undecided instead, and the reason is returned.
     fn conclude_harmful(&self, suspicion: &Suspicion) -> Option<String> {
         let trial = &suspicion.trial;
         let is_accepted = self.board.borrow().findings.accepts(trial);
@@ -102,7 +105,7 @@ impl<L: Lab> Job<'_, L> {
         None
     }
 
-    /// Repeats a trial until each of its harms is a finding or is dropped.
+    /// Repeats a trial until each symptom is confirmed as a finding or dropped.
     pub(super) async fn confirm(&mut self, suspicion: Suspicion) -> Result<(), L::Error> {
         let trial = &suspicion.trial;
         self.known = self.board.borrow().known_for(trial).clone();
@@ -122,33 +125,33 @@ impl<L: Lab> Job<'_, L> {
             }
             _ if has_finding => drop(self.conclude_harmful(&suspicion)),
             _ => {
-                self.lab.say("  no finding: that also happens without the fault");
+                self.lab.say("  not a finding: the symptom also occurs without the fault");
                 self.conclude(
                     trial,
                     TrialOutcome::Harmless,
-                    format!("{evidence}; that also happens without the fault"),
+                    format!("{evidence}; this also occurs without the fault"),
                 );
             }
         }
         Ok(())
     }
 
-    /// Runs the confirmations, and files the findings.
+    /// Executes the confirmation runs and records the findings.
     async fn repeat(&mut self, suspicion: &Suspicion) -> Result<Confirmation, L::Error> {
         let trial = &suspicion.trial;
         let mut waived = Vec::new();
-        // Another job may have confirmed them by now.
+        // Another job may have confirmed these symptoms by now.
         let unknown = self.unknown(trial, suspicion.harms.clone(), &suspicion.experiment, &mut waived);
         let mut suspects: Vec<Suspect> =
             unknown.into_iter().map(|harm| Suspect { harm, absent: 0, is_explained: false }).collect();
         if suspects.is_empty() {
             return Ok(Confirmation::Decided);
         }
-        self.lab.reinstall("a suspect is repeated");
-        let mut obstacle = "its confirmations did not agree".to_owned();
+        self.lab.reinstall("a confirmation run needs a fresh installation");
+        let mut obstacle = "the confirmation runs showed different symptoms".to_owned();
         let mut confirmation = Confirmation::Decided;
         for _ in 0..MOST_CONFIRMATIONS {
-            self.lab.say(&format!("repeating in an ordinary experiment: {}", trial.fault));
+            self.lab.say(&format!("confirmation run: {}", trial.fault));
             let id = self.board.borrow_mut().new_id(&format!("repeat/{}", trial.name));
             let plan = without(trial.experiment(id, &self.known), &waived);
             let (outcome, ran) = self.run(plan.clone()).await?;
@@ -168,11 +171,11 @@ impl<L: Lab> Job<'_, L> {
                 self.board.borrow_mut().forget_content(&varying);
             }
             match open {
-                Some(why) => obstacle = format!("its confirmation gave no result: {why}"),
+                Some(why) => obstacle = format!("the confirmation run was inconclusive: {why}"),
                 None => suspects.iter_mut().for_each(|suspect| suspect.absent += 1),
             }
             for harm in self.unknown(trial, harms, &plan.id, &mut waived) {
-                // It may be a further symptom of the finding that this run has just confirmed.
+                // This may be another symptom of the finding that this run just confirmed.
                 if self.file_if_known(trial, &harm, &self.draft(trial, &harm, &plan.id)) {
                     continue;
                 }
@@ -185,16 +188,18 @@ impl<L: Lab> Job<'_, L> {
                         suspects.remove(index);
                         self.add_finding(trial, &harm, &plan, &ran)?;
                     }
-                    // The next confirmation does without it, and shows what it has hidden.
+                    // The next confirmation run ignores this difference, which may reveal other symptoms.
                     Control::Varies => {
                         suspects[index].absent = CLEARED - 1;
                         suspects[index].is_explained = true;
                         self.board.borrow_mut().correct(&self.known);
                     }
                     Control::Fails(why) => {
-                        self.lab.reinstall("it has failed without a fault");
+                        self.lab.reinstall("the application failed without a fault");
                         self.board.borrow_mut().unreliable.extend(trial.variation.clone());
-                        return Ok(Confirmation::Undecided(format!("and without the fault, {why}")));
+                        return Ok(Confirmation::Undecided(format!(
+                            "the control run without the fault also failed: {why}"
+                        )));
                     }
                 }
             }
@@ -219,8 +224,10 @@ impl<L: Lab> Job<'_, L> {
         Ok(Confirmation::Undecided(obstacle))
     }
 
-    /// Looks for the harm of a confirmation without its fault. Work that is left undone may be due to this cluster at this
-    /// moment. For wrong work, one such run is enough for all findings.
+    /// Checks whether a symptom also appears without the fault.
+    ///
+    /// Unfinished work may be due to the current state of the cluster, so it always needs a control run. For
+    /// incorrect objects, one control run per exercise is enough.
     async fn control(
         &mut self,
         trial: &Trial,
@@ -243,8 +250,9 @@ impl<L: Lab> Job<'_, L> {
         Ok(control)
     }
 
-    /// Files the harms that need no confirmation, and returns the others. The assertions of an accepted one are waived, so that
-    /// the replay of another finding passes once that is fixed.
+    /// Records the symptoms that need no confirmation, and returns the others. The assertions of accepted
+    /// symptoms are added to `waived`, so that the replay of another finding passes once that finding is
+    /// fixed.
     fn unknown(
         &self,
         trial: &Trial,
@@ -255,7 +263,7 @@ impl<L: Lab> Job<'_, L> {
         harms.retain(|harm| {
             let draft = self.draft(trial, harm, experiment);
             if draft.accepted {
-                // `unchanged` stands for harms of many names.
+                // `unchanged` is never waived, because it detects many different symptoms.
                 let own =
                     harm.assertions.iter().filter(|assertion| !matches!(assertion, Assertion::Unchanged(_)));
                 waived.extend(own.cloned());
@@ -275,7 +283,7 @@ impl<L: Lab> Job<'_, L> {
     fn file_if_known(&self, trial: &Trial, harm: &NamedHarm, draft: &Finding) -> bool {
         let is_known = self.board.borrow().findings.is_known(trial, harm, draft);
         if is_known && self.board.borrow_mut().findings.file(trial, harm, draft.clone()) {
-            self.lab.say(&format!("  known: {}, by {}", draft.name, trial.fault));
+            self.lab.say(&format!("  known finding: {}, triggered by {}", draft.name, trial.fault));
         }
         is_known
     }
@@ -305,7 +313,7 @@ impl<L: Lab> Job<'_, L> {
     }
 }
 
-/// The plan without these assertions, and without the streams that only they have read.
+/// Removes the `waived` assertions from `plan`, and the streams that no remaining assertion reads.
 fn without(mut plan: Plan, waived: &[Assertion]) -> Plan {
     if plan.assertions.iter().any(|assertion| !waived.contains(assertion)) {
         plan.assertions.retain(|assertion| !waived.contains(assertion));

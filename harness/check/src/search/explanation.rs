@@ -1,4 +1,5 @@
-//! What a maintainer needs beside a finding's sentence: the writes with and without the fault, and the log.
+//! Debugging details for a finding: the application's writes with and without the fault, and its logged
+//! errors.
 
 use std::collections::BTreeSet;
 
@@ -13,9 +14,9 @@ use recoup_model::{
 
 use crate::{Knowledge, Ran, knowledge::with_short_names, learn::Writes, trial::Trial};
 
-/// The most rows for one action.
+/// The maximum number of rows per action.
 const MOST_ROWS: usize = 10;
-/// The most of them that are the same in both runs.
+/// The maximum number of identical rows shown before the first difference.
 const COMMON_ROWS: usize = 3;
 const MOST_LINES: usize = 4;
 const TROUBLE: [&str; 4] = ["error", "fail", "panic", "exception"];
@@ -29,7 +30,8 @@ pub(super) fn failed_action(harm: &HarmKind) -> Option<usize> {
     }
 }
 
-/// The writes in the action of the fault and in that of the harm. None if the harm is not about an action.
+/// Compares the writes of the action with the fault and of the action with the symptom. The result is empty
+/// if the symptom is not tied to an action.
 pub(super) fn compare_writes(trial: &Trial, harm: &HarmKind, ran: &Ran, known: &Knowledge) -> Vec<WritePair> {
     let index = |number: u32| number as usize - 1;
     let harmed = failed_action(harm);
@@ -54,7 +56,7 @@ pub(super) fn compare_writes(trial: &Trial, harm: &HarmKind, ran: &Ran, known: &
     pairs
 }
 
-/// From shortly before they part.
+/// Pairs the writes of two runs, starting shortly before their first difference.
 fn side_by_side(action: &str, usual: &[String], faulty: &[String]) -> Vec<WritePair> {
     let common = usual.iter().zip(faulty).take_while(|(left, right)| left == right).count();
     let pair = |row: usize| WritePair {
@@ -80,12 +82,12 @@ fn describe(write: &Exchange) -> String {
     match write.status {
         Some(..300) => request,
         Some(status) => format!("{request}: {status}"),
-        None if write.applied => format!("{request}: applied, no answer"),
-        None => format!("{request}: no answer"),
+        None if write.applied => format!("{request}: applied, no response"),
+        None => format!("{request}: no response"),
     }
 }
 
-/// The first lines of the clients' logs since the fault that tell of trouble.
+/// Returns the first errors that the application logged after the fault.
 pub(super) fn log_lines(ran: &Ran) -> Vec<String> {
     let mut clients = BTreeSet::new();
     let mut fault = None;

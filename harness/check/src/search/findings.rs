@@ -1,4 +1,4 @@
-//! Groups the harms of all trials into findings.
+//! Groups the symptoms of all trials into findings.
 
 use std::collections::BTreeMap;
 
@@ -17,7 +17,7 @@ pub(super) struct Findings {
     application: String,
     /// The names that the Application file accepts.
     accepted: Vec<String>,
-    /// By trial: the harms that it has done, each with the name of its finding.
+    /// For each trial name, maps the names of its symptoms to the names of their findings.
     harms: BTreeMap<String, BTreeMap<String, String>>,
     /// The index of the finding that each key of [`bug_keys`] belongs to.
     bugs: BTreeMap<String, usize>,
@@ -27,8 +27,11 @@ fn name_of(harm: &str, trial: &Trial) -> String {
     format!("{harm}-after-{}", trial.cause)
 }
 
-/// Symptoms with a common key are taken for one bug: the wrong objects of one trial, the same kind duplicated or deleted after
-/// any fault, and the same work left undone after any failed request.
+/// Returns the keys by which symptoms are grouped. Symptoms that share a key count as one bug:
+///
+/// - all incorrect objects in one trial,
+/// - the same kind duplicated, or deleted, after any fault,
+/// - the same work left unfinished after any failed request.
 fn bug_keys(trial: &Trial, harm: &NamedHarm) -> Vec<String> {
     let across_trials = match harm.name.split_once('-') {
         Some(("duplicate" | "surplus", kind)) => format!("duplicate {kind}"),
@@ -56,7 +59,8 @@ impl Findings {
         }
     }
 
-    /// The finding that a harm would be: that of a part of the trial's fault, if that is enough to do it.
+    /// Drafts the finding for a symptom. If a part of the trial's fault causes the symptom on its own, the
+    /// finding is named after that part.
     pub fn draft(&self, trial: &Trial, harm: &NamedHarm, experiment: &str) -> Finding {
         let of_part = trial.parts.iter().find_map(|part| self.harms.get(part)?.get(&harm.name));
         let name = of_part.cloned().unwrap_or_else(|| name_of(&harm.name, trial));
@@ -83,19 +87,20 @@ impl Findings {
         }
     }
 
-    /// True if it needs no confirmation, because it exists or is accepted.
+    /// Whether `draft` needs no confirmation, because the finding already exists or is accepted.
     pub fn is_known(&self, trial: &Trial, harm: &NamedHarm, draft: &Finding) -> bool {
         draft.accepted || self.position(trial, harm, draft).is_some()
     }
 
-    /// The index of the finding that has this name, or that is the same bug. An accepted finding takes in no other.
+    /// The index of the finding with the same name or for the same bug. Accepted findings match only by name.
     fn position(&self, trial: &Trial, harm: &NamedHarm, draft: &Finding) -> Option<usize> {
         let by_name = self.all.iter().position(|known| known.names().any(|name| *name == draft.name));
         let by_key = bug_keys(trial, harm).iter().find_map(|key| self.bugs.get(key).copied());
         by_name.or(by_key.filter(|_| !draft.accepted))
     }
 
-    /// Adds a finding, or a trial to the one of that name. False if that harm of that trial is filed already.
+    /// Adds a finding, or adds the trial to an existing finding. Returns false if this symptom of the trial
+    /// was already recorded.
     pub fn file(&mut self, trial: &Trial, harm: &NamedHarm, finding: Finding) -> bool {
         let harms = self.harms.entry(trial.name.clone()).or_default();
         if harms.insert(harm.name.clone(), finding.name.clone()).is_some() {
@@ -128,7 +133,7 @@ impl Findings {
         names.all(|name| self.accepted.contains(name))
     }
 
-    /// True if a part of the trial's fault ends a watch for good.
+    /// Whether a part of the trial's fault already made the application stop watching permanently.
     pub fn has_lost_watch_in_part_of(&self, trial: &Trial) -> bool {
         trial.parts.iter().filter_map(|part| self.harms.get(part)).any(|harms| harms.contains_key(LOST_WATCH))
     }

@@ -1,4 +1,4 @@
-//! How much each kind of harm costs, and how it is usually fixed.
+//! The severity and the suggested fix for each type of symptom.
 
 use recoup_judge::HarmKind;
 use recoup_model::{faults::Difference, result::Severity};
@@ -9,12 +9,14 @@ use crate::{
     trial::FaultKind,
 };
 
-pub(super) const NO_DEFAULT_ON_ERROR: &str =
-    "Use a default only if a read returns 404. Return any other error, so that the object is queued again.";
-const NAME_OR_EXPECT: &str = "Derive each object's name from its owner, so that a second creation gets AlreadyExists. With \
-    `generateName`, remember the creations that the cache has yet to show, and delete spare objects.";
-const VERIFY_BEFORE_DELETING: &str = "Before you replace or delete an object, read it from the API server, take only 404 for \
-    its absence, and compare the UID of its owner.";
+pub(super) const NO_DEFAULT_ON_ERROR: &str = "Fall back to a default only if a read returns NotFound. \
+    Return any other error, so that the object is requeued.";
+const NAME_OR_EXPECT: &str = "Derive each object's name from its owner, so that a second create fails with \
+    AlreadyExists. If you use `generateName`, a stale informer cache can cause duplicates. Track pending \
+    creates, as the ReplicaSet controller does with its expectations, and delete any duplicates.";
+const VERIFY_BEFORE_DELETING: &str = "Before you replace or delete an object, read it from the API server \
+    instead of the cache, and verify the UID of its owner. Treat an object as absent only if the read \
+    returns NotFound.";
 
 pub(super) fn severity(harm: &HarmKind) -> Severity {
     match harm {
@@ -44,30 +46,35 @@ pub(super) fn severity(harm: &HarmKind) -> Severity {
     }
 }
 
-/// Empty for the user's own assertions.
+/// Returns the suggested fix, or an empty string if one of the user's own assertions failed.
 pub(super) fn usual_fix(harm: &HarmKind, fault: FaultKind) -> &'static str {
     match harm {
         HarmKind::TwoLeaders => {
             "Exit as soon as the Lease is lost, and give each renewal a timeout below the Lease's duration."
         }
-        HarmKind::RetryStorm => "Retry with an exponential back-off, as a rate-limited work queue does.",
+        HarmKind::RetryStorm => "Retry with exponential backoff, for example with a rate-limited work queue.",
         HarmKind::NotReady | HarmKind::WebhookDown => {
-            "Retry what has failed, or exit so that the kubelet restarts the container."
+            "Retry the failed operation, or exit so that the kubelet restarts the container."
         }
         HarmKind::Outage => {
-            "Retry failed requests, and keep serving from the last known state while the API does not answer."
+            "Retry failed requests, and keep serving from the last known state while the API server is \
+             unavailable."
         }
         HarmKind::LostWatch { .. } => {
-            "Give each watch a timeout, and list and watch again after any error, with a back-off."
+            "Set a timeout on each watch. After any error, relist and watch again with backoff, as an \
+             informer does."
         }
         HarmKind::StoppedRequest { .. } => {
-            "Give each request a timeout, and handle errors inside the loop, or exit when the loop ends."
+            "Set a timeout on each request. Handle errors inside the polling loop, or exit the process if \
+             the loop stops."
         }
         HarmKind::Panic if fault == FaultKind::ExpiredWatch => {
-            "Handle `cache.DeletedFinalStateUnknown`, which an informer gives to a handler for a deletion that it has missed."
+            "Handle `cache.DeletedFinalStateUnknown` in your delete handler. An informer passes this \
+             tombstone instead of the object if its watch missed the deletion."
         }
         HarmKind::Panic => {
-            "Check each error before you use the result, and each type: a handler of deletions may get a `cache.DeletedFinalStateUnknown`."
+            "Check each error before you use the result, and check each type assertion: a delete handler \
+             may receive a `cache.DeletedFinalStateUnknown`."
         }
         HarmKind::Excess { limit } if is_of_deletions(limit) => VERIFY_BEFORE_DELETING,
         HarmKind::Excess { .. } => NAME_OR_EXPECT,
@@ -81,10 +88,11 @@ fn for_objects(difference: &Difference, fault: FaultKind) -> &'static str {
     match difference {
         Difference::CreatedAgain { .. } => VERIFY_BEFORE_DELETING,
         Difference::NotDeleted { .. } => {
-            "Retry the clean-up until it succeeds, and take NotFound for success."
+            "Retry the finalizer's cleanup until it succeeds, and treat NotFound as success."
         }
         Difference::Count { wanted: 0, .. } => {
-            "Give these objects an owner reference, or hold their owner with a finalizer until they are deleted."
+            "Set an owner reference on these objects, or keep a finalizer on their owner until they are \
+             deleted."
         }
         Difference::Count { found, wanted, .. } if found.len() > *wanted => NAME_OR_EXPECT,
         _ if matches!(
@@ -92,10 +100,12 @@ fn for_objects(difference: &Difference, fault: FaultKind) -> &'static str {
             FaultKind::FailedRequest | FaultKind::LastingErrors | FaultKind::SlowRequest
         ) =>
         {
-            "Queue the object again after every error, without a limit, and write its status after each attempt."
+            "Requeue the object after every error, with no retry limit, and update its status after each \
+             attempt."
         }
         _ => {
-            "In every reconciliation, compare each object with what it should be, instead of relying on an event or an earlier step."
+            "Make reconciliation level-triggered: always compare each object with its desired state, \
+             instead of relying on an event or an earlier step."
         }
     }
 }

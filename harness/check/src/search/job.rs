@@ -1,4 +1,4 @@
-//! Screens trials on one cluster.
+//! Runs the first pass of trials on one cluster.
 
 use std::{cell::RefCell, time::Duration};
 
@@ -19,20 +19,20 @@ use crate::{
     trial::{FaultKind, Miss, Trial},
 };
 
-/// For how long a trial is observed further if the next one has found the application broken.
+/// The extra observation time when a trial is repeated because the next trial found the application broken.
 const AFTERMATH: Span = Span::seconds(30);
-/// The patience of a quick trial that will probably only add a fault to a finding.
+/// The recovery timeout of a quick trial that will probably only reproduce a known finding.
 const SHORT_PATIENCE: Duration = Duration::from_secs(20);
 
-/// One cluster's share of the search.
+/// A worker that runs trials on one cluster. `--jobs` sets the number of workers.
 pub(super) struct Job<'a, L> {
     pub lab: &'a mut L,
     pub board: &'a RefCell<Board>,
-    /// A copy of the board's, from the beginning of the current task.
+    /// A copy of the shared application model, taken at the start of the current task.
     pub known: Knowledge,
-    /// From 1. The first job is the one that has learned.
+    /// The job's number, counted from 1. Job 1 ran the learning phase.
     number: usize,
-    /// Its installation has been exercised.
+    /// Whether the exercise has run on this job's installation.
     is_warm: bool,
     /// The last trial, if it has passed and its installation is still in use.
     pub previous: Option<Trial>,
@@ -44,7 +44,7 @@ impl<'a, L: Lab> Job<'a, L> {
         Job { lab, board, known, number, is_warm: number == 1, previous: None }
     }
 
-    /// Takes tasks until there is none. After an error, the other jobs end with their current tasks.
+    /// Runs tasks until none are left. After an error, the other jobs stop when their current tasks finish.
     pub async fn work(&mut self) -> Result<(), L::Error> {
         loop {
             let task = self.board.borrow_mut().next_task(self.number, self.lab.elapsed());
@@ -64,8 +64,8 @@ impl<'a, L: Lab> Job<'a, L> {
         }
     }
 
-    /// Other jobs may have kept the machine too busy for a verdict, so the open trials get a try without them. Beyond the
-    /// check's time, this goes on only while it can still lead to a pass.
+    /// Retries the inconclusive trials after the other jobs have finished, because those may have caused CPU
+    /// contention. Past the time limit, it continues only while the check can still pass.
     pub async fn retry_alone(&mut self) -> Result<(), L::Error> {
         let open = self.board.borrow().open.clone();
         let mut has_helped = true;
@@ -76,7 +76,7 @@ impl<'a, L: Lab> Job<'a, L> {
             if !has_time && !may_pass {
                 break;
             }
-            self.lab.say(&format!("once more, without the other jobs: {}", trial.fault));
+            self.lab.say(&format!("retrying without parallel jobs: {}", trial.fault));
             let suspicion = self.board.borrow_mut().undecided.remove(&trial.name);
             match suspicion {
                 Some(suspicion) => self.confirm(suspicion).await?,
@@ -98,13 +98,13 @@ impl<'a, L: Lab> Job<'a, L> {
         self.board.borrow_mut().conclude(trial, Conclusion::new(outcome, detail));
     }
 
-    /// Runs a plan, and sees to it that the next one gets a sound installation.
+    /// Runs a plan, and requests a reinstallation if the plan may have broken the application.
     pub async fn run(&mut self, plan: Plan) -> Result<(Outcome, Ran), L::Error> {
         self.previous = None;
         let ran = self.lab.run(plan).await?;
         let outcome = Outcome::of(&ran);
         if matches!(outcome, Outcome::Harmed { .. } | Outcome::NoResult { .. }) {
-            self.lab.reinstall("the last trial may have damaged it");
+            self.lab.reinstall("the previous trial may have broken the application");
         }
         Ok((outcome, ran))
     }
@@ -141,7 +141,7 @@ impl<'a, L: Lab> Job<'a, L> {
         self.screen(trial, &["check", "again"]).await
     }
 
-    /// Screens a trial until it has a result. Each try has the next of these areas in its id.
+    /// Repeats the first pass of a trial until it has a result. `areas` holds the id prefix of each attempt.
     async fn screen(&mut self, trial: &Trial, areas: &[&str]) -> Result<(), L::Error> {
         let inapplicable = Trial { set: TrialSet::Inapplicable, ..trial.clone() };
         for area in areas {
@@ -176,7 +176,7 @@ impl<'a, L: Lab> Job<'a, L> {
                     continue;
                 }
                 (Outcome::Missed { why }, None) => {
-                    self.lab.reinstall("a request did not come");
+                    self.lab.reinstall("the application did not send an expected request");
                     (TrialOutcome::Unmeasured, why)
                 }
                 (Outcome::NoResult { why, is_before_fault }, _) => {
@@ -197,7 +197,7 @@ impl<'a, L: Lab> Job<'a, L> {
         Ok(())
     }
 
-    /// The application was broken before the next fault, so the trial before it may have ended too early to show its harm.
+    /// Repeats `trial` with a longer observation, because the application was broken before the next fault.
     /// If `was_broken` is false, recoup itself may have failed instead.
     pub async fn look_for_late_harm(
         &mut self,
@@ -205,7 +205,7 @@ impl<'a, L: Lab> Job<'a, L> {
         why: &str,
         was_broken: bool,
     ) -> Result<(), L::Error> {
-        self.lab.say(&format!("  trying the trial before it again, and for longer: {why}"));
+        self.lab.say(&format!("  repeating the previous trial with a longer observation: {why}"));
         let longer = Trial { aftermath: Some(AFTERMATH), ..trial };
         if let (Outcome::Harmed { harms, open }, ran) = self.run_screening(&longer, "longer").await? {
             self.suspect(&longer, harms, open, &ran);
@@ -229,8 +229,8 @@ impl<'a, L: Lab> Job<'a, L> {
         let longest = times.max().unwrap_or_default();
         if trial.kind == FaultKind::DeadConnections && trial.patience > NOTICED && longest.0 > NOTICED {
             self.known.advice.push(format!(
-                "after {}, it recovers only after {longest}, when its watches time out; give them a shorter `timeoutSeconds` \
-                 (in kube-rs, `watcher::Config::timeout`)",
+                "after {}, the application took {longest} to recover, because it waited for its watches to \
+                 time out; set a shorter `timeoutSeconds` (in kube-rs, `watcher::Config::timeout`)",
                 trial.fault
             ));
         }

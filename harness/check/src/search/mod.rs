@@ -1,4 +1,5 @@
-//! Runs the trials. Their outcomes are the judge's verdicts: this only chooses, repeats and groups.
+//! Schedules the trials, repeats those that fail, and groups their symptoms. The verdicts come from the
+//! judge.
 
 mod board;
 mod confirm;
@@ -34,11 +35,11 @@ use crate::{
     learn::{Stop, Variation, last_errors},
 };
 
-/// The time for the required set, if the user gives none.
+/// The time limit for the required set if `--for` is not set.
 const DEFAULT_TIMEOUT: Duration = Duration::from_hours(1);
-const ENDED_EARLY: &str = "the check ended early";
+const ENDED_EARLY: &str = "the check stopped early";
 
-/// How much a check tries.
+/// Selects the trials that a check runs, and limits its duration.
 #[derive(Clone, Debug)]
 pub struct Limits {
     /// The time for the required and then the extended set. None runs only the required set. A failure is confirmed even if
@@ -46,9 +47,9 @@ pub struct Limits {
     pub time: Option<Duration>,
     /// Chooses the pairs of faults.
     pub seed: u64,
-    /// Its share of the trials.
+    /// The shard whose trials are run, or `None` for all trials.
     pub shard: Option<Shard>,
-    /// Only the trials with these names or kinds; all if it is empty.
+    /// The trial names and fault types to run. If empty, all trials are selected.
     pub only: Vec<String>,
 }
 
@@ -57,7 +58,7 @@ pub struct Limits {
 pub struct Check {
     limits: Limits,
     board: RefCell<Board>,
-    /// Without what the board has.
+    /// The partial result. [`Check::finish`] adds the trials and findings.
     result: CheckResult,
 }
 
@@ -70,7 +71,7 @@ impl Check {
         Check { board: RefCell::new(board), limits, result }
     }
 
-    /// What the lab of a further job can run while the first one learns: it installs the application.
+    /// Returns a plan that only installs the application. Additional jobs run it while the first job learns.
     pub fn installation(&self, job: usize) -> Plan {
         self.board.borrow().known.installation(&format!("learn/installation-{job}"))
     }
@@ -141,8 +142,9 @@ impl Check {
         if shard.is_none()
             && let Some(word) = selection::unknown_word(&trials, variations, only)
         {
-            self.result.problem =
-                Some(format!("--only {word} selects no trial; --list shows their names and kinds"));
+            self.result.problem = Some(format!(
+                "--only {word} selects no trial; use --list to see the trial names and fault types"
+            ));
         }
         for trial in selection::keep_only(&mut trials, only) {
             board.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, selection::LEFT_OUT));
@@ -151,7 +153,7 @@ impl Check {
         board.schedule.waiting = trials;
     }
 
-    /// The trials and the variations that wait, in their order; none if the check cannot go on.
+    /// Returns the pending trials and variations in order, or `None` if the check cannot continue.
     pub fn waiting(&self) -> Option<Vec<CheckTrial>> {
         let board = self.board.borrow();
         let listed = board
@@ -165,8 +167,10 @@ impl Check {
         self.result.problem.is_none().then_some(all)
     }
 
-    /// Tries the faults, in all labs at once. `first` is the lab that has planned. Each further lab joins when its future
-    /// yields it. After an error, [`Check::finish`] still has what was found.
+    /// Runs the trials in all test environments concurrently.
+    ///
+    /// `first` is the environment that ran [`Check::plan`]. Each of `further` joins when its future resolves.
+    /// After an error, [`Check::finish`] still returns the findings so far.
     pub async fn search<'l, L: Lab + 'l>(
         &mut self,
         first: &mut L,
@@ -187,7 +191,7 @@ impl Check {
                 None => Ok(()),
             }
         });
-        // No job is dropped for another one's error: each must undo its faults.
+        // An error must not cancel the other jobs, because each job has to undo its faults.
         let (ended, others) = join(first.work(), join_all(further)).await;
         others.into_iter().fold(ended, Result::and)?;
         self.board.borrow_mut().give_up_waiting("");
@@ -204,20 +208,21 @@ impl Check {
         let variations =
             schedule.variations.iter().filter(|variation| variation.set == TrialSet::Required).count();
         let more = if variations > 0 {
-            format!(", and {} may add more", count(variations, "variation"))
+            format!(", and {} of the exercise may add more", count(variations, "variation"))
         } else {
             String::new()
         };
         let estimate = schedule.estimate(&board.known);
         let limit = if estimate > board.left(elapsed) { ", which exceeds the time limit" } else { "" };
         format!(
-            "{} to run{more}; the estimate is {} min{limit}",
+            "{} to run{more}; estimated time: {} min{limit}",
             count(required, "required trial"),
             estimate.as_secs().div_ceil(60)
         )
     }
 
-    /// The result, with the trials that were not reached. `problem` is the error that has ended the check, if any.
+    /// Returns the result, including the trials that did not run. `problem` is the error that stopped the
+    /// check, if any.
     pub fn finish(self, took: Duration, problem: Option<String>) -> CheckResult {
         let mut board = self.board.into_inner();
         board.give_up_waiting(ENDED_EARLY);
@@ -233,19 +238,22 @@ impl Check {
             ..self.result
         };
         if self.limits.time.is_none() && result.missing().any(|trial| trial.detail.is_empty()) {
-            result.problem.get_or_insert_with(|| "an hour was not enough for the required set".to_owned());
+            result
+                .problem
+                .get_or_insert_with(|| "the required trials did not finish within an hour".to_owned());
         }
         result.sort_findings();
         result
     }
 
-    /// Says what there are no trials for.
+    /// Adds advice about what the trials do not cover.
     fn note_what_is_left_out(&mut self) {
         let known = &mut self.board.get_mut().known;
         if let Some(first) = known.proposal.first() {
             known.advice.push(format!(
-                "recoup did not create this cluster, so it has left your objects alone, and has only proposed an exercise that \
-                 begins with {}; read it in {}, and check that file to run it",
+                "recoup did not create this cluster, so it did not modify your objects. It only proposed \
+                 an exercise, which starts with {}. Review `spec.exercise` in {}, then run the check on \
+                 that file",
                 first.title(),
                 self.result.file
             ));
@@ -254,7 +262,8 @@ impl Check {
             if seen.watches.values().any(|watched| watched.timeout.is_some()) {
                 let name = &workload.name;
                 known.advice.push(format!(
-                    "{name} notices a silent watch only when that watch's timeout ends, so this was not tried"
+                    "{name} detects a stalled watch only when the watch times out, so recoup skipped that \
+                     fault for watches with a timeout"
                 ));
             }
         }

@@ -1,4 +1,4 @@
-//! The names and the words for harms. Application files list these names under `accepted`, so they must not change.
+//! Names and groups symptoms. Application files list these names under `accepted`, so they must not change.
 
 use recoup_judge::{Harm, HarmKind};
 use recoup_model::{
@@ -11,21 +11,21 @@ use crate::manifests::without_group;
 pub(super) const LOST_WATCH: &str = "lost-watch";
 const STOPPED_REQUESTS: &str = "stopped-requests";
 
-/// The harms of a trial that have one name.
+/// The symptoms of a trial that share a name.
 #[derive(Clone, Debug)]
 pub(super) struct NamedHarm {
     /// The beginning of a finding's name.
     pub name: String,
-    /// That of the first of them.
+    /// The type of the first symptom.
     pub kind: HarmKind,
     pub evidence: Vec<String>,
     /// The kind of the object whose action has failed, which tells the controllers of an operator apart. May be empty.
     pub controller: String,
-    /// The assertions that they have failed.
+    /// The assertions that failed with these symptoms.
     pub assertions: Vec<Assertion>,
 }
 
-/// How directly a harm shows that the application has stopped working. None for any other harm.
+/// The signs that the application has stopped working, from the most direct to the least.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Standstill {
     Pods,
@@ -45,8 +45,8 @@ fn standstill(kind: &HarmKind) -> Option<Standstill> {
     }
 }
 
-/// Groups the harms of a trial by their names. Work that is left undone is one harm, and it is evidence for a lost watch or
-/// for pods that are down, if there are such.
+/// Groups the symptoms of a trial by name. All unfinished work counts as one symptom. If there is a more
+/// direct cause, such as a lost watch or unready pods, unfinished work becomes evidence for that cause.
 pub(super) fn named(harms: &[Harm]) -> Vec<NamedHarm> {
     let mut ordered = Vec::from_iter(harms);
     ordered.sort_by_key(|harm| {
@@ -120,10 +120,10 @@ fn resource_of(limit: &AtMost) -> String {
 }
 
 impl NamedHarm {
-    /// The first and the last of what was measured.
+    /// The first and the last piece of evidence.
     pub fn evidence(&self) -> String {
         match &self.evidence[..] {
-            [first, .., last] => format!("{first}; besides, {last}"),
+            [first, .., last] => format!("{first}; also, {last}"),
             few => few.concat(),
         }
     }

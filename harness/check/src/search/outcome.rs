@@ -8,18 +8,18 @@ use super::{
 };
 use crate::Ran;
 
-/// What a trial has shown.
+/// The result of one run of a trial.
 #[derive(Debug)]
 pub(super) enum Outcome {
-    /// It has passed. Nothing else is harmless.
+    /// The experiment passed.
     Harmless,
-    /// `open` is a condition that could not be judged beside the harms.
+    /// The application showed symptoms. `open` describes another condition that was inconclusive.
     Harmed { harms: Vec<NamedHarm>, open: Option<String> },
-    /// The application has worked, and the fault has found nothing to hit.
+    /// The application worked, but the fault matched no request.
     Missed { why: String },
-    /// It is inconclusive, or the cluster has failed.
+    /// The experiment was inconclusive, or the cluster itself failed.
     NoResult { why: String, is_before_fault: bool },
-    /// The cluster does not allow it.
+    /// The cluster does not support the trial.
     Skipped { why: String },
 }
 

@@ -1,4 +1,4 @@
-//! The work that waits, and which job gets which part of it.
+//! The queue of pending work, and its assignment to jobs.
 
 use std::{
     cmp::Reverse,
@@ -15,19 +15,19 @@ use crate::{
     trial::{Downtime, FaultKind, Trial},
 };
 
-/// Each variation gets so many trials before the next one is learned.
+/// The number of trials that each variation runs before the next variation is learned.
 const FIRST_TRIALS: usize = 2;
 
-/// A screening that has shown harm.
+/// A failed first pass that needs a confirmation run.
 #[derive(Debug)]
 pub(super) struct Suspicion {
     pub trial: Trial,
     pub harms: Vec<NamedHarm>,
-    /// The names of the new findings that they would be.
+    /// The names of the new findings, if the symptoms are confirmed.
     pub findings: Vec<String>,
-    /// The id of the screening.
+    /// The experiment id of the first pass.
     pub experiment: String,
-    /// A condition that could not be judged beside the harms.
+    /// A condition that was inconclusive in the first pass.
     pub open: Option<String>,
 }
 
@@ -36,7 +36,7 @@ pub(super) enum Task {
     Screen(Trial),
     Confirm(Suspicion),
     Vary(Variation),
-    /// What is left depends on the work of another job.
+    /// The remaining work depends on another job's current task.
     Wait,
     End,
 }
@@ -45,41 +45,42 @@ pub(super) enum Task {
 #[derive(Debug)]
 struct Taken {
     trial: String,
-    /// The findings that it may confirm.
+    /// The findings that the task may confirm.
     findings: Vec<String>,
 }
 
-/// The trials and the suspicions that wait.
+/// The pending trials, variations and confirmation runs.
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
-    /// In the order in which a single job would try them.
+    /// The pending trials, in the order in which a single job would run them.
     pub waiting: Vec<Trial>,
-    /// Those that are yet to be learned, in their order.
+    /// The variations that have not been learned yet, in order.
     pub variations: Vec<Variation>,
     /// The number of jobs.
     pub jobs: usize,
     /// Whether the extended set follows the required one.
     pub runs_extended: bool,
-    /// The number of trials that have been given out.
+    /// The number of trials that have been assigned to jobs.
     pub started: usize,
     suspicions: Vec<Suspicion>,
-    /// By the number of the job.
+    /// The current task of each job, by job number.
     taken: BTreeMap<usize, Taken>,
     begun: BTreeSet<FaultKind>,
     /// The number of trials that have begun, by variation.
     turns: BTreeMap<String, usize>,
-    /// The causes that have done harm. More of the same comes last.
+    /// The causes of failed trials. Other trials with these causes run last.
     harmful: BTreeSet<String>,
     /// The main exercise and the variations take turns.
     is_turn_of_variations: bool,
-    /// The jobs whose last trial has left a back-off, which a restart resets.
+    /// The jobs whose last trial left the application in backoff, which a restart resets.
     in_backoff: BTreeSet<usize>,
     has_confirmed: bool,
     is_stopped: bool,
 }
 
 impl Schedule {
-    /// The next task of the job with this number, whose last one is over. `left` is the time for further trials.
+    /// Marks the current task of `job` as finished and returns its next task. `left` is the time remaining
+    /// for trials.
     pub fn next(&mut self, job: usize, known: &Knowledge, left: Duration) -> Task {
         self.taken.remove(&job);
         if self.is_stopped {
@@ -148,9 +149,10 @@ impl Schedule {
         self.waiting.iter().filter(|trial| self.includes(trial.set))
     }
 
-    /// The required set comes first.
-    /// Every kind of fault is tried once before any is tried twice. The first job begins with the quick trials, which need
-    /// the CPU, while the others sit out the longest waits.
+    /// Chooses the next trial for `job`.
+    ///
+    /// The required set comes first, and every fault type runs once before any type runs twice. The first job
+    /// starts with the quick, CPU-intensive trials, while the other jobs take those that mostly wait.
     fn choose(&self, job: usize, known: &Knowledge, left: Duration) -> Option<&Trial> {
         let possible = self.runnable().filter(|trial| {
             trial.estimate(known) <= left && !trial.parts.iter().any(|part| self.is_under_way(part))
@@ -171,19 +173,21 @@ impl Schedule {
         })
     }
 
-    /// The number of trials that its variation has had; none for the main exercise.
+    /// The number of started trials in the variation of `trial`, or `None` for the main exercise.
     fn turns_of(&self, trial: &Trial) -> Option<usize> {
         Some(self.turns.get(trial.variation.as_ref()?).copied().unwrap_or_default())
     }
 
-    /// The next variation is learned when the others have had their first trials.
+    /// Whether a learned variation has yet to run its [`FIRST_TRIALS`], which delays learning the next
+    /// variation.
     fn has_first_trials(&self, set: TrialSet) -> bool {
         let mut promising =
             self.waiting.iter().filter(|trial| trial.set == set && !self.harmful.contains(&trial.cause));
         promising.any(|trial| self.turns_of(trial).is_some_and(|turns| turns < FIRST_TRIALS))
     }
 
-    /// The parts of a fault come before the whole.
+    /// Returns the index of the first pending part of `trial`, or else of `trial` itself. Parts run before
+    /// the combined fault.
     fn index_of_first_part(&self, trial: &Trial) -> Option<usize> {
         let mut names = trial.parts.iter().chain([&trial.name]);
         names.find_map(|name| self.waiting.iter().position(|other| other.name == *name))
@@ -194,13 +198,14 @@ impl Schedule {
             || self.suspicions.iter().any(|suspicion| suspicion.trial.name == trial)
     }
 
-    /// The first suspect is confirmed at once. Further ones must leave a job for the kinds that are yet to be tried.
+    /// Whether a job can start a confirmation run. The first one starts immediately. Later ones must leave a
+    /// job free for untested fault types.
     fn can_spare_job(&self) -> bool {
         let confirming = self.taken.values().filter(|taken| !taken.findings.is_empty()).count();
         !self.has_confirmed || confirming + 1 < self.jobs
     }
 
-    /// No two jobs confirm the same finding.
+    /// Takes the next unconfirmed finding that no other job is confirming.
     fn take_suspicion(&mut self) -> Option<Suspicion> {
         let is_taken = |name: &String| self.taken.values().any(|taken| taken.findings.contains(name));
         let index = self.suspicions.iter().position(|suspicion| !suspicion.findings.iter().any(is_taken))?;
@@ -217,22 +222,22 @@ impl Schedule {
         self.suspicions.push(suspicion);
     }
 
-    /// Puts the trials with a cause last, because it has done harm.
+    /// Moves the trials with `cause` to the end, because one of them already failed.
     pub fn postpone(&mut self, cause: &str) {
         self.harmful.insert(cause.to_owned());
     }
 
-    /// Gives out no further task.
+    /// Stops assigning tasks.
     pub fn stop(&mut self) {
         self.is_stopped = true;
     }
 
-    /// The number of trials that have begun, and are not over.
+    /// The number of trials in progress.
     pub fn under_way(&self) -> usize {
         self.taken.len() + self.suspicions.len()
     }
 
-    /// About how long the jobs need for the trials that wait.
+    /// The estimated time that the jobs need for the pending trials.
     pub fn estimate(&self, known: &Knowledge) -> Duration {
         let all: Duration = self.runnable().map(|trial| trial.estimate(known)).sum();
         let variations = self.variations.iter().filter(|variation| self.includes(variation.set)).count();

@@ -9,12 +9,14 @@ use crate::{
     trial::{FaultKind, Trial},
 };
 
-/// The word for all variations.
+/// The `--only` value that selects all variations.
 pub(super) const VARIATIONS: &str = "variations";
-pub(super) const LEFT_OUT: &str = "--only leaves them out";
+pub(super) const LEFT_OUT: &str = "--only excludes them";
 
-/// Keeps the shard's trials. Each shard learns for itself and may choose another trial of a class, so classes are not split.
-/// A trial goes with the first part of its fault.
+/// Keeps only the trials of `shard`.
+///
+/// Equivalence classes are not split, because each shard learns separately and may choose a different trial
+/// of a class. A combined fault belongs to the shard of its first part.
 pub(super) fn keep_shard(trials: &mut Vec<Trial>, shard: Shard) {
     let keys: BTreeMap<String, String> = trials
         .iter()
@@ -25,8 +27,8 @@ pub(super) fn keep_shard(trials: &mut Vec<Trial>, shard: Shard) {
     });
 }
 
-/// Returns the type of fault that a word of `--only` resembles, if it cannot be valid itself. The names of trials are known
-/// only after learning.
+/// Returns the closest fault type if `word` cannot be a valid `--only` value. This catches typos early,
+/// although trial names are known only after learning.
 pub fn misspelled_type(word: &str) -> Option<String> {
     /// The names of trials that resemble their types.
     const TRIALS: [&str; 3] = ["restart", "drain", "restart-without-api"];
@@ -64,7 +66,7 @@ pub(super) fn is_of_variation(word: &str, variation: &Variation) -> bool {
     word == VARIATIONS || slug(word).starts_with(&variation.name)
 }
 
-/// The first of these words that names no trial, no kind and no variation.
+/// Returns the first of `words` that matches no trial, fault type or variation.
 pub(super) fn unknown_word<'w>(
     trials: &[Trial],
     variations: &[Variation],
@@ -76,7 +78,8 @@ pub(super) fn unknown_word<'w>(
     })
 }
 
-/// Keeps the trials with these names or kinds, and those with the parts of their faults. Returns the others.
+/// Keeps the trials that `words` select, and the trials for the parts of their faults. Returns the removed
+/// trials.
 pub(super) fn keep_only(trials: &mut Vec<Trial>, words: &[String]) -> Vec<Trial> {
     let is_selected =
         |trial: &Trial| words.is_empty() || words.iter().any(|word| is_selected_by(trial, word));

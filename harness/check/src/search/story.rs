@@ -1,11 +1,12 @@
-//! Tells a finding in steps: what the user did, what recoup injected, what the application did, and what is wrong now.
+//! Describes a finding in steps: what the user did, what recoup injected, what the application did, and the
+//! result.
 
 use recoup_model::{faults::ExerciseAction, record::request::Exchange};
 
 use super::{explanation::failed_action, naming::NamedHarm};
 use crate::{Knowledge, Ran, knowledge::with_short_names, learn::Writes, trial::Trial};
 
-/// The most requests that a step names.
+/// The maximum number of requests listed in a step.
 const MAX_REQUESTS: usize = 3;
 
 /// Returns the steps of the confirmation run `ran`, each as a sentence.
@@ -58,12 +59,13 @@ fn describe_reaction(trial: &Trial, action: usize, ran: &Ran, known: &Knowledge)
     if differences.is_empty() {
         return trial
             .needs_reference
-            .then(|| format!("{name} sends its usual writes, but with other content."));
+            .then(|| format!("{name} sends its usual writes, but with different content."));
     }
-    Some(format!("Unlike without the fault, {name} {}.", differences.join(", and ")))
+    Some(format!("Compared with a run without the fault, {name} {}.", differences.join(", and ")))
 }
 
-/// Names the writes that `run` has beyond those of `other`. The number of updates varies, so only their absence counts.
+/// Lists the writes in `run` that `other` lacks. Only creates and deletes are compared by count, because the
+/// number of updates varies.
 fn surplus(run: &[Exchange], other: &[Exchange]) -> Option<String> {
     let mut names: Vec<String> = Vec::new();
     for write in run.iter().filter(|write| write.applied) {

@@ -16,7 +16,7 @@ use crate::{
 impl<L: Lab> Job<'_, L> {
     pub(super) async fn vary(&mut self, variation: &Variation) -> Result<(), L::Error> {
         self.warm_up().await?;
-        self.lab.say(&format!("trying whether it reacts to {}", variation.title));
+        self.lab.say(&format!("testing whether the application reacts to {}", variation.title));
         let previous = self.previous.take();
         let board = self.board;
         let is_needed = |reach: &Reach| {
@@ -40,7 +40,7 @@ impl<L: Lab> Job<'_, L> {
         match learned {
             Ok(Some((varied, reach))) => board.borrow_mut().add_variation(variation, varied, reach),
             Ok(None) => {
-                self.lab.say("  that reaches no new request");
+                self.lab.say("  variation not required: it triggers no new API requests");
                 board
                     .borrow_mut()
                     .schedule
@@ -48,11 +48,11 @@ impl<L: Lab> Job<'_, L> {
                     .push(Variation { set: TrialSet::Extended, ..variation.clone() });
             }
             Err(Stop::Problem(why)) => {
-                self.lab.say(&format!("  that gives no trials: {why}"));
+                self.lab.say(&format!("  variation skipped: {why}"));
                 self.board
                     .borrow_mut()
                     .unfit
-                    .push(format!("{} gives no trials, because {why}", variation.title));
+                    .push(format!("{} was not tested with faults, because {why}", variation.title));
             }
             Err(Stop::Lab(error)) => return Err(error),
         }
@@ -68,7 +68,7 @@ impl<L: Lab> Job<'_, L> {
         let id = self.board.borrow_mut().new_id("control/exercise");
         let ran = self.lab.run(self.known.exercising(&id, self.known.exercise.clone())).await?;
         if !ran.harms.is_empty() {
-            self.lab.reinstall("the last trial may have damaged it");
+            self.lab.reinstall("the previous trial may have broken the application");
         }
         Ok(ran.harms.is_empty())
     }
@@ -101,19 +101,21 @@ impl Board {
         self.varied.insert(variation.name.clone(), varied);
     }
 
-    /// The problem with a word of `--only` that has selected a variation, and then none of its trials.
+    /// Returns an error message if an `--only` value matched a variation, but none of its trials.
     pub fn unused_word(&self) -> Option<String> {
         let (word, _) = self.used_words.iter().find(|(_, is_used)| !**is_used)?;
-        Some(format!("--only {word} selects no trial; results.json has the names of a variation's trials"))
+        Some(format!(
+            "--only {word} selects no trial; see results.json for the names of the variation's trials"
+        ))
     }
 
-    /// What came of the variations that were tried, in sentences.
+    /// Describes which variations were learned and which were unusable.
     pub fn sentences_on_variations(&self) -> Vec<String> {
         let learned = self.varied.values().flat_map(|varied| &varied.variation);
         let titles: Vec<&str> = learned.map(|variation| variation.title.as_str()).collect();
         let mut all = self.unfit.clone();
         if !titles.is_empty() {
-            all.insert(0, format!("it also reacts to {}", titles.join(", to ")));
+            all.insert(0, format!("the application also reacts to {}", titles.join(", to ")));
         }
         all
     }

@@ -8,25 +8,25 @@ use serde::{Deserialize, Serialize};
 use super::{ExperimentResult, Verdict};
 use crate::time::Span;
 
-/// The words with which a reason says that the application was unhealthy before a trial began.
+/// The phrase in a reason which indicates that the application was unhealthy before a trial started.
 pub const BEFORE_ANY_FAULT: &str = "before any fault";
 
-/// What `recoup check` has found out about an application. Its trials are the run's experiments.
+/// The result of `recoup check` for one application. The trials are the experiments of the run.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CheckResult {
     /// The application's name.
     pub application: String,
-    /// The path of the Application file with what was derived; empty if none was written.
+    /// The path of the generated Application file. Empty if none was written.
     pub file: String,
-    /// What was measured and what was learned, in sentences.
+    /// Sentences that describe the application's behaviour without faults, and what the trials measured.
     pub learned: Vec<String>,
     /// The duration of the check.
     pub took: Span,
-    /// Why it could not begin or go on.
+    /// Why the check could not start or continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
-    /// What the runs without faults have left in doubt. With any of these, the check does not pass.
+    /// Problems found in the runs without faults. Any entry prevents a PASS.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub doubts: Vec<String>,
     /// The application's last errors and warning events, if it did not work without faults.
@@ -35,16 +35,16 @@ pub struct CheckResult {
     /// What to try next, if the check is inconclusive.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next: Option<NextStep>,
-    /// In which ways it says less than an ordinary check, for example because pods were simulated.
+    /// Limits on what the verdict proves, for example that pods were simulated.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub caveats: Vec<String>,
-    /// The harm that it has found, by cause.
+    /// The bugs that the check found, the most severe first.
     pub findings: Vec<Finding>,
-    /// What follows plainly from the manifests. It fails nothing.
+    /// Suggestions based on the manifests and the observed behaviour. They do not affect the verdict.
     pub advice: Vec<String>,
-    /// Every fault that it has tried or would have tried.
+    /// All planned trials, including those that did not run.
     pub trials: Vec<CheckTrial>,
-    /// The number of further faults that it has left out because a trial stands for them, by the rule that says so.
+    /// The number of faults that were skipped as redundant, by reason.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub pruned: BTreeMap<String, usize>,
 }
@@ -59,11 +59,12 @@ pub struct NextStep {
     pub command: String,
 }
 
-/// Harm that a fault has done twice, the second time on a fresh installation.
+/// A failure that a fault caused twice, the second time on a fresh installation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Finding {
-    /// The name of the harm and its cause, as an Application file lists it under `accepted`.
+    /// The name, made of the symptom and its cause. To accept the finding, list it under `accepted` in the
+    /// Application file.
     pub name: String,
     /// The names of further symptoms and causes of the same bug. To accept the finding, list these names too.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -71,41 +72,42 @@ pub struct Finding {
     /// What the user did, what recoup injected, what the application did, and what is wrong, in that order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub steps: Vec<String>,
-    /// The fault and the harm.
+    /// The headline: the symptom and the fault that triggers it.
     pub sentence: String,
     /// What was measured.
     pub evidence: String,
-    /// Similar faults that have done the same harm, each once.
+    /// Other faults that caused the same symptom. Each was seen once, without a confirmation run.
     pub also: Vec<String>,
-    /// The id of the experiment that shows it.
+    /// The id of the experiment that shows the finding.
     pub experiment: String,
-    /// The command that runs its suite file; empty for an accepted one.
+    /// The command that reproduces the finding. Empty if the finding is accepted.
     pub replay: String,
-    /// The Application file accepts it, so it was not repeated, and fails nothing.
+    /// Whether the Application file accepts the finding. An accepted finding is not confirmed and does not
+    /// fail the check.
     pub accepted: bool,
-    /// How much the harm costs; none in the results of recoup 0.3.
+    /// The impact of the finding. Absent in results from recoup 0.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub severity: Option<Severity>,
-    /// How this kind of harm is usually fixed.
+    /// The suggested fix for this type of symptom.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub fix: String,
-    /// The application's writes without the fault and with it, from where they part.
+    /// The application's writes with and without the fault, starting shortly before the first difference.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub writes: Vec<WritePair>,
-    /// Some lines that it has logged after the fault.
+    /// The first errors that the application logged after the fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub log: Vec<String>,
 }
 
-/// How much a harm costs, the worst first.
+/// The impact of a finding, from most to least severe.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Severity {
     /// Data is at risk, or the application stops working.
     High,
-    /// The work on an object is wrong or left undone.
+    /// An object is reconciled incorrectly or incompletely.
     Medium,
-    /// It only leaves small objects behind, or loads the API.
+    /// The application only leaks small objects, or puts extra load on the API server.
     Low,
 }
 
@@ -117,29 +119,30 @@ pub struct WritePair {
     pub action: String,
     /// A write of a run without the fault.
     pub without_fault: String,
-    /// The write at that place with the fault.
+    /// The write at the same position in the run with the fault.
     pub with_fault: String,
 }
 
-/// A fault that a check has planned.
+/// A planned trial, which tests the application under one fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CheckTrial {
-    /// The id of its experiment.
+    /// The id of the trial's experiment.
     pub id: String,
-    /// The group of faults that it belongs to, as in `errors on watches`.
+    /// The fault type, for example `errors on watches`.
     pub group: String,
-    /// The fault.
+    /// A description of the fault.
     pub fault: String,
-    /// The requests that it hits, as in `create pods`; empty if it is not about one resource.
+    /// The requests that the fault matches, for example `create pods`. Empty unless it targets a single
+    /// resource.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub request: String,
     /// Whether a PASS needs the trial.
     #[serde(default)]
     pub set: TrialSet,
-    /// What came of it.
+    /// The result of the trial.
     pub outcome: TrialOutcome,
-    /// The harm, or why there is no result.
+    /// The symptom, or why there is no result.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub detail: String,
 }
@@ -157,21 +160,22 @@ pub enum TrialSet {
     Inapplicable,
 }
 
-/// What came of a trial.
+/// The result of a trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum TrialOutcome {
-    /// It did no harm.
+    /// The application tolerated the fault.
     Harmless,
-    /// It belongs to a finding.
+    /// The trial failed and belongs to a finding.
     Harmful,
-    /// Flaky: it failed once, and its confirmation runs passed.
+    /// The trial is flaky: it failed once, and its confirmation runs passed.
     NotRepeated,
-    /// It did harm once, and its confirmation gave no result; or twice it was unclear whether it did harm.
+    /// The trial failed once and its confirmation was inconclusive, or one of its conditions could not be
+    /// judged in two attempts.
     Undecided,
-    /// It gave no result, also when it was retried.
+    /// The trial produced no result, even when retried.
     Unmeasured,
-    /// There was no time for it, or the cluster does not allow it.
+    /// The trial did not run, for example because the time ran out or the cluster does not support it.
     NotTried,
 }
 
@@ -187,7 +191,7 @@ impl Finding {
         std::iter::once(&self.name).chain(&self.other_names)
     }
 
-    /// Adds a further name of the same bug, unless the finding has it.
+    /// Adds another name for the same bug, unless the finding already has that name.
     pub fn add_name(&mut self, name: &str) {
         if self.names().all(|known| known != name) {
             self.other_names.push(name.to_owned());
@@ -206,7 +210,7 @@ impl CheckResult {
         self.trials.iter().filter(|trial| trial.outcome.is_measured()).count()
     }
 
-    /// The number of trials that were run, and have no result.
+    /// The number of trials that ran without producing a result.
     pub fn open(&self) -> usize {
         self.with(TrialOutcome::Undecided).chain(self.with(TrialOutcome::Unmeasured)).count()
     }
@@ -231,12 +235,13 @@ impl CheckResult {
                 experiments.iter().rfind(|run| run.id == trial.id).filter(|run| run.verdict == Verdict::Fail)
             {
                 trial.outcome = TrialOutcome::Undecided;
-                trial.detail = format!("its experiment failed: {}", failed.reasons.join("; "));
+                trial.detail = format!("the trial's experiment failed: {}", failed.reasons.join("; "));
             }
         }
     }
 
-    /// Fail with a finding that is not accepted. Inconclusive if nothing was measured, or a trial is open or flaky.
+    /// Returns `Fail` if a finding is not accepted. Otherwise, returns `Inconclusive` if the check had a
+    /// problem, measured nothing, or has a flaky trial or one without a result.
     pub fn verdict(&self) -> Verdict {
         if self.findings.iter().any(|finding| !finding.accepted) {
             Verdict::Fail
