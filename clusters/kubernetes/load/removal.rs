@@ -27,13 +27,17 @@ use crate::{
 const LIMIT: Duration = Duration::from_secs(60);
 /// How long to wait until the namespace is gone.
 const GONE_LIMIT: Duration = Duration::from_secs(4);
-/// The same for a namespace with Services. On a machine with two cores, 12 of them are removed per second.
+/// How long to wait until a namespace with Services is gone. On a host with two cores, Kubernetes deletes
+/// about 12 Services per second.
 const SERVICES_LIMIT: Duration = Duration::from_secs(90);
 
-/// Removes only what a load created: a namespace of this name without recoup's label belongs to somebody else. The
-/// ConfigMaps are deleted first, because deleting them with their namespace needs a working controller-manager. Then
-/// waits until the namespace is gone, so that the cost falls into this step; but only briefly, because an empty
-/// namespace affects only the next load, which waits for it too.
+/// Deletes the objects and the namespace of a request load. A namespace without recoup's label belongs to
+/// somebody else, and is not deleted.
+///
+/// The ConfigMaps are deleted first, because deleting them with their namespace needs a working
+/// kube-controller-manager. The function then waits for the namespace to disappear, so that the cost of the
+/// deletion falls into this step. The wait is short, because an empty namespace affects only the next load,
+/// which also waits for it.
 pub async fn remove(api: &ObjectApi) -> Result<bool, Failure> {
     let namespaces = Api::<Namespace>::all(api.client());
     let Some(found) = api.within(LIMIT, namespaces.get_opt(LOAD_NAMESPACE)).await? else { return Ok(false) };

@@ -1,6 +1,7 @@
-//! A request load: the connection of each request, what it asks for, and the objects that it creates.
+//! Generates a request load on the API servers: the connections, the requests, and the objects that the
+//! requests create.
 //!
-//! Everything is in a namespace of its own, so that two requests empty and remove it (`ApiAction::RemoveLoad`).
+//! All objects are in a dedicated namespace, so `ApiAction::RemoveLoad` can delete them with two requests.
 
 use std::{
     collections::VecDeque,
@@ -37,23 +38,23 @@ use crate::{
     },
 };
 
-/// The objects of a page.
+/// The number of objects per page in a paginated list.
 const PAGE: u32 = 20;
-/// The token for the next page is within so many bytes of the beginning or the end of a list.
+/// The `continue` token is within this many bytes of the start or the end of a list response.
 const EDGE: usize = 4096;
-/// Requests under way at a time while the standing objects are created.
+/// The number of concurrent requests that create the load's initial objects.
 const AT_ONCE: usize = 8;
-/// The server ends a watch after this time, in seconds.
+/// The `timeoutSeconds` of a watch request.
 const WATCH_SECONDS: u32 = 1;
-/// A watch that its server does not end is given up.
+/// The client closes a watch after this time if the server has not closed it.
 const WATCH_LIMIT: Duration = Duration::from_secs(5);
 
-/// The persistent connections of a load. They have no pool, which minimises the CPU cost of a request on the machine
-/// shared with the cluster, and fixes which connection a request uses.
+/// The keep-alive connections of a load. There is no connection pool. This minimises the CPU cost on the
+/// host, which the cluster may share, and determines which connection each request uses.
 pub struct LoadConnections(Vec<H2Connection>);
 
 impl LoadConnections {
-    /// Opens `count` HTTPS connections, to all of the addresses in turn.
+    /// Opens `count` HTTPS connections, distributed round-robin over `addresses`.
     pub async fn open(
         addresses: &[SocketAddr],
         tls: &ClientConfig,
@@ -64,11 +65,11 @@ impl LoadConnections {
         });
         let connections: Vec<H2Connection> = connections.collect::<Result<_, ClusterError>>()?;
         let opened = try_join_all(connections.iter().map(H2Connection::connect)).await;
-        opened.map_err(while_doing("connect for the load"))?;
+        opened.map_err(while_doing("open the connections for the request load"))?;
         Ok(LoadConnections(connections))
     }
 
-    /// The connection of that number modulo their count.
+    /// Selects a connection round-robin by `number`.
     pub fn get(&self, number: u32) -> &H2Connection {
         &self.0[number as usize % self.0.len()]
     }
@@ -88,7 +89,8 @@ fn config_map(name: &str, size: u64) -> Value {
     })
 }
 
-/// The token for the next page. Parsing the whole list would take the CPU time that the API servers are judged by.
+/// Extracts the `continue` token from a list response. Parsing the entire list would take CPU time from the
+/// API servers that are being measured.
 fn find_continue(list: &[u8]) -> Option<String> {
     let edge = list.len().min(EDGE);
     [&list[..edge], &list[list.len() - edge..]].into_iter().find_map(|part| {
@@ -108,7 +110,7 @@ pub struct ApiLoad {
 }
 
 impl ApiLoad {
-    /// Creates the namespace and the standing objects, and opens every connection.
+    /// Creates the namespace and the initial objects, and opens every connection.
     pub async fn prepare(
         cluster: &KubernetesCluster,
         addresses: &[SocketAddr],
@@ -191,7 +193,7 @@ impl LoadTarget for ApiLoad {
             }
         };
         match connection.exchange_and_discard(self.as_user(call)).await {
-            // The server did its work: there is no object of that name.
+            // A 404 counts as a success, because the server processed the request.
             Err(failure) if request.verb == LoadVerb::Delete && failure.status == Some(404) => Ok(()),
             Ok(()) if request.verb == LoadVerb::Create => {
                 self.created().push_back(number);

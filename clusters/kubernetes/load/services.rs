@@ -1,7 +1,8 @@
-//! Many Services in the namespace of a request load. If the workload has an Ingress, so has each of them.
+//! Creates many Services in the namespace of a request load. If the canary pods have an Ingress, each Service
+//! also has an Ingress.
 //!
-//! recoup itself writes their EndpointSlices: the controller that does so for Services with a selector writes 20 per second
-//! (`--kube-api-qps`).
+//! recoup writes the EndpointSlices itself, because the EndpointSlice controller is limited to 20 writes per
+//! second (`--kube-api-qps`).
 
 use std::{
     collections::BTreeMap,
@@ -44,51 +45,56 @@ use crate::{
     },
 };
 
-/// Services that are being created or deleted at a time through each API server.
+/// The number of Services that are created or deleted concurrently through each API server.
 const AT_ONCE: usize = 8;
-/// Time limit of these requests: the API server's own (`--request-timeout`). It keeps working on a request that recoup has
-/// given up, so an earlier retry only makes a slow server slower.
+/// The timeout for creating or deleting an object. The API server keeps working on an abandoned request, so
+/// an earlier retry would only add load. The value is the default of `--request-timeout`; see `NewConfig` in
+/// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/config.go>.
 const CHANGE_LIMIT: Duration = Duration::from_secs(60);
-/// The annotation from which kube-proxy counts the time until its rules contain a change.
+/// The annotation with the time from which kube-proxy measures its network programming latency.
 const TRIGGERED: &str = "endpoints.kubernetes.io/last-change-trigger-time";
-/// The pause before each measured change. kube-proxy syncs at most once per second, so it has then applied the previous
-/// change.
+/// The pause before each measured change, in which kube-proxy applies the previous change. By default,
+/// kube-proxy syncs at most once per second; see `minSyncPeriod` in
+/// <https://kubernetes.io/docs/reference/networking/virtual-ips/>.
 const PAUSE: Duration = Duration::from_secs(2);
-/// The same with the cluster's own ingress controller: ingress-nginx reloads every 3.3 s at most (`sync-rate-limit`).
+/// Replaces [`PAUSE`] if the cluster has its own ingress controller. ingress-nginx reloads at most every 3.3
+/// s (`sync-rate-limit`).
 const RELOAD_PAUSE: Duration = Duration::from_secs(3);
 /// ingress-nginx closes the connections from before a reload 240 s later (`worker-shutdown-timeout`).
 const DRAINING: Duration = Duration::from_secs(270);
-/// Between two requests to a new Service.
+/// The interval between requests to a new Service.
 const PERIOD: Duration = Duration::from_millis(20);
-/// A request that was sent before there was a route never gets an answer.
+/// The timeout of a request to a new Service. A request that is sent before the route exists never receives a
+/// response.
 const REQUEST_LIMIT: Duration = Duration::from_secs(1);
 
-/// The host name of the Service with that number. Only an ingress controller looks at it.
+/// The host name of Service `number`, which only an ingress controller uses.
 fn host_name(number: u32) -> String {
     format!("service-{number}.recoup.local")
 }
 
-/// How many of the API servers create Services. Up to Kubernetes 1.33, the addresses of all Services are in a single object
-/// (feature gate `DisableAllocatorDualWrite`), and servers that change it at the same time make each other start again.
+/// Returns how many API servers to use for creating Services. Up to Kubernetes 1.33, all cluster IPs are
+/// allocated in a single object (feature gate `DisableAllocatorDualWrite`), so concurrent servers conflict
+/// and have to retry.
 fn usable_servers(kubernetes: &str, servers: usize) -> usize {
     if parse_minor(kubernetes) <= 33 { 1 } else { servers.max(1) }
 }
 
 pub struct ApiServices {
-    /// With keep-alive connections of their own.
+    /// Clients for the API servers, with keep-alive connections that the probes do not use.
     servers: Vec<Server>,
     prober: NodeProber,
     nodes: Vec<Node>,
-    /// The addresses of the workload's pods; at least one.
+    /// The addresses of the canary pods. Never empty.
     pods: Vec<SocketAddr>,
     /// The API version of EndpointSlices.
     discovery: &'static str,
-    /// The IngressClass of their Ingresses and the address of its controller, if they have any.
+    /// The IngressClass and the address of its controller, if the Services have Ingresses.
     ingress: Option<(String, SocketAddr)>,
 }
 
 impl ApiServices {
-    /// None without a workload.
+    /// Returns `None` if no canary pods are deployed.
     pub fn new(cluster: &KubernetesCluster) -> Option<ApiServices> {
         let placed = cluster.placed()?;
         let pods: Vec<SocketAddr> = placed.pods.values().map(|(_, pod)| *pod).collect();
@@ -112,7 +118,8 @@ impl ApiServices {
         })
     }
 
-    /// recoup's stand-in for an ingress controller keeps its connections, and reloads at once.
+    /// Whether the cluster's own ingress controller is used. recoup's stand-in controller reloads immediately
+    /// and keeps its connections open.
     fn has_own_controller(&self) -> bool {
         self.ingress.as_ref().is_some_and(|(class, _)| class != INGRESS_CLASS)
     }
@@ -125,7 +132,7 @@ impl ApiServices {
         self.pods[number as usize % self.pods.len()]
     }
 
-    /// The endpoints of the Service with that number, and the Service.
+    /// The EndpointSlice and the Service with the given `number`.
     fn manifests(&self, number: u32, endpoints: u32) -> [Manifest; 2] {
         let version = self.discovery;
         let pod = self.pod(number).ip();
@@ -158,13 +165,14 @@ impl ApiServices {
         ]
     }
 
-    /// The Ingress of that Service for a host, if it has one.
+    /// The Ingress that routes `host` to Service `number`, or `None` if the Services have no Ingresses.
     fn ingress(&self, number: u32, host: &str) -> Option<Manifest> {
         let (class, _) = self.ingress.as_ref()?;
         Some(ingress::manifest(LOAD_NAMESPACE, &format!("service-{number}"), class, host))
     }
 
-    /// Creates Services with that number of endpoints; without one, deletes them.
+    /// Creates Services with the given number of `endpoints` each, or deletes the Services if `endpoints` is
+    /// `None`.
     async fn change(&self, numbers: Range<u32>, endpoints: Option<u32>) -> Result<(), ClusterError> {
         let at_once = AT_ONCE * self.servers.len();
         let tasks = (0..at_once).map(|first| {
@@ -190,7 +198,7 @@ impl ApiServices {
         try_join_all(tasks).await.map(drop)
     }
 
-    /// Where requests to the Service with that number go.
+    /// Returns the address for requests to Service `number`: the ingress controller, or else the cluster IP.
     async fn address(&self, number: u32, deadline: Instant) -> Result<SocketAddr, ClusterError> {
         if let Some((_, controller)) = self.ingress {
             return Ok(controller);
@@ -201,7 +209,8 @@ impl ApiServices {
         parse_address(read.spec.and_then(|spec| spec.cluster_ip).as_deref())
     }
 
-    /// Requests a Service from every node until it answers. Its last change was made between `sent` and `changed`.
+    /// Measures on every node how long it takes until a Service responds. The last change to the Service was
+    /// made between `sent` and `changed`.
     async fn time_routes(
         &self,
         number: u32,
@@ -213,7 +222,7 @@ impl ApiServices {
         let timed = self.nodes.iter().map(|node| async move {
             let time = match self.await_answer(node, address, host, changed, limit).await {
                 Some(low) => RouteTime { low: Span(low), high: Some(Span(sent.elapsed())) },
-                // If the pod does not answer either, the route is not to blame.
+                // If the pod is not reachable directly either, the failure says nothing about the route.
                 None => {
                     self.prober.identify(node.address, self.pod(number), REQUEST_LIMIT).await.ok()?;
                     RouteTime { low: Span(limit), high: None }
@@ -224,8 +233,8 @@ impl ApiServices {
         join_all(timed).await.into_iter().flatten().collect()
     }
 
-    /// Polls a new Service from a node until it answers. Returns when the request before the successful one was sent,
-    /// counted from `created`; none if there was no answer in time.
+    /// Polls a new Service from `node` until the Service responds. Returns the time from `created` to the
+    /// last request before the successful request, or `None` if no request succeeded within `limit`.
     async fn await_answer(
         &self,
         node: &Node,
@@ -251,7 +260,8 @@ impl ApiServices {
     }
 }
 
-/// An address of the pod's family that is reserved for benchmarks (RFC 2544 and RFC 5180), so that no host has it.
+/// Returns an address in the pod's IP family that no host uses, because it is reserved for benchmarks (RFC
+/// 2544 and RFC 5180).
 fn unused(pod: IpAddr, number: u32) -> IpAddr {
     match pod {
         IpAddr::V4(_) => Ipv4Addr::from_bits(0xC612_0000 + number % 0x2_0000).into(),
@@ -275,13 +285,13 @@ impl ServiceTarget for ApiServices {
         for number in numbers {
             let [slice, service] = self.manifests(number, 1);
             slice.apply(server, deadline).await?;
-            // A change of the Ingress is measured.
+            // With an Ingress, the measured change is an update of its host, so the objects must exist first.
             if let Some(old) = self.ingress(number, &format!("old-{}", host_name(number))) {
                 service.apply(server, deadline).await?;
                 old.apply(server, deadline).await?;
             }
         }
-        // An ingress controller reloads twice for these: `time` waits for the second one.
+        // These objects make an ingress controller reload twice. `time` waits for the second reload.
         self.pause().await;
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! The addresses of a user's Services and pods. The last known ones stay in use while the API is down.
+//! Resolves the addresses of the user's Services and pods. While the API is down, the last known addresses
+//! stay in use.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -46,7 +47,7 @@ pub async fn name_server(server: &Server) -> Result<SocketAddr, Failure> {
     Ok(SocketAddr::new(found, 53))
 }
 
-/// Reads through one API server for as long as it answers, and then through the next.
+/// Reads through one API server, and switches to the next server after a failed request.
 pub struct Reader {
     api: Arc<Api>,
     turn: AtomicU64,
@@ -65,7 +66,7 @@ impl Reader {
         self.ask(|server| server.read(path, limit)).await
     }
 
-    /// Sends any request, once.
+    /// Calls `send` once with the current API server.
     pub async fn ask<'a, T, F: Future<Output = Result<T, Failure>>>(
         &'a self,
         send: impl FnOnce(&'a Server) -> F,
@@ -76,14 +77,14 @@ impl Reader {
     }
 }
 
-/// The pods of a selector.
+/// Lists the pods that match a selector.
 pub struct PodList {
     reader: Reader,
     path: String,
 }
 
 impl PodList {
-    /// Reads the selector of their Deployment, and lists them once.
+    /// Resolves the selector, which may require reading a Deployment, and checks that the pods can be listed.
     pub async fn open(of: &PodSelector, api: &Arc<Api>) -> Result<PodList, Failure> {
         let labels = ObjectApi::new(&api.lb).label_selector(of, REQUEST_TIMEOUT).await?;
         let request = Request::new(pods_in(&of.namespace)).list(&ListParams::default().labels(&labels));
@@ -96,7 +97,7 @@ impl PodList {
         Ok(self.reader.read::<k8s_openapi::List<Pod>>(&self.path, limit).await?.items)
     }
 
-    /// Those that are ready, and not being deleted.
+    /// Lists the pods that are ready and not being deleted.
     pub async fn ready(&self, limit: Duration) -> Result<Vec<Pod>, Failure> {
         let mut pods = self.all(limit).await?;
         pods.retain(|pod| pod_state(pod).serves());
@@ -105,7 +106,8 @@ impl PodList {
 }
 
 enum Source {
-    /// `outside`: the nodes, whose port is used if the Service has no load balancer; none for its cluster IP.
+    /// A Service. If `outside` is `None`, requests use the cluster IP. Otherwise they use the load balancer,
+    /// or the node port on the nodes in `outside`.
     Service {
         reader: Reader,
         service: Namespaced,
@@ -114,11 +116,11 @@ enum Source {
     Pods(PodList),
 }
 
-/// The result of a look.
+/// The result of an address lookup.
 #[derive(Clone, Default)]
 struct Found {
     addresses: Vec<(String, u16)>,
-    /// They change with the ready pods.
+    /// Whether the addresses depend on which pods are ready.
     follows_pods: bool,
 }
 
@@ -130,7 +132,8 @@ pub struct Addresses {
 }
 
 impl Addresses {
-    /// The cluster IP of a Service. With `outside`, its load balancer, or else its port on these nodes.
+    /// Resolves the cluster IP of a Service. With `outside`, resolves its load balancer instead, or its node
+    /// port on these nodes if it has no load balancer.
     pub async fn of_service(
         service: &Namespaced,
         port: Option<Port>,
@@ -155,10 +158,10 @@ impl Addresses {
         Ok(Addresses { source, port, known: LastKnown::new(first) })
     }
 
-    /// The address for the attempt of that number.
+    /// Selects the address for attempt `number`, round-robin.
     pub fn pick(&self, number: u64) -> Result<(String, u16), Failure> {
         let Found { addresses, follows_pods } = self.known.get();
-        // A Service gets another address only if it is created again.
+        // The address of a Service changes only if the Service is recreated.
         let period = Duration::from_millis(if follows_pods || addresses.is_empty() { 200 } else { 1000 });
         self.known.refresh(period, || look(Arc::clone(&self.source), self.port.clone(), LOOK_LIMIT));
         let picked = addresses.get(number as usize % addresses.len().max(1)).cloned();
@@ -187,7 +190,9 @@ async fn look(source: Arc<Source>, port: Option<Port>, limit: Duration) -> Resul
     let policy = service.spec.and_then(|spec| spec.external_traffic_policy);
     if host.is_some() || policy.as_deref() != Some("Local") {
         let host = host.or_else(|| Some(nodes.first()?.address.to_string()));
-        let host = host.ok_or_else(|| unfit("the API shows no nodes: request the Service by its address"))?;
+        let host = host.ok_or_else(|| {
+            unfit("recoup found no nodes for the Service's node port: use the Service's address instead")
+        })?;
         return Ok(Found { addresses: vec![(host, port)], follows_pods: false });
     }
     let path = format!(
@@ -198,13 +203,14 @@ async fn look(source: Arc<Source>, port: Option<Port>, limit: Duration) -> Resul
     let known = nodes.iter().filter(|node| serving.contains(&&node.name));
     let addresses: Vec<_> = known.map(|node| (node.address.to_string(), port)).collect();
     if addresses.is_empty() && !serving.is_empty() {
-        return Err(unfit("its pods run on nodes whose addresses recoup does not know"));
+        return Err(unfit("the Service's pods run on nodes whose addresses recoup does not know"));
     }
     Ok(Found { addresses, follows_pods: true })
 }
 
-/// The nodes whose port answers under a local traffic policy: those with a ready pod, or else with one that still serves
-/// while it terminates. The others drop the packets.
+/// The nodes whose node port responds with `externalTrafficPolicy: Local`. These are the nodes with a ready
+/// pod or, if no pod is ready, with a terminating pod that still serves. Other nodes drop the packets; see
+/// `ExternalTrafficPolicy` in <https://github.com/kubernetes/api/blob/v0.35.0/core/v1/types.go>.
 fn nodes_that_serve(slices: &[EndpointSlice]) -> Vec<&String> {
     let with = |holds: fn(&EndpointConditions) -> bool| -> Vec<&String> {
         let all = slices.iter().flat_map(|slice| &slice.endpoints);
@@ -216,7 +222,8 @@ fn nodes_that_serve(slices: &[EndpointSlice]) -> Vec<&String> {
     if ready.is_empty() { with(|one| one.serving == Some(true)) } else { ready }
 }
 
-/// The index of the wanted port among these names and numbers, or of the only one.
+/// Returns the index of the requested port in `ports`. If no port is requested, `ports` must have exactly one
+/// entry.
 fn choose(ports: &[(Option<&str>, i32)], wanted: Option<&Port>) -> Result<usize, Failure> {
     let found = ports.iter().position(|(name, number)| match wanted {
         None => ports.len() == 1,
@@ -229,20 +236,21 @@ fn choose(ports: &[(Option<&str>, i32)], wanted: Option<&Port>) -> Result<usize,
         };
         let all: Vec<String> = ports.iter().map(describe).collect();
         unfit(match all.is_empty() {
-            true => "it declares no port: give `port` as a number".to_owned(),
-            false => format!("`port` must be one of its ports: {}", all.join(", ")),
+            true => "the target declares no ports: set `port` to a number".to_owned(),
+            false => format!("`port` must be one of the target's ports: {}", all.join(", ")),
         })
     })
 }
 
-/// The host and the port of a Service; no host for a node port.
+/// Returns the host and the port of a Service. The host is `None` for a node port.
 fn of_service(
     service: &Service,
     port: Option<&Port>,
     is_outside: bool,
 ) -> Result<(Option<String>, u16), Failure> {
-    let ip = cluster_ip(service)
-        .ok_or_else(|| unfit("it has no cluster IP: request its `pods`, or its name from workers"))?;
+    let ip = cluster_ip(service).ok_or_else(|| {
+        unfit("the Service has no cluster IP: use `pods`, or its DNS name with `from: workers`")
+    })?;
     let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
     let ports: Vec<_> =
         ports.filter(|port| port.protocol.as_deref().is_none_or(|one| one == "TCP")).collect();
@@ -256,13 +264,17 @@ fn of_service(
         (false, ..) => (Some(ip.to_string()), port.port),
         (_, Some(balancer), _) => (Some(balancer), port.port),
         (_, _, Some(port)) => (None, port),
-        _ => return Err(unfit("it has neither a load balancer nor a node port: write `from: workers`")),
+        _ => {
+            return Err(unfit(
+                "the Service has neither a load balancer nor a node port: set `from: workers`",
+            ));
+        }
     };
     Ok((host, u16::try_from(port).map_err(unfit)?))
 }
 
 fn of_pod(pod: &Pod, port: Option<&Port>) -> Result<(String, u16), Failure> {
-    let ip = pod_state(pod).ip.ok_or_else(|| observer("a ready pod has no address"))?;
+    let ip = pod_state(pod).ip.ok_or_else(|| observer("a ready pod has no IP address"))?;
     // A container may listen on a port that it does not declare.
     if let Some(Port::Number(number)) = port {
         return Ok((ip, *number));

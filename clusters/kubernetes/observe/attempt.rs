@@ -1,4 +1,5 @@
-//! One attempt at one observation: no retries, except if an observation is a wait by its nature.
+//! Executes one attempt of a stream. Requests are not retried, unless the attempt itself waits for a result,
+//! such as a scheduled pod.
 
 use recoup_model::cluster::observation::{Failure, Observation, Observed};
 

@@ -1,4 +1,4 @@
-//! Writes that count once a long-lived watch, like a controller's, has delivered them.
+//! Writes that succeed only when a long-lived watch, like that of a controller, delivers their event.
 
 use std::{
     sync::{Arc, PoisonError},
@@ -30,7 +30,7 @@ use crate::{
     },
 };
 
-/// Between the end of a watch and the next one.
+/// The delay before a closed watch is reopened.
 const PAUSE: Duration = Duration::from_millis(200);
 
 impl KubernetesCluster {
@@ -41,7 +41,9 @@ impl KubernetesCluster {
         attempt: Attempt,
     ) -> Result<Observed, Failure> {
         let namespace = self.observer.guest_of.as_ref();
-        let namespace = namespace.ok_or_else(|| observer("experiments have watchers instead"))?;
+        let namespace = namespace.ok_or_else(|| {
+            observer("this stream is not available in experiments, which use watchers instead")
+        })?;
         let server = self.api.at(via)?;
         let stream = self.label(via, &Observation::ApiWatch { via: via.clone() });
         let watch = {
@@ -57,12 +59,12 @@ impl KubernetesCluster {
     }
 }
 
-/// Follows the selected objects on a connection of its own. `path` ends with a selector.
+/// Watches the selected objects on a dedicated connection. `path` must end with a selector.
 fn keep_watch(server: &Server, path: String) -> KeptWatch {
     KeptWatch::spawn(|state| follow(server.clone(), path, state))
 }
 
-/// Opens the watch again whenever it ends.
+/// Runs the watch, and reopens it whenever it closes.
 async fn follow(server: Server, path: String, state: watch::Sender<State>) {
     let tell = |event| {
         let WatchEvent::Changed { revisions } = event else { return };
@@ -72,7 +74,7 @@ async fn follow(server: Server, path: String, state: watch::Sender<State>) {
         });
     };
     loop {
-        // From revision 0, it needs no right to list.
+        // A watch from `resourceVersion=0` needs no permission to list.
         if let Err(failure) = watch_collection(&server, &path, Some(0), REQUEST_TIMEOUT, &tell).await {
             state.send_modify(|state| *state = Err(failure));
         }

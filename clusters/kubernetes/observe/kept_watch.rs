@@ -11,33 +11,33 @@ use tokio::{sync::watch, task::AbortHandle, time::timeout};
 
 use crate::kubernetes::client::failure::timed_out;
 
-/// The last revision that the watch has shown, or why there is no watch.
+/// The latest revision that the watch delivered, or the reason why the watch is not open.
 pub(super) type State = Result<u64, Failure>;
 
 /// One watch per server, opened on first use.
 pub(super) type KeptWatches = Mutex<BTreeMap<Endpoint, Arc<KeptWatch>>>;
 
-/// Watches a collection until it is dropped.
+/// A watch that runs until this value is dropped.
 pub(super) struct KeptWatch {
     state: watch::Receiver<State>,
     task: AbortHandle,
 }
 
 impl KeptWatch {
-    /// Starts the task that keeps its state current.
+    /// Spawns `follow`, which must keep the state up to date.
     pub fn spawn<F: Future<Output = ()> + Send + 'static>(
         follow: impl FnOnce(watch::Sender<State>) -> F,
     ) -> KeptWatch {
         let (state, receiver) =
-            watch::channel(Err(Failure::new(FailureClass::Timeout, "the watch has not begun")));
+            watch::channel(Err(Failure::new(FailureClass::Timeout, "the watch has not started")));
         let task = tokio::spawn(follow(state)).abort_handle();
         KeptWatch { state: receiver, task }
     }
 
-    /// Waits until the watch shows this revision or a later one.
+    /// Waits until the watch delivers `revision` or a later revision.
     ///
     /// # Errors
-    /// If the server refuses the watch, or the time is over.
+    /// If the server rejects the watch, or `limit` expires.
     pub async fn shows(&self, revision: u64, limit: Duration) -> Result<(), Failure> {
         let mut state = self.state.clone();
         let refused = |failure: &Failure| failure.class == FailureClass::Rejected;

@@ -1,4 +1,5 @@
-//! What a stream needs from the API. It is read in the background, so that the API is not part of what is measured.
+//! Caches the data that a stream needs from the API. The cache is refreshed in the background, so that the
+//! API's latency is not part of the measurement.
 
 use std::{
     sync::{Arc, Mutex, PoisonError},
@@ -10,14 +11,14 @@ use tokio::time::Instant;
 
 use crate::kubernetes::client::failure::observer;
 
-/// Time limit of a look; the next one asks another API server.
+/// The timeout of a refresh. After a timeout, the next refresh uses another API server.
 pub const LOOK_LIMIT: Duration = Duration::from_secs(1);
 
 /// A value that stays in use while the API is down.
 pub struct LastKnown<T> {
-    /// With the failure of the last look.
+    /// The value, and the result of the last refresh.
     known: Arc<Mutex<(T, Result<(), Failure>)>>,
-    /// When the last look ended; locked during a look.
+    /// When the last refresh finished. The mutex is locked during a refresh.
     looked: Arc<tokio::sync::Mutex<Instant>>,
 }
 
@@ -30,13 +31,15 @@ impl<T: Clone + Send + 'static> LastKnown<T> {
         self.known.lock().unwrap_or_else(PoisonError::into_inner).0.clone()
     }
 
-    /// The observer's failure, if the last look has failed.
+    /// Returns an observer failure if the last refresh failed.
     pub fn check_current(&self) -> Result<(), Failure> {
         let last = self.known.lock().unwrap_or_else(PoisonError::into_inner).1.clone();
-        last.map_err(|failure| observer(format!("the API does not answer: {}", failure.message)))
+        last.map_err(|failure| {
+            observer(format!("the last request to the API server failed: {}", failure.message))
+        })
     }
 
-    /// Begins another look if the last one ended at least `period` ago.
+    /// Starts a refresh in the background if the last refresh finished at least `period` ago.
     pub fn refresh<F>(&self, period: Duration, look: impl FnOnce() -> F)
     where
         F: Future<Output = Result<T, Failure>> + Send + 'static,

@@ -1,4 +1,4 @@
-//! Reads Leases: of components, of nodes, and of users.
+//! Reads the Leases of control plane components, nodes and applications.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use recoup_model::cluster::{
 
 use crate::kubernetes::{client::api::Server, workload::manifests::lease_path};
 
-/// The holder of the Lease at that path, and when it was renewed, as the API writes them.
+/// Returns the `holderIdentity` and the `renewTime` of the Lease at `path`, in the API's format.
 pub async fn read_holder(
     server: &Server,
     path: &str,
@@ -21,7 +21,7 @@ pub async fn read_holder(
     Ok((spec.holder_identity.unwrap_or_default(), renewed.unwrap_or_default()))
 }
 
-/// Who holds a component's Lease, and when it was renewed.
+/// Reads the holder and the renewal time of a component's Lease.
 pub async fn read_lease(
     server: &Server,
     nodes: &[topology::Node],
@@ -32,8 +32,8 @@ pub async fn read_lease(
     Ok(Observed::Lease { holder: name_node(&holder, nodes), renewed })
 }
 
-/// The holder identity, with the name of its node. A component writes its host name, which may have another domain or
-/// none (as on AWS), and upper-case letters.
+/// Replaces the host name in a holder identity with the name of its node. The host name may differ from the
+/// node name in case and in the domain, for example on AWS.
 fn name_node(holder: &str, nodes: &[topology::Node]) -> String {
     let (host, id) = holder.split_once('_').unwrap_or((holder, ""));
     let short = |name: &str| name.split('.').next().unwrap_or_default().to_lowercase();
@@ -44,7 +44,7 @@ fn name_node(holder: &str, nodes: &[topology::Node]) -> String {
     }
 }
 
-/// The revision at which a node's Lease was last written, as etcd itself gives it.
+/// Returns the `resourceVersion` of a node's Lease, which equals the etcd revision of its last write.
 pub async fn read_node_lease(server: &Server, node: &str, timeout: Duration) -> Result<u64, Failure> {
     let path = format!("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{node}");
     let version = server.read::<Lease>(path, timeout).await?.metadata.resource_version.unwrap_or_default();

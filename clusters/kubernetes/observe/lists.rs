@@ -1,4 +1,4 @@
-//! Lists of nodes, of the workload's pods, and of the control plane's containers.
+//! Lists the nodes, the canary pods, and the containers of the control plane.
 //!
 //! Nodes and pods come from the watches. They are listed only while a watch may be stale or is not permitted.
 
@@ -40,7 +40,8 @@ impl KubernetesCluster {
         nodes.iter().map(ObjectState::as_node_state).collect()
     }
 
-    /// A guest leaves out no node, and spares etcd.
+    /// Lists the nodes. `recoup observe` skips no nodes, and reads from the watch cache to avoid load on
+    /// etcd.
     async fn listed_nodes(&self, attempt: Attempt) -> Result<Vec<NodeState>, Failure> {
         let is_guest = self.observer.guest_of.is_some();
         let path =

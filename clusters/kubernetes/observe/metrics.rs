@@ -1,8 +1,9 @@
-//! The components' own metrics, each read on a connection that the probes do not use.
+//! Scrapes the metrics of the control plane components, on connections that the probes do not use.
 //!
-//! A member is asked on its client port with its health check's certificate, an API server with the administrator's.
-//! kubeadm has controller-managers and schedulers listen on their node's loopback address alone; in clusters that
-//! recoup creates they listen on all addresses, and show their metrics to anybody.
+//! etcd is scraped on its client port with the `healthcheck-client` certificate, and the API server with the
+//! administrator's certificate. kubeadm binds kube-controller-manager and kube-scheduler to the loopback
+//! address. In clusters that recoup creates, they listen on all addresses and serve metrics without
+//! authentication.
 
 use std::{collections::BTreeMap, net::SocketAddr, time::Duration};
 
@@ -35,27 +36,29 @@ use crate::{
 
 /// Components that may listen only on their node's loopback address, with their `--secure-port`. They generate
 /// self-signed certificates at every start; no credentials are sent to them.
+/// For the ports, see <https://kubernetes.io/docs/reference/networking/ports-and-protocols/>.
 const LOCAL: [(StaticPod, u16); 2] =
     [(StaticPod::KubeControllerManager, 10257), (StaticPod::KubeScheduler, 10259)];
-/// Time limit of the first reading, when the cluster is connected to.
+/// The timeout of the first scrape, which happens when recoup connects to the cluster.
 const TRIAL_LIMIT: Duration = Duration::from_secs(3);
 
-/// One instance.
+/// The metrics client for one instance of a component.
 struct Meter {
     client: Http1Client,
     base: Uri,
 }
 
-/// All instances, by component and node.
+/// The metrics clients for all instances, keyed by component and node.
 #[derive(Default)]
 pub struct Meters {
     meters: BTreeMap<(StaticPod, String), Meter>,
-    /// Controller-managers and schedulers answer from outside of their nodes.
+    /// Whether kube-controller-manager and kube-scheduler are reachable from outside their nodes.
     pub open: bool,
 }
 
 impl Meters {
-    /// Reads controller-managers and schedulers once, to learn whether they answer.
+    /// Creates the clients, and scrapes kube-controller-manager and kube-scheduler once to check that they
+    /// are reachable.
     pub async fn connect(
         control_planes: &[&Node],
         members: &[Member],

@@ -1,4 +1,4 @@
-//! What probes ask a cluster, a file for each kind of stream.
+//! The requests that probes send to a cluster, with one file for each stream type.
 
 mod addresses;
 mod attempt;

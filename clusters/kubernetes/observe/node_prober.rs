@@ -27,15 +27,17 @@ use crate::{
     },
 };
 
-/// How long after the attempt's limit the prober's answer may still arrive; the engine waits for 250 ms. The prober
-/// gives up after 90 % of the limit. On a busy machine its report of a hanging request came over 50 ms late, so most of
-/// a real outage was counted as observer failures.
+/// How long after an attempt's timeout recoup still accepts the prober's response. This must stay below the
+/// 250 ms that the engine allows.
+///
+/// The prober gives up after 90 % of the timeout, but on a busy host its report can arrive more than 50 ms
+/// late. Without this allowance, most of a real outage would count as observer failures.
 const LATE: Duration = Duration::from_millis(200);
 /// If the round trip to the prober takes this long, and longer than the request itself, the sample is an observer
 /// failure: the node was starved outside of the route and the pod. A failed request counts however late it is reported.
 const DETOUR: Duration = Duration::from_millis(500);
 
-/// The token on clusters that recoup did not create: a new one in every process.
+/// The probers' token on clusters that recoup did not create. Each process generates a new token.
 static TOKEN: LazyLock<String> = LazyLock::new(new_secret);
 
 /// 256 random bits in hexadecimal digits.
@@ -43,50 +45,52 @@ pub fn new_secret() -> String {
     to_hex(&rand::random::<[u8; 32]>())
 }
 
-/// The workload's response.
+/// The response of a canary pod.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 pub struct Identity {
     pub pod: String,
-    /// Which of recoup's Deployments it belongs to.
+    /// The name of the Deployment that the pod belongs to.
     pub app: String,
 }
 
-/// A client of all probers.
+/// A client for the probers on all nodes.
 #[derive(Clone)]
 pub struct NodeProber {
     client: Http1Client,
-    /// Without it, probers and the workload relay no request.
+    /// The token without which probers and canary pods do not relay requests.
     token: Arc<str>,
 }
 
 impl NodeProber {
-    /// A client that keeps its connections to them.
+    /// Creates a client that uses keep-alive connections to the probers.
     pub fn new() -> Result<NodeProber, ClusterError> {
         let client = Http1Client::persistent(trust(Vec::new())?, Some(Duration::from_secs(1)));
         Ok(NodeProber { client, token: TOKEN.as_str().into() })
     }
 
-    /// The same with a token that follows from the administrator's kubeconfig, and does not reveal its key. It is the same
-    /// in every run, so the pods of a kept cluster need not be replaced.
+    /// Like [`NodeProber::new`], but the token is a hash of the administrator's kubeconfig, which does not
+    /// reveal the key. The token is the same in every run, so the pods of a reused cluster need not be
+    /// replaced.
     pub(crate) fn of_administrator(kubeconfig: &str) -> Result<NodeProber, ClusterError> {
         let token = crate::agent::hash(format!("prober\n{kubeconfig}").as_bytes()).into();
         Ok(NodeProber { token, ..NodeProber::new()? })
     }
 
-    /// What probers and the workload need in the variable [`recoup_node::TOKEN_HASH`] to serve it.
+    /// The value that probers and canary pods need in the environment variable [`recoup_node::TOKEN_HASH`] to
+    /// accept this client's requests.
     pub fn token_hash(&self) -> String {
         hash_token(&self.token)
     }
 
-    /// The path and query of a request to a prober, with its token and its own time limit.
+    /// Appends the token and the prober's timeout to the query of a request.
     fn with_limit(&self, query: &str, limit: Duration) -> String {
         format!("{query}&timeoutMs={}&token={}", (limit * 9 / 10).as_millis(), self.token)
     }
 
-    /// Sends GET `path` to `target` from the node at `from`, and returns an answer of 2xx.
+    /// Sends GET `path` to `target` from the node at `from`, and expects a 2xx response.
     ///
     /// # Errors
-    /// If the prober itself does not answer, the failure is the observer's.
+    /// If the request fails. If the prober itself does not respond, the error is an observer failure.
     pub async fn fetch(
         &self,
         from: IpAddr,
@@ -97,7 +101,8 @@ impl NodeProber {
         self.fetch_host(from, target, &target.to_string(), path, limit).await
     }
 
-    /// The same with the name of a host, by which an ingress controller at `target` chooses the Service.
+    /// Like [`NodeProber::fetch`], with a `Host` header, by which an ingress controller at `target` selects
+    /// the Service.
     pub async fn fetch_host(
         &self,
         from: IpAddr,
@@ -120,7 +125,7 @@ impl NodeProber {
     /// Looks up a name at a DNS server, from the node at `from`.
     ///
     /// # Errors
-    /// As [`NodeProber::fetch`]; a name without an address has the status 404.
+    /// See [`NodeProber::fetch`]. A name that does not resolve fails with the status 404.
     pub async fn look_up(
         &self,
         from: IpAddr,
@@ -137,7 +142,7 @@ impl NodeProber {
     /// Opens a TCP connection to `target` from the node at `from`.
     ///
     /// # Errors
-    /// As [`NodeProber::fetch`].
+    /// See [`NodeProber::fetch`].
     pub async fn tunnel(
         &self,
         from: IpAddr,
@@ -151,7 +156,8 @@ impl NodeProber {
             let mut stream = TcpStream::connect((from, PROBER_PORT)).await?;
             stream.set_nodelay(true)?;
             stream.write_all(request.as_bytes()).await?;
-            // The answer is one flat JSON object. What follows it is from a server that speaks first.
+            // The prober's response is one flat JSON object. Any bytes after it come from the target, and
+            // must stay unread.
             let mut answer = Vec::new();
             let mut piece = [0; 512];
             while !answer.ends_with(b"}")
@@ -170,16 +176,18 @@ impl NodeProber {
         let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
         let report = match head.split(' ').nth(1) {
             Some("200") => parse(body.as_bytes()),
-            Some("404") => Err(observer("it opens no tunnels: use the image of this version of recoup")),
-            _ => Err(observer(format!("it opens no tunnel: {body}"))),
+            Some("404") => {
+                Err(observer("this prober does not support tunnels: use the image of this recoup version"))
+            }
+            _ => Err(observer(format!("could not open a tunnel: {body}"))),
         };
         read_report(from, report, asked).map(|_| stream)
     }
 
-    /// Checks that the prober itself answers at once.
+    /// Checks that the prober itself responds promptly.
     ///
     /// # Errors
-    /// The observer's failure.
+    /// Returns an observer failure if the prober does not respond.
     pub async fn check_alive(&self, from: IpAddr) -> Result<(), Failure> {
         self.client
             .get(SocketAddr::new(from, PROBER_PORT), "/", LATE)
@@ -188,10 +196,11 @@ impl NodeProber {
             .map_err(by_prober(from))
     }
 
-    /// Sends GET `/` to `target` from a `pod` of the workload, which runs on the node at `from`.
+    /// Sends GET `/` to `target` from the canary pod at `pod`, which runs on the node at `from`.
     ///
     /// # Errors
-    /// If the pod itself or the node's prober does not answer, the failure is the observer's.
+    /// If the request fails. If the sending pod or the node's prober does not respond, the error is an
+    /// observer failure.
     pub async fn fetch_from_pod(
         &self,
         from: IpAddr,
@@ -206,7 +215,7 @@ impl NodeProber {
         judge(parse(answer.body.as_bytes())?, asked.elapsed())
     }
 
-    /// Asks which pod of recoup's answers at `target`: the address of a pod or of a Service.
+    /// Returns which canary pod responds at `target`, which is the address of a pod or a Service.
     pub async fn identify(
         &self,
         from: IpAddr,
@@ -216,7 +225,8 @@ impl NodeProber {
         self.identify_host(from, target, &target.to_string(), Conn::New, limit).await
     }
 
-    /// The same with the name of a host, on a new connection or on one that the prober keeps.
+    /// Like [`NodeProber::identify`], with a `Host` header. `conn` selects a new connection or the prober's
+    /// keep-alive connection.
     pub async fn identify_host(
         &self,
         from: IpAddr,
@@ -230,7 +240,7 @@ impl NodeProber {
         parse(self.ask(from, &query, limit).await?.body.as_bytes())
     }
 
-    /// Sends a ping on the WebSocket that the prober keeps to a pod behind an ingress controller.
+    /// Sends a ping on the prober's long-lived WebSocket to a pod behind an ingress controller.
     pub async fn ping_host(
         &self,
         from: IpAddr,
@@ -244,12 +254,12 @@ impl NodeProber {
     }
 }
 
-/// For `map_err`: blames the prober.
+/// For `map_err`: turns a failure into an observer failure of the prober at `from`.
 fn by_prober(from: IpAddr) -> impl Fn(Failure) -> Failure {
     move |failure| observer(format!("prober on {from}: {}", failure.message))
 }
 
-/// What a prober has reported, or why it has not.
+/// Classifies a prober's report. A missing report is an observer failure.
 fn read_report(from: IpAddr, report: Result<Fetched, Failure>, asked: Instant) -> Result<Fetched, Failure> {
     judge(report.map_err(by_prober(from))?, asked.elapsed()).map_err(|failure| match failure.class {
         FailureClass::Observer => by_prober(from)(failure),

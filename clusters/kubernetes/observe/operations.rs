@@ -1,4 +1,4 @@
-//! Operations that need the control plane's controllers: a Deployment that is scaled, a pod that is scheduled.
+//! Probes that depend on the controllers and the scheduler: scaling a Deployment, and scheduling a pod.
 
 use std::sync::Arc;
 
@@ -37,7 +37,7 @@ impl KubernetesCluster {
         Ok(Observed::Answered)
     }
 
-    /// Creates a pod, waits for its node, and has it deleted in the background.
+    /// Creates a pod, waits until it is scheduled, and deletes it in the background.
     pub(super) async fn schedule(&self, attempt: Attempt) -> Result<Observed, Failure> {
         let wait = Wait::new(&self.api, attempt);
         let name = format!("{SCHEDULE}-{}", attempt.number);
@@ -59,7 +59,7 @@ fn not_yet() -> String {
     "not yet".to_owned()
 }
 
-/// Tries a few times; the next fixture removes any leftover pod.
+/// Deletes a pod in up to five attempts. The next fixture removes any leftover pod.
 async fn remove_pod(api: Arc<Api>, name: String) {
     for turn in 0..5 {
         if api.in_turn(turn).delete_pod(&core("pods"), &name, 0, TRY_LIMIT).await.is_ok() {

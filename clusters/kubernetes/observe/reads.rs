@@ -13,7 +13,8 @@ use crate::kubernetes::{
 /// A ConfigMap that Kubernetes puts into every namespace (since 1.20): reading it needs no preparation.
 const EVERYWHERE: &str = "kube-root-ca.crt";
 
-/// The request of a read: in the namespace of a guest, or in that of the fixture.
+/// Builds the read request. `recoup observe` reads in the user's namespace `guest_of`, and experiments read
+/// in recoup's namespace.
 pub fn read_call(guest_of: Option<&str>, from: Freshness) -> Call {
     let query = if from == Freshness::Cache { "?resourceVersion=0" } else { "" };
     Call::get(match guest_of {
@@ -23,7 +24,8 @@ pub fn read_call(guest_of: Option<&str>, from: Freshness) -> Call {
 }
 
 impl KubernetesCluster {
-    /// A guest also notes the certificate of a new connection, which shows that an API server was replaced.
+    /// Reads the ConfigMap once. `recoup observe` also records the server certificate of a new connection,
+    /// which reveals that an API server was replaced.
     pub(super) async fn read(
         &self,
         via: &Endpoint,

@@ -1,4 +1,4 @@
-//! What streams keep between their attempts.
+//! The state that streams keep between attempts.
 
 use super::{declared::stream::DeclaredStreams, kept_watch::KeptWatches, substitutes::Substitutes};
 
@@ -8,12 +8,13 @@ pub struct ObserverState {
     /// The endpoint and the slot of the last acknowledged write.
     pub last_write: std::sync::Mutex<Option<(recoup_model::cluster::observation::Endpoint, u64)>>,
     pub(crate) declared: DeclaredStreams,
-    /// For `recoup observe`: the user's namespace, which it reads and writes as a guest. Experiments use the objects of
-    /// their fixture.
+    /// The user's namespace in which `recoup observe` reads and writes; this mode is called *guest*. `None`
+    /// in experiments, which use the objects of their fixture.
     pub guest_of: Option<String>,
-    /// None unless nodes may be replaced while recoup's workload is observed.
+    /// The substitutes for the probers of removed nodes. Set only if nodes may be replaced while the canary
+    /// pods are observed.
     pub substitutes: Option<Substitutes>,
     pub(super) watches: KeptWatches,
-    /// The watches of objects, from their first use on.
+    /// The watches of objects, which are created on first use.
     pub object_watches: std::sync::OnceLock<std::sync::Arc<crate::kubernetes::watches::Watches>>,
 }

@@ -1,4 +1,4 @@
-//! When a node leaves an observed cluster, another one sends its requests.
+//! When a node leaves an observed cluster, the prober on another node takes over its requests.
 
 use std::{
     collections::BTreeMap,
@@ -30,13 +30,14 @@ impl Substitutes {
         Substitutes { first, unrouted, found: Arc::default() }
     }
 
-    /// The address of a node's substitute, if it has left.
+    /// The address of the prober that substitutes for `node`, or `None` if the node has no substitute.
     pub fn of(&self, node: &str) -> Option<IpAddr> {
         self.found.read().unwrap_or_else(PoisonError::into_inner).get(node).copied()
     }
 
     /// Finds substitutes for nodes that have left, in the background because the latency of the node list is measured.
-    /// A node that is merely not ready stays: users want to know whether it still reaches the workload.
+    /// A node that is merely not ready is not replaced, because users want to know whether it still reaches
+    /// the canary pods.
     pub(super) fn follow(&self, api: &Arc<Api>, nodes: &[NodeState]) {
         let routed = |name: &String| !self.unrouted.contains(name);
         let names = |is: fn(&NodeState) -> bool| -> Vec<String> {
@@ -112,7 +113,7 @@ mod tests {
         assert_eq!(from(&["a", "b", "x", "y"]).await, [None, None, x], "c has left");
         assert_eq!(from(&["b", "x", "y"]).await, [x, None, b], "a has left too, and y has no prober yet");
         assert_eq!(from(&["x"]).await, [x, x, x]);
-        assert_eq!(from(&[]).await, [None; 3], "nobody else could send them");
+        assert_eq!(from(&[]).await, [None; 3], "no node can substitute");
         let staying = ["a", "b", "x"].map(str::to_owned);
         let found = find_substitutes(&lb, &first, &staying, &staying[..2]).await.unwrap();
         assert_eq!(found.get("c").copied(), Some(address(1)), "x has joined, and is not ready yet");

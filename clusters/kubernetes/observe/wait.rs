@@ -17,7 +17,7 @@ use crate::{
 
 /// The polling interval of waits.
 const PERIOD: Duration = Duration::from_millis(75);
-/// One check, or one try at a change, takes at most this long: another API server is asked then.
+/// The timeout of one read, after which the next API server is used. A write may take twice as long.
 pub const TRY_LIMIT: Duration = Duration::from_secs(1);
 
 /// Makes changes and waits within one attempt's time limit. API outages are part of the measured time.
@@ -36,7 +36,7 @@ impl<'a> Wait<'a> {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// Pauses before another try; fails if there is no time for one.
+    /// Pauses before a retry. Fails with the message `last` if no time is left.
     async fn pause(&self, last: &str) -> Result<(), Failure> {
         if self.left() <= PERIOD {
             let Failure { class, message, .. } = timed_out(self.attempt.timeout);
@@ -46,7 +46,8 @@ impl<'a> Wait<'a> {
         Ok(())
     }
 
-    /// Makes a change through the load balancer, with retries. The status `done` means that it was already made.
+    /// Sends a write through the load balancer, with retries. The HTTP status `done` means that an earlier
+    /// request already made the change.
     pub async fn change<T: DeserializeOwned>(
         &self,
         call: Call,
@@ -63,7 +64,8 @@ impl<'a> Wait<'a> {
         }
     }
 
-    /// Repeats `once` until it has a result. It gets the time limit of a request, and otherwise says what it saw.
+    /// Retries `once` until it succeeds. `once` receives the timeout for its request, and its last error
+    /// becomes part of the timeout failure.
     pub async fn repeat<R, F: Future<Output = Result<R, Failure>>>(
         &self,
         once: impl Fn(Duration) -> F,
@@ -77,7 +79,8 @@ impl<'a> Wait<'a> {
         }
     }
 
-    /// Reads an object through the API servers in turn until `find` finds what it looks for; else it says what it saw.
+    /// Polls an object through the API servers in turn until `find` returns `Ok`. The last error becomes part
+    /// of the timeout failure.
     pub async fn until<T: DeserializeOwned, R>(
         &self,
         path: &str,

@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-/// The server ends a watch normally after this time, in seconds.
+/// The `timeoutSeconds` of a watch, after which the server closes it normally.
 const SERVER_ENDS: u32 = 3600;
 
 #[derive(Deserialize)]
@@ -34,7 +34,7 @@ struct Status {
     message: String,
 }
 
-/// A line of a watch.
+/// One event of a watch response.
 #[derive(Deserialize)]
 #[serde(tag = "type", content = "object", rename_all = "UPPERCASE")]
 enum Line {
@@ -50,7 +50,8 @@ pub async fn watch(server: &Server, after: Option<u64>, tell: WatchCallback<'_>)
     watch_collection(server, &writes::collection(), after, Duration::MAX, tell).await
 }
 
-/// The same for any collection, whose path ends with a selector. The server must begin its answer within `opening`.
+/// Watches any `collection`, whose path must end with a selector. The server must send the response headers
+/// within `opening`.
 pub(super) async fn watch_collection(
     server: &Server,
     collection: &str,
@@ -86,7 +87,7 @@ pub(super) async fn watch_collection(
     let mut line = Vec::new();
     while lines.read_until(b'\n', &mut line).await.map_err(from_transport)? > 0 {
         if !line.ends_with(b"\n") {
-            return Err(Failure::new(FailureClass::Malformed, "the watch ended within a line"));
+            return Err(Failure::new(FailureClass::Malformed, "the watch closed in the middle of an event"));
         }
         let news = match parse::<Line>(&line)? {
             Line::Added(object) | Line::Modified(object) | Line::Deleted(object) => {
@@ -139,7 +140,7 @@ mod tests {
         (news.into_inner().unwrap(), ended)
     }
 
-    /// What a watch from revision 4 reports of these lines.
+    /// Returns the events of a watch from revision 4 if the server sends `lines`.
     async fn read(lines: String) -> (Vec<WatchEvent>, Result<(), Failure>) {
         let mock = MockServer::start().await;
         let answer = ResponseTemplate::new(200).set_body_string(lines);

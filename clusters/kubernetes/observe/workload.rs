@@ -1,4 +1,4 @@
-//! Requests that the probers on the nodes send: to recoup's workload, to each other, and to health checks.
+//! Requests that the probers on the nodes send to the canary pods, to each other, and to health endpoints.
 
 use std::{net::SocketAddr, time::Duration};
 
@@ -25,7 +25,8 @@ fn connected(fetched: Fetched) -> Result<Observed, Failure> {
     Ok(Observed::Connected { after: Span(Duration::from_micros(fetched.connected)) })
 }
 
-/// Checks that the response is from a pod of the workload, or from the `wanted` pod.
+/// Checks that the response came from a canary pod. If a pod name is given, the response must come from that
+/// pod.
 fn served(identity: Identity, target: SocketAddr, wanted: Option<&String>) -> Result<Observed, Failure> {
     if identity.app == WORKLOAD && wanted.is_none_or(|pod| *pod == identity.pod) {
         return Ok(Observed::Served { pod: identity.pod });
@@ -45,17 +46,17 @@ impl KubernetesCluster {
         to: Route,
         timeout: Duration,
     ) -> Result<Observed, Failure> {
-        let placed = self.placed().ok_or_else(|| observer("the workload is not deployed"))?;
+        let placed = self.placed().ok_or_else(|| observer("the canary pods are not deployed"))?;
         let prober = self.prober_of(from)?;
         let (target, wanted) = match (to, placed.pods.get(from)) {
             (Route::Service, _) => (self.service_address(&placed, from)?, None),
             (Route::Pod, Some((pod, address))) => (*address, Some(pod)),
-            (Route::Pod, None) => return Err(observer(format!("no pod of the workload ran on {from}"))),
+            (Route::Pod, None) => return Err(observer(format!("no canary pod ran on {from}"))),
         };
         served(self.prober.identify(prober, target, timeout).await?, target, wanted)
     }
 
-    /// Where a node requests the workload's Service.
+    /// The address at which the node `from` reaches the Service of the canary pods.
     fn service_address(&self, placed: &DeployedWorkload, from: &str) -> Result<SocketAddr, Failure> {
         let Some(port) = placed.node_port else { return Ok(placed.service) };
         let next = next_worker(&self.fingerprint.nodes, from);
@@ -71,7 +72,7 @@ impl KubernetesCluster {
     ) -> Result<Observed, Failure> {
         let placed = self.placed();
         let address = placed.as_ref().and_then(|placed| placed.ingress.get());
-        let address = *address.ok_or_else(|| observer("the workload has no Ingress"))?;
+        let address = *address.ok_or_else(|| observer("the canary pods have no Ingress"))?;
         let from = self.node(from)?.address;
         let conn = match conn {
             IngressConn::New => Conn::New,

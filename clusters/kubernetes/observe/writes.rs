@@ -1,9 +1,12 @@
-//! Where write probes write: each stream has a number of small ConfigMaps of its own.
+//! The write probes. Each stream writes its attempt numbers into *slots*, which are keys in a set of small
+//! ConfigMaps.
 //!
-//! One ConfigMap with all slots would have every write send 64 KiB through raft; spread over several, a write stays as
-//! small as an ordinary one, and attempts that overlap do not conflict. In experiments, only keep-alive connections write.
+//! With all slots in one ConfigMap, every write would send 64 KiB through Raft. With several ConfigMaps, a
+//! write has a typical size, and overlapping attempts do not conflict. Experiments write only on keep-alive
+//! connections.
 //!
-//! A guest prepares nothing and reads nothing back: its writes create their few objects.
+//! `recoup observe`, which is a *guest* in the user's namespace, prepares nothing and reads nothing back. Its
+//! writes create their ConfigMaps with server-side apply.
 
 use std::{collections::BTreeMap, sync::PoisonError, time::Duration};
 
@@ -28,18 +31,20 @@ use crate::{
     },
 };
 
-/// ConfigMaps of a stream: each has 128 slots, some 2 KiB.
+/// The number of ConfigMaps per stream. Each ConfigMap has 128 slots and takes about 2 KiB.
 const SHARDS: u64 = 32;
-/// Changes under way at a time while they are prepared.
+/// The number of concurrent requests that prepare the ConfigMaps.
 const AT_ONCE: usize = 8;
-/// The label of these ConfigMaps.
+/// The label of the write probes' ConfigMaps.
 const LABEL: &str = "recoup.dev/writes";
 /// The annotation with the stream's name.
 const STREAM: &str = "recoup.dev/stream";
-/// The label of a guest's ConfigMaps, with the stream's name. Two guests of one namespace may share them.
+/// The label of the ConfigMaps of `recoup observe`, whose value is the stream's name. Two processes in one
+/// namespace may share the ConfigMaps.
 const GUEST_LABEL: &str = "recoup.dev/observed-stream";
-/// ConfigMaps of a guest's stream. Attempts overlap where a write takes longer than the time between two; writes of one
-/// object would then wait for each other, and the API would seem slower than it is.
+/// The number of ConfigMaps per stream in `recoup observe`. Attempts overlap if a write takes longer than the
+/// stream's interval. Writes to a single object would then block each other, and the API would seem slower
+/// than it is.
 const GUEST_SHARDS: u64 = 4;
 
 /// The name of the ConfigMap that contains a slot.
@@ -75,12 +80,14 @@ impl Versioned {
 fn slot_call(via: &Endpoint, number: u64) -> Call {
     let slot = number % SLOTS;
     let path = format!("{}/{}", core("configmaps"), shard_name(via, slot));
-    // The reset keeps managedFields from naming every slot, which would soon be larger than the data.
+    // `[{}]` resets `managedFields`, which would otherwise list every slot and outgrow the data. See
+    // `isResetManagedFields` in
+    // <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/managedfields/internal/fieldmanager.go>.
     let body = format!(r#"{{"metadata":{{"managedFields":[{{}}]}},"data":{{"k{slot}":"{number}"}}}}"#);
     Call::patch(path, MERGE, body)
 }
 
-/// The request with which a guest's stream writes a number.
+/// The request with which a stream of `recoup observe` writes a number.
 pub(super) fn guest_call(namespace: &str, stream: &str, number: u64) -> Call {
     let name = format!("recoup-observe-{stream}-{}", number % GUEST_SHARDS);
     let path = format!("/api/v1/namespaces/{namespace}/configmaps/{name}?force=true&fieldManager=recoup");
@@ -92,12 +99,14 @@ pub(super) fn guest_call(namespace: &str, stream: &str, number: u64) -> Call {
     Call::patch(path, APPLY, object.to_string())
 }
 
-/// The path of the ConfigMaps of all guests of a namespace; `%3D` and a stream may follow.
+/// The path that lists the ConfigMaps of `recoup observe` in a namespace. Append `%3D` and a label value to
+/// select one stream.
 pub(super) fn guest_collection(namespace: &str) -> String {
     format!("/api/v1/namespaces/{namespace}/configmaps?labelSelector={GUEST_LABEL}")
 }
 
-/// Sends a write, and returns its revision. It is acknowledged even if the response has none.
+/// Sends a write. The outer result says whether the server acknowledged the write, and the inner result holds
+/// the revision from the response.
 pub(super) async fn send(
     server: &Server,
     conn: Conn,
@@ -108,10 +117,10 @@ pub(super) async fn send(
     Ok(parse::<Versioned>(&answer).and_then(|written| written.revision()))
 }
 
-/// Removes what guests have written into a namespace.
+/// Deletes the ConfigMaps that `recoup observe` created in a namespace.
 ///
 /// # Errors
-/// What is left, in a sentence.
+/// If the delete request fails.
 pub async fn remove_guest_objects(server: &Server, namespace: &str) -> Result<(), String> {
     let call = Call::delete(guest_collection(namespace)).accept(METADATA_LIST);
     let deleted = server.call(Conn::Reused, call, Duration::from_secs(10)).await;
@@ -144,7 +153,8 @@ impl KubernetesCluster {
         Ok(Observed::Acknowledged { number, revision: revision.filter(|_| guest_of.is_none()) })
     }
 
-    /// Reads the slot of the last acknowledged write. Without a resource version, that is a quorum read.
+    /// Reads the slot of the last acknowledged write. The request has no `resourceVersion`, so it is a quorum
+    /// read.
     pub(super) async fn read_last_write(&self, via: &Endpoint, limit: Duration) -> Result<Observed, Failure> {
         let last = self.observer.last_write.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let (writer, slot) = last.unwrap_or((Endpoint::Lb, 0));
@@ -155,22 +165,22 @@ impl KubernetesCluster {
         Ok(Observed::Slot { writer, slot, number })
     }
 
-    /// A guest's stream as a label's value. Servers are numbered: a value has at most 63 characters, and a node's name
-    /// may need them all.
+    /// Converts the name of a stream into a label value. Servers are identified by number, because a node
+    /// name alone may use up the 63 characters of a label value.
     pub(super) fn label(&self, via: &Endpoint, observation: &Observation) -> String {
         let number = self.api.all().position(|server| server.endpoint == *via).unwrap_or_default();
         observation.stream().replace(&format!("/{via}/"), &format!("-{number}-")).replace('/', "-")
     }
 }
 
-/// What all write streams wrote, through one API server.
+/// Reads back the slots of all write streams through one API server.
 pub async fn read_back(server: &Server, timeout: Duration) -> Result<ReadBack, Failure> {
     let mut found = ReadBack::new();
     for map in list(server, timeout).await? {
         let malformed =
             |what: &str| Failure::new(FailureClass::Malformed, format!("{}: {what}", name(&map.metadata)));
         let stream = map.metadata.annotations.as_ref().and_then(|all| all.get(STREAM));
-        let stream = stream.ok_or_else(|| malformed("no stream is named"))?;
+        let stream = stream.ok_or_else(|| malformed("the annotation with the stream's name is missing"))?;
         for (key, value) in map.data.iter().flatten() {
             let slot = key.strip_prefix('k').and_then(|slot| slot.parse().ok());
             let slot = slot.ok_or_else(|| malformed(key))?;
@@ -181,7 +191,7 @@ pub async fn read_back(server: &Server, timeout: Duration) -> Result<ReadBack, F
     Ok(found)
 }
 
-/// The path of all of these ConfigMaps.
+/// The path that lists the ConfigMaps of all write probes.
 pub fn collection() -> String {
     format!("{}?labelSelector={}", core("configmaps"), LABEL.replace('/', "%2F"))
 }

@@ -1,4 +1,5 @@
-//! Deletes a namespace or an owner, and waits until a controller has finished the work.
+//! Deletes a namespace or an owner object, and waits until the namespace controller or the garbage collector
+//! has finished the deletion.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -48,12 +49,13 @@ impl Deletions {
                 let mut conditions = found["status"]["conditions"].as_array().into_iter().flatten();
                 let why =
                     conditions.find(|one| one["status"] == "True").and_then(|one| one["message"].as_str());
-                Err(Failure::new(FailureClass::Unavailable, why.unwrap_or("it is still there")))
+                Err(Failure::new(FailureClass::Unavailable, why.unwrap_or("the object still exists")))
             }
         }
     }
 
-    /// Creates and deletes the namespace, unless it is somebody else's. Returns its path.
+    /// Creates and deletes the namespace, and returns its path. Fails if somebody else created a namespace
+    /// with that name.
     async fn delete_namespace(&self, wait: &Wait<'_>) -> Result<String, Failure> {
         let path = format!("{NAMESPACES}/{NAMESPACE}");
         wait.change::<Value>(Call::post(NAMESPACES, &manifest("Namespace", NAMESPACE)), Some(409)).await?;

@@ -33,7 +33,7 @@ impl Lookups {
 #[async_trait]
 impl DeclaredStream for Lookups {
     async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
-        let from = prober.ok_or_else(|| observer("only nodes can ask the cluster's DNS"))?;
+        let from = prober.ok_or_else(|| observer("the cluster's DNS can only be queried from a node"))?;
         self.probers.look_up(from, self.server, &self.name, attempt.timeout).await.map(|_| Observed::Answered)
     }
 }

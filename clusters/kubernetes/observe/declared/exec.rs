@@ -1,4 +1,4 @@
-//! Runs a command in a pod: through its node if the provider can, and otherwise through the API.
+//! Runs a command in a pod: directly on the node if the provider supports it, and otherwise through the API.
 
 use std::{
     collections::BTreeMap,
@@ -40,41 +40,42 @@ use crate::{
 };
 
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
-/// If the way to the command takes this much longer than at best, and longer than the command, its time means nothing.
+/// A sample is invalid if the overhead of reaching the container exceeds the lowest overhead so far by this
+/// much, and also exceeds the command's own duration.
 const DETOUR: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum State {
     Ready,
     Running,
-    /// The node may know better than the API.
+    /// Not running according to the API, whose status may lag behind the node.
     Stopped,
 }
 
-/// A container, as the API last showed it.
+/// The last known state of a container.
 #[derive(Clone)]
 struct Place {
     state: State,
     node: String,
     pod: String,
     container: String,
-    /// The id that its runtime has given it.
+    /// The ID that the container runtime assigned.
     id: String,
 }
 
 pub(super) struct Commands {
     settings: Exec,
-    /// After this time, an attempt without an answer counts as an outage.
+    /// After this time, an attempt without a response counts as an outage.
     patience: Duration,
     hosts: Option<Arc<dyn Hosts>>,
     servers: Reader,
     pods: Arc<PodList>,
-    /// The best first.
+    /// The candidate containers, sorted by state with ready containers first.
     places: LastKnown<Vec<Place>>,
     shortest_way: Mutex<Duration>,
-    /// By the container's id: how many more commands may be started in it through the API.
+    /// Limits the number of concurrent commands through the API, keyed by container ID.
     room: Mutex<BTreeMap<String, Arc<Semaphore>>>,
-    /// Each holds its room until a command has ended for which no attempt waits.
+    /// Tasks that each hold a permit until a timed-out command exits.
     overdue: Mutex<JoinSet<()>>,
 }
 
@@ -92,7 +93,10 @@ fn place(pod: &Pod, wanted: Option<&String>) -> Option<Result<Place, Failure>> {
     };
     let container = wanted.or_else(usual).unwrap_or(&spec.containers.first()?.name).clone();
     if !names.contains(&&*container) {
-        return Some(Err(unfit(format!("`container` must be one of its containers: {}", names.join(", ")))));
+        return Some(Err(unfit(format!(
+            "`container` must be one of the pod's containers: {}",
+            names.join(", ")
+        ))));
     }
     let mut all = status.container_statuses.iter().chain(&status.init_container_statuses).flatten();
     let found = all.find(|one| one.name == container);
@@ -111,26 +115,29 @@ async fn look(pods: Arc<PodList>, container: Option<String>, limit: Duration) ->
     Ok(places)
 }
 
-/// Compares the end of a command with what is expected.
+/// Compares the exit status and the output of a command with `expect`.
 fn check(Ended { status, stdout, stderr, .. }: &Ended, expect: &ExpectedEnd) -> Result<Observed, Failure> {
     let failure = |class, what: String, said: &str| {
         let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
         Err(Failure::new(class, if said.is_empty() { what } else { format!("{what}: {said}") }))
     };
     let Some(status) = *status else {
-        return failure(FailureClass::Timeout, "it did not end in time".to_owned(), stderr);
+        return failure(FailureClass::Timeout, "the command timed out".to_owned(), stderr);
     };
     if !expect.status.as_ref().map_or(&[0][..], Statuses::all).iter().any(|one| i32::from(*one) == status) {
         let said = if stderr.trim().is_empty() { stdout } else { stderr };
         return failure(FailureClass::Unavailable, format!("exit status {status}"), said);
     }
     match expect.output.as_ref().filter(|wanted| !stdout.contains(*wanted)) {
-        Some(wanted) => failure(FailureClass::Unavailable, format!("its output lacks {wanted:?}"), stdout),
+        Some(wanted) => {
+            failure(FailureClass::Unavailable, format!("the output does not contain {wanted:?}"), stdout)
+        }
         None => Ok(Observed::Answered),
     }
 }
 
-/// The runtime's failure. Only a program that the container cannot run is not the observer's.
+/// Classifies the container runtime's error. If the container cannot execute the binary, the request counts
+/// as rejected. Any other error is an observer failure.
 fn not_started(message: &str) -> Failure {
     match message.split_once("container process: exec: ") {
         Some((_, why)) => Failure::new(FailureClass::Rejected, why.replace(['\\', '"'], "").trim()),
@@ -161,9 +168,10 @@ impl Commands {
         })
     }
 
-    /// Every failure is the observer's.
+    /// Runs the command in one container. Every error is an observer failure, which does not count against
+    /// the application.
     async fn run(&self, place: &Place, began: Instant, limit: Duration) -> Result<Ran, Failure> {
-        // The rest of the time is for the answer's way back.
+        // The last tenth of the timeout is reserved for transferring the result.
         let deadline = began + limit * 9 / 10;
         let command = PodCommand {
             namespace: self.settings.pods.namespace.clone(),
@@ -174,15 +182,16 @@ impl Commands {
         };
         if let Some(hosts) = &self.hosts {
             let ran = timeout_at(began + limit, hosts.run_in_pod(&place.node, &command)).await;
-            let ran =
-                ran.map_err(|_| observer(format!("{} does not answer", place.node)))?.map_err(observer)?;
+            let ran = ran
+                .map_err(|_| observer(format!("the node {} did not respond", place.node)))?
+                .map_err(observer)?;
             if ran != Ran::Unsupported {
                 return Ok(ran);
             }
         }
         let ran =
             self.run_by_api(place, &command, deadline.min(began + self.patience * 9 / 10), deadline).await;
-        ran.map_err(|failure| observer(format!("through the API: {}", failure.message)))
+        ran.map_err(|failure| observer(format!("exec through the API server failed: {}", failure.message)))
     }
 
     async fn run_by_api(
@@ -203,7 +212,7 @@ impl Commands {
             Arc::clone(room).try_acquire_owned()
         };
         let room = room.map_err(|_| {
-            observer(format!("{} earlier commands still run in {}", Exec::AT_ONCE, place.pod))
+            observer(format!("{} earlier commands are still running in {}", Exec::AT_ONCE, place.pod))
         })?;
         let start = |server| async move {
             timeout_at(start_by, remote_command::start(server, command))
@@ -221,14 +230,15 @@ impl Commands {
         ran
     }
 
-    /// Judges a command after an attempt that `took` so long. A wrong answer counts however late it is.
+    /// Evaluates the result of a command. `took` is the duration of the entire attempt. A wrong result counts
+    /// as a failure even if it arrived late.
     fn judge(&self, ended: &Ended, took: Duration) -> Result<Observed, Failure> {
         let way = took.saturating_sub(ended.took);
         let checked = check(ended, &self.settings.expect);
         let mut shortest = self.shortest_way.lock().unwrap_or_else(PoisonError::into_inner);
         *shortest = way.min(*shortest);
         if (checked.is_ok() || ended.status.is_none()) && way > ended.took.max(*shortest + DETOUR) {
-            return Err(observer(format!("the way to the pod took {}", Span(way))));
+            return Err(observer(format!("reaching the pod took {}, so the sample is invalid", Span(way))));
         }
         checked
     }
@@ -253,7 +263,7 @@ impl DeclaredStream for Commands {
                 Ran::NoContainer | Ran::Unsupported => {}
             }
         }
-        Err(Failure::new(FailureClass::Unavailable, "none of its pods runs"))
+        Err(Failure::new(FailureClass::Unavailable, "none of the selected pods is running"))
     }
 }
 
@@ -271,8 +281,8 @@ mod tests {
             (Some(0), json!({ "output": "0 1" }), None),
             (Some(2), json!({ "status": [0, 2] }), None),
             (Some(2), json!({}), Some("exit status 2: read only")),
-            (Some(0), json!({ "output": "read" }), Some("its output lacks \"read\": INSERT 0 1")),
-            (None, json!({}), Some("it did not end in time: read only")),
+            (Some(0), json!({ "output": "read" }), Some("the output does not contain \"read\": INSERT 0 1")),
+            (None, json!({}), Some("the command timed out: read only")),
         ] {
             let ended = Ended {
                 status,
@@ -317,6 +327,6 @@ mod tests {
         let error = cluster(&api.uri(), false).open_streams(&declared, &[]).await.unwrap_err().to_string();
         assert!(error.contains("--allow-programs"), "{error}");
         exec["isAllowed"] = json!(true);
-        assert!(from_value::<Exec>(exec).is_err(), "a file gives the consent");
+        assert!(from_value::<Exec>(exec).is_err(), "a suite file must not be able to grant consent");
     }
 }

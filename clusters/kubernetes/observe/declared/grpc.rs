@@ -19,15 +19,17 @@ struct HealthCheckResponse {
     status: i32,
 }
 
-/// The body that asks for the health of a service: not compressed, and after its length.
+/// Encodes the health check request for `service` as an uncompressed, length-prefixed gRPC message.
 pub(super) fn request(service: &str) -> Bytes {
     let message = HealthCheckRequest { service: service.to_owned() }.encode_to_vec();
     [&[0][..], &(message.len() as u32).to_be_bytes(), &message].concat().into()
 }
 
-/// Checks an answer by its headers and trailers, and by its body. With `may_quote`, a failure has the server's words.
+/// Checks the headers, trailers and body of a response. With `may_quote`, a failure includes the server's
+/// message.
 pub(super) fn check(mut metadata: HeaderMap, body: &[u8], may_quote: bool) -> Result<(), Failure> {
-    let malformed = || Failure::new(FailureClass::Malformed, "the answer is not that of a gRPC health check");
+    let malformed =
+        || Failure::new(FailureClass::Malformed, "the response is not a valid gRPC health check response");
     // tonic panics if this is not Base64.
     metadata.remove("grpc-status-details-bin");
     let status = Status::from_header_map(&metadata).ok_or_else(malformed)?;
@@ -44,7 +46,7 @@ pub(super) fn check(mut metadata: HeaderMap, body: &[u8], may_quote: bool) -> Re
         3 => "SERVICE_UNKNOWN",
         _ => "UNKNOWN",
     };
-    Err(Failure::new(FailureClass::Unavailable, format!("its health is {health}")))
+    Err(Failure::new(FailureClass::Unavailable, format!("the health status is {health}")))
 }
 
 #[cfg(test)]
@@ -60,8 +62,8 @@ mod tests {
             check(all.collect(), body, may_quote).err().map(|failure| failure.message)
         };
         assert_eq!(failure("0", b"\0\0\0\0\x02\x08\x01", true), None);
-        assert_eq!(failure("0", b"\0\0\0\0\x02\x08\x02", true).unwrap(), "its health is NOT_SERVING");
-        assert_eq!(failure("0", b"\0\0\0\0\0", true).unwrap(), "its health is UNKNOWN");
+        assert_eq!(failure("0", b"\0\0\0\0\x02\x08\x02", true).unwrap(), "the health status is NOT_SERVING");
+        assert_eq!(failure("0", b"\0\0\0\0\0", true).unwrap(), "the health status is UNKNOWN");
         assert_eq!(failure("5", b"", true).unwrap(), "gRPC status NotFound: no such");
         assert_eq!(failure("5", b"", false).unwrap(), "gRPC status NotFound");
         assert!(check(HeaderMap::new(), b"ok", true).is_err());

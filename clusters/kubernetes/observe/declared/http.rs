@@ -1,4 +1,5 @@
-//! HTTP requests to a Service, to pods or to a URL. A node's prober only tunnels them, so secrets and TLS stay here.
+//! HTTP requests to a Service, to pods or to a URL. The prober on a node only tunnels the connection, so
+//! secrets and TLS are handled in this process.
 
 use std::{
     collections::BTreeMap,
@@ -47,24 +48,24 @@ use crate::{
     },
 };
 
-/// This much of a body is kept, in bytes.
+/// The maximum number of bytes of a response body that recoup inspects.
 const BODY: usize = 1 << 20;
 
 /// The requests of an `http` or `grpc` stream.
 pub struct HttpStream {
     settings: Http,
     route: Route,
-    /// The host in the requests, with its port if that is part of it; none for a pod's own address.
+    /// The value of the `Host` header, which may include a port. With `None`, the pod's address is used.
     host: Option<String>,
     path: String,
     headers: HeaderMap,
     tls: Option<Arc<ClientConfig>>,
     proxy: Option<Intercept>,
-    /// The body of a gRPC health check, if the requests are that.
+    /// The request body, if the stream sends gRPC health checks.
     health_check: Option<Bytes>,
-    /// A redirect to the same host by HTTPS is no answer.
+    /// Whether a redirect to HTTPS on the same host counts as a failure.
     refuses_upgrade: bool,
-    /// The idle connection of each sender.
+    /// The idle keep-alive connections, keyed by the prober's address. `None` is the local host.
     kept: Mutex<BTreeMap<Option<IpAddr>, AppConnection>>,
 }
 
@@ -74,7 +75,7 @@ pub(super) fn check_local_inputs(settings: &Http) -> Result<(), Failure> {
     settings.tls.iter().filter(|tls| tls.ca.is_some()).try_for_each(|tls| trusted(tls).map(drop))
 }
 
-/// The headers with their secrets, which are marked as sensitive.
+/// Builds the request headers. Values from environment variables are marked as sensitive.
 fn headers(settings: &Http) -> Result<HeaderMap, Failure> {
     let usual = [(USER_AGENT, AGENT), (ACCEPT, "*/*")];
     let mut headers: HeaderMap =
@@ -83,10 +84,13 @@ fn headers(settings: &Http) -> Result<HeaderMap, Failure> {
         let value = match value {
             streams::HeaderValue::Text(text) => HeaderValue::from_str(text).map_err(unfit)?,
             streams::HeaderValue::Secret(Secret { env: variable, prefix }) => {
-                let lacks =
-                    |what| unfit(format!("its header {name} needs the variable {variable}, which {what}"));
+                let lacks = |what| {
+                    unfit(format!(
+                        "the header {name} needs the environment variable {variable}, which {what}"
+                    ))
+                };
                 let secret = env::var(variable).ok().filter(|secret| !secret.trim().is_empty());
-                let secret = secret.ok_or_else(|| lacks("is not set, or empty: export it"))?;
+                let secret = secret.ok_or_else(|| lacks("is not set or is empty: export it"))?;
                 sensitive(&format!("{prefix}{}", secret.trim())).ok_or_else(|| lacks("must be one line"))?
             }
         };
@@ -160,13 +164,14 @@ impl HttpStream {
         Ok(HttpStream { health_check: Some(grpc::request(&settings.name)), ..stream })
     }
 
-    /// The requests to the `url` of these settings. From this machine, they use the proxy that the environment names.
+    /// Creates a stream for `settings.url`. Requests from the local host honour the proxy environment
+    /// variables.
     ///
     /// # Errors
-    /// If the URL, a header or the authorities cannot be used.
+    /// If the URL, a header or the CA certificates are invalid.
     pub fn of_url(settings: &Http, probers: NodeProber) -> Result<HttpStream, Failure> {
         let url = Url::parse(settings.url.as_deref().unwrap_or_default());
-        let url = url.map_err(|error| unfit(format!("this is no URL: {error}")))?;
+        let url = url.map_err(|error| unfit(format!("invalid URL: {error}")))?;
         let name = url.host_str().unwrap_or_default();
         let port = url.port_or_known_default().unwrap_or_default();
         let host = url.port().map_or_else(|| name.to_owned(), |port| format!("{name}:{port}"));
@@ -184,14 +189,16 @@ impl HttpStream {
             .is_some_and(|proxy| !matches!(proxy.uri().scheme_str(), Some("http" | "https")))
         {
             return Err(unfit(
-                "the proxy of the environment must begin with http:// or https://: change it, or set NO_PROXY",
+                "the proxy URL in the environment must start with http:// or https://: change the URL, or \
+                 set NO_PROXY",
             ));
         }
         Ok(stream)
     }
 
-    /// The requests of `--url`. Many applications redirect to a login page, which counts as an answer. But a load
-    /// balancer redirects to HTTPS even while the application is down.
+    /// Creates the stream for `--url`. A redirect counts as a success, because many applications redirect to
+    /// a login page. A redirect to HTTPS does not count, because a load balancer sends it even while the
+    /// application is down.
     pub(crate) fn of_option(url: &str, probers: NodeProber) -> Result<HttpStream, Failure> {
         let expect = Expect { status: Some(Statuses::Any((200..400).collect())), body: None };
         let stream =
@@ -223,7 +230,7 @@ impl HttpStream {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// The request, and the name that the server's certificate must have.
+    /// Builds the request, and returns it with the TLS server name.
     fn request(&self, (address, port): &(String, u16)) -> Result<(Request<Full<Bytes>>, String), Failure> {
         let mut headers = self.headers.clone();
         let own = self.host.clone().unwrap_or_else(|| authority(address, port));
@@ -239,7 +246,7 @@ impl HttpStream {
                 .clone()
                 .unwrap_or_else(|| self.settings.body.clone().unwrap_or_default().into()),
         );
-        let mut request = head.body(body).map_err(|error| unfit(format!("its host or path: {error}")))?;
+        let mut request = head.body(body).map_err(|error| unfit(format!("invalid host or path: {error}")))?;
         *request.headers_mut() = headers;
         let usual = match (self.route.fixed_host(), &self.host) {
             (None, Some(service)) => service,
@@ -249,7 +256,7 @@ impl HttpStream {
         Ok((request, name.clone()))
     }
 
-    /// Reads an answer to its end, and compares it with what is expected.
+    /// Reads the complete response, and compares it with the stream's `expect` settings.
     async fn check(&self, answer: Response<Incoming>) -> Result<(), Failure> {
         let (mut head, mut rest) = answer.into_parts();
         let mut body = Vec::new();
@@ -266,11 +273,12 @@ impl HttpStream {
             && head.status.is_redirection()
             && location.is_some_and(|to| to.scheme() == "https" && is_same(&to))
         {
-            return Err(unfit("it only redirects to HTTPS: give the URL with https://"));
+            return Err(unfit("the server only redirects to HTTPS: use the https:// URL"));
         }
         let status = head.status.as_u16();
         let expect = &self.settings.expect;
-        // A server may repeat a secret, in any encoding.
+        // The server may echo a secret in any encoding, so the body is not quoted if the request contains a
+        // secret.
         let has_secret = self.headers.values().any(HeaderValue::is_sensitive);
         if self.health_check.is_some() && status < 400 {
             return grpc::check(head.headers, &body, !has_secret);
@@ -290,7 +298,7 @@ impl HttpStream {
         }
         match expect.body.as_ref().filter(|wanted| !String::from_utf8_lossy(&body).contains(*wanted)) {
             Some(wanted) => {
-                let message = format!("{status}, but its body lacks {wanted:?}");
+                let message = format!("{status}, but the body does not contain {wanted:?}");
                 Err(Failure { status: Some(status), ..Failure::new(FailureClass::Rejected, message) })
             }
             None => Ok(()),
@@ -308,7 +316,7 @@ impl DeclaredStream for HttpStream {
         let name = |tls| {
             Ok::<_, Failure>((
                 tls,
-                ServerName::try_from(name).map_err(|_| unfit("tls.serverName is no host's name"))?,
+                ServerName::try_from(name).map_err(|_| unfit("tls.serverName is not a valid host name"))?,
             ))
         };
         let tls = self.tls.clone().map(name).transpose()?;
@@ -377,7 +385,7 @@ mod tests {
             (json!({}), None),
             (json!({ "status": [200, 201], "body": "well" }), None),
             (json!({ "status": 200 }), Some("201 Created, which is not in expect.status")),
-            (json!({ "body": "ill" }), Some("201, but its body lacks \"ill\"")),
+            (json!({ "body": "ill" }), Some("201, but the body does not contain \"ill\"")),
         ] {
             let settings = json!({ "url": url, "method": "POST", "body": "d", "headers": { "Host": "shop" }, "expect": expect });
             let answer = stream(settings).attempt(None, ATTEMPT).await;
@@ -388,7 +396,8 @@ mod tests {
     #[tokio::test]
     async fn a_kept_connection_is_used_again_and_a_broken_request_is_not_repeated() {
         for (connection, expected) in [("new", [true, true, true]), ("kept", [true, false, true])] {
-            // It answers the first request of each connection, and closes it at the second.
+            // The server responds to the first request on each connection, and closes the connection at the
+            // second request.
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let url = format!("http://{}", listener.local_addr().unwrap());
             tokio::spawn(async move {

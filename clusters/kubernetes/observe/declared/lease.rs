@@ -23,13 +23,14 @@ pub(super) struct Holder {
 }
 
 impl Holder {
-    /// Fails while nobody holds the Lease: a new controller creates or takes it only after its pod is ready.
+    /// Opens the stream, and fails if the Lease has no holder. A new controller may acquire the Lease only
+    /// after its pod is ready.
     pub async fn open(settings: &Lease, api: &Arc<Api>) -> Result<Holder, Failure> {
         let Namespaced { namespace, name } = &settings.0;
         let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}");
         match read_holder(&api.lb, &path, REQUEST_TIMEOUT).await? {
             (holder, _) if holder.is_empty() => {
-                Err(Failure::new(FailureClass::Unavailable, "nobody holds it"))
+                Err(Failure::new(FailureClass::Unavailable, "the Lease has no holder"))
             }
             _ => Ok(Holder { api: Arc::clone(api), path }),
         }

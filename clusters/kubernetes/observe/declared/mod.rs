@@ -1,4 +1,4 @@
-//! The streams that a suite declares, one file for each kind.
+//! The streams that a suite declares, with one file for each stream type.
 
 mod clean_up;
 mod dns;

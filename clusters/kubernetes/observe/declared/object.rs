@@ -54,15 +54,16 @@ impl Readings {
 
 #[async_trait]
 impl DeclaredStream for Readings {
-    /// An API that does not answer says nothing about the object.
+    /// Checks the condition once. An API error is an observer failure, because it says nothing about the
+    /// object.
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
-        // A server that does not serve the kind yet answers 404 too.
+        // An API server that does not serve the kind yet also returns 404.
         let violation = match self.reader.read(&self.path, attempt.timeout).await {
             Ok(object) => self.settings.violation(&object, self.first.as_ref()),
             Err(failure) if failure.is(FailureCause::NoSuchObject) => {
                 Some("the object does not exist".to_owned())
             }
-            Err(failure) => return Err(observer(format!("the API does not show it: {}", failure.message))),
+            Err(failure) => return Err(observer(format!("could not read the object: {}", failure.message))),
         };
         violation.map_or(Ok(Observed::Answered), |why| Err(Failure::new(FailureClass::Unavailable, why)))
     }

@@ -28,7 +28,7 @@ use crate::{
     },
 };
 
-/// A request to a Service without a route hangs, so each is short.
+/// The timeout is short, because a request to a Service without a route hangs.
 const REQUEST_LIMIT: Duration = Duration::from_millis(300);
 
 /// The annotation with the number of the attempt that has created an object.
@@ -39,12 +39,12 @@ pub(super) struct NewObjects {
     api: Arc<Api>,
     probers: NodeProber,
     nodes: Vec<Node>,
-    /// The manifest, with a name that is replaced.
+    /// The manifest, whose name is replaced in each attempt.
     template: Value,
 }
 
 impl NewObjects {
-    /// `pod` is the manifest of the pods that it creates.
+    /// Opens the stream. `pod` is the manifest of the pods that the stream creates.
     pub fn open(what: OnWorkers, pod: Value, network: Network<'_>) -> NewObjects {
         let template = match what {
             OnWorkers::Service => manifests::service("", Routing::Even).object,
@@ -54,8 +54,8 @@ impl NewObjects {
         NewObjects { what, api: Arc::clone(api), probers: probers.clone(), nodes: nodes.to_vec(), template }
     }
 
-    /// One look at the object, which is created if it does not exist: a restore of etcd may have taken it away, or
-    /// brought that of an earlier attempt back.
+    /// Checks once whether the worker has acted on the object, and creates the object if it does not exist.
+    /// An etcd restore may have removed the object, or brought back the object of an earlier attempt.
     async fn has_acted(
         &self,
         node: &Node,
@@ -80,7 +80,10 @@ impl NewObjects {
         };
         if found["metadata"]["annotations"][ATTEMPT] != mark {
             self.api.lb.delete(&format!("{path}?gracePeriodSeconds=0"), limit).await?;
-            return Err(Failure::new(FailureClass::Unavailable, format!("{name} was not the new one")));
+            return Err(Failure::new(
+                FailureClass::Unavailable,
+                format!("{name} was left over from an earlier attempt"),
+            ));
         }
         match self.what {
             OnWorkers::Service => {
@@ -89,7 +92,7 @@ impl NewObjects {
             }
             OnWorkers::Pod if found["status"]["phase"] == "Running" => Ok(()),
             OnWorkers::Pod => {
-                Err(Failure::new(FailureClass::Unavailable, format!("{name} does not run yet")))
+                Err(Failure::new(FailureClass::Unavailable, format!("{name} is not running yet")))
             }
         }
     }
@@ -97,10 +100,11 @@ impl NewObjects {
 
 #[async_trait]
 impl DeclaredStream for NewObjects {
-    /// Names take turns: a Service with the name of the one before would use its endpoints, without any controller.
+    /// Rotates through several names. A Service with the same name as its predecessor would reuse the old
+    /// endpoints, and work without any controller.
     async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let found = (0..).zip(&self.nodes).find(|(_, node)| Some(node.address) == prober);
-        let (index, node) = found.ok_or_else(|| observer("only workers act on new objects"))?;
+        let (index, node) = found.ok_or_else(|| observer("this stream can only run on a worker node"))?;
         let collection = core(if self.what == OnWorkers::Pod { "pods" } else { "services" });
         let name = format!("new-{index}-{}", attempt.number % 8);
         let wait = Wait::new(&self.api, attempt);

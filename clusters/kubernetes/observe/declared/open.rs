@@ -1,4 +1,5 @@
-//! Checks, opens and tries the declared streams before anything is measured. Each gets only what it needs of the cluster.
+//! Validates, opens and tests the declared streams before measurement starts. Each stream receives only the
+//! clients that it needs.
 
 use std::{sync::Arc, time::Duration};
 
@@ -22,18 +23,20 @@ use crate::{
     kubernetes::{client::failure::unfit, state::KubernetesCluster},
 };
 
-/// For how long a stream may fail before its first answer: routes and DNS follow ready pods within seconds, and a new
-/// controller may wait 15 s for its predecessor's Lease.
+/// How long a stream may fail before its first successful response. Routes and DNS records appear within
+/// seconds after pods are ready, and a new controller may wait 15 s for its predecessor's Lease to expire;
+/// see `LeaseDuration` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
 const FIRST_ANSWER: Duration = Duration::from_secs(20);
-/// The same if it is rejected, which waiting rarely changes.
+/// How long a stream's requests may be rejected before its first success. Waiting rarely fixes a rejection.
 const REJECTED: Duration = Duration::from_secs(5);
 
-/// Finds what a stream names in the cluster.
+/// Creates a stream, and resolves the objects that it refers to.
 async fn open(spec: &StreamSpec, cluster: &KubernetesCluster) -> Result<Arc<dyn DeclaredStream>, Failure> {
     let api = &cluster.api;
     let may_be_missing = spec.fails_at_first;
     let network = Network { api, nodes: &cluster.fingerprint.nodes, probers: &cluster.prober };
-    Ok(match spec.settings().ok_or_else(|| unfit("it has no kind"))? {
+    Ok(match spec.settings().ok_or_else(|| unfit("the stream has no type"))? {
         Settings::Http(settings) => Arc::new(HttpStream::open(settings, may_be_missing, network).await?),
         Settings::Grpc(settings) => Arc::new(HttpStream::of_grpc(settings, may_be_missing, network).await?),
         Settings::Tcp(settings) => {
@@ -49,7 +52,9 @@ async fn open(spec: &StreamSpec, cluster: &KubernetesCluster) -> Result<Arc<dyn 
         Settings::Write(settings) => Arc::new(write::DryRun::open(settings, api).await?),
         Settings::Token(settings) => Arc::new(token::Reviews::open(settings, api).await?),
         Settings::OnWorkers(what) => {
-            cluster.placed().ok_or_else(|| unfit("it needs recoup's workload"))?;
+            cluster
+                .placed()
+                .ok_or_else(|| unfit("the stream needs recoup's canary pods, which are not deployed"))?;
             Arc::new(on_workers::NewObjects::open(*what, cluster.schedule_pod(), network))
         }
         Settings::CleanUp(what) => Arc::new(clean_up::Deletions::open(*what, api)),
@@ -60,10 +65,10 @@ async fn open(spec: &StreamSpec, cluster: &KubernetesCluster) -> Result<Arc<dyn 
     })
 }
 
-/// Checks what streams take from this machine: variables of the environment, and files.
+/// Checks the environment variables and the local files that streams need.
 ///
 /// # Errors
-/// The first stream that lacks something.
+/// For the first stream whose variable or file is missing or invalid.
 pub fn check_local_inputs(declared: &Streams) -> Result<(), ClusterError> {
     declared.iter().try_for_each(|(name, stream)| {
         let checked = stream.request().as_ref().map_or(Ok(()), http::check_local_inputs);
@@ -71,19 +76,20 @@ pub fn check_local_inputs(declared: &Streams) -> Result<(), ClusterError> {
     })
 }
 
-/// Refuses commands that the user has not allowed, for a cluster that recoup did not create.
+/// Rejects `exec` streams that the user has not allowed. Call this for clusters that recoup did not create.
 pub(crate) fn check_consent(declared: &Streams) -> Result<(), ClusterError> {
     declared.iter().try_for_each(|(name, stream)| {
         let Some(exec) = stream.exec.as_ref().filter(|exec| !exec.is_allowed) else { return Ok(()) };
         let why = format!(
-            "recoup did not create this cluster, so it needs --allow-programs or RECOUP_ALLOW_PROGRAMS=1 to {}",
+            "recoup did not create this cluster, so it needs --allow-programs or RECOUP_ALLOW_PROGRAMS=1 \
+             to {}",
             exec.describe()
         );
         Err(ClusterError::Stream { name: name.clone(), why })
     })
 }
 
-/// Repeats a try until it succeeds, or says why the stream of that name does not work.
+/// Retries `once` until it succeeds. After a timeout, the error explains why the stream `name` does not work.
 async fn patiently<T, F: Future<Output = Result<T, Failure>>>(
     name: &str,
     doing: &str,

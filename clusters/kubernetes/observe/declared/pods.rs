@@ -30,17 +30,17 @@ impl Count {
 
 #[async_trait]
 impl DeclaredStream for Count {
-    /// An API that does not answer says nothing about the pods.
+    /// Counts the ready pods once. An API error is an observer failure, because it says nothing about the
+    /// pods.
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let ready = self.pods.ready(attempt.timeout).await;
-        let ready =
-            ready.map_err(|failure| observer(format!("the API does not list the pods: {failure}")))?.len();
+        let ready = ready.map_err(|failure| observer(format!("could not list the pods: {failure}")))?.len();
         if ready >= self.at_least as usize {
             return Ok(Observed::Answered);
         }
         Err(Failure::new(
             FailureClass::Unavailable,
-            format!("{ready} of at least {} pods are ready", self.at_least),
+            format!("{ready} of the required {} pods are ready", self.at_least),
         ))
     }
 }

@@ -1,4 +1,4 @@
-//! Changes a field of an object, and waits until its controller has followed.
+//! Changes a field of an object, and waits until the object's controller has reconciled the change.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -24,7 +24,7 @@ use crate::{
     },
 };
 
-/// For how long the API may be unavailable when the field is restored.
+/// How long recoup retries restoring the field while the API is unavailable.
 const RESTORE_LIMIT: Duration = Duration::from_secs(15);
 
 pub(super) struct RoundTrip {
@@ -35,7 +35,7 @@ pub(super) struct RoundTrip {
     values: Vec<Value>,
 }
 
-/// The two values of a field if the suite names none.
+/// The default for `values`: a boolean and its negation, or an integer and its successor.
 fn usual_values(original: &Value) -> Option<Vec<Value>> {
     let other = original
         .as_bool()
@@ -51,15 +51,15 @@ impl RoundTrip {
         let path = format!("{}/{}", collection.resource_url(), object.name);
         let found: Value = lb.read(&path, REQUEST_TIMEOUT).await?;
         let original = found.pointer(change.pointer()).cloned();
-        let original =
-            original.ok_or_else(|| unfit(format!("it has no field {change}: give that a value first")))?;
+        let original = original
+            .ok_or_else(|| unfit(format!("the object has no field {change}: set the field first")))?;
         let values = values.clone().or_else(|| usual_values(&original)).ok_or_else(|| {
             unfit(format!(
-                "{change} is neither a whole number nor a boolean: name two `values`, as in [a, b]"
+                "{change} is neither an integer nor a boolean: set `values` to two values, for example [a, b]"
             ))
         })?;
         let stream = RoundTrip { api: Arc::clone(api), settings: settings.clone(), path, original, values };
-        // Attempts wait for the API whatever it says, so a refusal must show here.
+        // Attempts retry every API error, so a dry run must reveal a rejected patch here.
         for value in &stream.values {
             let mut call = stream.set(value);
             call.path.push_str("&dryRun=All");
@@ -77,7 +77,8 @@ impl RoundTrip {
         )
     }
 
-    /// The value to set. The status must not have it yet, or an attempt would succeed without the controller.
+    /// Selects the next value. The status must not show this value yet, or the attempt would succeed without
+    /// the controller.
     fn next_value(&self, object: &Value) -> Option<&Value> {
         let [spec, status] =
             [&self.settings.change, &self.settings.until].map(|field| text(object.pointer(field.pointer())));
@@ -89,7 +90,8 @@ impl RoundTrip {
         self.settings.until.pointer().ends_with("/observedGeneration")
     }
 
-    /// Whether the controller has seen the change to `value`, which made this generation; otherwise what it shows.
+    /// Checks whether the controller has reconciled the change to `value`, which produced `generation`. The
+    /// error contains the current status.
     fn has_followed(&self, object: &Value, value: &Value, generation: Option<i64>) -> Result<(), String> {
         let until = &self.settings.until;
         let status = object.pointer(until.pointer());

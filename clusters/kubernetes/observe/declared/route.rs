@@ -1,4 +1,4 @@
-//! The way of a stream's connections: to which address, and through which prober.
+//! Selects the address that a stream connects to, and tunnels the connection through a prober if necessary.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -25,7 +25,7 @@ use crate::kubernetes::{
     },
 };
 
-/// What a route needs of a cluster.
+/// The clients and the nodes that a route needs.
 #[derive(Clone, Copy)]
 pub(super) struct Network<'a> {
     pub api: &'a Arc<Api>,
@@ -47,7 +47,7 @@ pub(super) struct Route {
 }
 
 impl Route {
-    /// With `may_be_missing`, a Service need not exist yet.
+    /// Resolves the destination `to`. With `may_be_missing`, a Service need not exist yet.
     pub async fn open(
         to: &Destination,
         may_be_missing: bool,
@@ -63,7 +63,8 @@ impl Route {
             }
             (_, Some(pods)) => Addresses::of_pods(pods, port, api).await?,
             _ => {
-                let (host, port) = to.host_and_port().ok_or_else(|| unfit("its address is not HOST:PORT"))?;
+                let (host, port) =
+                    to.host_and_port().ok_or_else(|| unfit("the address must have the form HOST:PORT"))?;
                 return Route::fixed(host, port, probers).with_name_server(to, api).await;
             }
         };
@@ -82,7 +83,7 @@ impl Route {
         Ok(self)
     }
 
-    /// None for a Service or pods.
+    /// The configured host, or `None` if the destination is a Service or pods.
     pub fn fixed_host(&self) -> Option<&str> {
         match &self.target {
             Target::Fixed(host, _) => Some(host),
@@ -90,7 +91,7 @@ impl Route {
         }
     }
 
-    /// The host and port for the attempt of that number.
+    /// Selects the host and port for attempt `number`.
     pub fn pick(&self, number: u64) -> Result<(String, u16), Failure> {
         match &self.target {
             Target::Fixed(host, port) => Ok((host.clone(), *port)),
@@ -98,7 +99,7 @@ impl Route {
         }
     }
 
-    /// A TCP connection from a node. The prober itself reports one that hangs.
+    /// Opens a TCP connection from a node. The prober itself reports a connection timeout.
     pub async fn tunnel(
         &self,
         prober: IpAddr,
@@ -113,7 +114,8 @@ impl Route {
         self.probers.tunnel(prober, SocketAddr::new(ip, *port), left()).await
     }
 
-    /// The outcome of an exchange. A tunnel also breaks or hangs if its prober does, which is the observer's failure.
+    /// Converts the result of an exchange into a sample. After a reset or a timeout, checks the prober,
+    /// because a broken prober is an observer failure and not an outage.
     pub async fn conclude(
         &self,
         prober: Option<IpAddr>,

@@ -1,4 +1,4 @@
-//! What all declared streams share.
+//! The trait that all declared streams implement, and the registry of open streams.
 
 use std::{
     collections::BTreeMap,
@@ -11,19 +11,20 @@ use recoup_model::cluster::observation::{Failure, Observed};
 
 use crate::{Attempt, kubernetes::client::failure::observer};
 
-/// A declared stream that knows what it needs from the API, so that it also works while the API is down.
+/// An open stream. It has already read what it needs from the API, so it also works while the API is down.
 #[async_trait]
 pub trait DeclaredStream: Send + Sync {
-    /// One attempt, sent by the prober at that address, or from this machine.
+    /// Makes one attempt through the prober at the address `prober`, or from the local host if `prober` is
+    /// `None`.
     ///
     /// # Errors
-    /// As [`crate::Observer::observe`].
+    /// See [`crate::Observer::observe`].
     async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure>;
 
-    /// Undoes what its attempts have changed.
+    /// Reverts the changes that the stream's attempts made.
     ///
     /// # Errors
-    /// What is left, in a sentence.
+    /// If a change could not be reverted.
     async fn restore(&self) -> Result<(), String> {
         Ok(())
     }
@@ -34,7 +35,7 @@ pub trait DeclaredStream: Send + Sync {
 pub(crate) struct DeclaredStreams(RwLock<BTreeMap<String, Arc<dyn DeclaredStream>>>);
 
 impl DeclaredStreams {
-    /// Adds a stream, or replaces the one of that name.
+    /// Adds a stream, and replaces any stream with the same name.
     pub fn insert(&self, name: &str, stream: Arc<dyn DeclaredStream>) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).insert(name.to_owned(), stream);
     }
@@ -44,7 +45,7 @@ impl DeclaredStreams {
         found.ok_or_else(|| observer(format!("there is no stream {name}")))
     }
 
-    /// Undoes what the streams have changed. Returns a message for each thing that is left.
+    /// Reverts the changes of all streams. Returns a message for each change that could not be reverted.
     pub async fn restore(&self) -> Vec<String> {
         let all: Vec<_> = self.0.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect();
         let mut left = Vec::new();

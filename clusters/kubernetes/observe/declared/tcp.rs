@@ -1,4 +1,4 @@
-//! TCP connections, and an exchange of bytes on them.
+//! The `tcp` stream, which connects, optionally sends bytes, and checks the response.
 
 use std::{
     collections::BTreeMap,
@@ -23,7 +23,7 @@ use crate::{
     kubernetes::client::failure::{from_transport, timed_out},
 };
 
-/// This much of an answer is searched, in bytes.
+/// The maximum number of response bytes that are searched for `expect`.
 const ANSWER: usize = 64 * 1024;
 
 pub(super) struct Exchanges {
@@ -32,7 +32,7 @@ pub(super) struct Exchanges {
     hello: Vec<u8>,
     send: Vec<u8>,
     expect: Vec<u8>,
-    /// The idle connection of each sender.
+    /// The idle keep-alive connections, keyed by the prober's address. `None` is the local host.
     kept: Mutex<BTreeMap<Option<IpAddr>, TcpStream>>,
 }
 
@@ -47,14 +47,14 @@ impl Exchanges {
         self.kept.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Sends, and reads into `answer` until that has what is expected.
+    /// Sends the request, and reads the response until it contains the expected bytes.
     async fn exchange(
         &self,
         stream: &mut TcpStream,
         is_new: bool,
         answer: &mut Vec<u8>,
     ) -> Result<(), Failure> {
-        // The rest of the last answer is not part of this one.
+        // Discard the rest of the previous response.
         while !is_new && stream.try_read(&mut [0; 4096]).is_ok_and(|count| count > 0) {
             tokio::task::yield_now().await;
         }
@@ -62,7 +62,7 @@ impl Exchanges {
         stream.write_all(&[hello, &self.send].concat()).await.map_err(from_transport)?;
         while !self.expect.is_empty() && !answer.windows(self.expect.len()).any(|part| part == self.expect) {
             if answer.len() >= ANSWER {
-                return Err(Failure::new(FailureClass::Rejected, "the answer is too long"));
+                return Err(Failure::new(FailureClass::Rejected, "the response is too long"));
             }
             if stream.read_buf(answer).await.map_err(from_transport)? == 0 {
                 return Err(Failure::new(FailureClass::Reset, "the server closed the connection"));
@@ -72,7 +72,8 @@ impl Exchanges {
     }
 }
 
-/// The failure with the end of what the server has said instead, as far as that is text.
+/// Replaces the message of `failure` with the last bytes that the server sent, if any. Unprintable bytes
+/// become dots.
 fn quoting(failure: Failure, answer: &[u8]) -> Failure {
     if answer.is_empty() {
         return failure;
@@ -80,7 +81,7 @@ fn quoting(failure: Failure, answer: &[u8]) -> Failure {
     let end = answer[answer.len().saturating_sub(160)..].trim_ascii().iter();
     let text: String =
         end.map(|byte| if (b' '..=b'~').contains(byte) { char::from(*byte) } else { '.' }).collect();
-    Failure::new(failure.class, format!("unexpected answer: {text}"))
+    Failure::new(failure.class, format!("unexpected response: {text}"))
 }
 
 #[async_trait]
@@ -124,7 +125,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_kept_connection_says_hello_once_and_fails_once_when_it_ends() {
-        let ended = Some("unexpected answer: -BYE");
+        let ended = Some("unexpected response: -BYE");
         for (connection, expected) in [("new", [None; 4]), ("kept", [None, None, ended, None])] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let route =

@@ -1,4 +1,4 @@
-//! Has API servers review a token of a service account. The token is never recorded.
+//! Checks with a TokenReview that the API servers accept a ServiceAccount token. The token is never recorded.
 
 use std::{net::IpAddr, sync::Arc, time::Duration};
 
@@ -22,17 +22,19 @@ use crate::{
 
 /// The lifetime of the token that all attempts use, in seconds: longer than any experiment is likely to be.
 const DAY: u32 = 86_400;
-/// The shortest lifetime that Kubernetes allows.
+/// The shortest token lifetime that Kubernetes allows; see `ValidateTokenRequest` in
+/// <https://github.com/kubernetes/kubernetes/blob/master/pkg/apis/authentication/validation/validation.go>.
 const TEN_MINUTES: u32 = 600;
 
-/// The time of one attempt. Signing is slow on a busy server, and one that hangs must leave time to ask another.
+/// The time budget of one attempt. Signing is slow on a busy API server, but a hanging server must leave time
+/// for a request to another server.
 struct Limit {
     each: Duration,
     end: Instant,
 }
 
 impl Limit {
-    /// It ends a little before the timeout, which would count as a refused token.
+    /// The budget expires shortly before `timeout`, because a timeout would count as a rejected token.
     fn of(timeout: Duration) -> Limit {
         Limit { each: timeout / 2, end: Instant::now() + timeout * 9 / 10 }
     }
@@ -46,7 +48,7 @@ impl Limit {
 pub(super) struct Reviews {
     api: Arc<Api>,
     account: Namespaced,
-    /// The token of all attempts, unless each gets a new one.
+    /// The token that all attempts use, or `None` if each attempt requests a new token.
     kept: Option<String>,
 }
 
@@ -61,19 +63,21 @@ impl Reviews {
         Ok(Reviews { kept, ..stream })
     }
 
-    /// The status in the answer of the first API server that gives one, from the one with that number on.
+    /// Posts `body` to the API servers in turn, starting with server number `first`. Returns the `status`
+    /// field of the first successful response.
     async fn post(&self, first: u64, path: &str, body: &Value, limit: &Limit) -> Result<Value, Failure> {
         let mut last = observer("there is no API server");
         let mut all_refuse = true;
         for turn in (first..).take(self.api.servers.len().max(1)) {
             match self.api.in_turn(turn).call(Conn::Reused, Call::post(path, body), limit.next()).await {
                 Ok(answer) => return Ok(parse::<Value>(&answer)?["status"].take()),
-                // A server that has just started refuses recoup itself, until it has read the roles.
+                // An API server that has just started denies recoup's own requests until it has loaded the
+                // RBAC roles.
                 Err(failure) => (all_refuse, last) = (all_refuse && is_final(&failure), failure),
             }
         }
-        // Silence says nothing about the token.
-        Err(if all_refuse { last } else { observer(format!("no API server answers: {last}")) })
+        // A missing response says nothing about the token.
+        Err(if all_refuse { last } else { observer(format!("no API server responded: {last}")) })
     }
 
     async fn issue(&self, turn: u64, seconds: u32, limit: &Limit) -> Result<String, Failure> {
@@ -81,7 +85,10 @@ impl Reviews {
         let path = format!("/api/v1/namespaces/{namespace}/serviceaccounts/{name}/token");
         let status =
             self.post(turn, &path, &json!({ "spec": { "expirationSeconds": seconds } }), limit).await?;
-        status["token"].as_str().map(str::to_owned).ok_or_else(|| observer("the answer has no token"))
+        status["token"]
+            .as_str()
+            .map(str::to_owned)
+            .ok_or_else(|| observer("the TokenRequest response contains no token"))
     }
 }
 
