@@ -40,15 +40,30 @@ impl Collection {
     }
 }
 
-impl TryFrom<String> for Collection {
-    type Error = String;
+/// Why a string is not a valid [`Collection`]. Each variant holds the entire string.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ParseCollectionError {
+    /// The namespace is empty or contains an invalid character.
+    #[error("{0:?} has an invalid namespace: {hint}", hint = COLLECTION_HINT)]
+    InvalidNamespace(String),
+    /// The kind is empty or contains an invalid character.
+    #[error("{0:?} has an invalid kind: {hint}", hint = COLLECTION_HINT)]
+    InvalidKind(String),
+}
 
-    fn try_from(text: String) -> Result<Collection, String> {
+const COLLECTION_HINT: &str =
+    "write NAMESPACE/KIND, for example shop/configmaps, or only KIND for a cluster-scoped kind";
+
+impl TryFrom<String> for Collection {
+    type Error = ParseCollectionError;
+
+    fn try_from(text: String) -> Result<Collection, ParseCollectionError> {
         let (namespace, kind) = text.split_once('/').map_or((None, &*text), |(one, kind)| (Some(one), kind));
-        if !is_name(kind) || !namespace.is_none_or(is_name) {
-            return Err(format!(
-                "{text:?}: write NAMESPACE/KIND, for example shop/configmaps, or KIND alone"
-            ));
+        if !namespace.is_none_or(is_name) {
+            return Err(ParseCollectionError::InvalidNamespace(text));
+        }
+        if !is_name(kind) {
+            return Err(ParseCollectionError::InvalidKind(text));
         }
         Ok(Collection { namespace: namespace.map(str::to_owned), kind: kind.to_owned() })
     }

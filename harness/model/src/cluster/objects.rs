@@ -51,28 +51,40 @@ impl ObjectRef {
     }
 }
 
-impl FromStr for ObjectRef {
-    type Err = String;
+/// Why a string is not a valid [`ObjectRef`]. Each variant holds the entire string.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ParseObjectRefError {
+    /// The string does not have two or three segments.
+    #[error("{0:?} is not an object reference: {hint}", hint = OBJECT_REF_HINT)]
+    SegmentCount(String),
+    /// A segment is empty, or cannot be used in a URL path.
+    #[error("{0:?} contains an empty or invalid name: {hint}", hint = OBJECT_REF_HINT)]
+    InvalidName(String),
+}
 
-    fn from_str(text: &str) -> Result<ObjectRef, String> {
+const OBJECT_REF_HINT: &str =
+    "write NAMESPACE/KIND/NAME, for example shop/deployment/web, or KIND/NAME for a cluster-scoped object";
+
+impl FromStr for ObjectRef {
+    type Err = ParseObjectRefError;
+
+    fn from_str(text: &str) -> Result<ObjectRef, ParseObjectRefError> {
         let parts: Vec<&str> = text.split('/').collect();
         match parts[..] {
             [namespace, kind, name] if parts.iter().all(|part| is_name(part)) => {
                 Ok(ObjectRef::namespaced(namespace, kind, name))
             }
             [kind, name] if is_name(kind) && is_name(name) => Ok(ObjectRef::global(kind, name)),
-            _ => Err(format!(
-                "{text:?} names no object: write NAMESPACE/KIND/NAME, for example shop/deployment/web, or KIND/NAME for a \
-                 kind without namespaces"
-            )),
+            [_, _] | [_, _, _] => Err(ParseObjectRefError::InvalidName(text.to_owned())),
+            _ => Err(ParseObjectRefError::SegmentCount(text.to_owned())),
         }
     }
 }
 
 impl TryFrom<String> for ObjectRef {
-    type Error = String;
+    type Error = ParseObjectRefError;
 
-    fn try_from(text: String) -> Result<ObjectRef, String> {
+    fn try_from(text: String) -> Result<ObjectRef, ParseObjectRefError> {
         text.parse()
     }
 }
@@ -191,7 +203,10 @@ mod tests {
     #[test]
     fn a_name_cannot_change_the_url_of_its_request() {
         for text in ["web", "a/b/c/d", "shop/pod/", "shop/pod/..", "shop/pod/a?b", "shop/pod/a%2Fb"] {
-            assert!(text.parse::<ObjectRef>().unwrap_err().contains("NAMESPACE/KIND/NAME"), "{text}");
+            assert!(
+                text.parse::<ObjectRef>().unwrap_err().to_string().contains("NAMESPACE/KIND/NAME"),
+                "{text}"
+            );
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Splits the selected experiments into shards that run on separate hosts.
 
-use std::{cmp::Reverse, fmt, str::FromStr, time::Duration};
+use std::{cmp::Reverse, fmt, num::ParseIntError, str::FromStr, time::Duration};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -18,15 +18,30 @@ pub struct Shard {
     pub of: u32,
 }
 
-impl FromStr for Shard {
-    type Err = String;
+/// Why a string is not a valid [`Shard`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ParseShardError {
+    /// The string has no `/`.
+    #[error("expected K/N to run shard K of N, for example 2/6")]
+    MissingSlash,
+    /// One side of the `/` is not a number.
+    #[error("expected K/N with two positive integers, for example 2/6")]
+    InvalidNumber(#[from] ParseIntError),
+    /// The shard does not exist, or there are too many shards.
+    #[error("expected K/N with K from 1 to N and N up to {max}, for example 2/6", max = MOST)]
+    OutOfRange,
+}
 
-    fn from_str(text: &str) -> Result<Shard, String> {
-        let shard = text
-            .split_once('/')
-            .and_then(|(number, of)| Some(Shard { number: number.parse().ok()?, of: of.parse().ok()? }));
-        let shard = shard.filter(|shard| (1..=shard.of).contains(&shard.number) && shard.of <= MOST);
-        shard.ok_or_else(|| format!("expected K/N with K from 1 to N and N up to {MOST}, for example 2/6"))
+impl FromStr for Shard {
+    type Err = ParseShardError;
+
+    fn from_str(text: &str) -> Result<Shard, ParseShardError> {
+        let (number, of) = text.split_once('/').ok_or(ParseShardError::MissingSlash)?;
+        let shard = Shard { number: number.parse()?, of: of.parse()? };
+        if !(1..=shard.of).contains(&shard.number) || shard.of > MOST {
+            return Err(ParseShardError::OutOfRange);
+        }
+        Ok(shard)
     }
 }
 
