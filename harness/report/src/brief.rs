@@ -1,4 +1,4 @@
-//! The short text at the end of a run: what happened, and the cause of whatever did not pass.
+//! The short summary at the end of a run: what happened, and why experiments did not pass.
 
 use std::collections::BTreeSet;
 
@@ -18,15 +18,17 @@ use crate::{
 
 /// Maximum length of a line.
 const WIDTH: usize = 120;
-/// The lines below the name of an experiment that is inconclusive or skipped. With its progress, it takes six.
+/// The maximum number of detail lines for an inconclusive or skipped experiment.
 const OPEN_LINES: usize = 3;
-/// The lines below the name of an experiment that failed.
+/// The maximum number of detail lines for a failed experiment.
 const FAILED_LINES: usize = 12;
-/// Shorter texts are alike by chance.
+/// The minimum length of a shared cause. Shorter texts may match by chance.
 const SHORTEST_CAUSE: usize = 20;
 
-/// A summary for stdout in which a passed experiment takes two lines and an inconclusive one four, and in which a cause
-/// that many have in common stands once. Warnings are never left out. [`terminal`](crate::terminal()) has all details.
+/// Returns the short summary for stdout. [`terminal`](crate::terminal()) returns all details.
+///
+/// A passed experiment takes two lines and an inconclusive one at most four. A cause that several experiments
+/// share is printed once. Warnings are never omitted.
 pub fn brief(run: &RunResult) -> String {
     if let Some(search) = &run.exploration {
         return crate::exploration::terminal(run, search);
@@ -36,7 +38,7 @@ pub fn brief(run: &RunResult) -> String {
     }
     let mut blocks = Blocks { run, causes: Vec::new(), issues: BTreeSet::new(), out: String::new() };
     let groups = Group::all(run);
-    // Experiments that never began for the same reasons are one entry, in the place of the first.
+    // Experiments that did not start for the same reasons share one entry, at the position of the first.
     let entries = groups.iter().map(|one| {
         let worst = one.worst;
         let alike = |(_, trial): &(usize, &ExperimentResult)| trial.never_began();
@@ -87,21 +89,21 @@ struct Blocks<'a> {
 
 impl<'a> Blocks<'a> {
     fn heading(&mut self, experiment: &ExperimentResult, name: &str) {
-        // The last line marks a run that is simulated as a whole.
+        // If all clusters are simulated, the last line says so instead.
         let mixed = self.run.clusters.iter().any(|cluster| !cluster.provider.simulated());
         let mark = figures::mark(experiment.simulated && mixed);
         self.out += &format!("{:<12}  {}{mark}\n", experiment.verdict.to_string(), clean(name));
     }
 
-    /// Adds texts below a heading, as far as they fit into a number of lines.
+    /// Adds `texts` below a heading, truncated to `most` lines.
     fn body(&mut self, texts: impl IntoIterator<Item = String>, most: usize) {
         let wrapped: String = texts.into_iter().map(|text| wrap_at(&text, INDENT, WIDTH)).collect();
         let lines: Vec<&str> = wrapped.lines().collect();
         self.out += &lines[..most.min(lines.len())].join("\n");
-        self.out += if lines.len() > most { " … (--verbose has the rest)\n" } else { "\n" };
+        self.out += if lines.len() > most { " … (more with --verbose)\n" } else { "\n" };
     }
 
-    /// One entry for all that never began for the reasons of `first`.
+    /// Adds one entry for all experiments that did not start for the same reasons as `first`.
     fn never_began(&mut self, first: &'a ExperimentResult, names: &str) {
         self.heading(first, names);
         let reason = first.reasons.first().map_or("", String::as_str);
@@ -152,7 +154,7 @@ impl<'a> Blocks<'a> {
             let reasons = figures::further_reasons(experiment).into_iter();
             let reasons = reasons.filter(|reason| !figures::is_summarized_milestone(experiment, reason));
             let reasons = reasons.map(|reason| format!("- {}", reason.text));
-            // The reason of a regression has the times of its tries.
+            // The reason for a regression already includes the times of all attempts.
             let confirming = !figures::regressions(experiment).is_empty();
             let texts = std::iter::once(summary).chain(reasons).chain(earlier.filter(|_| !confirming));
             self.body(texts, if failed { FAILED_LINES } else { OPEN_LINES });
@@ -166,7 +168,7 @@ impl<'a> Blocks<'a> {
     }
 }
 
-/// The first names of some experiments, after their number if there are several.
+/// Lists the first three experiment ids, preceded by the total if there are several.
 fn names(alike: &[&Group]) -> String {
     let names: Vec<&str> = alike.iter().take(3).map(|one| one.worst.id.as_str()).collect();
     let all = if alike.len() > 1 { format!("{}: ", count(alike.len(), "experiment")) } else { String::new() };
@@ -177,14 +179,14 @@ fn and_more(number: usize) -> String {
     if number > 0 { format!(" and {number} more") } else { String::new() }
 }
 
-/// The beginning of a reason whose other clauses are the end of an earlier one.
+/// If `reason` has the same trailing cause as `earlier`, returns the text before that cause.
 fn before_cause<'a>(reason: &'a str, earlier: &str) -> Option<&'a str> {
     let mut starts = std::iter::once(0).chain(reason.match_indices(": ").map(|(at, _)| at + 2));
     let is_known = |at: &usize| reason.len() - at >= SHORTEST_CAUSE && earlier.ends_with(&reason[*at..]);
     starts.find(is_known).map(|at| &reason[..at])
 }
 
-/// The clauses of a summary that fit into a line, and at least the first.
+/// Returns as many clauses of `summary` as fit on one line, but at least one.
 fn first_clauses(summary: &str) -> String {
     let fits = |text: &str| INDENT.len() + text.chars().count() < WIDTH;
     if fits(summary) {

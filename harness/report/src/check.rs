@@ -14,23 +14,24 @@ use crate::{
 
 const WIDTH: usize = 120;
 const INDENT: &str = "          ";
-/// So many trials without a result, and so many similar faults, are named.
+/// The maximum number of similar faults, or of inconclusive trials per outcome, that are listed individually.
 const NAMED: usize = 2;
 pub(crate) const WITHOUT_FAULT: &str = "without the fault";
 pub(crate) const WITH_FAULT: &str = "with the fault";
 
-/// As in `shop has 2 findings, after 14 of 20 required trials in 9 min; 6 not tried`.
+/// Summarizes the check, for example `shop has 2 findings, after 14 of 20 required trials in 9 min; 6 not
+/// run`.
 pub(crate) fn counts(check: &CheckResult) -> String {
     let accepted = check.findings.iter().filter(|finding| finding.accepted).count();
     let findings = match check.findings.len() - accepted {
-        0 => "no finding".to_owned(),
+        0 => "no findings".to_owned(),
         number => count(number, "finding"),
     };
     let accepted = if accepted > 0 { format!(" and {accepted} accepted") } else { String::new() };
     let minutes = check.took.0.as_secs().div_ceil(60);
     if check.trials.is_empty() && check.findings.is_empty() {
         return format!(
-            "the check of {} has ended before its first trial, after {minutes} min",
+            "the check of {} stopped before its first trial, after {minutes} min",
             check.application
         );
     }
@@ -46,7 +47,7 @@ pub(crate) fn counts(check: &CheckResult) -> String {
     );
     let untried = check.missing().count();
     let flaky = check.with(TrialOutcome::NotRepeated).count();
-    for (number, words) in [(flaky, "flaky"), (check.open(), "without a result"), (untried, "not tried")] {
+    for (number, words) in [(flaky, "flaky"), (check.open(), "without a result"), (untried, "not run")] {
         if number > 0 {
             text += &format!("; {number} {words}");
         }
@@ -73,7 +74,8 @@ pub(crate) fn verdict_word(run: &RunResult) -> String {
 pub(crate) fn also(finding: &Finding) -> Option<String> {
     let mut named: Vec<String> = finding.also.iter().take(NAMED).cloned().collect();
     named.extend((finding.also.len() > NAMED).then(|| count(finding.also.len() - NAMED, "more fault")));
-    (!named.is_empty()).then(|| format!("The same was seen once after {}.", named.join(", and after ")))
+    (!named.is_empty())
+        .then(|| format!("The same symptom was seen once after {}.", named.join(", and after ")))
 }
 
 /// The other names of a finding, as a sentence.
@@ -101,24 +103,24 @@ pub(crate) fn heading(finding: &Finding) -> String {
     format!("{}{severity}", finding.name)
 }
 
-/// The usual fix, as a sentence.
+/// The suggested fix, as a sentence.
 pub(crate) fn fix(finding: &Finding) -> Option<String> {
-    (!finding.fix.is_empty()).then(|| format!("Usual fix: {}", finding.fix))
+    (!finding.fix.is_empty()).then(|| format!("Suggested fix: {}", finding.fix))
 }
 
-/// The writes of a finding in two columns, and its log, for a font with a fixed width.
+/// Formats the writes of a finding in two columns, followed by its log lines, for a monospace font.
 fn details(finding: &Finding) -> Vec<String> {
     let lengths = finding.writes.iter().map(|pair| pair.without_fault.chars().count());
     let width = lengths.fold(WITHOUT_FAULT.len(), usize::max).min(WIDTH);
     let row = |left: &str, right: &str| format!("  {left:<width$} | {right}").trim_end().to_owned();
     let mut lines = Vec::new();
     for of_action in finding.writes.chunk_by(|pair, next| pair.action == next.action) {
-        lines.push(format!("Its writes after {}:", of_action[0].action));
+        lines.push(format!("API writes after {}:", of_action[0].action));
         lines.push(row(WITHOUT_FAULT, WITH_FAULT));
         lines.extend(of_action.iter().map(|pair| row(&pair.without_fault, &pair.with_fault)));
     }
     if !finding.log.is_empty() {
-        lines.push("Its log:".to_owned());
+        lines.push("Application log:".to_owned());
         lines.extend(finding.log.iter().map(|line| format!("  {line}")));
     }
     lines.iter().map(|line| clean(line).replace('\n', " ")).collect()
@@ -231,7 +233,7 @@ pub(crate) fn markdown(run: &RunResult, check: &CheckResult) -> String {
             out += &format!("{details}\n");
         }
         out.extend(finding.steps.iter().map(|step| format!("1. {}\n", escape(step))));
-        let replay = (!finding.replay.is_empty()).then(|| format!("Replay: {}", finding.replay));
+        let replay = (!finding.replay.is_empty()).then(|| format!("To reproduce: {}", finding.replay));
         let lines = [format!("Evidence: {}.", finding.evidence)]
             .into_iter()
             .chain(also(finding))
@@ -251,7 +253,8 @@ pub(crate) fn markdown(run: &RunResult, check: &CheckResult) -> String {
     out
 }
 
-/// A case for each finding and for each other trial. Only what decides the verdict is a failure or an error.
+/// Returns a test case for each finding and each other trial. Only cases that affect the verdict are failures
+/// or errors.
 pub(crate) fn junit(run: &RunResult, check: &CheckResult) -> TestSuite {
     let mut suite = TestSuite::new(format!("check {}", check.application));
     let mut add = |name: &str, mut status: TestCaseStatus, message: &str| {
@@ -284,7 +287,7 @@ pub(crate) fn junit(run: &RunResult, check: &CheckResult) -> TestSuite {
                 add(
                     &trial.id,
                     TestCaseStatus::skipped(),
-                    if trial.detail.is_empty() { "no time" } else { &trial.detail },
+                    if trial.detail.is_empty() { "the time limit was reached" } else { &trial.detail },
                 );
             }
         }
@@ -297,7 +300,7 @@ pub(crate) fn junit(run: &RunResult, check: &CheckResult) -> TestSuite {
                 .problem
                 .as_ref()
                 .or(check.doubts.first())
-                .map_or("not everything was measured", String::as_str),
+                .map_or("some trials were flaky or had no result", String::as_str),
         );
     }
     suite.set_time(check.took.0);

@@ -29,7 +29,8 @@ pub fn comparison_markdown(comparison: &Comparison) -> String {
     let warnings = comparison.warnings.iter().map(|warning| format!("- **Warning:** {}\n", escape(warning)));
     out += &section("", warnings, "\n");
     if !comparison.experiments.is_empty() {
-        out += "| experiment | milestone | p50 before | p50 after | difference |\n| --- | --- | --- | --- | --- |\n";
+        out += "| experiment | milestone | p50 before | p50 after | difference |\n| --- | --- | --- | --- \
+            | --- |\n";
     }
     let emphasise = |text: &str, finding: Finding| match finding {
         Finding::Slower | Finding::Quicker => format!("**{}**", escape(text)),
@@ -74,7 +75,7 @@ pub fn comparison_terminal(comparison: &Comparison) -> String {
     out
 }
 
-/// The median of a milestone in one run: `1.40 s (1.31 s to 1.52 s), trials: 20`.
+/// The median of a milestone in one run, for example `1.40 s (1.31 s to 1.52 s), repetitions: 20`.
 fn median(found: &Distribution) -> String {
     format!("{}, repetitions: {}", percentile(found, 50), counted(found))
 }
@@ -93,11 +94,12 @@ fn describe_change(change: &Change) -> String {
             )
         }
         Finding::NotShown => {
-            let hidden = "repetitions that did not reach the milestone hide how large a difference may be";
+            let hidden = "the size of a possible difference is unknown, because some repetitions did not \
+                reach the milestone";
             let shown = change.would_have_shown.map(|seconds| {
                 format!("a difference of more than {} would have been significant", size(seconds))
             });
-            format!("no difference shown, {test}; {}", shown.as_deref().unwrap_or(hidden))
+            format!("no significant difference, {test}; {}", shown.as_deref().unwrap_or(hidden))
         }
     }
 }
@@ -137,7 +139,7 @@ fn describe_verdicts(pair: &Pair) -> String {
     match pair.verdicts.finding {
         Finding::Slower => format!("fails more often; significant, {test}"),
         Finding::Quicker => format!("fails less often; significant, {test}"),
-        Finding::NotShown | Finding::TooFew => format!("no difference shown, {test}"),
+        Finding::NotShown | Finding::TooFew => format!("no significant difference, {test}"),
     }
 }
 
@@ -157,7 +159,7 @@ fn summarize(comparison: &Comparison) -> String {
     let few = count(Finding::TooFew, true) + count(Finding::TooFew, false);
     let all: usize = pairs.iter().map(|pair| pair.milestones.len()).sum();
     let mut out = format!("Milestones: {slower} of {all} slower, {faster} faster");
-    for (number, what) in [(onset, "with failures at another time"), (few, "with too few repetitions")] {
+    for (number, what) in [(onset, "with earlier or later failures"), (few, "with too few repetitions")] {
         if number > 0 {
             out += &format!(", {number} {what}");
         }

@@ -36,7 +36,8 @@ fn change(stream: &StreamResult) -> Option<(f64, f64)> {
     Some((exact(Window::Before)?.max(1e-6), exact(Window::During)?))
 }
 
-/// The streams on which the verdict depends, if they have figures to compare. The ones that slowed down most come first.
+/// The streams that the verdict depends on and that have response times to compare, sorted by largest
+/// slowdown.
 pub(crate) fn decisive(experiment: &ExperimentResult) -> Vec<&StreamResult> {
     let streams = experiment.decisive.iter();
     let streams = streams.filter_map(|name| experiment.streams.iter().find(|stream| stream.name == *name));

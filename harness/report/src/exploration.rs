@@ -71,11 +71,11 @@ fn notes(run: &RunResult, search: &ExplorationResult) -> Vec<String> {
         }
     }
     notes.extend(
-        (omitted > 0).then(|| format!("results.json has {}.", count(omitted, "more inconclusive run"))),
+        (omitted > 0).then(|| format!("See results.json for {}.", count(omitted, "more inconclusive run"))),
     );
     notes.extend(search.error.iter().map(|error| format!("The search is incomplete: {error}")));
     if search.scenarios == 0 && search.error.is_none() && !run.incomplete {
-        notes.push("The time was over before the first scenario. Use a longer --for.".to_owned());
+        notes.push("The time limit was reached before the first scenario. Use a longer --for.".to_owned());
     }
     notes.extend(run.incomplete.then(|| INCOMPLETE.to_owned()));
     notes

@@ -18,7 +18,7 @@ use recoup_model::{
 pub(crate) const SIMULATED: &str = "SIMULATED: these results prove nothing about a real cluster.";
 
 pub(crate) const INCOMPLETE: &str =
-    "The run was interrupted, its record is cut or a shard is missing, so experiments may be missing.";
+    "Results may be incomplete: the run was interrupted, its record is truncated, or a shard is missing.";
 
 /// The mark after the name of a simulated experiment.
 pub(crate) fn mark(simulated: bool) -> &'static str {
@@ -71,7 +71,7 @@ pub(crate) fn budget(milestone: &MilestoneResult) -> Option<String> {
     }
 }
 
-/// The used part of a milestone's budget; more than 1 if it was exceeded.
+/// The fraction of a milestone's budget that was used. It is above 1 if the budget was exceeded.
 fn used_budget(milestone: &MilestoneResult) -> Option<f64> {
     let within = milestone.budget()?.0.as_secs_f64();
     let (Measure::Measured { value: time, .. } | Measure::Censored { more_than: time }) = milestone.measure
@@ -81,7 +81,7 @@ fn used_budget(milestone: &MilestoneResult) -> Option<f64> {
     (within > 0.0).then(|| time.0.as_secs_f64() / within)
 }
 
-/// The milestone that used most of its budget, with the used part.
+/// The milestone that used the largest fraction of its budget, with that fraction.
 pub(crate) fn tightest_budget<'a>(
     experiments: impl IntoIterator<Item = &'a ExperimentResult>,
 ) -> Option<(f64, &'a MilestoneResult)> {
@@ -130,32 +130,32 @@ pub(crate) fn longest_outage(stream: &StreamResult, ended: Offset) -> Option<&Ou
     stream.outages.iter().max_by_key(|outage| outage.length(ended))
 }
 
-/// Requests to the API, by the beginning of their streams' names, with what their outages mean, the most important first.
-/// Those for Leases, nodes and pods go to a different API server each time.
+/// The name prefixes of API streams, each with a description of its outage, the most important first. The
+/// streams for Leases, nodes and pods rotate through the API servers.
 const API: [(&str, &str); 6] = [
     ("api/write/lb/", "no writes"),
     ("api/read/lb/", "no reads"),
-    ("api/", "requests to single API servers failed"),
-    ("lease/", "requests to single API servers failed"),
-    ("nodes", "requests to single API servers failed"),
-    ("pods", "requests to single API servers failed"),
+    ("api/", "requests to individual API servers failed"),
+    ("lease/", "requests to individual API servers failed"),
+    ("nodes", "requests to individual API servers failed"),
+    ("pods", "requests to individual API servers failed"),
 ];
 
-/// Requests to the workload.
+/// Requests to the canary pods through a Service or an Ingress.
 const WORKLOAD: [(&str, &str); 2] = [
-    ("workload/service/", "no response from the workload's Service on one node"),
+    ("workload/service/", "no response from the canary Service on one node"),
     ("ingress/", "no response through the ingress controller on one node"),
 ];
 
 /// Requests to the pods that ran when the experiment began.
-const PODS: [(&str, &str); 1] = [("workload/pod/", "no response from a pod of the workload")];
+const PODS: [(&str, &str); 1] = [("workload/pod/", "no response from a canary pod")];
 
 fn outages_since(stream: &StreamResult, fault: Offset) -> impl Iterator<Item = &Outage> {
     stream.outages.iter().filter(move |outage| outage.lasts_until(fault))
 }
 
-/// True if this outage was that of a connection which the load balancer keeps with an API server that fails, while others
-/// still answered the same requests.
+/// Whether the outage affected a keep-alive connection that the load balancer had pinned to a failing API
+/// server, while the same requests succeeded on other connections.
 fn stays_with_one_server(experiment: &ExperimentResult, stream: &StreamResult, worst: &Outage) -> bool {
     let fault = fault_time(experiment);
     let ended = experiment.ended;
@@ -168,8 +168,8 @@ fn stays_with_one_server(experiment: &ExperimentResult, stream: &StreamResult, w
         && others.any(|other| outages_since(other, fault).all(is_short))
 }
 
-/// The longest outage since the fault that users of the cluster noticed, as a clause. Failed requests come before slow
-/// ones, which are named too if they lasted much longer.
+/// Describes the longest user-visible outage since the fault, as a clause. Failed requests take precedence;
+/// slow requests are added if they lasted more than twice as long.
 fn user_outage(experiment: &ExperimentResult, views: &[(&str, &str)]) -> Option<String> {
     let fault = fault_time(experiment);
     let length = |outage: &Outage| outage.length(experiment.ended);
@@ -192,10 +192,11 @@ fn user_outage(experiment: &ExperimentResult, views: &[(&str, &str)]) -> Option<
     }
 }
 
-/// Outages that are less than this apart are one time of trouble.
+/// Outages separated by less than this belong to one period of intermittent failures.
 const CALM: Duration = Duration::from_secs(5);
 
-/// The worst time in which the stream failed again and again, as in `50 % of 20 s`, if its `worst` outage understates that.
+/// Describes the worst period of intermittent failures, for example `50 % of 20 s`, if the `worst` single
+/// outage understates it.
 fn on_and_off(experiment: &ExperimentResult, stream: &StreamResult, worst: &Outage) -> Option<String> {
     let ended = experiment.ended;
     let alike = outages_since(stream, fault_time(experiment)).filter(|one| one.is_slow() == worst.is_slow());
@@ -238,11 +239,12 @@ fn describe_outage(
     format!("{what} for {length}{ended}{all}{error}")
 }
 
-/// The outages of the API and of the workload, as clauses. If there were none, the second one says so.
+/// Describes the outages of the API and of the canary pods, as clauses. If there were none, the second clause
+/// says so.
 fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
     let api = user_outage(experiment, &API);
     let pods = user_outage(experiment, &PODS);
-    // A replaced pod no longer answers at its old address.
+    // A replaced pod does not respond at its old address.
     let replaced = pods.is_some()
         && experiment.milestones.iter().any(|one| {
             matches!(
@@ -251,7 +253,7 @@ fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
             ) && matches!(one.measure, Measure::Measured { .. })
         });
     let workload = user_outage(experiment, &WORKLOAD).or(pods.filter(|_| !replaced));
-    // Readers would take "the workload" for their application.
+    // If the user's own streams had an outage, saying that no request failed would mislead.
     if workload.is_some() || experiment.streams.is_empty() || has_declared_outage(experiment) {
         return [api, workload];
     }
@@ -259,16 +261,17 @@ fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
     let decides = experiment.decisive.iter().any(|name| name.starts_with("workload/"));
     let quiet = match (api.is_some(), replaced) {
         (true, _) if !decides => None,
-        (true, true) => Some("no request to the workload's Service failed"),
-        (true, false) => Some("no workload request failed"),
-        (false, true) => Some("no request to the API or the workload's Service failed"),
-        (false, false) if asked => Some("no API or workload request failed"),
+        (true, true) => Some("no request to the canary Service failed"),
+        (true, false) => Some("no canary request failed"),
+        (false, true) => Some("no request to the API or the canary Service failed"),
+        (false, false) if asked => Some("no API or canary request failed"),
         (false, false) => Some("no API request failed"),
     };
     [api, quiet.map(str::to_owned)]
 }
 
-/// The declared streams, without those that fail at first: their outage includes the baseline, and a milestone has its time.
+/// The declared streams, except those that fail from the start. Their outage includes the baseline, so a
+/// milestone reports their time instead.
 fn declared(experiment: &ExperimentResult) -> impl Iterator<Item = &StreamResult> {
     let fails_at_first = |stream: &StreamResult| {
         let began = stream.outages.first().zip(experiment.faults.first());
@@ -281,7 +284,8 @@ fn has_declared_outage(experiment: &ExperimentResult) -> bool {
     declared(experiment).any(|stream| outages_since(stream, fault_time(experiment)).next().is_some())
 }
 
-/// The longest outage of each declared stream since the fault, as clauses, and then one for those that had none.
+/// Returns a clause for the longest outage of each declared stream since the fault, and one clause for the
+/// streams without an outage.
 pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
     let name = |stream: &StreamResult| stream.name.split('/').next().unwrap_or_default().to_owned();
     let declared: Vec<&StreamResult> = declared(experiment).collect();
@@ -301,9 +305,9 @@ pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
                 let what = stream.outage_means.as_deref().unwrap_or_default();
                 clauses.push(format!("stream {name}: {}", describe_outage(experiment, stream, worst, what)));
             }
-            // As for the verdict, a stream of which more than a tenth is lost shows nothing.
+            // The judge applies the same rule: a stream that lost a tenth of its attempts proves nothing.
             None if senders.iter().all(|one| one.lost * 10 >= one.attempts + one.lost) => {
-                clauses.push(format!("stream {name} was not observed throughout"));
+                clauses.push(format!("stream {name} has gaps in its measurements"));
             }
             None => calm.push(name),
         }
@@ -314,7 +318,8 @@ pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
 
 pub(crate) use recoup_model::{figure::duration, trials::simulated};
 
-/// A reason as it reads best by itself. The name of a `gap` is a pattern, and its detail a sentence.
+/// The text of a reason for display on its own. For a `gap`, it omits the name, which is only a stream
+/// pattern.
 pub(crate) fn words(reason: &Reason) -> &str {
     if reason.kind() == Kind::Gap { reason.detail() } else { &reason.text }
 }
@@ -331,7 +336,7 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     let failed = |verdict: Verdict| verdict == Verdict::Fail;
     let (missed, reached): (Vec<&MilestoneResult>, Vec<&MilestoneResult>) =
         key_milestones(experiment).into_iter().partition(|one| failed(one.verdict));
-    // Lost data is worse than lost time.
+    // Invariants come first, because data loss is worse than slow recovery.
     let invariants = experiment.invariants.iter().filter(|one| failed(one.verdict));
     let mut parts: Vec<String> = invariants.map(|one| one.detail.clone()).collect();
     let broken: BTreeSet<String> =
@@ -383,7 +388,7 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         parts.insert(0, "no slower than the baseline".to_owned());
     }
     if !experiment.earlier.is_empty() {
-        parts.push(format!("verdict after {} tries", experiment.earlier.len() + 1));
+        parts.push(format!("verdict after {} attempts", experiment.earlier.len() + 1));
     }
     sentence(&parts.join("; "))
 }
@@ -404,7 +409,7 @@ pub(crate) fn further_reasons(experiment: &ExperimentResult) -> Vec<Reason> {
     reasons.filter(|reason| !has(&reason.text) && !said.contains(&reason.text)).collect()
 }
 
-/// True if the reason is only the time and the budget of a milestone that the summary has, which lacks just its bounds.
+/// Whether `reason` only repeats the time and budget of a milestone that is already in the summary.
 pub(crate) fn is_summarized_milestone(experiment: &ExperimentResult, reason: &Reason) -> bool {
     let mut missed =
         key_milestones(experiment).into_iter().filter(|one| one.verdict == Verdict::Fail).take(2);
@@ -414,24 +419,24 @@ pub(crate) fn is_summarized_milestone(experiment: &ExperimentResult, reason: &Re
         && missed.any(|one| one.topic() == reason.ground.topic)
 }
 
-/// The milestones that failed by a baseline file.
+/// The milestones that exceeded their limits in a baseline file.
 pub(crate) fn regressions(experiment: &ExperimentResult) -> Vec<String> {
     let failed = experiment.assertions.iter().filter(|one| one.verdict == Verdict::Fail);
     failed.filter(|one| one.kind() == Kind::Baseline).map(|one| one.topic().subject).collect()
 }
 
-/// The earlier, inconclusive tries, one line each.
+/// The earlier, inconclusive attempts, one line each.
 pub(crate) fn earlier_tries(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
     (1..).zip(&experiment.earlier).map(|(number, earlier)| {
         let reasons = earlier.reasons.join("; ");
         let seen = earlier.seen.iter().map(String::as_str).filter(|seen| !reasons.contains(seen));
         let seen = seen.collect::<Vec<_>>().join("; ");
         let also = if seen.is_empty() { "" } else { "; it also showed: " };
-        format!("try {number} was inconclusive: {reasons}{also}{seen}")
+        format!("attempt {number} was inconclusive: {reasons}{also}{seen}")
     })
 }
 
-/// The bystanders that changed and are not part of the reasons, one line each.
+/// The side effects that the reasons do not already mention, one line each.
 pub(crate) fn bystanders(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
     let others = experiment
         .bystanders
@@ -465,7 +470,7 @@ pub(crate) fn without_time<'a>(detail: &'a str, measure: Option<&Measure>) -> &'
 
 /// Milestones, assertions and invariants that did not pass and are not part of the reasons, one line each.
 pub(crate) fn violations(experiment: &ExperimentResult) -> Vec<String> {
-    // Its reasons say why nothing could be measured.
+    // The experiment's reasons already say why nothing was measured.
     if experiment.never_began() {
         return Vec::new();
     }
@@ -477,7 +482,7 @@ pub(crate) fn violations(experiment: &ExperimentResult) -> Vec<String> {
         |one: &&MilestoneResult| budget(one).is_some() || experiment.verdict == Verdict::Inconclusive;
     let milestones = experiment.milestones.iter().filter(matters);
     let milestones = milestones.map(|one| (one.topic(), one.verdict, one.detail.as_str()));
-    // An invariant that could not be checked is no violation.
+    // An invariant that could not be checked is not a violation.
     let invariants = experiment.invariants.iter().filter(|one| one.verdict != Verdict::Skipped);
     let others = experiment.assertions.iter().chain(invariants).filter(|one| !known(&one.detail));
     let others = others.map(|one| (one.topic(), one.verdict, one.detail.as_str()));
@@ -486,7 +491,8 @@ pub(crate) fn violations(experiment: &ExperimentResult) -> Vec<String> {
     violations.map(|(name, verdict, detail)| format!("{} {name}: {detail}", sign(verdict))).collect()
 }
 
-/// The milestones that were to be judged and have no budget, each with its time and the recorded reason; then cures.
+/// Returns a warning for each milestone whose budget could not be predicted, followed by suggested fixes and
+/// notes on the application.
 pub(crate) fn warnings(experiment: &ExperimentResult) -> Vec<String> {
     let unjudged = |one: &&MilestoneResult| {
         one.milestone.within == Some(Within::Predicted) && one.budget().is_none() && !experiment.never_began()
@@ -495,7 +501,7 @@ pub(crate) fn warnings(experiment: &ExperimentResult) -> Vec<String> {
         let name = format!("{}: ", one.milestone.name);
         let why = experiment.notes.iter().find_map(|note| note.strip_prefix(&name));
         let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-        format!("warning: {name}{}, and it has no budget{why}", time(&one.measure))
+        format!("warning: {name}{}, but this milestone has no budget{why}", time(&one.measure))
     };
     experiment
         .milestones
@@ -507,7 +513,7 @@ pub(crate) fn warnings(experiment: &ExperimentResult) -> Vec<String> {
         .collect()
 }
 
-/// The restarts of the application's pods, why they are unknown, and where its logs are.
+/// Notes on the application: why it was not judged, which pods restarted, and where its logs are.
 fn application(experiment: &ExperimentResult) -> Vec<String> {
     let mut lines = Vec::new();
     if let Some(application) = &experiment.application {
@@ -523,20 +529,19 @@ fn application(experiment: &ExperimentResult) -> Vec<String> {
         lines.extend((!restarted.is_empty()).then(|| format!("restarts: {}", restarted.join(", "))));
     }
     lines.extend(
-        experiment
-            .diagnostics
-            .iter()
-            .map(|kept| format!("logs and events: report.html, and {} beside it", kept.folder)),
+        experiment.diagnostics.iter().map(|kept| {
+            format!("logs and events: see report.html, or {} in the run's directory", kept.folder)
+        }),
     );
     lines
 }
 
-/// Two lines for each cure: the setting, and the experiment that shows its effect.
+/// Two lines for each suggested fix: the setting, and the experiment that shows its effect.
 pub(crate) fn cures(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
     experiment.cures.iter().flat_map(|Cure { outage, setting, experiment }| {
         [
             format!("fix for {outage}: {setting}"),
-            format!("to see its effect: {}", Remedy::RunHardened(experiment.clone())),
+            format!("to test this fix: {}", Remedy::RunHardened(experiment.clone())),
         ]
     })
 }

@@ -14,24 +14,24 @@ pub const FILES: [&str; 4] = ["results.json", "junit.xml", "summary.md", "report
 /// Why a report could not be written.
 #[derive(Debug, thiserror::Error)]
 pub enum ReportError {
-    /// JSON failed.
-    #[error("results as json: {0}")]
+    /// Serializing to JSON failed.
+    #[error("cannot serialize the results as JSON: {0}")]
     Json(#[from] serde_json::Error),
-    /// JUnit failed.
-    #[error("results as junit: {0}")]
+    /// Serializing to JUnit XML failed.
+    #[error("cannot serialize the results as JUnit XML: {0}")]
     Junit(#[from] quick_junit::SerializeError),
     /// A file could not be written.
     #[error("{path}: {source}")]
     File {
         /// The file.
         path: PathBuf,
-        /// Why.
+        /// The underlying I/O error.
         source: io::Error,
     },
 }
 
 /// Writes all [`FILES`] into a directory, which is created if necessary. Existing files are replaced atomically.
-/// All texts are made first, so that a failure leaves no mixture of old and new files.
+/// All reports are rendered first, so that a rendering error does not leave a mix of old and new files.
 pub fn write_all(dir: &Path, run: &RunResult) -> Result<Vec<PathBuf>, ReportError> {
     let texts = [crate::json(run)?, crate::junit(run)?, crate::summary(run), crate::html(run)];
     fs::create_dir_all(dir).map_err(|source| ReportError::File { path: dir.into(), source })?;
@@ -55,7 +55,7 @@ pub fn write_versions(dir: &Path, table: &Versions) -> Result<Vec<PathBuf>, Repo
 /// Writes a temporary file and renames it, so that nobody reads a partial file.
 ///
 /// # Errors
-/// If the file cannot be written. The old one then stays.
+/// If the file cannot be written. An existing file is then left unchanged.
 pub fn replace_file(dir: &Path, name: &str, text: &str) -> Result<PathBuf, ReportError> {
     let path = dir.join(name);
     let temporary = dir.join(format!(".{name}.{}.part", std::process::id()));

@@ -13,7 +13,7 @@ struct Run {
     experiments: Vec<Experiment>,
 }
 
-/// The keys of a map are sorted; these two come first for those who read the file.
+/// An experiment with `id` and `verdict` first, for readability. The other keys are sorted.
 #[derive(Serialize)]
 struct Experiment {
     id: Value,
@@ -22,9 +22,9 @@ struct Experiment {
     rest: Map<String, Value>,
 }
 
-/// `results.json`, for other programs. [`schema`] describes it.
+/// Returns `results.json`, for other tools. [`schema`] describes it.
 ///
-/// Renamed keys are there in both spellings. Metrics that did not increase are only in the record.
+/// Renamed keys appear in both spellings. Metrics that did not increase are only in the record.
 pub fn json(run: &RunResult) -> Result<String, ReportError> {
     let experiments = run.experiments.iter().map(experiment).collect::<Result<_, _>>()?;
     let mut rest = object(serde_json::to_value(RunResult { experiments: Vec::new(), ..run.clone() })?);
@@ -39,7 +39,7 @@ fn experiment(result: &ExperimentResult) -> Result<Experiment, ReportError> {
     former_keys::add(&mut value);
     for (stream, written) in result.streams.iter().zip(objects(&mut value, "streams")) {
         written.entry("outages").or_insert(json!([]));
-        // They are the largest part of the file, and `parts` has them already.
+        // Windows are the largest part of the file, and the former key `parts` already contains them.
         if !result.faults.is_empty() && !result.decisive.contains(&stream.name) {
             written.remove("windows");
         }

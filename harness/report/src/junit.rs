@@ -13,8 +13,8 @@ use crate::{ReportError, distributions, figures, metrics, repetition};
 
 /// `junit.xml`, for tools that show test results.
 ///
-/// An inconclusive verdict is an error, because it says nothing about the cluster. The output of a case has its figures,
-/// in seconds. The file is valid against `junit-10.xsd` of Jenkins, which allows no properties of a case.
+/// An inconclusive verdict is an error, because it says nothing about the cluster. Measurements are in each
+/// case's output, in seconds, because Jenkins' `junit-10.xsd` allows no properties on a case.
 pub fn junit(run: &RunResult) -> Result<String, ReportError> {
     let simulated = figures::simulated(run);
     let named = |name: &str| if simulated { format!("SIMULATED {name}") } else { name.to_owned() };
@@ -44,7 +44,7 @@ pub fn junit(run: &RunResult) -> Result<String, ReportError> {
         }
         suite.set_time(experiments.iter().map(|e| e.ended.since(e.started)).sum());
         for experiment in experiments {
-            // Viewers follow a test case from run to run by its name, so that keeps its released wording.
+            // CI tools track a test case across runs by its name, so the name must not change.
             let trial = repetition::trial_number(run, experiment).replace("repetition", "trial");
             suite.add_test_cases(cases(experiment, &trial, simulated));
         }
@@ -53,7 +53,7 @@ pub fn junit(run: &RunResult) -> Result<String, ReportError> {
     let text = report.to_string()?;
     // The schema does not allow this attribute on the root.
     let text = text.replacen(&format!(" skipped=\"{}\"", report.skipped), "", 1);
-    // XML forbids these two as well as the control characters that quick_junit leaves out.
+    // XML forbids these two characters, in addition to the control characters that quick_junit removes.
     Ok(text.replace(['\u{fffe}', '\u{ffff}'], ""))
 }
 
@@ -64,13 +64,13 @@ struct Case<'a> {
     detail: &'a str,
     measure: Option<&'a Measure>,
     limits: Vec<(&'static str, Duration)>,
-    /// More lines of its output.
+    /// Additional lines for the case's output.
     observed: Vec<String>,
 }
 
 impl Case<'_> {
     fn write(self, trial: &str, simulated: bool) -> TestCase {
-        // A failure in an inconclusive experiment is not the cluster's.
+        // A failure in an inconclusive experiment cannot be attributed to the cluster.
         let doubtful = self.experiment.verdict == Verdict::Inconclusive && self.verdict == Verdict::Fail;
         let verdict = if doubtful { Verdict::Inconclusive } else { self.verdict };
         let mut status = match verdict {
@@ -111,7 +111,8 @@ impl Case<'_> {
     }
 }
 
-/// All cases of an experiment or of one of its trials. Names are unique, because viewers identify cases by them.
+/// Returns the cases of one repetition of an experiment. Their names are unique, because CI tools identify
+/// cases by name.
 fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<TestCase> {
     let case = |name, verdict, detail| {
         let limits = Vec::new();
@@ -170,7 +171,7 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
     let lines = observed.into_iter().filter_map(|(name, line)| Some(format!("{name}: {}\n", line?)));
     cases[0].observed.extend(lines);
     let mut cases: Vec<TestCase> = cases.into_iter().map(|c| c.write(trial, simulated)).collect();
-    // Earlier tries are errors that were rerun.
+    // Earlier attempts are reported as reruns with an error.
     for line in figures::earlier_tries(experiment) {
         let mark = if simulated { "SIMULATED: " } else { "" };
         let mut rerun = TestRerun::new(NonSuccessKind::Error);

@@ -9,7 +9,7 @@ use crate::figures;
 
 /// The columns of [`row`].
 pub(crate) const COLUMNS: [&str; 7] =
-    ["offered", "served", "refused (429)", "failed", "p50", "p99", "slowest convergence"];
+    ["offered", "served", "rejected (429)", "failed", "p50", "p99", "slowest convergence"];
 
 pub(crate) const NOTE: &str = "Response times count from when the request was due, even if it was sent later. p50 and p99 are those \
     of the slowest kind of request, given in brackets. Convergence is the time until a changed Deployment is ready.";

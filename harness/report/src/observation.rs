@@ -1,4 +1,4 @@
-//! An observation as a table: how many requests of each stream were answered, and its longest outage.
+//! The result of an observation as a table, with the success rate and the longest outage of each stream.
 
 use recoup_model::{
     figure,
@@ -13,7 +13,7 @@ const CHANGES: usize = 30;
 
 /// The table with a row per stream, followed by notes on anything that could not be observed.
 pub fn observation(result: &ExperimentResult) -> String {
-    let head = ["stream", "answered", "median", "p99", "outages", "longest", "failed in a row"];
+    let head = ["stream", "succeeded", "median", "p99", "outages", "longest", "failed in a row"];
     let mut rows = vec![head.map(str::to_owned)];
     rows.extend(result.streams.iter().map(|stream| row(stream, result.ended)));
     let width = |column: usize| rows.iter().map(|row| row[column].chars().count()).max().unwrap_or_default();
@@ -29,7 +29,7 @@ pub fn observation(result: &ExperimentResult) -> String {
         out.push('\n');
     }
     out += &section("\nNew and keep-alive connections\n", connections(result), "");
-    out += &section("\nMeanwhile\n", changes(result).into_iter(), "");
+    out += &section("\nChanges in the cluster\n", changes(result).into_iter(), "");
     if let Some(coverage) = state::coverage(result) {
         out += &format!(
             "\nState of the objects\n  {coverage}\n{}",
@@ -53,7 +53,7 @@ fn connections(result: &ExperimentResult) -> impl Iterator<Item = String> {
             let longest = longest_outage(stream, result.ended).map(|outage| length(outage, result.ended));
             format!("{}, longest outage {}", share(stream), longest.unwrap_or_else(|| "none".to_owned()))
         };
-        Some(format!("  {request}: new {}; kept {}\n", describe(new), describe(kept)))
+        Some(format!("  {request}: new {}; keep-alive {}\n", describe(new), describe(kept)))
     })
 }
 
@@ -91,7 +91,7 @@ fn row(stream: &StreamResult, ended: Offset) -> [String; 7] {
     ]
 }
 
-/// Never rounded up to 100 %. Attempts that recoup itself lost are not counted.
+/// The success rate, which is never rounded up to 100 %. Attempts that recoup itself lost are not counted.
 fn share(stream: &StreamResult) -> String {
     let lost = if stream.lost > 0 { format!(", {} lost", stream.lost) } else { String::new() };
     if stream.attempts == 0 {

@@ -9,15 +9,15 @@ use crate::{figures, repetition::Group};
 
 pub(crate) const COLUMNS: [&str; 4] = ["experiment", "cluster", "application", "first reason"];
 
-/// A reason keeps this many characters in the terminal, however long the ids are.
+/// The minimum width of the reason column in the terminal, however long the ids are.
 const SHORTEST_REASON: usize = 30;
 
-/// True if an application was put under the experiments.
+/// Whether the experiments ran with the user's application (`--app`).
 pub(crate) fn has_app(run: &RunResult) -> bool {
     run.experiments.iter().any(|one| one.verdicts.is_some())
 }
 
-/// The worst verdicts of the trials: on the cluster, and on the application.
+/// The worst verdicts of all repetitions, for the cluster and for the application.
 pub(crate) fn verdicts(group: &Group) -> [Verdict; 2] {
     let of_trial = |trial: &ExperimentResult| match &trial.verdicts {
         Some(both) => [both.cluster, both.application],
@@ -30,12 +30,12 @@ pub(crate) fn verdicts(group: &Group) -> [Verdict; 2] {
     })
 }
 
-/// The first reason that has led to the worst verdict; empty if both parties have passed.
+/// The first reason for the worst verdict. Empty if both the cluster and the application passed.
 pub(crate) fn reason(group: &Group) -> String {
     let reasons = group.worst.typed_reasons();
     match reasons.iter().find(|one| one.ground.verdict == group.worst.verdict).or(reasons.first()) {
         Some(reason) => figures::words(reason).to_owned(),
-        None if verdicts(group)[1] == Verdict::Skipped => "nothing of the application was checked".to_owned(),
+        None if verdicts(group)[1] == Verdict::Skipped => "the application was not checked".to_owned(),
         None => String::new(),
     }
 }

@@ -2,11 +2,13 @@
 
 use recoup_model::result::{Length, Percentile};
 
-/// Explains the figures, next to every table of percentiles.
-pub(crate) const NOTE: &str = "In brackets are 95 % confidence intervals. With too few values an interval has only one end \
-    (≥ or ≤) or none: both ends need 6 values for a p50, 36 for a p90 and 368 for a p99.";
+/// The note next to every table of percentiles.
+pub(crate) const NOTE: &str = "Parentheses show 95 % confidence intervals. With too few values, an \
+    interval has only one bound (≥ or ≤) or none. Both bounds need 6 values for p50, 36 for p90 and 368 \
+    for p99.";
 
-/// One of the percentiles with its interval, as in `1.40 s (1.31 s to 1.52 s)`; a dash if there are no values.
+/// Formats a percentile with its interval, for example `1.40 s (1.31 s to 1.52 s)`, or a dash if there are no
+/// values.
 pub(crate) fn percentile(all: &[Percentile], percent: u8) -> String {
     let Some(found) = all.iter().find(|one| one.percent == percent) else { return "–".into() };
     let estimate = found.estimate.to_string();

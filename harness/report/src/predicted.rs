@@ -1,4 +1,4 @@
-//! Predictions with their sums.
+//! Shows how predicted recovery times are calculated.
 
 use recoup_model::{
     plan::predict::Prediction,
@@ -6,7 +6,7 @@ use recoup_model::{
     suite::Within,
 };
 
-/// Both bounds with their addends; only the upper one if it may happen at once.
+/// Returns each bound of a prediction with its terms. A bound of zero is omitted.
 pub(crate) fn sums(prediction: &Prediction) -> impl Iterator<Item = (String, Vec<&str>)> {
     let bounds = [("at least", "low ", prediction.low), ("at most", "high ", prediction.high)];
     bounds.into_iter().filter(|(.., value)| !value.0.is_zero()).map(|(name, bound, value)| {

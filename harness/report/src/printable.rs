@@ -1,12 +1,13 @@
-//! The filter for everything that reaches a terminal or the log of a CI job. Suites, records and clusters supply text.
+//! Sanitizes output for terminals and CI logs, because suites, records and clusters supply untrusted text.
 
-/// Text that a terminal and a CI runner show and do not obey.
+/// Escapes everything that a terminal or a CI runner would interpret instead of display.
 ///
-/// These are written as in JSON, for example `\u001b`, so a JSON text keeps its meaning:
+/// The following become JSON escapes such as `\u001b`, so that JSON output keeps its meaning:
 ///
 /// - control characters other than line breaks and tabs,
 /// - characters that change the direction of text,
-/// - a character of what a runner takes for a command: `::name::` at the start of a line, `##[` and `##vso[` anywhere.
+/// - the first character of a CI runner command: `::name::` at the start of a line, `##[` and `##vso[`
+///   anywhere.
 pub fn printable(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
     for line in text.replace("\r\n", "\n").split_inclusive('\n') {
@@ -28,7 +29,7 @@ pub fn printable(text: &str) -> String {
     out
 }
 
-/// True for characters that act on the text around them.
+/// Whether `letter` changes how the surrounding text is displayed.
 pub(crate) fn is_obeyed(letter: char) -> bool {
     match letter {
         '\n' | '\t' => false,

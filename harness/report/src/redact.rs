@@ -18,7 +18,8 @@ pub struct Redactor {
 }
 
 impl Redactor {
-    /// For the cluster of a kubeconfig's context, the real paths of its vendor's drivers, and the user's home directory.
+    /// Creates a redactor that also hides the kubeconfig context, the paths of the vendor's drivers, and the
+    /// user's home directory.
     pub fn new(context: Option<&str>, drivers: &[String], home: Option<&str>) -> Redactor {
         let mut names = Vec::new();
         if let Some(context) = context {
@@ -62,7 +63,8 @@ impl Redactor {
         text
     }
 
-    /// Appends `rest` with its IPv4 addresses replaced, also those in names of nodes, as in `ip-10-0-1-2`.
+    /// Appends `rest` to `text` with its IPv4 addresses replaced, including those in node names such as
+    /// `ip-10-0-1-2`.
     fn replace_ipv4(&mut self, mut rest: &str, text: &mut String) {
         while let Some(start) = rest.find(|c: char| c.is_ascii_digit()) {
             let (before, from_digit) = rest.split_at(start);
@@ -110,12 +112,13 @@ impl Redactor {
 fn is_version(before: &str, numbers: Ipv4Addr, after: &str) -> bool {
     let word =
         before.rsplit(|c: char| !c.is_ascii_alphanumeric() && !".-".contains(c)).next().unwrap_or_default();
-    // As in 5.14.0-70.13.1.1.el9.
+    // For example, 5.14.0-70.13.1.1.el9.
     let is_release = word.strip_suffix('-').is_some_and(|version| {
         let parts: Vec<&str> = version.trim_start_matches('v').split('.').collect();
         parts.len() == 3 && parts.iter().all(|part| part.parse::<u32>().is_ok())
     });
-    // As in 6.6.87.2-microsoft-standard-WSL2. The name of a node may begin with an address, as in 10.0.0.7-worker.
+    // For example, 6.6.87.2-microsoft-standard-WSL2. But a node name such as 10.0.0.7-worker starts with an
+    // address.
     let [major, minor, ..] = numbers.octets();
     let has_suffix = after.strip_prefix('-').is_some_and(|rest| rest.starts_with(char::is_alphabetic))
         || after.starts_with(['+', '~', '_']);
@@ -205,7 +208,7 @@ mod tests {
         let refused = "403 User \"me@corp\" cannot list \"pods\" in the namespace \"team-x\"";
         let refused = json!({ "message": refused }).to_string();
         assert_eq!(hide_names(&refused), refused.replace("me@corp", "...").replace("team-x", "..."));
-        let note = "requests went through the proxy gate.corp: its outages are in the figures";
+        let note = "requests went through the proxy gate.corp: the measurements include its outages";
         assert_eq!(hide_names(note), note.replace("gate.corp", "..."));
     }
 

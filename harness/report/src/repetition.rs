@@ -1,4 +1,4 @@
-//! Figures of repeated experiments, and the wording that all reports share.
+//! Formats the statistics of repeated experiments for all reports.
 
 use recoup_model::{
     figure,
@@ -24,7 +24,7 @@ pub(crate) fn percentile(found: &Distribution, percent: u8) -> String {
     crate::percentile::percentile(&found.percentiles, percent)
 }
 
-/// The number of trials with a value, and of those with only a bound or none.
+/// The number of repetitions with a value, and of those with only a bound or no value.
 pub(crate) fn counted(found: &Distribution) -> String {
     let parts: Vec<String> =
         [(found.not_seen, "without failure"), (found.censored, "not reached"), (found.unknown, "unknown")]
@@ -66,19 +66,20 @@ pub(crate) fn size(seconds: f64) -> String {
     figure::seconds(seconds.abs())
 }
 
-/// The verdicts of all trials: `20 trials: 19 passed, 1 failed`.
+/// The verdicts of all repetitions, for example `20 repetitions: 19 passed, 1 failed`.
 pub(crate) fn trials(found: &Repetition) -> String {
     format!("{} repetitions: {}", found.trials, found.verdicts)
 }
 
-/// A sentence about trials without usable figures.
+/// A sentence about the repetitions that are excluded from the statistics.
 pub(crate) fn left_out(found: &Repetition) -> Option<String> {
-    let why = "skipped, aborted, without evidence of the fault, or inconclusive because other processes used the machine";
+    let why = "skipped, aborted, without evidence of the fault, or inconclusive because of CPU contention \
+        on the host";
     let trials = numbers(&found.left_out);
     (!found.left_out.is_empty()).then(|| sentence(&format!("{trials} not included: {why}")))
 }
 
-/// A sentence about trials on other clusters than the one with the figures.
+/// A sentence about the repetitions that are excluded because they ran on a different cluster.
 pub(crate) fn elsewhere(found: &Repetition) -> Option<String> {
     let others: Vec<String> = found
         .elsewhere
@@ -90,14 +91,15 @@ pub(crate) fn elsewhere(found: &Repetition) -> Option<String> {
         .collect();
     (!others.is_empty()).then(|| {
         format!(
-            "The repetitions ran on different clusters. The figures are from the repetitions on cluster {}; not included: {}.",
+            "The repetitions ran on different clusters. The statistics cover only cluster {}; not \
+             included: {}.",
             short_uid(&found.instance),
             others.join("; ")
         )
     })
 }
 
-/// As in `trial 3` or `trials 1 to 4, 7`.
+/// Formats repetition numbers, for example `repetition 3` or `repetitions 1 to 4, 7`.
 fn numbers(trials: &[u32]) -> String {
     let mut runs: Vec<(u32, u32)> = Vec::new();
     for &trial in trials {
@@ -115,25 +117,25 @@ fn numbers(trials: &[u32]) -> String {
     format!("{} {}", if trials.len() == 1 { "repetition" } else { "repetitions" }, ranges.join(", "))
 }
 
-/// The first trial with the worst verdict. A skipped one counts only if none ran.
+/// The first repetition with the worst verdict. A skipped repetition counts only if none ran.
 pub(crate) fn worst<'a>(
     trials: impl DoubleEndedIterator<Item = &'a ExperimentResult>,
 ) -> Option<&'a ExperimentResult> {
     trials.rev().max_by_key(|trial| (trial.verdict != Verdict::Skipped, trial.verdict))
 }
 
-/// All trials of an experiment.
+/// All repetitions of an experiment.
 pub(crate) struct Group<'a> {
-    /// The trials with their positions in the run.
+    /// The repetitions with their positions in the run.
     pub(crate) trials: Vec<(usize, &'a ExperimentResult)>,
-    /// The [`worst`] of them.
+    /// The [`worst`] repetition.
     pub(crate) worst: &'a ExperimentResult,
-    /// Their common figures, if there are several.
+    /// The statistics, if there are several repetitions.
     pub(crate) repetition: Option<&'a Repetition>,
 }
 
 impl<'a> Group<'a> {
-    /// The experiments of a run, in the order of their first trials.
+    /// The experiments of a run, in the order of their first repetitions.
     pub(crate) fn all(run: &'a RunResult) -> Vec<Group<'a>> {
         let trials = run.experiments.iter().enumerate().map(|(place, trial)| (&trial.id, (place, trial)));
         let repetition = |id: &String| run.repetitions.iter().find(|found| found.id == *id);
@@ -144,7 +146,7 @@ impl<'a> Group<'a> {
         groups.collect()
     }
 
-    /// The trials with a full report: the first one that ran, and all that did not pass.
+    /// The repetitions that are reported in full: the first that ran, and all that did not pass.
     pub(crate) fn reported(&self) -> impl Iterator<Item = (usize, &'a ExperimentResult)> {
         let first = self.trials.iter().position(|(_, trial)| trial.verdict != Verdict::Skipped).unwrap_or(0);
         let trials = self.trials.iter().enumerate().filter(move |(n, (_, trial))| {

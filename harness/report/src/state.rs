@@ -90,7 +90,10 @@ fn transition(experiment: &ExperimentResult, Transition { at, text }: &Transitio
 /// One sentence for each known issue that did not reproduce.
 fn not_reproduced(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
     experiment.state.iter().flat_map(|state| &state.not_reproduced).map(|IssueRef { id, link, .. }| {
-        format!("NOT REPRODUCED {id}: this version is listed as affected, but did not show the issue. It may be fixed: {link}")
+        format!(
+            "NOT REPRODUCED {id}: this version is listed as affected, but did not show the issue. It \
+            may be fixed: {link}"
+        )
     })
 }
 
@@ -104,7 +107,10 @@ pub(crate) fn gaps(experiment: &ExperimentResult) -> impl Iterator<Item = String
         };
         let length =
             to.map_or_else(|| "until the end".to_owned(), |to| format!("for {}", Span(to.since(*from))));
-        format!("No rule judged {which} from {} {length}: {reason}", moment(experiment, *from))
+        format!(
+            "Rules were not checked during a gap in {which} from {} {length}: {reason}",
+            moment(experiment, *from)
+        )
     })
 }
 
@@ -148,7 +154,7 @@ pub(crate) fn markdown(run: &RunResult) -> String {
     out
 }
 
-/// A link. A record may come from anywhere, so any other scheme is shown as text.
+/// Renders an HTTPS link. Records are untrusted, so a URL with any other scheme is not linked.
 pub(crate) fn anchor(url: &str, text: &str) -> Markup {
     html! { @if url.starts_with("https://") { a href=(url) rel="noreferrer" { (text) } } @else { (text) } }
 }

@@ -16,7 +16,7 @@ use crate::{
 
 /// Maximum size in bytes. GitHub accepts 1 MiB, and other jobs may add to it.
 const LIMIT: usize = 900_000;
-/// Maximum size of the names of left-out experiments, in bytes.
+/// The maximum size of the list of omitted experiments, in bytes.
 const NAMES: usize = 20_000;
 /// Number of lines that one screen shows. GitHub shows the summaries of all jobs on one page.
 const SCREEN: usize = 40;
@@ -32,14 +32,14 @@ pub fn summary(run: &RunResult) -> String {
     (if body.len() <= room { body } else { shorten(&body, room, run) }) + &foot
 }
 
-/// Keeps as many complete rows as possible, and names the experiments of the others.
+/// Truncates `body` to complete rows that fit in `room`, and lists the experiments whose rows were omitted.
 fn shorten(body: &str, room: usize, run: &RunResult) -> String {
     let end = body.floor_char_boundary(room - NAMES - 500);
     // Cut before a line that names its experiment.
     let rows = ["\n| ", "\n### "].iter().filter_map(|row| body[..end].rfind(row));
     let (kept, left_out) = body.split_at(rows.max().map_or(0, |end| end + 1));
     let rows = left_out.lines().filter(|line| !line.is_empty()).count();
-    // `a/b/c` does not name `a/b`.
+    // `a/b` must not match within `a/b/c`.
     let is_longer =
         |rest: &str| rest.starts_with(|next: char| next.is_alphanumeric() || "/-\\".contains(next));
     let is_left_out =
@@ -55,8 +55,8 @@ fn shorten(body: &str, room: usize, run: &RunResult) -> String {
     let open = kept.matches("<details>").count() > kept.matches("</details>").count();
     let close = if open { "\n</details>\n" } else { "" };
     format!(
-        "{kept}{close}\n**{rows} more rows are left out, because GitHub accepts no longer summary; report.html has them.** They \
-         are about {} experiments: {names}.\n",
+        "{kept}{close}\n**{rows} more rows are omitted because of GitHub's size limit; see report.html.** \
+         They cover {} experiments: {names}.\n",
         ids.len()
     )
 }
@@ -109,10 +109,10 @@ fn body(run: &RunResult) -> String {
     }
     for (title, text) in [
         ("Experiments that did not pass", open),
-        ("Known issues and other violations of rules", crate::state::markdown(run)),
+        ("Known issues and other rule violations", crate::state::markdown(run)),
         ("All repetitions", repetitions(run)),
         ("Request load", measured),
-        ("Changes of bystanders, which no fault hit", bystanders),
+        ("Side effects on components that no fault targeted", bystanders),
         ("Retries", retries),
         ("Variants with different flags", compared(run)),
     ] {
@@ -140,13 +140,13 @@ fn body(run: &RunResult) -> String {
     out
 }
 
-/// Lines between a title and an end; nothing without lines.
+/// Puts `lines` between `title` and `end`. Returns an empty string if there are no lines.
 pub(crate) fn section(title: &str, lines: impl Iterator<Item = String>, end: &str) -> String {
     let lines: String = lines.collect();
     if lines.is_empty() { lines } else { format!("{title}{lines}{end}") }
 }
 
-/// Text that is shown on demand.
+/// Wraps `text` in a collapsed `details` element.
 fn fold(title: &str, text: &str) -> String {
     format!("\n<details><summary>{title}</summary>\n\n{text}\n</details>\n")
 }
@@ -156,7 +156,7 @@ pub(crate) fn head(columns: &[&str]) -> String {
     format!("| {} |\n|{}\n", columns.join(" | "), " --- |".repeat(columns.len()))
 }
 
-/// The id of an experiment with the number of its trial.
+/// The id of an experiment with its repetition number.
 fn name(run: &RunResult, experiment: &ExperimentResult) -> String {
     format!("{}{}", escape(&experiment.id), repetition::trial_number(run, experiment))
 }
@@ -181,11 +181,11 @@ fn table(run: &RunResult, groups: &[Group]) -> String {
     if parties::has_app(run) {
         return section(&head(&parties::COLUMNS), groups.iter().map(row_of_parties), "");
     }
-    let head = head(&["verdict", "experiment", "what happened", "time used of the time allowed"]);
+    let head = head(&["verdict", "experiment", "what happened", "time budget used"]);
     section(&head, groups.iter().map(|group| row(run, group)), "")
 }
 
-/// The row of an experiment that has an application under it.
+/// The row of an experiment that ran with the user's application.
 fn row_of_parties(group: &Group) -> String {
     let verdicts = parties::verdicts(group).map(|verdict| format!("{} {verdict}", figures::sign(verdict)));
     let id = escape(&group.worst.id);
@@ -193,7 +193,7 @@ fn row_of_parties(group: &Group) -> String {
     format!("| {id}{mark} | {} | {} |\n", verdicts.join(" | "), escape(&parties::reason(group)))
 }
 
-/// The row of an experiment. Of several trials, the worst one is described.
+/// The row of an experiment. Of several repetitions, the worst is described.
 fn row(run: &RunResult, group: &Group) -> String {
     let worst = group.worst;
     let budget = figures::tightest_budget(group.trials.iter().map(|(_, trial)| *trial));

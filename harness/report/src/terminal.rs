@@ -54,7 +54,7 @@ pub fn terminal(run: &RunResult) -> String {
     out
 }
 
-/// One experiment, or one trial of it.
+/// Formats one experiment, or one repetition of it.
 fn block(experiment: &ExperimentResult, trial: &str) -> String {
     let verdict = experiment.verdict.to_string();
     let mut out = format!("{verdict:<12}  {}{trial}{}\n", clean(&experiment.id), mark(experiment.simulated));
@@ -93,7 +93,7 @@ fn request_load(one: &LoadResult) -> String {
     one.stages.iter().map(describe).collect()
 }
 
-/// All trials of an experiment: a line per milestone and outage, then the trials that did not pass.
+/// Formats a repeated experiment: a line per milestone and outage, then the repetitions that did not pass.
 fn repeated(run: &RunResult, group: &Group, found: &Repetition) -> String {
     let verdict = group.worst.verdict.to_string();
     let id = clean(&found.id);
@@ -105,7 +105,7 @@ fn repeated(run: &RunResult, group: &Group, found: &Repetition) -> String {
     out
 }
 
-/// The percentiles of each milestone and outage, and the trials that are not part of them.
+/// The percentiles of each milestone and outage, and notes on the excluded repetitions.
 pub(crate) fn figures_of_trials(found: &Repetition) -> Vec<String> {
     let mut texts = Vec::new();
     for milestone in found.times() {
@@ -119,7 +119,8 @@ pub(crate) fn figures_of_trials(found: &Repetition) -> Vec<String> {
     texts
 }
 
-/// Variants of an experiment with different flags, one line each. With `marked`, simulated ones say so.
+/// Formats variants with different flags, one line each. If `marked` is true, simulated experiments are
+/// labelled.
 pub(crate) fn compared(run: &RunResult, marked: bool) -> String {
     let mut out = String::new();
     for one in &tradeoffs(run) {

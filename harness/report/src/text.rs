@@ -1,8 +1,8 @@
-//! Texts as a terminal, Markdown and HTML show them.
+//! Wraps and escapes text for terminals, Markdown and HTML.
 
 use maud::{Markup, html};
 
-/// Makes one line of a text, without control characters.
+/// Replaces control characters, including line breaks, with spaces.
 pub(crate) fn clean(text: &str) -> String {
     text.chars().map(|c| if c.is_control() { ' ' } else { c }).collect()
 }
@@ -47,7 +47,7 @@ pub(crate) fn escape(text: &str) -> String {
     out
 }
 
-/// A sentence in which backticks mark code. One without a partner stays as it is.
+/// Renders text in which backticks mark code. If the backticks are unbalanced, they are shown literally.
 pub(crate) fn prose(text: &str) -> Markup {
     let is_paired = text.matches('`').count().is_multiple_of(2);
     html! {

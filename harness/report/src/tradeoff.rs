@@ -19,11 +19,11 @@ pub(crate) const NOTE: &str = "Lease writes are those of all API servers in the 
 #[derive(Clone, Debug)]
 pub(crate) struct Point<'a> {
     pub(crate) variant: &'a str,
-    /// Its flags, as in `lease-duration 5s`.
+    /// The variant's flags, for example `lease-duration 5s`.
     pub(crate) flags: Vec<String>,
     /// The times of the compared milestone.
     pub(crate) recovery: Distribution,
-    /// Lease writes per second, over all API servers: mean, minimum and maximum of the trials.
+    /// Lease writes per second across all API servers: the mean, minimum and maximum of the repetitions.
     pub(crate) renewals: Option<(f64, f64, f64)>,
 }
 
@@ -37,10 +37,10 @@ pub(crate) struct Tradeoff<'a> {
     pub(crate) points: Vec<Point<'a>>,
 }
 
-/// A variant's name and its trials, at least one.
+/// A variant's name and its repetitions, of which there is at least one.
 pub(crate) type Variant<'a> = (&'a str, Vec<&'a ExperimentResult>);
 
-/// The variants of each experiment, with the trials that can be compared.
+/// The variants of each experiment, with the repetitions that can be compared.
 pub(crate) fn variants(run: &RunResult) -> Vec<(&str, Vec<Variant<'_>>)> {
     let variants = by_id(&run.experiments).into_iter().filter_map(|(id, trials)| {
         let (experiment, variant) = id.rsplit_once('/')?;
@@ -78,7 +78,7 @@ fn compare<'a>(experiment: &'a str, variants: &[Variant<'a>]) -> Option<Tradeoff
     (points.len() > 1).then_some(Tradeoff { experiment, milestone, simulated, points })
 }
 
-/// The milestone for the comparison, which every trial has: a new lease holder if possible, or one with a budget.
+/// Chooses a milestone that every repetition has: preferably a new Lease holder, or else one with a budget.
 fn common_milestone<'a>(trials: &[&'a ExperimentResult]) -> Option<&'a str> {
     let first = trials.first()?;
     let everywhere = |interval: &&MilestoneResult| {
@@ -91,7 +91,7 @@ fn common_milestone<'a>(trials: &[&'a ExperimentResult]) -> Option<&'a str> {
     Some(&chosen.milestone.name)
 }
 
-/// The flags of a trial, without duplicates.
+/// The flags of a repetition, without duplicates.
 fn changed_flags(trial: &ExperimentResult) -> Vec<String> {
     let mut flags: Vec<String> = Vec::new();
     for (flag, value) in trial.flags.values().flatten() {
@@ -103,7 +103,7 @@ fn changed_flags(trial: &ExperimentResult) -> Vec<String> {
     flags
 }
 
-/// Lease writes per second in the baseline: mean, minimum and maximum of the trials.
+/// Lease writes per second in the baseline: the mean, minimum and maximum of the repetitions.
 fn renewals(trials: &[&ExperimentResult]) -> Option<(f64, f64, f64)> {
     let of_trial = |trial: &&ExperimentResult| {
         let rates = trial.metrics.iter().filter(|one| one.metric == RENEWALS).filter_map(|one| one.before);
@@ -115,7 +115,7 @@ fn renewals(trials: &[&ExperimentResult]) -> Option<(f64, f64, f64)> {
     Some((rates.iter().sum::<f64>() / rates.len() as f64, least, most))
 }
 
-/// The cells of a variant: its name, flags, number of trials, p50, p90 and Lease writes.
+/// The cells of a variant: its name, flags, number of repetitions, p50, p90 and Lease writes.
 pub(crate) fn row(point: &Point<'_>) -> [String; 6] {
     let [p50, p90] = [50, 90].map(|percent| percentile(&point.recovery, percent));
     [point.variant.to_owned(), flags(point), counted(&point.recovery), p50, p90, rate(point.renewals)]

@@ -12,12 +12,13 @@ use crate::{
 };
 
 /// How to read the table.
-pub(crate) const LEGEND: &str = "A time is the median of the valid repetitions, with their range. ▲ is slower than the \
-    version before it and ▼ is faster: every repetition is beyond the limit that a baseline of the other would have. \
-    With a question mark, there are fewer than five repetitions, and it may be chance.";
+pub(crate) const LEGEND: &str = "Each time is the median of the valid repetitions, followed by their \
+    range. ▲ means slower than the previous version, and ▼ faster: every repetition on the slower version \
+    exceeds the limit that a baseline file from the faster version would set. A question mark means that \
+    there are fewer than five repetitions, so the difference may be chance.";
 
 /// The heading of the rows of issues.
-pub(crate) const ISSUES: &str = "violations of rules";
+pub(crate) const ISSUES: &str = "rule violations";
 
 /// One line that explains each known issue of the table.
 fn issue_titles(table: &Versions) -> impl Iterator<Item = String> {
@@ -28,7 +29,7 @@ fn issue_titles(table: &Versions) -> impl Iterator<Item = String> {
         .map(|issue| format!("{}: {}", issue.id, issue.title))
 }
 
-/// What a reader must know before the times.
+/// Warnings that affect how the table must be read.
 pub(crate) fn cautions(table: &Versions) -> Vec<String> {
     let missing = table.missing.iter().map(|what| format!("MISSING: {what}."));
     let simulated = table.simulated.then(|| SIMULATED.to_owned());
@@ -44,7 +45,7 @@ pub(crate) fn mark(difference: Option<Difference>) -> String {
     format!(" {}{}", if slower { "▲" } else { "▼" }, if confirmed { "" } else { "?" })
 }
 
-/// As in `2.1 s (1.9 s to 2.4 s) ▲`.
+/// Formats a cell, for example `2.1 s (1.9 s to 2.4 s) ▲`.
 pub(crate) fn cell(cell: Option<&Cell>) -> String {
     let Some(Cell { median, times, difference }) = cell else { return "–".to_owned() };
     let range = match times[..] {
@@ -58,7 +59,7 @@ pub(crate) fn verdicts(verdicts: Verdicts) -> String {
     if verdicts == Verdicts::default() { "not run".to_owned() } else { verdicts.to_string() }
 }
 
-/// The rows: whether it begins an experiment, its name, and its cells.
+/// Returns, for each row, whether it is a heading, its name and its cells.
 fn rows(table: &Versions) -> Vec<(bool, &str, Vec<String>)> {
     let mut rows = Vec::new();
     if !table.issues.is_empty() {
@@ -84,7 +85,7 @@ fn rows(table: &Versions) -> Vec<(bool, &str, Vec<String>)> {
 }
 
 pub(crate) fn markdown(table: &Versions) -> String {
-    let mut text = "## recoup: recovery times by version of Kubernetes\n\n".to_owned();
+    let mut text = "## recoup: recovery times by Kubernetes version\n\n".to_owned();
     text.extend(cautions(table).iter().map(|caution| format!("**{}**\n\n", escape(caution))));
     let versions: Vec<String> = table.versions.iter().map(|version| escape(version)).collect();
     text += &head(&Vec::from_iter(

@@ -10,7 +10,7 @@ use super::{
 };
 use crate::{figures::sentence, printable};
 
-/// Further logs of the application are folded.
+/// The number of application logs that are expanded initially.
 const OPEN: usize = 4;
 
 pub(super) fn pods(experiment: &ExperimentResult, names: &Names) -> Markup {
@@ -30,7 +30,7 @@ pub(super) fn pods(experiment: &ExperimentResult, names: &Names) -> Markup {
         h3 { "Your application" }
         p { (chip(application.whole.verdict)) " " (sentence(&application.whole.detail)) }
         @if !application.pods.is_empty() {
-            (table("", &["pod", "node", "restarts", "shown as not ready for", "at the end"], &rows))
+            (table("", &["pod", "node", "restarts", "time not ready", "final status"], &rows))
         }
     }
 }

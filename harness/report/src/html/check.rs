@@ -13,10 +13,11 @@ use crate::{
     text::prose,
 };
 
-/// The most experiments with a section, beside those of findings. A section has about 20 kB.
+/// The maximum number of experiment sections, in addition to those of findings. A section takes about 20 kB.
 const MOST_SECTIONS: usize = 100;
 
-/// The places of the experiments that have a section: those of findings, and the first others that have not passed.
+/// Returns the indices of the experiments that have a section: those of findings, then others that did not
+/// pass.
 pub(super) fn detailed(run: &RunResult, check: &CheckResult) -> Vec<usize> {
     let mut of_findings = Vec::new();
     let mut others = Vec::new();
@@ -72,12 +73,12 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
             (table("matrix", &["outcome", "fault", "details"], &rows(true)))
         }
         @if untried > 0 {
-            details { summary { "Not tried (" (untried) ")" } (table("matrix", &["outcome", "fault", "details"], &rows(false))) }
+            details { summary { "Not run (" (untried) ")" } (table("matrix", &["outcome", "fault", "details"], &rows(false))) }
         }
         p.quiet {
-            "This page shows the experiments of findings, and up to " (MOST_SECTIONS) " others that have not passed; "
-            "results.json has all. One that is " (chip(Verdict::Fail))
-            " is a finding if the same harm comes again on a fresh installation."
+            "This page shows the experiment of each finding, and up to " (MOST_SECTIONS) " others that did not pass; "
+            "results.json contains all experiments. An experiment marked " (chip(Verdict::Fail))
+            " becomes a finding only if the same symptom appears again on a fresh installation."
         }
     }
 }
@@ -85,20 +86,20 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
 fn explanation(finding: &Finding) -> Markup {
     html! {
         @for of_action in finding.writes.chunk_by(|pair, next| pair.action == next.action) {
-            p { "Its writes after " (of_action[0].action) ":" }
+            p { "API writes after " (of_action[0].action) ":" }
             (table("", &[WITHOUT_FAULT, WITH_FAULT], &html! {
                 @for pair in of_action { tr { td { (pair.without_fault) } td { (pair.with_fault) } } }
             }))
         }
         @if !finding.log.is_empty() {
-            p { "Its log:" }
+            p { "Application log:" }
             div.wide { pre { (finding.log.join("\n")) } }
         }
         @if let Some(fix) = fix(finding) { p { (prose(&fix)) } }
     }
 }
 
-/// Watches have other faults than the other requests, so they get a grid of their own.
+/// Renders one grid for watches and one for other requests, because they have different fault types.
 fn grids(check: &CheckResult) -> Markup {
     let of_requests = check.trials.iter().filter(|trial| !trial.request.is_empty());
     let (watches, others): (Vec<&CheckTrial>, Vec<&CheckTrial>) =
@@ -109,7 +110,8 @@ fn grids(check: &CheckResult) -> Markup {
                 section {
                     h2 { (title) }
                     (grid(&trials))
-                    p.quiet { "Each cell has the worst outcome of its trials, and how many of them had it." }
+                    p.quiet { "Each cell shows the worst outcome of its trials, and how many trials had \
+                        that outcome." }
                 }
             }
         }
@@ -152,11 +154,11 @@ fn cell(trials: &[&CheckTrial], fault: &str) -> Markup {
 
 fn word(outcome: TrialOutcome) -> &'static str {
     match outcome {
-        TrialOutcome::Harmless => "harmless",
-        TrialOutcome::Harmful => "harmful",
+        TrialOutcome::Harmless => "passed",
+        TrialOutcome::Harmful => "failed",
         TrialOutcome::NotRepeated => "flaky",
         TrialOutcome::Undecided => "undecided",
         TrialOutcome::Unmeasured => "no result",
-        TrialOutcome::NotTried => "not tried",
+        TrialOutcome::NotTried => "not run",
     }
 }

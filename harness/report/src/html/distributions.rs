@@ -20,14 +20,14 @@ use crate::{
 const TOP: f64 = 26.0;
 const NAME: f64 = 22.0;
 const ROW: f64 = 18.0;
-/// Maximum number of streams in the drawing; the table has all.
+/// The maximum number of streams in the chart. The table lists all streams.
 const DRAWN: usize = 10;
 
 fn seconds(length: Length) -> f64 {
     length.span().0.as_secs_f64()
 }
 
-/// A drawing of the decisive streams, and a table of all streams.
+/// A chart of the streams that the verdict depends on, and a table of all streams.
 pub(super) fn distributions(experiment: &ExperimentResult, names: &Names) -> Markup {
     let all: Vec<&StreamResult> =
         experiment.streams.iter().filter(|stream| stream.windows.len() > 1).collect();
@@ -51,13 +51,14 @@ pub(super) fn distributions(experiment: &ExperimentResult, names: &Names) -> Mar
             @if !drawn.is_empty() {
                 (drawing(experiment, drawn, names))
                 p.note {
-                    "Boxes reach from p50 to p99 with a tick at p90; lines show the 95 % confidence intervals. The axis is logarithmic. The figures are p50 · p90 · p99."
-                    @if streams.len() > drawn.len() { " These " (drawn.len()) " of " (streams.len()) " decisive probes slowed down most." }
+                    "Boxes span p50 to p99 with a tick at p90; lines show the 95 % confidence intervals. \
+                     The axis is logarithmic. The numbers are p50 · p90 · p99."
+                    @if streams.len() > drawn.len() { " Of the " (streams.len()) " probes that the verdict depends on, these " (drawn.len()) " slowed down most." }
                 }
             }
             details {
                 summary { "Response times of all " (all.len()) " probes" }
-                (table("figures", &["probe", "part", "attempts", "p50", "p90", "p99"], &rows))
+                (table("figures", &["probe", "phase", "attempts", "p50", "p90", "p99"], &rows))
                 p.note { (NOTE) " " (percentile::NOTE) }
             }
         }
@@ -70,7 +71,7 @@ fn drawing(experiment: &ExperimentResult, streams: &[&StreamResult], names: &Nam
     let axis = Axis::decades(times.flatten().map(seconds), (LEFT, RIGHT));
     let height = |stream: &&StreamResult| NAME + ROW * stream.windows.len() as f64;
     let bottom = TOP + streams.iter().map(height).sum::<f64>() + 4.0;
-    let label = format!("Response times of {}: the table below has the figures", experiment.id);
+    let label = format!("Response times of {}: the table below lists the values", experiment.id);
     let mut top = TOP;
     let placed: Vec<(f64, &&StreamResult)> = streams
         .iter()

@@ -22,7 +22,7 @@ pub(super) const RIGHT: f64 = 1040.0;
 /// Minimum distance between names of curves.
 const APART: f64 = 13.0;
 
-/// Every load with its drawings and a row per rate.
+/// Renders each load with its charts and a table row per rate.
 pub(super) fn loads(experiment: &ExperimentResult) -> Markup {
     let mut columns = COLUMNS.to_vec();
     columns.push("result");
@@ -140,8 +140,8 @@ fn over_time(load: &LoadResult) -> Markup {
         .unwrap_or(600.0);
     let marks = (0..=(length / every) as u32).map(|n| f64::from(n) * every);
     html! {
-        svg viewBox=(format!("0 0 {WIDTH} 356")) role="img" aria-label="Rate and response times of the load by second: the table below has the figures" {
-            (text("heading", LEFT, 14.0, "requests per second: offered (line), served (bold), refused or failed (bars)"))
+        svg viewBox=(format!("0 0 {WIDTH} 356")) role="img" aria-label="Rate and response times of the load by second: the table below lists the values" {
+            (text("heading", LEFT, 14.0, "requests per second: offered (line), served (bold), rejected or failed (bars)"))
             @for at in [most, 0.0] {
                 (line("grid", (LEFT, rates.at(at)), (RIGHT, rates.at(at))))
                 (text("tick", LEFT - 30.0, rates.at(at) + 4.0, &format!("{at:.0}")))
@@ -150,7 +150,7 @@ fn over_time(load: &LoadResult) -> Markup {
                 @let top = rates.at(rate(second.throttled + second.failed, second.from, second.to));
                 @let width = (x(second.to) - x(second.from) - 0.5).max(0.5);
                 rect class="outage" x=(n(x(second.from))) y=(n(top)) width=(n(width)) height=(n((zero - top).max(1.0))) {
-                    title { (second.throttled) " refused (429), " (second.failed) " failed otherwise" }
+                    title { (second.throttled) " rejected (429), " (second.failed) " failed otherwise" }
                 }
             }
             (curve("offered", &step, "offered"))
@@ -190,7 +190,7 @@ fn by_rate(load: &LoadResult) -> Markup {
         fits
     });
     html! {
-        svg viewBox=(format!("0 0 {WIDTH} 250")) role="img" aria-label="Response times by offered rate: the table below has the figures" {
+        svg viewBox=(format!("0 0 {WIDTH} 250")) role="img" aria-label="Response times by offered rate: the table below lists the values" {
             (text("heading", LEFT, 14.0, "response time by offered rate: p99, and p50 (thin)"))
             @if let Some(rate) = holds {
                 rect class="holds" x=(n(LEFT)) y=(n(top)) width=(n(x(rate) - LEFT)) height=(n(bottom - top)) {

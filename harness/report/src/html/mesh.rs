@@ -17,9 +17,9 @@ const LISTED: usize = 6;
 /// A pair is slower if its median is at least twice that of the baseline, and longer by this.
 const SLOWER: Duration = Duration::from_millis(5);
 
-/// The two networks: the beginning of their streams' names, and the heading.
+/// The stream name prefix and the heading of each network.
 const NETWORKS: [(&str, &str); 2] =
-    [("mesh/", "Network between nodes"), ("podmesh/", "Pod network between pods of the workload, by node")];
+    [("mesh/", "Network between nodes"), ("podmesh/", "Pod network between canary pods, by node")];
 
 /// The requests from one node to another.
 struct Pair<'a> {
@@ -38,7 +38,7 @@ impl<'a> Pair<'a> {
         self.stream.windows.iter().find(|found| found.part == window)
     }
 
-    /// None if half of the requests failed.
+    /// The median response time, or `None` if at least half of the requests failed.
     fn median(&self, window: Window) -> Option<Duration> {
         match self.window(window)?.percent(50)?.estimate {
             Length::Exactly { value } => Some(value.0),
@@ -46,7 +46,7 @@ impl<'a> Pair<'a> {
         }
     }
 
-    /// The failed requests, as in `12 % failed`; none if all were answered.
+    /// The share of failed requests, for example `12 % failed`, or `None` if all succeeded.
     fn failures(&self, window: Window) -> Option<String> {
         let WindowResult { answered, failed, .. } = self.window(window)?;
         let percent = *failed as f64 * 100.0 / (answered + failed) as f64;

@@ -28,7 +28,7 @@ pub fn html(run: &RunResult) -> String {
     render(page::page(run, &[]))
 }
 
-/// Like [`html`], with the questions of an acceptance.
+/// Like [`html`], with the questions of an acceptance report.
 pub fn html_with_answers(run: &RunResult, answers: &[Answered<'_>]) -> String {
     render(page::page(run, answers))
 }
@@ -38,7 +38,7 @@ pub(crate) fn versions(table: &Versions) -> String {
     render(versions::page(table))
 }
 
-/// The text of a page, with control characters and bidirectional marks written as in JSON, for example `\u001b`.
+/// Renders a page. Control characters and bidirectional marks become JSON escapes, for example `\u001b`.
 fn render(page: Markup) -> String {
     let text = page.into_string().replace("\r\n", "\n");
     let mut out = String::with_capacity(text.len());

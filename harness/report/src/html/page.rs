@@ -35,7 +35,7 @@ const SCRIPT: &str = concat!(include_str!("hover.js"), include_str!("filter.js")
 /// With more experiments than this, the page has a search box and filters.
 const FEW: usize = 8;
 
-/// Texts from a record must not load anything.
+/// The Content Security Policy, which keeps text from a record from loading any resource.
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
 pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
@@ -175,7 +175,7 @@ fn fingerprint(cluster: &Fingerprint) -> Markup {
         ("runtime", cluster.runtime.clone()),
         (version, cluster.kind.clone()),
         ("image", cluster.image.clone()),
-        ("machine", format!("{cpus}kernel {}", cluster.kernel)),
+        ("host", format!("{cpus}kernel {}", cluster.kernel)),
     ];
     html! {
         dl.fingerprint {
@@ -186,7 +186,7 @@ fn fingerprint(cluster: &Fingerprint) -> Markup {
     }
 }
 
-/// When the certificates on the nodes expire. The first one is always shown.
+/// Lists when the certificates on the nodes expire. The earliest expiry is always visible.
 fn certificates(all: &[Certificate]) -> Markup {
     let groups = Certificate::by_expiry(all);
     html! {
@@ -238,7 +238,7 @@ fn matrix(run: &RunResult, names: &Names) -> Markup {
         @if parties::has_app(run) {
             (table("matrix", &parties::COLUMNS, &rows_of_parties(&groups, names)))
         } @else {
-            (table("matrix", &["verdict", "experiment", "what happened", "time used of the time allowed"], &rows))
+            (table("matrix", &["verdict", "experiment", "what happened", "time budget used"], &rows))
         }
     }
 }
@@ -261,7 +261,7 @@ fn link(group: &Group) -> Markup {
     html! { a href=(format!("#{kind}{}", group.trials[0].0 + 1)) { (group.worst.id) } }
 }
 
-/// A search and a box per verdict. The script shows them, because they do nothing without it.
+/// A search field and a checkbox per verdict. They stay hidden until the script that they need has run.
 fn filter(groups: &[Group]) -> Markup {
     let count = |verdict| groups.iter().filter(|group| group.worst.verdict == verdict).count();
     html! {
@@ -299,7 +299,7 @@ fn used_budget(group: &Group) -> Markup {
     }
 }
 
-/// An experiment, or one trial of it.
+/// The section for an experiment, or for one repetition of it.
 fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Names) -> Markup {
     let scale = Scale::of(experiment);
     let reasons = figures::further_reasons(experiment);
@@ -353,11 +353,18 @@ fn foot() -> Markup {
         footer {
             h3 { "How to read this report" }
             ul {
-                li { "Times count from when the first fault took effect, or “after undo” from when the last fault was undone." }
-                li { "Milestones: a bar ends when the milestone was reached. The thin line at its end shows the possible error, because probes send requests at intervals. The vertical tick is the budget, and the shaded area the predicted time. A bar with an arrow means that the milestone was not reached." }
-                li { "Timeline: a red bar is a time in which every attempt of that probe failed. Point at it to see the errors; the table of all probes has the most frequent one. A pale bar stands for several short outages, and for longer times between them." }
-                li { "Probes are named by their requests: " code { "api/write/lb/reused" } " writes to the API through the load balancer (" code { "lb" } ") on a keep-alive connection (" code { "reused" } "), " code { "workload/service/NODE" } " sends a request from that node to the Service of the test workload." }
-                li { "Inconclusive means that nothing can be said about the cluster, for example because there is no evidence that the fault took effect." }
+                li { "Times count from when the first fault took effect, or “after undo” from when the \
+                    last fault was undone." }
+                li { "Milestones: a bar ends when the milestone was reached. The thin line at its end \
+                    shows the possible error, because probes send requests at intervals. The vertical tick \
+                    is the budget, and the shaded area the predicted time. A bar with an arrow means that \
+                    the milestone was not reached." }
+                li { "Timeline: a red bar is a period in which every attempt of that probe failed. Hover \
+                    over it to see the errors; the table of all probes lists the most frequent error. A \
+                    pale bar represents several short outages with longer gaps between them." }
+                li { "Probes are named after their requests: " code { "api/write/lb/reused" } " writes to the API through the load balancer (" code { "lb" } ") on a keep-alive connection (" code { "reused" } "), " code { "workload/service/NODE" } " sends a request from that node to the Service of recoup's canary pods." }
+                li { "Inconclusive means that nothing can be said about the cluster, for example because \
+                    there is no evidence that the fault took effect." }
             }
         }
     }

@@ -1,4 +1,4 @@
-//! All trials of an experiment: percentiles, and a dot for each trial.
+//! All repetitions of an experiment: percentiles, and a dot for each repetition.
 
 use maud::{Markup, html};
 use recoup_model::{
@@ -21,13 +21,14 @@ const LEFT: f64 = 52.0;
 const RIGHT: f64 = WIDTH - 10.0;
 const TOP: f64 = 10.0;
 const BOTTOM: f64 = HEIGHT - 22.0;
-/// Budgets and predictions are drawn up to this multiple of the longest trial.
+/// Budgets and predictions are drawn up to this multiple of the longest measured time.
 const REACH: f64 = 1.6;
 
-/// Maximum number of trials of an experiment with a section. A hundred failed ones would need 10 MB.
+/// The maximum number of repetitions per experiment that have a section. A hundred failed ones would take 10
+/// MB.
 pub(super) const DETAILED: usize = 10;
 
-/// The section about all trials. Sections about some of them follow.
+/// The section that summarizes all repetitions. Sections for individual repetitions follow it.
 pub(super) fn trials(run: &RunResult, group: &Group, found: &Repetition) -> Markup {
     let verdict = group.worst.verdict;
     let reported: Vec<(usize, &ExperimentResult)> = group.reported().take(DETAILED).collect();
@@ -46,7 +47,8 @@ pub(super) fn trials(run: &RunResult, group: &Group, found: &Repetition) -> Mark
                     div.dots {
                         @for milestone in found.milestones.iter().filter(|m| m.n > 0) { (drawing(group, milestone)) }
                     }
-                    p.note { "Each dot is a repetition; the dashed line is their median, the thick line the budget, and the shaded area the predicted time." }
+                    p.note { "Each dot is a repetition; the dashed line is their median, the thick line \
+                        the budget, and the shaded area the predicted time." }
                 }
                 p.note { (repetition::note([found])) }
             }
@@ -92,7 +94,7 @@ fn seconds(measure: &Measure) -> Option<f64> {
     }
 }
 
-/// A dot for each trial, or an arrow if only a bound is known.
+/// A dot for each repetition, or an arrow if only a bound is known.
 fn drawing(group: &Group, milestone: &Distribution) -> Markup {
     let trials: Vec<&ExperimentResult> = group.trials.iter().map(|(_, trial)| *trial).collect();
     let found = milestones(&trials).into_iter().find(|(name, _)| *name == milestone.name);
@@ -109,7 +111,7 @@ fn drawing(group: &Group, milestone: &Distribution) -> Markup {
     let y = Axis::new((0.0, drawn * 1.08), (BOTTOM, TOP));
     let middle =
         milestone.percentiles.iter().find(|p| p.percent == 50).map(|p| p.estimate.span().0.as_secs_f64());
-    let label = format!("{} by repetition: the table above has the figures", milestone.name);
+    let label = format!("{} by repetition: the table above lists the values", milestone.name);
     html! {
         figure {
             figcaption { (milestone.name) }

@@ -16,13 +16,13 @@ pub(super) const ROW: f64 = 16.0;
 
 fn style(outcome: RequestOutcome) -> (&'static str, &'static str) {
     match outcome {
-        RequestOutcome::Answered => ("request", "answered"),
+        RequestOutcome::Answered => ("request", "served"),
         RequestOutcome::Failed => ("outage", "failed"),
-        RequestOutcome::Hit => ("faultbar", "hit"),
+        RequestOutcome::Hit => ("faultbar", "with injected fault"),
     }
 }
 
-/// One kind of requests of one instance.
+/// Draws the row for one type of request from one client instance.
 pub(super) fn row(row: &RequestRow, scale: &Scale, top: f64) -> Markup {
     let outcomes = [RequestOutcome::Hit, RequestOutcome::Failed, RequestOutcome::Answered];
     let sums = outcomes.into_iter().filter_map(|outcome| {
@@ -42,7 +42,7 @@ pub(super) fn row(row: &RequestRow, scale: &Scale, top: f64) -> Markup {
     }
 }
 
-/// An answered request is lower than the others, so that colour is not the only difference.
+/// Draws a span of requests. Served requests have a thinner bar, so that colour is not the only difference.
 fn span(span: &RequestSpan, scale: &Scale, top: f64) -> Markup {
     let (class, word) = style(span.outcome);
     let height = if span.outcome == RequestOutcome::Answered { 5.0 } else { ROW - 4.0 };

@@ -12,7 +12,7 @@ use crate::figures;
 
 /// Left edge of the plot; the names of the rows are before it.
 pub(super) const LEFT: f64 = 250.0;
-/// Right edge of the plot; the figures are after it.
+/// Right edge of the plot; the measured values are printed after it.
 pub(super) const RIGHT: f64 = 950.0;
 /// Width of a drawing, with room for about 45 letters after the plot.
 pub(super) const WIDTH: f64 = 1270.0;
@@ -69,7 +69,7 @@ impl Scale {
         at.seconds() - self.zero.seconds()
     }
 
-    /// The time since the fault, as in `+1.25 s`.
+    /// The time since the fault, for example `+1.25 s`.
     pub(super) fn moment(&self, at: Offset) -> String {
         format!("{:+.2} s", self.seconds(at))
     }
@@ -141,7 +141,7 @@ impl Scale {
             .map(|(seconds, side)| format!("{} {side}", figure::seconds(seconds)))
             .collect();
         (!parts.is_empty())
-            .then(|| format!("Not shown: {} this time, without failures or changes.", parts.join(" and ")))
+            .then(|| format!("Not shown: {} this period, with no failures or changes.", parts.join(" and ")))
     }
 
     /// The axis and the edges of the plot, for the script.

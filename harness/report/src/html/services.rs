@@ -1,4 +1,4 @@
-//! How long Services took to answer, by their number: for each node, and for each variant of an experiment.
+//! How the time until a Service responds grows with the number of Services, per node and per variant.
 
 use std::{cmp::Reverse, collections::BTreeSet, slice};
 
@@ -21,7 +21,8 @@ const BOTTOM: f64 = 200.0;
 const COLOURS: [&str; 5] = ["get", "list", "create", "delete", "update"];
 /// The highest number of labels on the horizontal axis.
 const TICKS: usize = 12;
-const HEADING: &str = "median time until a new Service answers, and response time of an existing one (thin), by the number of Services";
+const HEADING: &str = "median time until a new Service responds, and response time of an existing one \
+    (thin), by the number of Services";
 
 /// The name of a node or of a variant, and its measurements.
 type Series<'a> = (String, &'a ServiceGrowth);
@@ -34,7 +35,7 @@ pub(super) fn services(experiment: &ExperimentResult, names: &Names) -> Markup {
             h3 { "Services" }
             (plot(&nodes))
             (growths("node", &nodes))
-            details { summary { "Figures by node and number of Services" } (stages("node", &nodes)) }
+            details { summary { "Measurements by node and number of Services" } (stages("node", &nodes)) }
         }
     }
 }
@@ -61,7 +62,7 @@ pub(super) fn compared_services(run: &RunResult) -> Markup {
     }
 }
 
-/// Prefers workers, because only they request the existing Service, too.
+/// Returns the slowest node. Workers are preferred, because only they also probe the existing Service.
 fn slowest_node<'a>(trials: &[&'a ExperimentResult]) -> Option<&'a ServiceGrowth> {
     trials
         .iter()
@@ -92,13 +93,13 @@ fn plot(all: &[Series]) -> Markup {
     let names = drawn.iter().filter_map(|(name, one)| Some((up.at(seconds(last_time(one)?)), name.clone())));
     html! {
         div.drawing {
-            svg viewBox=(format!("0 0 {WIDTH} 260")) role="img" aria-label="Response times by the number of Services: the tables below have the figures" {
+            svg viewBox=(format!("0 0 {WIDTH} 260")) role="img" aria-label="Response times by the number of Services: the tables below list the values" {
                 (text("heading", LEFT, 14.0, HEADING))
                 (grid(&up))
                 @for ((name, one), colour) in drawn.iter().zip(COLOURS) {
                     (curve(colour, &points(one, |stage| Some(&stage.new)), &format!("{name}, new Service")))
                     @let old = points(one, |stage| stage.old.first());
-                    // Control planes do not request the existing Service.
+                    // Control plane nodes do not probe the existing Service.
                     @if !old.is_empty() { (curve(&format!("thin {colour}"), &old, &format!("{name}, existing Service"))) }
                 }
                 (curve_names(names.collect()))
@@ -107,11 +108,11 @@ fn plot(all: &[Series]) -> Markup {
                 }
             }
         }
-        @if drawn.len() < all.len() { p.note { "The drawing shows the slowest " (drawn.len()) " of " (all.len()) "." } }
+        @if drawn.len() < all.len() { p.note { "The chart shows the slowest " (drawn.len()) " of " (all.len()) "." } }
     }
 }
 
-/// A row for each series; `kind` says what their names are.
+/// A table with a row for each series. `kind` is the heading of the first column.
 fn growths(kind: &str, all: &[Series]) -> Markup {
     let rows = html! {
         @for (name, one) in all { tr { td { (name) } (cell(one.mode.as_ref())) (cell(one.describe())) } }
@@ -142,8 +143,10 @@ fn stages(kind: &str, all: &[Series]) -> Markup {
     html! {
         (table("figures", &columns, &rows))
         p.note {
-            "The last four columns are about kube-proxy: its mean time for a sync of its rules, its mean time from a change "
-            "of endpoints until the rules contain it, its share of one processor, and the number of its rules."
+            "The last four columns describe kube-proxy: the mean duration of a rule sync, the mean time \
+             from an endpoint"
+            "change until the rules reflect it, its CPU usage as a percentage of one core, and the number \
+             of rules."
         }
     }
 }

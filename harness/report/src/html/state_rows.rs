@@ -36,14 +36,14 @@ impl Group {
             Group::Leases => "Leases",
             Group::Controllers => "Controllers and scheduler",
             Group::Nodes => "Nodes and pods in the API",
-            Group::Workload => "Workload, requested from each node",
+            Group::Workload => "Canary pods, probed from each node",
             Group::Health => "Health checks on the nodes",
             Group::Other => "Other probes",
         }
     }
 }
 
-/// Shortens names of nodes by the cluster's name.
+/// Removes the cluster name prefix from node names.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Names {
     prefixes: Vec<String>,
@@ -95,7 +95,7 @@ pub(super) fn place(stream: &str, names: &Names) -> (Group, String) {
         ["control-plane"] => (Group::Nodes, "list of the control plane's pods".into()),
         ["pods"] => (Group::Nodes, "list of pods".into()),
         ["workload", "service", node] => (Group::Workload, format!("{}: Service", names.shorten(node))),
-        ["workload", "pod", node] => (Group::Workload, format!("{}: its own pod", names.shorten(node))),
+        ["workload", "pod", node] => (Group::Workload, format!("{}: local pod", names.shorten(node))),
         ["ingress", "new", node] => (Group::Workload, format!("{}: Ingress", names.shorten(node))),
         ["ingress", "keep-alive", node] => {
             (Group::Workload, format!("{}: Ingress, keep-alive connection", names.shorten(node)))

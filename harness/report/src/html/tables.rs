@@ -140,8 +140,8 @@ pub(super) fn bystanders(experiment: &ExperimentResult, scale: &Scale) -> Markup
     };
     html! {
         @if !experiment.bystanders.is_empty() {
-            h3 { "Changes of bystanders, which no fault hit" }
-            (table("", &["verdict", "bystander", "expected", "from", "to", "details"], &rows))
+            h3 { "Side effects on components that no fault targeted" }
+            (table("", &["verdict", "component", "expected", "from", "to", "details"], &rows))
         }
     }
 }
@@ -205,7 +205,7 @@ pub(super) fn streams(experiment: &ExperimentResult) -> Markup {
                 (table("figures", &columns, &rows))
                 p.note {
                     "p50 and p99 are response times in the baseline. Missed attempts are recoup's own failures and do not count. \
-                     After the longest outage is its most frequent error."
+                     The last column also shows the most frequent error of the longest outage."
                 }
             }
         }

@@ -22,7 +22,7 @@ const HEADING: f64 = 26.0;
 const ROW: f64 = 20.0;
 /// Outages that are closer than this are drawn as one bar.
 const APART: f64 = 2.0;
-/// Number of colours for values; every value is also written.
+/// The number of colours for state values. Each value also has a text label.
 const TONES: usize = 6;
 
 /// The drawing, and a list of what it does not show.
@@ -205,7 +205,7 @@ fn outage(
 fn tone(value: &str, values: &[&str]) -> String {
     match value.to_lowercase().as_str() {
         "true" | "ready" => "state good".into(),
-        // As in `Ready=Unknown`.
+        // For example, `Ready=Unknown`.
         "false" | "unknown" => "state bad".into(),
         other if other.starts_with("ready") || other.starts_with("not") => "state bad".into(),
         other if other.starts_with("err") || other.ends_with("backoff") => "state bad".into(),

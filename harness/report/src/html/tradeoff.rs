@@ -50,7 +50,7 @@ fn plot(of: &Tradeoff<'_>) -> Markup {
     let drawn: Vec<(&Point<'_>, f64)> =
         of.points.iter().filter_map(|point| Some((point, point.renewals?.0))).collect();
     if drawn.is_empty() {
-        return html! { p.note { "There is no drawing, because the rates of Lease writes are unknown." } };
+        return html! { p.note { "There is no chart, because the rates of Lease writes are unknown." } };
     }
     let most = |values: &mut dyn Iterator<Item = f64>| values.fold(0.01, f64::max);
     let rates = &mut of.points.iter().filter_map(|point| Some(point.renewals?.2));
@@ -60,7 +60,7 @@ fn plot(of: &Tradeoff<'_>) -> Markup {
     let longest = most(times);
     let x = Axis::new((0.0, most_rate * 1.12), (LEFT, RIGHT));
     let y = Axis::new((0.0, longest * 1.12), (BOTTOM, TOP));
-    let label = format!("{} and Lease writes per second: the table below has the figures", of.milestone);
+    let label = format!("{} and Lease writes per second: the table below lists the values", of.milestone);
     html! {
         svg viewBox=(format!("0 0 {WIDTH} {HEIGHT}")) role="img" aria-label=(label) {
             (line("frame", (LEFT, BOTTOM), (RIGHT, BOTTOM)))

@@ -20,7 +20,7 @@ use crate::{
     versions::{ISSUES, LEGEND, cautions, cell, mark, time, verdicts},
 };
 
-const TITLE: &str = "Recovery times by version of Kubernetes";
+const TITLE: &str = "Recovery times by Kubernetes version";
 /// The edges of the plot. Names of milestones are left of it, and those of versions right.
 const LEFT: f64 = 330.0;
 const RIGHT: f64 = 1080.0;
@@ -70,7 +70,8 @@ pub(super) fn page(all: &Versions) -> Markup {
                     p.note { (LEGEND) }
                     (table("figures", &Vec::from_iter(columns), &rows))
                     h3 { "Every repetition" }
-                    p.note { "A dot is a repetition, and a bar the median. A hollow dot is only a bound. The axis is logarithmic." }
+                    p.note { "A dot is a repetition, and a bar the median. A hollow dot is only a bound. \
+                        The axis is logarithmic." }
                     (chart(all))
                 }
             }
@@ -119,7 +120,7 @@ fn chart(all: &Versions) -> Markup {
     }
 }
 
-/// The trials of one milestone on one version.
+/// Draws the repetitions of one milestone on one version.
 fn lane(version: &str, place: usize, cell: &Cell, axis: &Axis, middle: f64) -> Markup {
     let median = axis.at(seconds(cell.median));
     let label = format!("{}: {}{}", fit(version, 90.0), time(cell.median), mark(cell.difference));

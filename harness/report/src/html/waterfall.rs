@@ -20,7 +20,7 @@ const MISSING: &str = "not reached when observation ended";
 
 pub(super) fn waterfall(experiment: &ExperimentResult, scale: &Scale) -> Markup {
     let bottom = TOP + ROW * experiment.milestones.len() as f64 + 4.0;
-    let label = format!("Waterfall of {}: the table below it has the same figures", experiment.id);
+    let label = format!("Waterfall of {}: the table below lists the values", experiment.id);
     html! {
         div.drawing {
             svg viewBox=(format!("0 0 {WIDTH} {}", n(bottom + 4.0))) role="img" aria-label=(label) data-axis=(scale.data()) {
