@@ -22,13 +22,14 @@ use super::{
     workload::manifests::Image,
 };
 
-/// The load balancer at that address, which is asked more often than a real one.
+/// A client for a load balancer at `base`, with a short polling interval.
 pub fn server(base: &str) -> Server {
     let server = Server::new(Endpoint::Lb, base, &trust(Vec::new()).unwrap()).unwrap();
     Server { period: Duration::from_millis(10), ..server }
 }
 
-/// A cluster of one worker, with its image loaded; `own`: recoup created it.
+/// A cluster with one worker, on which recoup's image is already loaded. `own` is whether recoup created the
+/// cluster.
 pub fn cluster(api: &str, own: bool) -> KubernetesCluster {
     let node =
         Node { name: "c-worker".into(), role: NodeRole::Worker, zone: None, address: [127, 0, 0, 1].into() };

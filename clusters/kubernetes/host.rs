@@ -1,4 +1,4 @@
-//! What a provider can do to the nodes' machines without the Kubernetes API.
+//! Direct access to the nodes' hosts, which bypasses the Kubernetes API.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use recoup_node::pod_command::{PodCommand, Ran};
 use super::client::failure::observer;
 use crate::{AuditedWrite, ClusterError, Nodes};
 
-/// The API server's static pod, where kubeadm puts it.
+/// The path of the API server's static pod manifest in a kubeadm cluster.
 pub const API_SERVER_MANIFEST: &str = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 
 #[async_trait]
@@ -20,17 +20,18 @@ pub trait Hosts: Nodes + Sync {
     /// Runs a POSIX shell script on a node, and returns its stdout.
     async fn shell(&self, node: &str, script: &str) -> Result<String, ClusterError>;
 
-    /// Runs a command in a pod on that node, and ends it at its time limit.
+    /// Runs a command in a pod on the given node, and kills the command when its timeout expires.
     async fn run_in_pod(&self, _node: &str, _command: &PodCommand) -> Result<Ran, ClusterError> {
         Ok(Ran::Unsupported)
     }
 
-    /// Puts the workload's image into a node that does not have it, unless its kubelet pulls it.
+    /// Loads the image of the canary pods into a node that lacks it. Does nothing if the kubelet pulls the
+    /// image.
     async fn load_image(&self, _node: &str) -> Result<(), ClusterError> {
         Ok(())
     }
 
-    /// Copies another image from this machine into a node.
+    /// Copies an image from the local host into a node.
     async fn copy_image(&self, _node: &str, _image: &str) -> Result<(), ClusterError> {
         Ok(())
     }
@@ -40,15 +41,15 @@ pub trait Hosts: Nodes + Sync {
         Ok(false)
     }
 
-    /// Removes the workload's image from a node into which it was put.
+    /// Removes the image that [`load_image`](Self::load_image) loaded into a node.
     async fn remove_image(&self, _node: &str) {}
 
-    /// Whether this access ends when recoup's objects are removed from the cluster.
+    /// Whether access to the hosts stops working when recoup's objects are removed from the cluster.
     fn needs_objects(&self) -> bool {
         false
     }
 
-    /// The cluster's settings as they are now.
+    /// Reads the cluster's current settings.
     async fn configuration(&self) -> Result<Configuration, ClusterError>;
 
     /// See [`crate::Cluster::component_writes`].

@@ -1,5 +1,5 @@
-//! A Kubernetes cluster as seen through its API and recoup's own pods, whatever it runs on. For a provider's direct
-//! access to the nodes' machines, see [`host::Hosts`].
+//! Provider-independent access to a Kubernetes cluster, through its API and recoup's own pods. For direct
+//! access to the nodes' hosts, see [`host::Hosts`].
 
 mod application;
 pub(crate) mod client;

@@ -1,4 +1,4 @@
-//! What recoup knows about a cluster, and the clients for all requests to it.
+//! The state that recoup keeps about a cluster, and the clients for all requests to the cluster.
 
 use std::{
     collections::BTreeMap,
@@ -38,57 +38,58 @@ use super::{
 };
 use crate::{ClusterError, driver::Drivers};
 
-/// The workload as the last fixture left it.
+/// The addresses of the canary pods, as the last fixture deployed them.
 pub struct DeployedWorkload {
-    /// By node: a pod of the workload that ran there, and its address.
+    /// The name and address of one canary pod on each node, keyed by node.
     pub pods: BTreeMap<String, (String, SocketAddr)>,
     pub service: SocketAddr,
-    /// The ingress controller's address, if the workload has an Ingress.
+    /// The ingress controller's address, if the canary pods have an Ingress.
     pub ingress: OnceLock<SocketAddr>,
-    /// The Service's port on every node, if it is requested there instead.
+    /// The Service's node port, if requests use the node port instead of the cluster IP.
     pub node_port: Option<u16>,
 }
 
-/// A cluster whose API is reachable from this machine.
+/// A cluster whose API is reachable from the local host.
 pub struct KubernetesCluster {
-    /// None if only its API can be used.
+    /// Direct access to the nodes, or `None` if only the API is available.
     pub hosts: Option<Arc<dyn Hosts>>,
-    /// recoup created the cluster. In other clusters, only recoup's own objects are ever deleted.
+    /// Whether recoup created the cluster. In other clusters, only recoup's own objects are ever deleted.
     pub own: bool,
-    /// Those of its provider.
+    /// The drivers of the cluster's provider.
     pub drivers: Drivers,
-    /// Found by trial.
+    /// The capabilities that recoup detected by testing the cluster.
     pub capabilities: Vec<Capability>,
     pub fingerprint: Fingerprint,
-    /// The nodes of the API that are not in the fingerprint.
+    /// The skipped nodes, which have a Node object but are not in the fingerprint.
     pub left_out: LeftOut,
     pub configuration: Configuration,
     pub api: Arc<Api>,
-    /// The client of actions on objects, from its first use on.
+    /// The client for actions on objects, which is created on first use.
     pub objects: OnceLock<super::objects::api::ObjectApi>,
-    /// Set once a node says that the API has notes of undos.
+    /// Set once the marker file on a node shows that the cluster may contain pending undo actions.
     pub noted: tokio::sync::OnceCell<()>,
-    /// TLS as the cluster's administrator; none if that takes more than a client certificate.
+    /// The TLS configuration of the cluster's administrator, or `None` if a client certificate is not enough
+    /// to authenticate.
     pub tls: Option<ClientConfig>,
     pub members: Vec<Member>,
     pub meters: Meters,
     pub prober: NodeProber,
     pub observer: ObserverState,
-    /// The workload's image; without it there is no workload.
+    /// The image of the canary pods. Without an image, no canary pods are deployed.
     pub image: Option<Image>,
-    /// None if nobody serves Ingresses.
+    /// The ingress controller, or `None` if recoup has no controller to use.
     pub ingress: Option<IngressController>,
-    /// The image is in all nodes.
+    /// Whether the image is loaded into all nodes.
     pub loaded: Mutex<bool>,
     pub placed: RwLock<Option<Arc<DeployedWorkload>>>,
-    /// The workload's pods by name, each with its node and the address at which it was last ready.
+    /// The canary pods by name, each with its node and the address at which it was last ready.
     pub running: RwLock<BTreeMap<String, (String, SocketAddr)>>,
-    /// What scheduling probes create, once a fixture is in place.
+    /// The pod manifest for the scheduling probes, which the fixture sets.
     pub schedule_pod: RwLock<Value>,
 }
 
 impl KubernetesCluster {
-    /// A cluster of which nothing but the API is used, and which recoup did not create.
+    /// Creates the state of a cluster that recoup did not create and accesses only through the API.
     pub fn by_api(
         api: Api,
         fingerprint: Fingerprint,
@@ -125,7 +126,7 @@ impl KubernetesCluster {
         nodes.find(|node| node.name == name).ok_or_else(|| observer(format!("there is no node {name}")))
     }
 
-    /// The nodes that the API has now, without those that are left out.
+    /// Lists the cluster's current nodes, except for the skipped nodes.
     pub async fn list_nodes(&self) -> Result<Vec<ApiNode>, Failure> {
         let mut nodes = self.api.lb.list(self.left_out.list_path(), REQUEST_TIMEOUT).await?;
         self.left_out.remove_from(&mut nodes);
@@ -142,8 +143,9 @@ impl KubernetesCluster {
         member.ok_or_else(|| observer(format!("{name} has no etcd member")))
     }
 
-    /// The API server that the attempt of this number asks about a state. Experiments break single servers, so they ask
-    /// all in turn; a guest may reach only its kubeconfig's address for long.
+    /// Selects the API server from which attempt `number` reads. Experiments break individual servers, so
+    /// they use all servers in turn. `recoup observe` uses the kubeconfig's address, because only that
+    /// address is sure to stay reachable.
     pub(super) fn reader(&self, number: u64) -> &Server {
         if self.observer.guest_of.is_some() { &self.api.lb } else { self.api.in_turn(number) }
     }
@@ -154,13 +156,13 @@ impl KubernetesCluster {
         substitute.map_or_else(|| self.node(node).map(|node| node.address), Ok)
     }
 
-    /// The workload, once a fixture is in place.
+    /// The addresses of the canary pods, or `None` if no fixture has deployed them.
     pub fn placed(&self) -> Option<Arc<DeployedWorkload>> {
         self.placed.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Records the addresses of the workload's pods. A pod that is no longer ready keeps its address, so that requests
-    /// to it fail if it does not recover.
+    /// Records the addresses of the canary pods. A pod that becomes unready keeps its address, so that
+    /// requests to the pod fail if it does not recover.
     pub fn note_pods(&self, pods: &[PodState]) {
         let mut running = self.running.write().unwrap_or_else(PoisonError::into_inner);
         let old = mem::take(&mut *running);
@@ -173,21 +175,21 @@ impl KubernetesCluster {
         }
     }
 
-    /// One of the workload's pods on a node; `number` rotates through them.
+    /// Selects one of the canary pods on `node`, round-robin by `number`.
     pub fn pod_on(&self, node: &str, number: u64) -> Result<SocketAddr, Failure> {
         let running = self.running.read().unwrap_or_else(PoisonError::into_inner);
         let on_node = running.values().filter(|(on, _)| on == node).map(|(_, address)| *address);
         let all: Vec<SocketAddr> = on_node.collect();
         let pod = all.get(number as usize % all.len().max(1)).copied();
-        pod.ok_or_else(|| observer(format!("no pod of the workload runs on {node}")))
+        pod.ok_or_else(|| observer(format!("no canary pod is running on {node}")))
     }
 
-    /// The pod that scheduling probes create, with a name that they replace.
+    /// The pod manifest for the scheduling probes, which replace its name.
     pub fn schedule_pod(&self) -> Value {
         self.schedule_pod.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Whether pods can be kept off control planes.
+    /// Whether the cluster has workers, so that pods can avoid the control plane nodes.
     pub fn has_workers(&self) -> bool {
         self.fingerprint.with_role(NodeRole::Worker).next().is_some()
     }
@@ -196,7 +198,10 @@ impl KubernetesCluster {
 pub fn parse_address(text: Option<&str>) -> Result<SocketAddr, ClusterError> {
     let address: Option<IpAddr> = text.and_then(|text| text.parse().ok());
     address.map(|address| SocketAddr::new(address, PORT)).ok_or_else(|| ClusterError::Missing {
-        missing: format!("an address of the workload ({:?} is none)", text.unwrap_or_default()),
-        remedy: format!("look at `kubectl -n {NAMESPACE} get pods,services -o wide`"),
+        missing: format!(
+            "a canary pod or its Service has no valid IP address (found {:?})",
+            text.unwrap_or_default()
+        ),
+        remedy: format!("check the output of `kubectl -n {NAMESPACE} get pods,services -o wide`"),
     })
 }

@@ -1,4 +1,4 @@
-//! Whether a cluster is fit for an experiment.
+//! Checks whether a cluster is healthy enough for an experiment.
 
 pub mod problems;
 pub mod restarts;

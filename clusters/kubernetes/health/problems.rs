@@ -1,4 +1,4 @@
-//! Finds what is wrong with the cluster by asking every part directly, all at once.
+//! Finds health problems by querying every component directly and concurrently.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -28,7 +28,9 @@ use crate::kubernetes::{
     workload::manifests::{WORKLOAD, apps, lease_path, pods_in},
 };
 
-/// A lease is watched for at most this long: with Kubernetes' defaults it is renewed every 2 to 4.4 s.
+/// How long recoup waits for the renewal of a Lease. By default, the leader renews every 2 s, and a standby
+/// tries to acquire the Lease every 2 to 4.4 s; see `RetryPeriod` and `JitterFactor` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
 const LEASE_WATCH: Duration = Duration::from_secs(6);
 
 impl KubernetesCluster {
@@ -55,7 +57,7 @@ impl KubernetesCluster {
     }
 
     async fn nodes_not_ready(&self) -> Vec<String> {
-        // The kubeconfig's user may not list them.
+        // The fingerprint has no nodes if the kubeconfig's user lacks permission to list them.
         if self.fingerprint.nodes.is_empty() {
             return Vec::new();
         }
@@ -67,14 +69,18 @@ impl KubernetesCluster {
         let not_ready = states.iter().filter(|state| state.ready != "True");
         let not_ready =
             not_ready.map(|state| format!("node {} is not ready (Ready is {})", state.name, state.ready));
-        // Without access to the nodes, no fault can have removed a node. The record shows that it left.
+        // Without access to the nodes, no fault can have removed a node, so a missing node is not a problem.
+        // The record still shows that the node left.
         let expected = self.fingerprint.nodes.iter().filter(|_| self.hosts.is_some());
         let missing = expected.filter(|node| states.iter().all(|state| state.name != node.name));
-        not_ready.chain(missing.map(|node| format!("node {} is not in the API", node.name))).collect()
+        not_ready
+            .chain(missing.map(|node| format!("the Node object of {} does not exist", node.name)))
+            .collect()
     }
 
-    /// Without access to the nodes, only API servers on nodes that the API shows count: a provider may replace the others,
-    /// and users do not request them directly.
+    /// Checks `/readyz` of one API server. Without access to the nodes, an API server counts only if its host
+    /// has a Node object. A cloud provider may replace the other servers, and users do not connect to them
+    /// directly.
     async fn server_not_ready(&self, server: &Server) -> Option<String> {
         let node = &server.endpoint;
         let failure = server.call(Conn::Reused, Call::get("/readyz"), REQUEST_TIMEOUT).await.err()?;
@@ -99,7 +105,7 @@ impl KubernetesCluster {
                     leaders.insert(status.leader());
                 }
                 Err(failure) => {
-                    problems.push(format!("the etcd member on {} does not answer: {failure}", member.node))
+                    problems.push(format!("the etcd member on {} does not respond: {failure}", member.node))
                 }
             }
         }
@@ -110,7 +116,8 @@ impl KubernetesCluster {
         problems
     }
 
-    /// A lease is alive when its `renewTime` is seen to move; clocks of nodes are not compared.
+    /// Waits until the `renewTime` of a Lease changes, and describes the problem if it does not. This does
+    /// not depend on the nodes' clocks.
     async fn watch_renewal(&self, name: &str) -> Option<String> {
         let began = Instant::now();
         let mut first: Option<LeaseSpec> = None;
@@ -124,7 +131,8 @@ impl KubernetesCluster {
                 },
                 Err(failure) => last = format!(" ({failure})"),
             }
-            // Shorter if the lease itself is: it would have expired. A long one may be renewed only every fifth of its duration.
+            // A short Lease would have expired sooner, so the wait is shorter. A long Lease may be renewed
+            // only five times per duration, so the wait is longer.
             let seconds = first.as_ref().and_then(|lease| u64::try_from(lease.lease_duration_seconds?).ok());
             let watch = seconds.map_or(LEASE_WATCH, |seconds| {
                 let lease = Duration::from_secs(seconds.max(1));
@@ -137,7 +145,8 @@ impl KubernetesCluster {
         }
     }
 
-    /// A standby holds no lease, so it is visible only as a pod, whose status its own kubelet writes.
+    /// Checks that kube-controller-manager and kube-scheduler run on every control plane node. A standby
+    /// holds no Lease, so only the pod status that its kubelet writes shows whether it runs.
     async fn standbys_missing(&self) -> Vec<String> {
         if !self.capabilities.contains(&Capability::StaticPods) {
             return Vec::new();
@@ -153,14 +162,15 @@ impl KubernetesCluster {
             for component in LEASES {
                 let name = format!("{component}-{}", node.name);
                 if !pods.iter().any(|pod| self::name(&pod.metadata) == name && runs(pod)) {
-                    problems.push(format!("{component} on {} does not run", node.name));
+                    problems.push(format!("{component} on {} is not running", node.name));
                 }
             }
         }
         problems
     }
 
-    /// A run that was cancelled or killed restores kube-proxy's mode without waiting for its pods.
+    /// Checks that the rollout of kube-proxy is complete. A cancelled or killed run restores kube-proxy's
+    /// mode without waiting for the rollout.
     async fn proxies_outdated(&self) -> Option<String> {
         if !self.capabilities.contains(&Capability::ProxyMode) {
             return None;
@@ -172,13 +182,13 @@ impl KubernetesCluster {
                 let updated = status.updated_number_scheduled.unwrap_or_default();
                 let is_seen = status.observed_generation >= metadata.generation;
                 (!is_seen || updated < status.desired_number_scheduled)
-                    .then(|| "kube-proxy is still being restarted with other settings".to_owned())
+                    .then(|| "kube-proxy is still rolling out a configuration change".to_owned())
             }
             Err(failure) => Some(format!("kube-proxy's DaemonSet cannot be read: {failure}")),
         }
     }
 
-    /// Asked only while a fixture is in place.
+    /// Checks that all canary pods are available. Returns `None` if the canary pods are not deployed.
     async fn workload_unavailable(&self) -> Option<String> {
         self.placed()?;
         match self.api.lb.read::<Deployment>(apps("deployments", WORKLOAD), REQUEST_TIMEOUT).await {
@@ -187,9 +197,9 @@ impl KubernetesCluster {
                 let [available, wanted] =
                     [status.available_replicas, status.replicas].map(Option::unwrap_or_default);
                 (available < wanted || wanted == 0)
-                    .then(|| format!("{available} of {wanted} pods of the workload are available"))
+                    .then(|| format!("{available} of {wanted} canary pods are available"))
             }
-            Err(failure) => Some(format!("the workload cannot be read: {failure}")),
+            Err(failure) => Some(format!("the Deployment of the canary pods cannot be read: {failure}")),
         }
     }
 }

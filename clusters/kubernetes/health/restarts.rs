@@ -1,8 +1,9 @@
-//! The containers of the control plane, of kube-system's other pods and of the workload, and which kubelets would delay
-//! their next restart.
+//! Finds the containers in `kube-system` and in recoup's namespace whose next restart the kubelet would
+//! delay.
 //!
-//! A killed container starts again at once the first time, then after 10 s, 20 s and so on, until it has run for ten
-//! minutes or its kubelet was restarted.
+//! The kubelet restarts a killed container immediately the first time, then after 10 s, 20 s and so on
+//! (<https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>). The back-off is
+//! reset when the container has run for ten minutes, or when the kubelet restarts.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -18,18 +19,20 @@ use crate::kubernetes::{
     workload::manifests::{core, pods_in},
 };
 
-/// The kubelet forgets a container's back-off after twice the longest one, 2 * 300 s (flowcontrol.Backoff).
+/// The kubelet resets a container's back-off after twice the maximum back-off of 300 s; see `hasExpired` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/util/flowcontrol/backoff.go>.
 const REMEMBERED: Duration = Duration::from_secs(600);
-/// Static pods' containers that start so soon after their kubelet were started at boot.
+/// If the container of a static pod starts within this time after its kubelet, the start is part of the boot
+/// and not a restart.
 const BOOT: SignedDuration = SignedDuration::from_secs(90);
 /// The annotation that marks the mirror pod of a static pod.
 const MIRROR: &str = "kubernetes.io/config.mirror";
-/// Prints the seconds since 1970 at which the kubelet's process began.
+/// A command that prints the kubelet's start time as a Unix timestamp.
 const KUBELET_SINCE: &str =
     "date -d \"$(systemctl show --property ExecMainStartTimestamp --value kubelet.service)\" +%s";
 
 impl KubernetesCluster {
-    /// The pods of kube-system and of the workload that are on a node and not being deleted.
+    /// Lists the pods in `kube-system` and in recoup's namespace that are scheduled and not being deleted.
     pub async fn watched_pods(&self) -> Result<Vec<Pod>, Failure> {
         let mut all = Vec::new();
         for path in [pods_in("kube-system"), core("pods")] {
@@ -50,7 +53,8 @@ impl KubernetesCluster {
             }
         }
         let described = found.into_iter().map(|(node, mut restarts)| async move {
-            // If that cannot be read, one restart of the kubelet too many does no harm.
+            // If the start time is unknown, all restarts count. At worst, recoup restarts the kubelet
+            // unnecessarily.
             let since = hosts.shell(&node, KUBELET_SINCE).await.ok();
             let since = since.and_then(|text| Timestamp::from_second(text.trim().parse().ok()?).ok());
             restarts.retain(|restart| since.is_none_or(|since| restart.is_remembered_by(since)));
@@ -62,12 +66,12 @@ impl KubernetesCluster {
     }
 }
 
-/// A container's end or start that its kubelet may remember.
+/// A container's exit or start that may count towards the kubelet's back-off.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Restart {
     at: Timestamp,
     pod: String,
-    /// A start, rather than an end.
+    /// True for a start, false for an exit.
     started: bool,
 }
 
@@ -78,14 +82,16 @@ impl Restart {
     }
 
     fn describe(&self, now: Timestamp) -> String {
-        let what = if self.started { "was started again" } else { "ended" };
+        let what = if self.started { "was restarted" } else { "exited" };
         let ago = Duration::from_secs(now.duration_since(self.at).as_secs().unsigned_abs());
         format!("a container of {} {what} {} ago", self.pod, Span(ago))
     }
 }
 
-/// When a container of the pod last ended or, for a static pod, else when one started: if its manifest is removed and
-/// put back, the kubelet keeps its back-off, but the API forgets how the container ended.
+/// Returns the most recent exit of a container of `pod`.
+///
+/// For a static pod without a recent exit, returns the most recent start. If its manifest is removed and
+/// restored, the kubelet keeps the back-off, but the pod's status loses the exit.
 fn last_restart(pod: &Pod, now: Timestamp) -> Option<Restart> {
     // The containers of a finished Job pod are never restarted.
     if has_ended(pod) {
@@ -97,7 +103,8 @@ fn last_restart(pod: &Pod, now: Timestamp) -> Option<Restart> {
         let states = [&container.last_state, &container.state].into_iter().flatten();
         let ended =
             states.filter_map(|state| Some(state.terminated.as_ref()?.finished_at.as_ref()?.0)).max()?;
-        // After a node restart, the container ended before the kubelet began, but the kubelet remembers restarting it.
+        // After a node restart, the container exited before the kubelet started, but the kubelet remembers
+        // restarting it.
         Some(started_at(container).map_or(ended, |started| started.max(ended)))
     });
     let started = containers(pod).iter().filter_map(started_at);
@@ -132,16 +139,16 @@ mod tests {
             restart(json!({}), json!([{ "state": { "running": {} } }, { "lastState": last }]))
         };
         let recent = ended("2026-01-01T11:59:00Z").unwrap();
-        assert_eq!(recent.describe(at("12:00:00")), "a container of etcd-cp1 ended 60 s ago");
+        assert_eq!(recent.describe(at("12:00:00")), "a container of etcd-cp1 exited 60 s ago");
         assert!(recent.is_remembered_by(at("11:00:00")) && recent.is_remembered_by(at("11:59:00")));
-        assert!(!recent.is_remembered_by(at("11:59:30")), "a kubelet that began since knows nothing of it");
+        assert!(!recent.is_remembered_by(at("11:59:30")), "a kubelet that started later has no back-off");
         assert_eq!(ended("2026-01-01T11:49:00Z"), None);
         let crashed = json!([{ "state": { "terminated": { "finishedAt": "2026-01-01T11:59:30Z" } } }]);
         assert!(restart(json!({}), crashed).is_some());
         assert_eq!(restart(json!({}), json!([{ "state": { "waiting": {} } }])), None);
     }
 
-    /// Regression: a killed etcd took 11 s to return, because its node had been restarted before.
+    /// Otherwise, a killed etcd would take 11 s to return if its node had been restarted earlier.
     #[test]
     fn a_container_that_was_started_again_after_its_node_is_remembered() {
         let ended = json!({ "terminated": { "finishedAt": "2026-01-01T11:57:00Z" } });
@@ -166,7 +173,7 @@ mod tests {
         let running = json!([{ "state": { "running": { "startedAt": "2026-01-01T11:58:00Z" } } }]);
         let back = restart(json!({ (MIRROR): "x" }), running.clone()).unwrap();
         assert!(back.started && back.is_remembered_by(at("11:30:00")));
-        assert!(!back.is_remembered_by(at("11:57:00")), "it began with its kubelet");
+        assert!(!back.is_remembered_by(at("11:57:00")), "the container started with its kubelet");
         assert!(!back.is_remembered_by(at("11:59:00")), "the kubelet has been restarted since");
         assert_eq!(restart(json!({}), running), None, "another pod's start says nothing");
     }

@@ -1,5 +1,6 @@
-//! Containers that their kubelet has begun to stop, as after a failed liveness probe. The API shows them as running until
-//! their grace period is over, so their restart would be blamed on whatever fault comes next.
+//! Finds containers that the kubelet is stopping, for example after a failed liveness probe. The API shows
+//! such a container as running until its grace period is over, so its restart would be attributed to the next
+//! fault.
 
 use jiff::{SignedDuration, Timestamp};
 use k8s_openapi::api::core::v1::{Event, Pod};
@@ -11,8 +12,9 @@ use crate::kubernetes::{
     workload::manifests::NAMESPACE,
 };
 
-/// The usual grace period of 30 s, and time for the kubelet to report the new container. A container that still runs
-/// by then was spared, for example because its runtime was down.
+/// The default grace period of 30 s, plus time for the kubelet to report the new container. If a container
+/// still runs after this time, the kubelet did not stop it, for example because the container runtime was
+/// down.
 const STOPPED_WITHIN: SignedDuration = SignedDuration::from_secs(60);
 
 impl KubernetesCluster {
@@ -38,8 +40,8 @@ fn happened(event: &Event) -> Option<Timestamp> {
     event.last_timestamp.as_ref().map(|at| at.0)
 }
 
-/// The running containers of a pod that have one of these events since their start. Events of a static pod have another
-/// UID than its mirror pod, so names are compared.
+/// Describes the running containers of `pod` that had a `Killing` event since they started. Events are
+/// matched by name, because the events of a static pod do not have the UID of its mirror pod.
 fn stopping(pod: &Pod, killings: &[Event]) -> Vec<String> {
     let found = containers(pod).iter().filter_map(|container| {
         let started = started_at(container)?;
@@ -68,7 +70,8 @@ mod tests {
     use super::*;
     use crate::{Cluster, kubernetes::example};
 
-    /// The health of a cluster whose API server has started and was told to stop so many seconds ago.
+    /// The health problems of a cluster whose API server started `started` seconds ago, and had a `Killing`
+    /// event `killed` seconds ago.
     async fn health(started: i64, killed: i64) -> Vec<String> {
         let ago =
             |seconds| (Timestamp::now() - SignedDuration::from_secs(seconds)).strftime("%FT%TZ").to_string();
@@ -98,7 +101,7 @@ mod tests {
     async fn a_cluster_is_not_healthy_while_a_container_is_being_stopped() {
         let expected = "the container api of api-cp1 on cp1 is being stopped (failed liveness probe)";
         assert_eq!(health(500, 10).await, [expected]);
-        assert_eq!(health(5, 10).await, [""; 0], "it has been replaced");
-        assert_eq!(health(500, 100).await, [""; 0], "it was spared");
+        assert_eq!(health(5, 10).await, [""; 0], "the container was replaced");
+        assert_eq!(health(500, 100).await, [""; 0], "the kubelet did not stop the container");
     }
 }

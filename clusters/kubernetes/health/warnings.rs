@@ -17,12 +17,12 @@ use crate::{
 /// Namespaces that belong to Kubernetes, kind or recoup.
 const OWN_NAMESPACES: [&str; 6] =
     ["kube-system", "kube-public", "kube-node-lease", "local-path-storage", NAMESPACE, LOAD_NAMESPACE];
-/// The largest number of names that are printed.
+/// The maximum number of namespaces that a warning lists.
 const NAMED: usize = 8;
-/// Few test clusters have as many nodes.
+/// A cluster with at least this many nodes is probably not a test cluster.
 const MANY_NODES: usize = 10;
 
-/// All that is kept of a pod: a cluster may have a hundred thousand.
+/// The only part of a pod that is deserialized, because a cluster may have 100,000 pods.
 #[derive(Deserialize)]
 struct Placed {
     metadata: Place,
@@ -34,7 +34,8 @@ struct Place {
 }
 
 impl KubernetesCluster {
-    /// What experiments on this cluster disrupt, and whether it looks like a production cluster: a sentence each.
+    /// Returns warnings about the pods that experiments would disrupt, and about signs of a production
+    /// cluster.
     pub async fn warnings(&self) -> Vec<String> {
         let pods = self.api.lb.list_metadata::<Placed>("/api/v1/pods", REQUEST_TIMEOUT).await;
         let namespaces = pods.map(|pods| pods.into_iter().filter_map(|pod| pod.metadata.namespace).collect());
@@ -45,24 +46,27 @@ impl KubernetesCluster {
     }
 }
 
-/// An aggregated API that is down keeps every deleted namespace from going.
+/// Warns about an unavailable aggregated API, which leaves every deleted namespace in `Terminating`.
 fn describe_unavailable(api: &APIService) -> Option<String> {
     let mut conditions = api.status.as_ref()?.conditions.iter().flatten();
     let why = conditions.find(|one| one.type_ == "Available" && one.status == "False")?.message.as_ref()?;
     Some(format!(
-        "WARNING: the APIService {} is unavailable ({why}), so Kubernetes removes no namespace; recoup finalizes its own",
+        "WARNING: the APIService {} is unavailable ({why}), so deleted namespaces stay in Terminating; \
+         recoup removes the finalizer from its own namespaces",
         name(&api.metadata)
     ))
 }
 
-/// `namespaces` are those in which pods run.
+/// Formats the warnings about a cluster. `namespaces` are the namespaces that contain pods.
 fn describe(cluster: &str, nodes: usize, namespaces: Result<BTreeSet<String>, Failure>) -> Vec<String> {
     let others = namespaces.map(|mut namespaces| {
         namespaces.retain(|name| !OWN_NAMESPACES.contains(&&**name));
         namespaces
     });
     let pods = match others {
-        Ok(others) if others.is_empty() => format!("{cluster} runs no pods of other users"),
+        Ok(others) if others.is_empty() => {
+            format!("{cluster} has no pods outside the system namespaces and recoup's namespaces")
+        }
         Ok(others) => {
             let more = others.len().saturating_sub(NAMED);
             let names: Vec<String> = others.into_iter().take(NAMED).collect();
@@ -70,11 +74,15 @@ fn describe(cluster: &str, nodes: usize, namespaces: Result<BTreeSet<String>, Fa
             let names = names.join(", ");
             format!("WARNING: experiments on {cluster} disrupt the pods in the namespaces {names}{more}")
         }
-        Err(failure) => format!("WARNING: it is not known whose pods run on {cluster} ({failure})"),
+        Err(failure) => format!(
+            "WARNING: recoup could not list the pods on {cluster}, so experiments may disrupt unknown \
+             workloads ({failure})"
+        ),
     };
     let many = (nodes >= MANY_NODES).then(|| {
         format!(
-            "WARNING: {cluster} has {nodes} nodes, which are many for a test cluster: is it the right one?"
+            "WARNING: {cluster} has {nodes} nodes, which is large for a test cluster; make sure that you \
+             selected the right cluster"
         )
     });
     std::iter::once(pods).chain(many).collect()
@@ -89,7 +97,10 @@ mod tests {
         let said = |nodes, namespaces: &[&str]| {
             describe("c", nodes, Ok(namespaces.iter().map(|name| (*name).to_owned()).collect()))
         };
-        assert_eq!(said(9, &["kube-system", "recoup"]), ["c runs no pods of other users"]);
+        assert_eq!(
+            said(9, &["kube-system", "recoup"]),
+            ["c has no pods outside the system namespaces and recoup's namespaces"]
+        );
         let [pods, nodes] = &said(10, &["kube-system", "shop", "team"])[..] else { panic!("two warnings") };
         assert!(pods.starts_with("WARNING") && pods.ends_with("in the namespaces shop, team"), "{pods}");
         assert!(nodes.starts_with("WARNING") && nodes.contains("10 nodes"), "{nodes}");

@@ -23,16 +23,17 @@ use x509_parser::{extensions::GeneralName, parse_x509_certificate, pem::Pem};
 
 use crate::kubernetes::client::{api::API_PORT, tls::trust_anybody};
 
-/// The ports of a control plane: those of the API server, and of etcd for its clients and for other members.
+/// The TLS ports of a control plane node: the API server, and etcd's client and peer ports. See
+/// <https://kubernetes.io/docs/reference/networking/ports-and-protocols/>.
 const PLANE_PORTS: &[u16] = &[API_PORT, 2379, 2380];
 /// The port of every kubelet.
 const KUBELET_PORT: &[u16] = &[10250];
-/// Ports that are tried at once. A process may usually have 1,024 open files.
+/// The number of concurrent connections. A process is usually limited to 1,024 open files.
 const AT_ONCE: usize = 256;
-/// A port of a node that does not answer by then is out of reach.
+/// A port that does not respond within this time counts as unreachable.
 pub const REACHABLE: Duration = Duration::from_secs(2);
 
-/// The certificate `file` on a node, which expires at that time.
+/// Describes the certificate `file` on `node`, with the number of days from `now` until it `expires`.
 pub fn describe(node: &str, file: String, expires: Timestamp, now: Timestamp) -> Certificate {
     Certificate {
         node: node.to_owned(),
@@ -60,8 +61,8 @@ pub fn read(node: &str, settings: &Settings, now: Timestamp, warnings: &mut Vec<
     found
 }
 
-/// Adds the certificates that the nodes' ports serve: a process may still use one that was replaced in its file. Those
-/// that expire soon are reported in `warnings`.
+/// Adds the certificates that the nodes serve on their ports, because a process may still use a certificate
+/// whose file was replaced. Certificates that expire soon are reported in `warnings`.
 pub async fn add_served(nodes: &[Node], config: &mut Configuration) {
     for served in read_ports(nodes, Timestamp::now()).await {
         let is_same = |one: &Certificate| one.node == served.node && one.expires == served.expires;
@@ -72,7 +73,7 @@ pub async fn add_served(nodes: &[Node], config: &mut Configuration) {
     }
 }
 
-/// The certificates that the nodes' ports serve. Ports that are out of reach from here are left out.
+/// Reads the certificates that the nodes serve on their ports. Unreachable ports are skipped.
 pub async fn read_ports(nodes: &[Node], now: Timestamp) -> Vec<Certificate> {
     let mut reads = Vec::new();
     for node in nodes {
@@ -85,7 +86,8 @@ pub async fn read_ports(nodes: &[Node], now: Timestamp) -> Vec<Certificate> {
     found.into_iter().flatten().collect()
 }
 
-/// The certificate that a server shows to its clients, if it can be reached from here.
+/// Reads the serving certificate of a server. Returns `None` if the server is unreachable from the local
+/// host.
 pub async fn read_port(node: &str, host: &str, port: u16, now: Timestamp) -> Option<Certificate> {
     let tls = TlsConnector::from(Arc::new(trust_anybody().ok()?));
     let name = ServerName::try_from(host.to_owned()).ok()?;
@@ -96,7 +98,7 @@ pub async fn read_port(node: &str, host: &str, port: u16, now: Timestamp) -> Opt
     };
     let served = timeout(REACHABLE, connect).await.ok()?.ok()??;
     let (_, certificate) = parse_x509_certificate(&served).ok()?;
-    // A kubelet without a serving certificate signs its own, which no client checks.
+    // A kubelet without a serving certificate uses a self-signed certificate, which no client verifies.
     if certificate.issuer().to_string().contains("-ca@") {
         return None;
     }
@@ -104,7 +106,7 @@ pub async fn read_port(node: &str, host: &str, port: u16, now: Timestamp) -> Opt
     Some(describe(node, format!("of port {port}"), expires, now))
 }
 
-/// The earliest expiry of all certificates in a text: PEM, or PEM in base64, as in kubeconfigs.
+/// The earliest expiry of the certificates in `text`, which is PEM or the base64-encoded PEM of a kubeconfig.
 pub fn first_expiry(text: &str) -> Option<Timestamp> {
     let decoded = serde_json::from_value::<ByteString>(Value::from(text.trim()));
     let pem = decoded.map_or_else(|_| text.as_bytes().to_vec(), |bytes| bytes.0);
@@ -116,7 +118,7 @@ pub fn first_expiry(text: &str) -> Option<Timestamp> {
     Timestamp::from_second(first?).ok()
 }
 
-/// The first IPv4 address that a certificate in PEM is valid for, except loopback addresses.
+/// The first IPv4 address in the subject alternative names of a PEM certificate, ignoring loopback addresses.
 pub fn first_address(pem: &[u8]) -> Option<IpAddr> {
     let block = Pem::iter_from_buffer(pem).next()?.ok()?;
     let certificate = block.parse_x509().ok()?;

@@ -23,7 +23,7 @@ pub struct NodeSettings {
     pub settings: Result<Settings, String>,
 }
 
-/// A static pod on one control plane.
+/// A static pod on one control plane node.
 struct Instance<'a> {
     node: &'a str,
     flags: Flags,
@@ -32,7 +32,8 @@ struct Instance<'a> {
 
 type ParseFlag = fn(&str) -> Option<Duration>;
 
-/// Settings that are flags of static pods. A setting with two flags covers both values.
+/// The settings that come from flags of static pods. A setting with two flags becomes a range that covers
+/// both values.
 const FLAGS: [(&str, &str, &str, ParseFlag); 6] = [
     (names::ETCD_HEARTBEAT, "etcd", names::flags::ETCD_HEARTBEAT, parse_millis),
     (names::ETCD_ELECTION, "etcd", names::flags::ETCD_ELECTION, parse_millis),
@@ -62,7 +63,7 @@ pub fn merge(nodes: &[NodeSettings], minor: u32) -> Configuration {
         match &node.settings {
             Ok(settings) => read.push((node, settings)),
             Err(why) => warnings.push(format!(
-                "the settings of {} could not be read, documented defaults are used: {why}",
+                "could not read the settings of {}, so recoup assumes the documented defaults: {why}",
                 node.name
             )),
         }
@@ -75,7 +76,8 @@ pub fn merge(nodes: &[NodeSettings], minor: u32) -> Configuration {
             match pod_flags(settings, pod) {
                 Ok(flags) => instances.push(Instance { node, flags, settings }),
                 Err(why) => warnings.push(format!(
-                    "flags of {pod} on {node} could not be read, documented defaults are used: {why}"
+                    "could not read the flags of {pod} on {node}, so recoup assumes the documented \
+                     defaults: {why}"
                 )),
             }
         }
@@ -96,7 +98,7 @@ pub fn merge(nodes: &[NodeSettings], minor: u32) -> Configuration {
             let text = flags.get(flag);
             let value = text.and_then(parse);
             if let (Some(text), None) = (text, value) {
-                warnings.push(format!("--{flag}={text} of {pod} on {node} is not understood"));
+                warnings.push(format!("could not parse --{flag}={text} of {pod} on {node}"));
             }
             let setting = value.map(|value| Setting::new(value, label.clone()));
             values.push((*node, setting.unwrap_or_else(|| documented.setting(name))));
@@ -107,14 +109,15 @@ pub fn merge(nodes: &[NodeSettings], minor: u32) -> Configuration {
         }
     }
     for lease in LEASES {
-        // Nobody holds this Lease then.
+        // With these flags, no instance holds the default Lease.
         let is_elsewhere = |Instance { flags, .. }: &Instance<'_>| {
             flags.get("leader-elect") == Some("false")
                 || flags.get("leader-elect-resource-name").is_some_and(|name| name != lease)
         };
         if pods[lease].iter().any(is_elsewhere) {
             warnings.push(format!(
-                "{lease} does not use the Lease kube-system/{lease} for leader election, so recoup does not observe that Lease"
+                "{lease} does not use the Lease kube-system/{lease} for leader election, so recoup does \
+                 not observe that Lease"
             ));
             config.elections.remove(lease);
             continue;
@@ -138,7 +141,7 @@ pub fn merge(nodes: &[NodeSettings], minor: u32) -> Configuration {
     config
 }
 
-/// One setting from its values by node; none without a value.
+/// Merges the values that the nodes have for one setting. Returns `None` if `values` is empty.
 fn merge_instances(label: &str, values: Vec<(&str, Setting)>, warnings: &mut Vec<String>) -> Option<Setting> {
     let first = values.first()?.1.clone();
     if values.iter().all(|(_, setting)| setting.value == first.value) {
@@ -170,7 +173,8 @@ fn merge_elections(
         });
         if flags.gate(&["CoordinatedLeaderElection"]).is_some_and(|(_, on)| on) {
             warnings.push(format!(
-                "{lease} on {node} has coordinated leader election, which the prediction of a takeover does not include"
+                "{lease} on {node} uses coordinated leader election, which the predicted failover time \
+                 does not take into account"
             ));
         }
         let given = [
@@ -222,7 +226,7 @@ fn read_kubelet(
     let file = read_file(settings, "kubelet config");
     let file = file.unwrap_or_else(|| Err("there is no /var/lib/kubelet/config.yaml".to_owned()));
     let file = file.unwrap_or_else(|why| {
-        warnings.push(format!("the kubelet's file on {node} could not be read: {why}"));
+        warnings.push(format!("the kubelet's configuration file on {node} could not be read: {why}"));
         Value::Null
     });
     let flags = kubelet_flags(settings);
@@ -237,7 +241,7 @@ fn read_kubelet(
     };
     let lease = file["nodeLeaseDurationSeconds"].as_u64().filter(|seconds| *seconds > 0);
     let renewal = lease.map(|seconds| {
-        // nodeLeaseRenewIntervalFraction.
+        // The kubelet renews its Lease after a quarter of the duration (`nodeLeaseRenewIntervalFraction`).
         let period = Duration::from_secs(seconds) / 4;
         Setting::new(period, "a quarter of the kubelet's nodeLeaseDurationSeconds")
     });
@@ -252,7 +256,9 @@ fn read_kubelet(
             continue;
         };
         if restart != "always" && restart != "on-failure" {
-            warnings.push(format!("{unit}.service on {node} has Restart={restart}: nothing starts it again"));
+            warnings.push(format!(
+                "{unit}.service on {node} has Restart={restart}, so systemd may not restart it after a crash"
+            ));
         }
         found.push((name, Setting::new(pause, format!("RestartSec of {unit}.service"))));
     }
@@ -317,10 +323,10 @@ mod tests {
 
     #[test]
     fn an_unreadable_setting_is_reported_and_gets_the_documented_default() {
-        let dead = NodeSettings { settings: Err("no answer".into()), ..node("b", "") };
+        let dead = NodeSettings { settings: Err("no response".into()), ..node("b", "") };
         let config = merge(&[node("a", NODE), dead], 20);
         assert_eq!(config.warnings.len(), 1, "{:?}", config.warnings);
-        assert!(config.warnings[0].contains("settings of b") && config.warnings[0].contains("no answer"));
+        assert!(config.warnings[0].contains("settings of b") && config.warnings[0].contains("no response"));
         let empty = merge(&[node("a", "")], 20);
         assert!(
             empty.warnings.iter().any(|warning| warning.contains("flags of etcd on a")),

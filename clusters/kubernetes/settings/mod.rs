@@ -1,4 +1,4 @@
-//! The settings that determine recovery times, as the nodes have them.
+//! Reads from the nodes the settings that determine recovery times.
 
 pub mod certificates;
 pub mod merge;

@@ -1,4 +1,4 @@
-//! Reads a node's settings from the texts that its agent returns, by names such as `manifest etcd`.
+//! Parses the settings that a node's agent returns. Each text has a key such as `manifest etcd`.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -6,11 +6,13 @@ use recoup_model::{suite::yaml, time::Span};
 use recoup_node::Settings;
 use serde_json::Value;
 
-/// The flags of a control-plane process, or those of its manifest if it does not run. Its environment's etcd variables
-/// count as flags too, as for etcd itself. Some distributions have their manifests elsewhere, or none.
+/// Returns the flags of a running control plane process, or the flags in its static pod manifest if the
+/// process is not running. `ETCD_*` environment variables count as flags, as they do for etcd. The manifest
+/// is optional, because some distributions store it elsewhere or have no manifests.
 ///
 /// # Errors
-/// Why there are none: neither a process nor a manifest, one that cannot be read, or a file that replaces them.
+/// If there is neither a process nor a manifest, the manifest is invalid or has no flags, or etcd's
+/// `--config-file` overrides the flags.
 pub fn pod_flags(settings: &Settings, pod: &str) -> Result<Flags, String> {
     let running = settings.get(&format!("{pod} flags"));
     let manifest = match read_file(settings, &format!("manifest {pod}")) {
@@ -30,25 +32,25 @@ pub fn pod_flags(settings: &Settings, pod: &str) -> Result<Flags, String> {
         Some(running) => Flags::read(running.lines()).0,
         None => Flags::read(list("command").chain(list("args")).filter_map(Value::as_str)).0,
     });
-    // Only etcd has this flag, and then ignores the others.
+    // Only etcd has this flag, which makes it ignore all other flags.
     if let Some(file) = flags.get("config-file") {
         return Err(format!("{file} replaces them"));
     }
     if flags.0.is_empty() { Err(format!("{pod}.yaml has no flags")) } else { Ok(flags) }
 }
 
-/// The running kubelet's flags, which have precedence over its file.
+/// The running kubelet's flags, which have precedence over its configuration file.
 pub fn kubelet_flags(settings: &Settings) -> Flags {
     Flags::read(settings.get("kubelet flags").into_iter().flat_map(|text| text.lines()))
 }
 
-/// A configuration file; none if the node does not have it.
+/// Parses a configuration file. Returns `None` if the node does not have the file.
 pub fn read_file(settings: &Settings, name: &str) -> Option<Result<Value, String>> {
     let text = settings.get(name)?;
     Some(yaml::parse(name, text).map_err(|error| error.to_string()))
 }
 
-/// A unit's `Restart` and the pause before it.
+/// The `Restart` policy and the restart delay of a systemd unit.
 pub fn unit_restart<'a>(settings: &'a Settings, unit: &str) -> Option<(&'a str, Duration)> {
     let text = settings.get(&format!("unit {unit}"))?;
     let value = |key: &str| text.lines().find_map(|line| line.strip_prefix(key)).map(str::trim);
@@ -60,7 +62,7 @@ pub fn unit_restart<'a>(settings: &'a Settings, unit: &str) -> Option<(&'a str, 
 pub struct Flags(BTreeMap<String, String>);
 
 impl Flags {
-    /// Reads `--name=value` and `--name value`; one without a value is `true`.
+    /// Parses `--name=value` and `--name value`. A flag without a value is `true`.
     fn read<'a>(words: impl Iterator<Item = &'a str>) -> Flags {
         let mut flags = BTreeMap::new();
         let mut last: Option<&str> = None;
@@ -83,7 +85,7 @@ impl Flags {
         self.0.get(name).map(String::as_str)
     }
 
-    /// A feature gate whose name contains all of these words.
+    /// Finds a feature gate whose name contains all `words`, and returns its name and value.
     pub fn gate(&self, words: &[&str]) -> Option<(&str, bool)> {
         let gates = self.get("feature-gates")?.split(',');
         let mut gates = gates.filter_map(|gate| gate.split_once('='));
@@ -92,7 +94,8 @@ impl Flags {
     }
 }
 
-/// A duration as Go, systemd or HAProxy writes it: `1m30s`, `1.5s`, `1min 30s`, `0`; none for `infinity`.
+/// Parses a duration in the format of Go, systemd or HAProxy, for example `1m30s`, `1.5s`, `1min 30s` or `0`.
+/// Returns `None` for `infinity`.
 pub fn parse_duration(text: &str) -> Option<Duration> {
     let text = if text == "0" { "0s" } else { text };
     text.parse().ok().map(|Span(duration)| duration)
@@ -122,12 +125,12 @@ mod tests {
         assert_eq!(flags.get("heartbeat-interval"), Some("250"));
         settings.insert("etcd flags".to_owned(), "etcd\n--election-timeout=3000".to_owned());
         let flags = pod_flags(&settings, "etcd").expect("a manifest");
-        assert_eq!(flags.get("election-timeout"), Some("3000"), "the process runs with it");
+        assert_eq!(flags.get("election-timeout"), Some("3000"), "the flag of the running process wins");
         assert_eq!(flags.get("heartbeat-interval"), Some("250"));
         assert!(pod_flags(&settings, "kube-apiserver").is_err_and(|why| why.contains("kube-apiserver.yaml")));
         settings.remove("manifest etcd");
         let flags = pod_flags(&settings, "etcd").expect("a process");
-        assert_eq!(flags.get("election-timeout"), Some("3000"), "its manifest is elsewhere");
+        assert_eq!(flags.get("election-timeout"), Some("3000"), "the manifest is stored elsewhere");
         settings.insert("etcd flags".to_owned(), "etcd\n--config-file=/db/etcd/config".to_owned());
         assert!(pod_flags(&settings, "etcd").is_err_and(|why| why.starts_with("/db/etcd/config")));
         let gates = Flags::read(["--feature-gates=IPv6DualStack=true,Other=false"].into_iter());

@@ -1,4 +1,5 @@
-//! recoup's image runs on one processor architecture. Finds the nodes of another one, and says what to do about them.
+//! recoup's image supports one CPU architecture. This module finds nodes with a different architecture, and
+//! suggests a fix.
 
 use k8s_openapi::api::core::v1::Node;
 use recoup_model::remedy::Remedy;
@@ -8,23 +9,24 @@ use crate::{agent, kubernetes::objects::states::label};
 /// The label with a node's architecture, which its kubelet sets.
 pub const LABEL: &str = "kubernetes.io/arch";
 
-/// A node's architecture, as in `arm64`.
+/// A node's architecture, for example `arm64`.
 pub fn of(node: &Node) -> Option<&str> {
     label(&node.metadata, LABEL)
 }
 
-/// The same, if recoup's image is for another one.
+/// A node's architecture, if it differs from the architecture of recoup's image.
 pub fn foreign(node: &Node) -> Option<&str> {
     of(node).filter(|found| *found != agent::architecture())
 }
 
-/// How to get an image for nodes of a [`foreign`] architecture. The user may have one already: recoup cannot look into
-/// a registry.
+/// Explains how to build an image for nodes with a [`foreign`] architecture. The user may already have such
+/// an image, because recoup cannot inspect a registry.
 pub fn advise(foreign: &str) -> String {
     let machine = agent::machine(foreign);
     format!(
-        "`{}` writes an image for {}. For {foreign}, set {} to the program recoup-node of the release archive \
-         recoup-{machine}-linux.tar.gz, save the image again, and push it under a new tag (docs/guides/disrupt.md)",
+        "`{}` writes an image for {}. For {foreign}, set {} to the recoup-node binary from the release \
+         archive recoup-{machine}-linux.tar.gz, save the image again, and push it under a new tag \
+         (docs/guides/disrupt.md)",
         Remedy::ImageSave,
         agent::architecture(),
         agent::OVERRIDE

@@ -1,5 +1,6 @@
-//! Finds the workers that take no further pod of the workload, by asking the scheduler for one on each. So every reason
-//! counts: taints, a full node, a quota, a selector that admission adds.
+//! Finds the workers on which no further canary pod can be scheduled, by creating a test pod for each worker.
+//! This covers every reason, such as taints, a full node, a quota, or a node selector that an admission
+//! plugin adds.
 
 use std::collections::BTreeSet;
 
@@ -26,9 +27,11 @@ use crate::{
     },
 };
 
-/// The largest number of workers that get a trial pod. Further ones count as open unless they are cordoned.
+/// The maximum number of workers that receive a test pod. The remaining workers count as schedulable unless
+/// they are cordoned.
 const TRIED: usize = 10;
-/// In polling periods. The taints of a node that has just recovered go within 5 s.
+/// The timeout for a test pod, in polling intervals. Kubernetes removes the taints of a recovered node within
+/// 5 s.
 const PATIENCE: u32 = 40;
 
 impl KubernetesCluster {
@@ -43,12 +46,12 @@ impl KubernetesCluster {
         let trials = others.into_iter().take(TRIED).map(|node| async move {
             Some((node.clone(), try_pod(&self.api.lb, &pod_for(self.schedule_pod(), node)).await?))
         });
-        let cordoned = cordoned.into_iter().map(|node| (node.clone(), "it is cordoned".to_owned()));
+        let cordoned = cordoned.into_iter().map(|node| (node.clone(), "the node is cordoned".to_owned()));
         cordoned.chain(join_all(trials).await.into_iter().flatten()).collect()
     }
 }
 
-/// The pod, with a name of its own, for that node only.
+/// Pins `pod` to `node` with a node affinity, and lets the API server generate the pod's name.
 fn pod_for(mut pod: Value, node: &str) -> Value {
     pod["metadata"]["name"] = Value::Null;
     pod["metadata"]["generateName"] = json!("trial-");
@@ -58,10 +61,11 @@ fn pod_for(mut pod: Value, node: &str) -> Value {
     pod
 }
 
-/// Why the pod gets no node; none if it gets one, or if the cluster does not say. Deletes it again.
+/// Creates `pod`, waits for the scheduler, and deletes the pod. Returns why the pod cannot be scheduled, or
+/// `None` if it was scheduled or the cluster reports no reason.
 async fn try_pod(lb: &Server, pod: &Value) -> Option<String> {
     let poll = Poll::new(lb.period, lb.period * PATIENCE);
-    // A quota may have room for one trial pod at a time.
+    // A quota may have room for one test pod at a time.
     let create = || lb.call(Conn::Reused, Call::post(core("pods"), pod), REQUEST_TIMEOUT);
     let created = match poll.retry(create, |_| false).await {
         Ok(answer) => parse::<Pod>(&answer).ok()?,
@@ -78,17 +82,17 @@ async fn try_pod(lb: &Server, pod: &Value) -> Option<String> {
             _ => {}
         }
     };
-    // Otherwise the next fixture removes it.
+    // If the deletion fails, the next fixture removes the pod.
     lb.delete_pod(&core("pods"), name, 0, REQUEST_TIMEOUT).await.ok();
     why
 }
 
-/// The scheduler's message, without what it says about the other nodes and about preemption.
+/// Shortens the scheduler's message by removing the parts about other nodes and about preemption.
 fn about_the_node(message: &str) -> String {
     let counts = message.split_once(": ").map_or(message, |(_, counts)| counts);
     let counts = counts.split(". ").next().unwrap_or(counts).trim_end_matches('.');
     let own: Vec<&str> = counts.split(", ").filter(|count| !count.contains("[NodeAffinity]")).collect();
-    format!("the scheduler says: {}", if own.is_empty() { counts.to_owned() } else { own.join(", ") })
+    format!("the scheduler reported: {}", if own.is_empty() { counts.to_owned() } else { own.join(", ") })
 }
 
 #[cfg(test)]
@@ -101,7 +105,8 @@ mod tests {
     use super::*;
     use crate::{Cluster, kubernetes::example};
 
-    /// The closed workers of a cluster whose only node has these taints, and whose trial pod ends like this.
+    /// The unschedulable workers of a cluster whose only node has `taints`, and whose test pod reaches the
+    /// state `pod`.
     async fn closed(taints: Value, pod: Value) -> (Vec<String>, usize) {
         let api = MockServer::start().await;
         let answer = |body: Value| ResponseTemplate::new(200).set_body_json(body);
@@ -121,11 +126,11 @@ mod tests {
     #[tokio::test]
     async fn a_worker_is_closed_whatever_keeps_pods_off_it() {
         let cordon = json!([{ "key": "node.kubernetes.io/unschedulable", "effect": "NoSchedule" }]);
-        assert_eq!(closed(cordon, json!({})).await, (vec!["c-worker: it is cordoned".to_owned()], 0));
+        assert_eq!(closed(cordon, json!({})).await, (vec!["c-worker: the node is cordoned".to_owned()], 0));
         let message = "0/5 nodes are available: 1 Too many pods, 4 node(s) didn't satisfy plugin(s) [NodeAffinity]. \
                        preemption: 0/5 nodes are available: 1 No preemption victims found.";
         let full = json!({ "status": { "conditions": [{ "type": "PodScheduled", "status": "False", "message": message }] } });
-        let expected = vec!["c-worker: the scheduler says: 1 Too many pods".to_owned()];
+        let expected = vec!["c-worker: the scheduler reported: 1 Too many pods".to_owned()];
         assert_eq!(closed(json!([]), full).await, (expected, 1));
         let scheduled = json!({ "spec": { "nodeName": "c-worker", "containers": [] } });
         assert_eq!(closed(json!([]), scheduled).await, (Vec::new(), 1));

@@ -1,4 +1,5 @@
-//! Puts the workload in place and brings it back to a known state, whatever an earlier experiment left.
+//! The fixture of an experiment: deploys the canary pods, and resets whatever an earlier experiment left
+//! behind.
 
 use std::{
     collections::BTreeMap,
@@ -43,13 +44,13 @@ use crate::{
     },
 };
 
-/// Time limit of the whole fixture, as [`crate::Cluster::fixture`] promises.
+/// The timeout of the entire fixture, which [`crate::Cluster::fixture`] documents.
 const LIMIT: Duration = Duration::from_secs(120);
-/// A pod that is being deleted for this long is removed by force: its kubelet was away, or still is.
+/// A pod that is terminating for this long is force-deleted, because its kubelet was or is down.
 const STUCK: Duration = Duration::from_secs(10);
-/// A prober that does not answer by then is out of reach.
+/// A prober that does not respond within this time counts as unreachable.
 const REACH_LIMIT: Duration = Duration::from_secs(15);
-/// How often a pod is deleted so that its replacement may start on a worker without one.
+/// The maximum number of pod deletions with which recoup spreads the canary pods over the workers.
 const REBALANCES: u32 = 4;
 
 impl KubernetesCluster {
@@ -59,12 +60,13 @@ impl KubernetesCluster {
         self.note_objects().await;
         namespace::claim(lb, NAMESPACE, deadline).await?;
         let mut without_probers =
-            self.fingerprint.nodes.is_empty().then(|| "the API shows no nodes".to_owned());
+            self.fingerprint.nodes.is_empty().then(|| "recoup found no Node objects".to_owned());
         let mut diagnosis = Diagnosis::new(lb, &self.members, &self.fingerprint.nodes);
         let placed = loop {
             let filling = self.fill_namespace(workload, without_probers.as_deref(), deadline);
             let may_do_without = self.hosts.is_none() && without_probers.is_none();
-            // Many clusters allow no pods in the nodes' network. The rest of the workload does not need them.
+            // Many clusters deny `hostNetwork` pods. Only the probers need them, so recoup continues without
+            // probers.
             let why = match diagnosis.during(filling).await {
                 Err(cause) if may_do_without && cause.refused.as_deref() == Some(PROBER) => cause.why,
                 Ok(Err(ClusterError::Blocked { what, why })) if may_do_without && what.contains(PROBER) => {
@@ -77,8 +79,9 @@ impl KubernetesCluster {
             without_probers = Some(why);
         };
         if placed.is_err() && !self.own {
-            // A controller whose pods were refused waits longer each time before it tries again, so the next fixture
-            // needs a new one. The namespace, with the cluster's lock in it, stays until the end of the run.
+            // A controller backs off after its pods are rejected, so the next fixture needs a new DaemonSet
+            // and new Deployments. The namespace contains the cluster's lock, and remains until the end of
+            // the run.
             let refused = [("daemonsets", PROBER), ("deployments", WORKLOAD), ("deployments", CONVERGE)];
             join_all(refused.map(|(collection, name)| lb.delete(apps(collection, name), REQUEST_TIMEOUT)))
                 .await;
@@ -86,7 +89,8 @@ impl KubernetesCluster {
         placed
     }
 
-    /// `without_probers`: why there can be no pods in the nodes' network.
+    /// Creates recoup's namespace and objects, and waits until they are ready. `without_probers` is the
+    /// reason why no probers can run, if there is one.
     async fn fill_namespace(
         &self,
         workload: &WorkloadSpec,
@@ -98,7 +102,7 @@ impl KubernetesCluster {
         namespace::manifest(NAMESPACE).apply(lb, deadline).await?;
         // No pod is admitted without the default ServiceAccount; a controller creates it shortly after the namespace.
         let account = format!("{}/default", core("serviceaccounts"));
-        wait_for_answer("the namespace's service account", deadline, || {
+        wait_for_answer("the namespace's default ServiceAccount", deadline, || {
             lb.call(Conn::Reused, Call::get(&account), REQUEST_TIMEOUT)
         })
         .await?;
@@ -108,14 +112,14 @@ impl KubernetesCluster {
             return Ok(Fixture::default());
         };
         if workload.ingress.is_none() && matches!(self.ingress, Some(IngressController::StandIn(_))) {
-            let what = "the stand-in for an ingress controller to be removed";
+            let what = "recoup's stand-in ingress controller to be deleted";
             let path = apps("daemonsets", INGRESS);
             wait_for_answer(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
         }
         let taints = self.read_taints().await;
         let mut manifests = manifests::all(image, &self.prober, workload, self.has_workers(), &taints);
         manifests.retain(|one| without_probers.is_none() || one.path != apps("daemonsets", PROBER));
-        // With a single worker, the budget would stop its drain forever.
+        // With a single worker, the PodDisruptionBudget would block the drain forever.
         if self.hosts.is_none() && self.fingerprint.with_role(NodeRole::Worker).nth(1).is_some() {
             manifests::prepare_for_drains(&mut manifests, &self.fingerprint.kubernetes);
         }
@@ -131,34 +135,36 @@ impl KubernetesCluster {
         let applied: Vec<_> = manifests.iter().map(|manifest| manifest.apply(lb, deadline)).collect();
         try_join_all(applied).await?;
         let probe = manifests::probe().path;
-        let probe =
-            wait_for("the ConfigMap for reads", deadline, || lb.read::<ConfigMap>(&probe, REQUEST_TIMEOUT))
-                .await?;
+        let probe = wait_for("the read probes' ConfigMap", deadline, || {
+            lb.read::<ConfigMap>(&probe, REQUEST_TIMEOUT)
+        })
+        .await?;
         let mut pod = manifests::schedule_pod(image, self.has_workers(), &taints, probe.metadata.uid);
         set_affinity(&mut pod);
         *self.schedule_pod.write().unwrap_or_else(PoisonError::into_inner) = pod;
-        self.remove_used_pods().await.map_err(while_doing("remove what earlier experiments left"))?;
+        self.remove_used_pods().await.map_err(while_doing("delete the pods of earlier experiments"))?;
         let (spread, cleared) = tokio::join!(self.spread(workload, deadline), self.clear_writes(deadline));
         cleared?;
         let pods = spread?;
-        // Otherwise the workload would be probed at its addresses from the last experiment.
+        // Otherwise, the probes would use the addresses of the previous experiment's canary pods.
         *self.placed.write().unwrap_or_else(PoisonError::into_inner) = None;
         let unobserved = |finding: String, remedy: &str| Fixture {
             preconditions: vec![(finding, remedy.to_owned())],
             ..Fixture::default()
         };
         if let Some(why) = without_probers {
-            let finding = format!("recoup has no pods in the nodes' network: {why}");
-            return Ok(unobserved(finding, "requests to the workload are not measured"));
+            let finding = format!("recoup cannot run its hostNetwork prober pods: {why}");
+            return Ok(unobserved(finding, "requests to the canary pods are not measured"));
         }
         let placed = Arc::new(self.locate(pods).await?);
         if self.hosts.is_none()
             && let Err(unreachable) = self.reach_probers(&placed).await
         {
-            let finding = format!("recoup's pods on the nodes cannot be reached from here: {unreachable}");
+            let finding = format!("recoup's prober pods are unreachable from this host: {unreachable}");
             return Ok(unobserved(
                 finding,
-                "the workload is not observed; run recoup within the nodes' network",
+                "requests to the canary pods are not measured; to measure them, start recoup in the nodes' \
+                 network",
             ));
         }
         *self.placed.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&placed));
@@ -171,9 +177,9 @@ impl KubernetesCluster {
         Ok(fixture)
     }
 
-    /// The keys of taints that would keep the workload off all nodes.
+    /// The keys of taints that would keep the canary pods off all nodes.
     async fn read_taints(&self) -> Vec<String> {
-        // Pods that cannot be scheduled say why.
+        // An error is ignored here, because an unschedulable pod reports the reason later.
         let mut nodes: Vec<_> = self.list_nodes().await.unwrap_or_default().iter().map(node_state).collect();
         if self.has_workers() {
             let is_worker =
@@ -183,7 +189,7 @@ impl KubernetesCluster {
         common_taints(&nodes)
     }
 
-    /// Waits until every node's prober answers.
+    /// Waits until every node's prober responds.
     async fn reach_probers(&self, placed: &DeployedWorkload) -> Result<(), ClusterError> {
         let deadline = Instant::now() + REACH_LIMIT;
         let Some((_, target)) = placed.pods.values().next() else { return Ok(()) };
@@ -226,7 +232,7 @@ impl KubernetesCluster {
         try_join_all(removals).await.map(drop)
     }
 
-    /// Removes what write probes wrote.
+    /// Deletes the data that the write probes wrote.
     async fn clear_writes(&self, deadline: Instant) -> Result<(), ClusterError> {
         wait_for_answer("the write probes' objects", deadline, || {
             writes::prepare(&self.api, REQUEST_TIMEOUT)
@@ -235,7 +241,7 @@ impl KubernetesCluster {
         wait_for("the write probes' etcd keys to be removed", deadline, || self.remove_keys()).await
     }
 
-    /// Waits until everything is ready, and until every worker has a pod if there are enough of them.
+    /// Waits until all objects are ready, and tries to spread the canary pods evenly over the workers.
     async fn spread(
         &self,
         workload: &WorkloadSpec,
@@ -249,7 +255,7 @@ impl KubernetesCluster {
             };
             rebalances += 1;
             let removed = self.remove_pod(&pod, 1).await;
-            removed.map_err(while_doing("spread the workload over the workers"))?;
+            removed.map_err(while_doing("spread the canary pods over the workers"))?;
             // The Deployment controller must see the deletion before the next check.
             sleep(PERIOD).await;
         }
@@ -266,13 +272,13 @@ impl KubernetesCluster {
         (most.len() > least.len() + 1).then(|| most[0].name.clone())
     }
 
-    /// Waits until every pod of the newest template is ready, and no other is left.
+    /// Waits until all pods of the newest template are ready, and all older pods are gone.
     async fn wait_until_settled(
         &self,
         replicas: u32,
         deadline: Instant,
     ) -> Result<Vec<PodState>, ClusterError> {
-        let waiting = Waiting::new("the workload to be ready", deadline);
+        let waiting = Waiting::new("the canary pods to be ready", deadline);
         let mut forced = false;
         loop {
             let force = !forced && waiting.poll.elapsed() > STUCK;
@@ -284,11 +290,11 @@ impl KubernetesCluster {
         }
     }
 
-    /// The workload's pods, or what is missing. Removes terminating pods once they no longer run, or at once with
-    /// `force`.
+    /// Returns the canary pods if all objects are ready. Force-deletes terminating pods whose containers have
+    /// stopped or, with `force`, all terminating pods.
     async fn check_workload(&self, replicas: u32, force: bool) -> Result<Vec<PodState>, String> {
         let lb = &self.api.lb;
-        // There are no probers if the cluster forbids pods in the nodes' network.
+        // There are no probers if the cluster denies `hostNetwork` pods.
         let probers = async {
             match lb.read::<DaemonSet>(apps("daemonsets", PROBER), REQUEST_TIMEOUT).await {
                 Err(failure) if failure.status == Some(404) => Ok(None),
@@ -304,7 +310,8 @@ impl KubernetesCluster {
         .map_err(|failure| failure.to_string())?;
         let leaving: Vec<&Pod> = pods.iter().filter(|pod| deleting(&pod.metadata)).collect();
         if !leaving.is_empty() {
-            // An old kubelet needs ten seconds more to remove the object of a pod that it has ended.
+            // Older kubelets take another ten seconds to delete the Pod object after its containers have
+            // stopped.
             let ended = leaving.iter().filter(|pod| force || idle(pod));
             let removals: Vec<_> = ended.map(|pod| self.remove_pod(name(&pod.metadata), 0)).collect();
             join_all(removals).await;
@@ -328,7 +335,7 @@ impl KubernetesCluster {
         Ok(pods.map(pod_state).collect())
     }
 
-    /// Finds the workload's addresses, which are used for the whole experiment.
+    /// Reads the addresses of the canary pods and their Service, which are used for the entire experiment.
     async fn locate(&self, pods: Vec<PodState>) -> Result<DeployedWorkload, ClusterError> {
         let service = self.read_service(WORKLOAD).await?;
         let mut ports = service.ports.iter().flatten();

@@ -1,4 +1,4 @@
-//! The workload behind an ingress controller.
+//! Exposes the canary pods through an ingress controller.
 
 use std::{net::SocketAddr, sync::PoisonError, time::Duration};
 
@@ -40,18 +40,19 @@ use crate::{
     },
 };
 
-/// The host name of the workload's Ingress. Nobody resolves it: requests go to the controller's address.
+/// The host name in the Ingress of the canary pods. The name is never resolved, because requests go directly
+/// to the controller's address.
 pub const HOST: &str = "workload.recoup.local";
-/// Charts give this label to the IngressClass and to the controller's Service.
+/// Helm charts set this label on both the IngressClass and the controller's Service.
 const APPLICATION: &str = "app.kubernetes.io/name";
-/// Where controllers listen for HTTP.
+/// The HTTP port of ingress controllers.
 const HTTP: u16 = 80;
 
-/// An Ingress that leads requests for a host to the Service of the same name.
+/// An Ingress that routes requests for `host` to the Service `name`.
 pub fn manifest(namespace: &str, name: &str, class: &str, host: &str) -> Manifest {
     let backend = json!({ "service": { "name": name, "port": { "number": PORT } } });
     let annotations = json!({
-        // The default of some controllers is a minute.
+        // Some controllers have a default timeout of one minute.
         "nginx.ingress.kubernetes.io/proxy-read-timeout": "5",
         "haproxy.org/timeout-server": "5s",
         // By default, AWS's load balancer needs a node port.
@@ -75,31 +76,32 @@ fn path(namespace: &str, name: &str) -> String {
     format!("/apis/networking.k8s.io/v1/namespaces/{namespace}/ingresses/{name}")
 }
 
-/// The addresses of a load balancer's host name, as this machine resolves it. Some controllers publish `localhost`,
-/// which is another machine for each node.
+/// Resolves the host name of a load balancer on the local host. Loopback addresses are dropped: some
+/// controllers publish `localhost`, which means a different host on each node.
 async fn resolve(host: &str) -> Result<Vec<SocketAddr>, String> {
     let found = timeout(REQUEST_TIMEOUT, lookup_host((host.to_owned(), HTTP))).await;
     let found = found.unwrap_or_else(|elapsed| Err(elapsed.into())).map_err(|error| {
-        format!("the Ingress has the host name {host}, which this machine cannot resolve: {error}")
+        format!("the Ingress has the host name {host}, which this host cannot resolve: {error}")
     })?;
     Ok(found.filter(|address| !address.ip().is_loopback()).collect())
 }
 
 impl KubernetesCluster {
-    /// Gives the workload an Ingress, and waits until requests reach it through the controller. Returns the
-    /// controller's address, and which one it is.
+    /// Creates an Ingress for the canary pods, and waits until requests reach them through the controller.
+    /// Returns the controller's address, and a note for the report that identifies the controller.
     pub async fn place_ingress(
         &self,
         mode: IngressMode,
         deadline: Instant,
     ) -> Result<(SocketAddr, (String, String)), ClusterError> {
         let missing = || ClusterError::Missing {
-            missing: "an ingress controller".to_owned(),
-            remedy: "install one, or name its IngressClass (--ingress-class)".to_owned(),
+            missing: "recoup found no ingress controller to use".to_owned(),
+            remedy: "install an ingress controller, or select its IngressClass with --ingress-class"
+                .to_owned(),
         };
         let controller = self.ingress.as_ref().ok_or_else(missing)?;
         let planes = self.fingerprint.with_role(NodeRole::ControlPlane);
-        // Managed clusters show no control plane.
+        // Managed clusters have no Node objects for the control plane.
         let node = planes.last().or(self.fingerprint.nodes.last()).ok_or_else(missing)?;
         if let (IngressController::StandIn(proxy), Some(hosts), Some(image)) =
             (controller, &self.hosts, &self.image)
@@ -109,7 +111,7 @@ impl KubernetesCluster {
             pod.apply(&self.api.lb, deadline).await?;
         }
         manifest(NAMESPACE, WORKLOAD, controller.class(), HOST).apply(&self.api.lb, deadline).await?;
-        let address = wait_for("the workload to answer through its Ingress", deadline, || async {
+        let address = wait_for("the canary pods to respond through their Ingress", deadline, || async {
             let mut last = "the ingress controller has no address".to_owned();
             let addresses = match controller {
                 IngressController::StandIn(_) => {
@@ -132,12 +134,13 @@ impl KubernetesCluster {
             IngressController::StandIn(proxy) => (
                 "the cluster has no ingress controller".to_owned(),
                 format!(
-                    "recoup's stand-in serves Ingresses: a small controller of its own with the proxy of {proxy}"
+                    "Ingresses are served by recoup's stand-in, a minimal controller that uses the proxy \
+                     in the image {proxy}"
                 ),
             ),
             IngressController::Class(class) => (
-                format!("Ingresses have the class {class}"),
-                format!("requests go to its controller at {address}"),
+                format!("recoup's Ingresses use the IngressClass {class}"),
+                format!("requests go to the ingress controller at {address}"),
             ),
         };
         Ok((address, who))
@@ -145,8 +148,8 @@ impl KubernetesCluster {
 
     /// See [`crate::Cluster::request_slowly`].
     pub async fn send_slow_requests(&self, count: u32, takes: Duration) -> Result<SlowRequests, Failure> {
-        let placed = self.placed().ok_or_else(|| observer("the workload is not deployed"))?;
-        let controller = *placed.ingress.get().ok_or_else(|| observer("the workload has no Ingress"))?;
+        let placed = self.placed().ok_or_else(|| observer("the canary pods are not deployed"))?;
+        let controller = *placed.ingress.get().ok_or_else(|| observer("the canary pods have no Ingress"))?;
         let before = self.count_slow_requests().await?;
         let path = &format!("/slow/{}", takes.as_millis());
         // With retries, a request may take several times as long.
@@ -169,7 +172,7 @@ impl KubernetesCluster {
         })
     }
 
-    /// The slow requests that all pods of the workload have got.
+    /// Counts the slow requests that the canary pods have received.
     async fn count_slow_requests(&self) -> Result<SlowCount, Failure> {
         let from = self.fingerprint.nodes.first().ok_or_else(|| observer("there are no nodes"))?.address;
         // `DeployedWorkload` has only one pod of each node.
@@ -183,7 +186,7 @@ impl KubernetesCluster {
         Ok(all)
     }
 
-    /// The address of the stand-in, once its pod is of the newest template.
+    /// Returns the address of the stand-in controller if its pod is updated and ready.
     async fn check_stand_in(&self, address: SocketAddr) -> Result<Vec<SocketAddr>, String> {
         let read = self.api.lb.read::<DaemonSet>(apps("daemonsets", INGRESS), REQUEST_TIMEOUT).await;
         let controller = read.map_err(|failure| failure.to_string())?;
@@ -191,8 +194,8 @@ impl KubernetesCluster {
         is_ready.then(|| vec![address]).ok_or_else(|| "the stand-in's pod is not ready".to_owned())
     }
 
-    /// Where the controller of a class may listen: the Services that are labelled like the class, and what the
-    /// controller itself says in the status of the workload's Ingress.
+    /// Returns the candidate addresses of the controller of `class`: the cluster IPs of the Services that
+    /// have the same label as the IngressClass, and the addresses in the status of the Ingress.
     async fn find_addresses(&self, class: &str) -> Result<Vec<SocketAddr>, String> {
         let lb = &self.api.lb;
         let failed = |failure: Failure| failure.to_string();
@@ -271,7 +274,7 @@ mod tests {
         assert!(matches!(placed, Err(ClusterError::TimedOut { .. })), "{placed:?}");
     }
 
-    /// No name server is asked for these names.
+    /// These names need no DNS query.
     #[tokio::test]
     async fn a_load_balancer_that_has_only_a_host_name_is_resolved() {
         let find = async |host: &str| {
@@ -284,6 +287,6 @@ mod tests {
         assert_eq!(find("192.0.2.7").await, Ok(vec![SocketAddr::from(([192, 0, 2, 7], HTTP))]));
         assert_eq!(find("localhost").await, Ok(Vec::new()));
         let why = find("no\0name").await.unwrap_err();
-        assert!(why.contains("which this machine cannot resolve"), "{why}");
+        assert!(why.contains("which this host cannot resolve"), "{why}");
     }
 }

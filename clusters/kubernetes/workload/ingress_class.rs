@@ -13,10 +13,11 @@ use crate::{
 };
 
 pub(in crate::kubernetes) const CLASSES: &str = "/apis/networking.k8s.io/v1/ingressclasses";
-/// `true` on the IngressClass of Ingresses that name none.
+/// The annotation that marks the default IngressClass; see `AnnotationIsDefaultIngressClass` in
+/// <https://github.com/kubernetes/api/blob/v0.35.0/networking/v1/well_known_annotations.go>.
 const DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
-/// How the names of controllers begin that answer an Ingress with a load balancer or another resource outside of the
-/// cluster, for which its owner may be billed.
+/// The name prefixes of controllers that create a load balancer or another external resource for each
+/// Ingress. The cluster's owner may be billed for these resources.
 const OF_CLOUDS: [&str; 8] = [
     "ingress.k8s.aws/",
     "eks.amazonaws.com/",
@@ -31,9 +32,9 @@ const OF_CLOUDS: [&str; 8] = [
 /// The controller that serves Ingresses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IngressController {
-    /// The cluster's own controller of that IngressClass.
+    /// The cluster's own controller, with the name of its IngressClass.
     Class(String),
-    /// recoup's stand-in, in this image of a proxy.
+    /// recoup's stand-in controller, with the name of the proxy image in which it runs.
     StandIn(String),
 }
 
@@ -46,12 +47,14 @@ impl IngressController {
     }
 }
 
-/// Finds the controller of the `wanted` IngressClass, or of the only or the default one. If there is none, returns a
-/// stand-in in the image `proxy`. A cloud's class counts only if it is wanted; a sentence is returned for each that
-/// was passed over.
+/// Selects the requested IngressClass or, if none is requested, the only or the default IngressClass. If the
+/// cluster has no IngressClass, selects the stand-in controller in the image `proxy`.
+///
+/// The IngressClass of a cloud provider is used only on request. The second result contains a message for
+/// each such class that was skipped.
 ///
 /// # Errors
-/// If the wanted IngressClass does not exist.
+/// If the requested IngressClass does not exist.
 pub async fn find(
     lb: &Server,
     wanted: Option<&str>,
@@ -60,7 +63,7 @@ pub async fn find(
     let classes = match lb.list::<IngressClass>(CLASSES, REQUEST_TIMEOUT).await {
         Ok(classes) => classes,
         Err(failure) if failure.status == Some(404) => Vec::new(),
-        // Whether a named class exists is not known then.
+        // A 403 is an error if a class was requested, because recoup cannot check that the class exists.
         Err(failure) if failure.status == Some(403) && wanted.is_none() => Vec::new(),
         Err(failure) => return Err(while_doing("list the IngressClasses")(failure)),
     };
@@ -68,7 +71,10 @@ pub async fn find(
         classes.into_iter().partition(|class| wanted.is_none() && is_of_cloud(class));
     let unused = of_clouds.iter().map(|class| {
         let class = name(&class.metadata);
-        format!("the IngressClass {class} may create billed resources, so it is tested only with --ingress-class {class}")
+        format!(
+            "the IngressClass {class} may create billed resources, so it is tested only with \
+             --ingress-class {class}"
+        )
     });
     let is_default = |class: &&IngressClass| {
         class.metadata.annotations.iter().flatten().any(|(key, value)| key == DEFAULT && value == "true")
@@ -94,7 +100,7 @@ fn choose(
         (Some(wanted), ..) if classes.contains(&wanted) => class(wanted),
         (Some(wanted), ..) => Err(ClusterError::Missing {
             missing: format!("there is no IngressClass {wanted:?}"),
-            remedy: "choose one of those that `kubectl get ingressclasses` lists".to_owned(),
+            remedy: "run `kubectl get ingressclasses` to list the available classes".to_owned(),
         }),
         (None, [only], _) | (None, _, [only]) => class(only),
         (None, [], _) => Ok(proxy.map(|proxy| IngressController::StandIn(proxy.to_owned()))),
@@ -116,7 +122,7 @@ mod tests {
         };
         assert_eq!(choose(None, &[]), Ok(Some(IngressController::StandIn("kindest/haproxy:v1".to_owned()))));
         assert_eq!(choose(None, &["nginx"]), Ok(class("nginx")));
-        assert_eq!(choose(None, &["nginx", "traefik"]), Ok(None), "which one is up to the user");
+        assert_eq!(choose(None, &["nginx", "traefik"]), Ok(None), "the user must choose the class");
         assert_eq!(choose(None, &["nginx", "traefik!"]), Ok(class("traefik!")), "the default one");
         assert_eq!(choose(None, &["nginx!", "traefik!"]), Ok(None));
         assert_eq!(choose(Some("traefik"), &["nginx", "traefik"]), Ok(class("traefik")));

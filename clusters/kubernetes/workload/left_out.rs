@@ -1,4 +1,4 @@
-//! Nodes on which recoup's pods cannot run. Experiments name them, and go on without them.
+//! Finds the nodes on which recoup's pods cannot run. Experiments report these nodes and skip them.
 
 use std::collections::BTreeSet;
 
@@ -13,16 +13,17 @@ use crate::{
     kubernetes::objects::states::{label, name, ready_condition, role},
 };
 
-/// Labels of nodes that run no Linux pods of a DaemonSet, each with its value and the reason.
+/// The labels of nodes that cannot run the Linux pods of a DaemonSet, as key, value and reason.
 const LABELS: [(&str, &str, &str); 3] = [
     ("kubernetes.io/os", "windows", "it runs Windows"),
     ("eks.amazonaws.com/compute-type", "fargate", "it is a Fargate node"),
     ("type", "virtual-kubelet", "it is a virtual node"),
 ];
-/// No fault of recoup's keeps a kubelet silent for this long, and no restart of a machine does.
+/// A node whose kubelet has not reported for this long is skipped. No injected fault and no reboot takes this
+/// long.
 const SILENT: SignedDuration = SignedDuration::from_mins(15);
 
-/// The nodes that are left out.
+/// The skipped nodes, each with the reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LeftOut(Vec<(String, Reason)>);
 
@@ -36,7 +37,8 @@ enum Reason {
 }
 
 impl LeftOut {
-    /// Finds them among the nodes of the API. `has_machine` is false if the provider knows that a node has none.
+    /// Finds the nodes to skip among `nodes`. `has_machine` returns false if the provider knows that no host
+    /// exists for a Node object.
     pub fn find(nodes: &[Node], has_machine: impl Fn(&Node) -> bool, now: Timestamp) -> LeftOut {
         let unusable = |node: &Node| {
             by_label(node)
@@ -44,7 +46,8 @@ impl LeftOut {
                 .or_else(|| (!has_machine(node)).then_some(Reason::NoMachine))
                 .or_else(|| without_kubelet(node, now))
         };
-        // If no node fits, the image may have been saved elsewhere.
+        // If no node has recoup's architecture, the user may have built the image on another host, so no node
+        // is skipped for its architecture.
         let any_fits = nodes
             .iter()
             .any(|node| architecture::of(node) == Some(agent::architecture()) && unusable(node).is_none());
@@ -57,17 +60,19 @@ impl LeftOut {
         )
     }
 
-    /// Whether the node of that name is left out.
+    /// Whether `node` is skipped.
     pub fn has(&self, node: &str) -> bool {
         self.0.iter().any(|(name, _)| name == node)
     }
 
-    /// Whether a node is left out only because its kubelet is silent. Its machine may still run.
+    /// Whether `node` is skipped only because its kubelet has stopped reporting. The node's host may still be
+    /// running.
     pub fn is_silent(&self, node: &str) -> bool {
         self.0.iter().any(|(name, reason)| name == node && *reason == Reason::Silent)
     }
 
-    /// Removes them from a list. Nodes come and go, so new ones with the same labels are removed as well.
+    /// Removes the skipped nodes from `nodes`. Nodes that joined later are also removed if they have the same
+    /// labels.
     pub fn remove_from(&self, nodes: &mut Vec<Node>) {
         let names: BTreeSet<&str> = self.0.iter().map(|(name, _)| name.as_str()).collect();
         let architectures = self.architectures();
@@ -82,8 +87,9 @@ impl LeftOut {
         self.has(&node.name) || self.labels().any(|(key, value)| node.labels.has(key, value))
     }
 
-    /// The path of a list of nodes without those that a label leaves out, which may be nearly all of a large cluster.
-    /// [`remove_from`](Self::remove_from) removes the rest.
+    /// The path that lists the nodes, with a selector that excludes the nodes that are skipped by label.
+    /// These may be nearly all nodes of a large cluster. [`remove_from`](Self::remove_from) removes the other
+    /// skipped nodes.
     pub fn list_path(&self) -> String {
         if self.0.is_empty() {
             return "/api/v1/nodes".to_owned();
@@ -92,7 +98,7 @@ impl LeftOut {
         format!("/api/v1/nodes?labelSelector={}", unequal.collect::<Vec<_>>().join(","))
     }
 
-    /// The keys and values of the labels that leave a node out.
+    /// The keys and values of the labels that cause a node to be skipped.
     fn labels(&self) -> impl Iterator<Item = (&str, &str)> {
         let architectures = self.architectures().into_iter().map(|other| (architecture::LABEL, other));
         LABELS.into_iter().map(|(key, value, _)| (key, value)).chain(architectures)
@@ -105,7 +111,7 @@ impl LeftOut {
         })
     }
 
-    /// The architectures that are left out.
+    /// The architectures whose nodes are skipped.
     fn architectures(&self) -> BTreeSet<&str> {
         let found = self.0.iter().filter_map(|(_, reason)| match reason {
             Reason::Architecture(other) => Some(other.as_str()),
@@ -114,7 +120,7 @@ impl LeftOut {
         found.collect()
     }
 
-    /// A sentence for each reason, with its nodes.
+    /// Returns one message for each reason why nodes are skipped.
     pub fn describe(&self) -> Vec<String> {
         let mut reasons: Vec<&Reason> = Vec::new();
         for (_, reason) in &self.0 {
@@ -127,18 +133,24 @@ impl LeftOut {
             let names: Vec<&str> = names.collect();
             let why = match reason {
                 Reason::Label(why) => (*why).to_owned(),
-                Reason::Architecture(other) => format!("recoup's image is not for its architecture, {other}"),
-                Reason::NoMachine => "no machine belongs to it".to_owned(),
-                Reason::Silent => format!("its kubelet has been silent for more than {SILENT:#}"),
+                Reason::Architecture(other) => {
+                    format!("recoup's image does not support its architecture, {other}")
+                }
+                Reason::NoMachine => "its Node object has no host".to_owned(),
+                Reason::Silent => format!("its kubelet has not reported for more than {SILENT:#}"),
             };
-            let more =
-                if names.len() > 1 { format!(" (likewise {} more)", names.len() - 1) } else { String::new() };
-            format!("node {} is left out, because {why}{more}", names[0])
+            let more = if names.len() > 1 {
+                format!(" (also applies to {} more)", names.len() - 1)
+            } else {
+                String::new()
+            };
+            format!("node {} is skipped, because {why}{more}", names[0])
         };
         reasons.into_iter().map(describe).collect()
     }
 
-    /// Keeps a pod, or the pods of a Deployment or DaemonSet, off these nodes. Other objects stay as they are.
+    /// Adds a node affinity that keeps a pod, or the pods of a Deployment or DaemonSet, off the skipped
+    /// nodes. Other objects are not modified.
     pub fn keep_off(&self, object: &mut Value) {
         let path = if object["kind"] == "Pod" { "/spec" } else { "/spec/template/spec" };
         let Some(spec) = object.pointer_mut(path).filter(|_| !self.0.is_empty()) else { return };
@@ -164,8 +176,9 @@ fn by_label(node: &Node) -> Option<&'static str> {
     found.map(|(.., why)| *why)
 }
 
-/// A kubelet reports its version when it registers its node. A silent control plane is never left out: the cluster is
-/// not healthy then.
+/// Detects a node without a working kubelet. A kubelet reports its version when it registers, so a Node
+/// without a version has no host. An unresponsive control plane node is never skipped, because it makes the
+/// cluster unhealthy.
 fn without_kubelet(node: &Node, now: Timestamp) -> Option<Reason> {
     let status = node.status.as_ref()?;
     if status.node_info.as_ref().is_some_and(|info| info.kubelet_version.is_empty()) {
@@ -223,15 +236,15 @@ mod tests {
         let others: Vec<&str> = others.iter().map(|node| name(&node.metadata)).collect();
         assert_eq!(others[1..], ["restarting", "plane"], "and the node of this architecture");
         let expected = [
-            "node z is left out, because recoup's image is not for its architecture, s390x",
-            "node win is left out, because it runs Windows",
-            "node f1 is left out, because it is a Fargate node (likewise 1 more)",
-            "node ghost is left out, because no machine belongs to it (likewise 1 more)",
-            "node dead is left out, because its kubelet has been silent for more than 15m",
+            "node z is skipped, because recoup's image does not support its architecture, s390x",
+            "node win is skipped, because it runs Windows",
+            "node f1 is skipped, because it is a Fargate node (also applies to 1 more)",
+            "node ghost is skipped, because its Node object has no host (also applies to 1 more)",
+            "node dead is skipped, because its kubelet has not reported for more than 15m",
         ];
         assert_eq!(left_out.describe()[1..], expected);
         assert!(left_out.is_silent("dead") && !left_out.is_silent("ghost"));
-        assert_eq!(find(&nodes[2..3]), LeftOut::default(), "its image was built on another machine");
+        assert_eq!(find(&nodes[2..3]), LeftOut::default(), "the image was built on another host");
     }
 
     #[test]

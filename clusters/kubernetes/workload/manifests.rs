@@ -1,4 +1,5 @@
-//! The objects that recoup puts into a cluster, with fields that Kubernetes 1.20 and 1.37 alike understand.
+//! The manifests of the objects that recoup creates in a cluster. They use only fields that Kubernetes 1.20
+//! to 1.37 supports.
 
 use recoup_model::{
     cluster::observation::Conn,
@@ -21,11 +22,11 @@ use crate::{
     },
 };
 
-/// Everything is in this namespace.
+/// The namespace of recoup's canary pods, probers and other objects.
 pub const NAMESPACE: &str = "recoup";
-/// The workload's Deployment, Service and `app` label.
+/// The name of the Deployment and the Service of the canary pods, and the value of their `app` label.
 pub const WORKLOAD: &str = "workload";
-/// The Service that is created again before every experiment, with the workload's pods as endpoints.
+/// A second Service for the canary pods, which is recreated before every experiment.
 pub const RENEWED: &str = "renewed";
 /// The Deployment that convergence probes scale.
 pub const CONVERGE: &str = "converge";
@@ -33,30 +34,32 @@ pub const CONVERGE: &str = "converge";
 pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "recoup");
 /// The probers' DaemonSet.
 pub const PROBER: &str = "prober";
-/// The DaemonSet of the agents, on clusters that recoup knows by their kubeconfig only.
+/// The DaemonSet of the node agents, on clusters that recoup accesses only through a kubeconfig.
 pub const AGENT: &str = "agent";
 /// The DaemonSet of recoup's stand-in for an ingress controller.
 pub const INGRESS: &str = "ingress";
-/// The `app` label of the pods that scheduling probes create, and of the one behind [`OTHER`].
+/// The `app` label of the pods that scheduling probes create, and of the pod behind [`OTHER`].
 pub const SCHEDULE: &str = "schedule";
-/// A second Service, unrelated to the workload, and its only pod.
+/// The name of a Service that is unrelated to the canary pods, and of its only pod.
 pub const OTHER: &str = "other";
-/// The ConfigMap that reads ask for.
+/// The ConfigMap that the read probes request.
 pub const PROBE: &str = "probe";
 
-/// The program has no handler for SIGTERM, which a container's first process then ignores.
+/// The grace period of recoup's pods in seconds. The binary runs as PID 1 without a SIGTERM handler, so it
+/// ignores the signal.
 const GRACE: u32 = 1;
-/// kube-proxies follow an eviction within a second or two.
+/// The grace period in seconds if nodes may be drained. kube-proxy stops routing to an evicted pod within a
+/// second or two.
 const DRAIN_GRACE: u32 = 5;
 
-/// The image of the workload and the probers.
+/// The image of the canary pods and the probers.
 pub struct Image {
     pub name: String,
-    /// Nodes pull it from a registry; otherwise it is loaded into them.
+    /// Whether nodes pull the image from a registry. Otherwise, recoup loads the image into the nodes.
     pub pulled: bool,
 }
 
-/// The program's path in the image. Faults find the workload's process by its name.
+/// The path of the binary in the image. Faults find the process of a canary pod by this name.
 pub fn program_path() -> String {
     format!("/{WORKLOAD_PROGRAM}")
 }
@@ -67,15 +70,15 @@ pub struct Manifest {
 }
 
 impl Manifest {
-    /// Creates the object, or brings it back to this state, by server-side apply.
+    /// Creates or updates the object with server-side apply.
     ///
     /// # Errors
-    /// As [`Waiting::pause_after`].
+    /// See [`Waiting::pause_after`].
     pub async fn apply(&self, lb: &Server, deadline: Instant) -> Result<(), ClusterError> {
         self.apply_with_limit(lb, REQUEST_TIMEOUT, deadline).await
     }
 
-    /// The same with another time limit for each request.
+    /// Like [`Manifest::apply`], with the timeout `limit` for each request.
     pub async fn apply_with_limit(
         &self,
         lb: &Server,
@@ -102,7 +105,7 @@ pub fn pods_in(namespace: &str) -> String {
     format!("/api/v1/namespaces/{namespace}/pods")
 }
 
-/// The path of the workload's pods.
+/// The path that lists the canary pods.
 pub fn workload_pods() -> String {
     format!("{}?labelSelector=app%3D{WORKLOAD}", core("pods"))
 }
@@ -117,7 +120,7 @@ pub fn discovery(kubernetes: &str) -> &'static str {
     if is_before_21(kubernetes) { "discovery.k8s.io/v1beta1" } else { "discovery.k8s.io/v1" }
 }
 
-/// False if the cluster hides its version.
+/// Whether the version is older than Kubernetes 1.21. False if the cluster hides its version.
 fn is_before_21(kubernetes: &str) -> bool {
     matches!(parse_minor(kubernetes), 1..21)
 }
@@ -132,7 +135,7 @@ fn metadata(name: &str) -> Value {
     json!({ "name": name, "labels": { (label): value } })
 }
 
-/// Keeps service meshes from adding a sidecar to a pod: probes would measure that, too.
+/// Disables sidecar injection by service meshes, because the probes would also measure the sidecar.
 fn without_sidecar(mut metadata: Value) -> Value {
     metadata["labels"]["sidecar.istio.io/inject"] = json!("false");
     metadata["annotations"]["linkerd.io/inject"] = json!("disabled");
@@ -147,7 +150,8 @@ pub fn probe() -> Manifest {
     Manifest { path: format!("{}/{PROBE}", core("configmaps")), object }
 }
 
-/// All objects. The workload's pods stay off control planes if there are `workers`, and tolerate these `taints`.
+/// Returns all manifests of the fixture. The canary pods tolerate `taints`, and avoid the control plane nodes
+/// if the cluster has `workers`.
 pub fn all(
     image: &Image,
     prober: &NodeProber,
@@ -168,8 +172,9 @@ pub fn all(
     ]
 }
 
-/// Keeps the workload serving while somebody else drains one node after the other: only one of its pods is evicted at a
-/// time, and ends when no node sends requests to it any more.
+/// Keeps the canary pods available while somebody else drains the nodes one by one. A PodDisruptionBudget
+/// allows one eviction at a time, and a longer grace period lets an evicted pod serve until no node routes to
+/// it.
 pub fn prepare_for_drains(manifests: &mut Vec<Manifest>, kubernetes: &str) {
     let workload = apps("deployments", WORKLOAD);
     for deployment in manifests.iter_mut().filter(|one| one.path == workload) {
@@ -184,7 +189,7 @@ pub fn prepare_for_drains(manifests: &mut Vec<Manifest>, kubernetes: &str) {
     manifests.push(Manifest { path, object });
 }
 
-/// A Service of that name that leads to the workload.
+/// A Service called `name` that selects the canary pods.
 pub fn service(name: &str, routing: Routing) -> Manifest {
     let mut object = json!({
         "apiVersion": "v1", "kind": "Service", "metadata": metadata(name),
@@ -194,7 +199,7 @@ pub fn service(name: &str, routing: Routing) -> Manifest {
             "sessionAffinity": if routing == Routing::SessionAffinity { "ClientIP" } else { "None" },
         },
     });
-    // Older versions refuse a field that they do not know.
+    // Set the field only if it is needed, because older Kubernetes versions reject it as unknown.
     if routing == Routing::Local {
         object["spec"]["internalTrafficPolicy"] = json!("Local");
     }
@@ -205,7 +210,7 @@ pub fn service(name: &str, routing: Routing) -> Manifest {
     Manifest { path: format!("{}/{name}", core("services")), object }
 }
 
-/// One pod per node, in the node's own network, whatever happens to the node.
+/// A DaemonSet whose pods use `hostNetwork` and tolerate all taints.
 fn daemon_set(name: &str, container: Value) -> Manifest {
     let object = json!({
         "apiVersion": "apps/v1", "kind": "DaemonSet", "metadata": metadata(name),
@@ -229,7 +234,7 @@ fn daemon_set(name: &str, container: Value) -> Manifest {
     Manifest { path: apps("daemonsets", name), object }
 }
 
-/// The Secret with the key that requests to the agents are made with.
+/// The Secret with the key that authenticates requests to the agents.
 pub fn agent_key(key: &str) -> Manifest {
     let object = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": metadata(AGENT), "stringData": { "key": key },
@@ -241,7 +246,8 @@ pub fn agent_key_path() -> String {
     format!("{}/{AGENT}", core("secrets"))
 }
 
-/// A privileged agent on every node. `version` differs for every key, so that pods with an old one are replaced.
+/// The DaemonSet of the privileged agents. `version` must differ for every key, so that pods with an old key
+/// are replaced.
 pub fn agents(image: &Image, version: &str) -> Manifest {
     let mut container = container("agent", AGENT, image);
     container["securityContext"] = json!({ "privileged": true });
@@ -256,7 +262,8 @@ pub fn agents(image: &Image, version: &str) -> Manifest {
     agents
 }
 
-/// recoup's stand-in for an ingress controller, in the image of a proxy, on one control plane.
+/// The DaemonSet of recoup's stand-in ingress controller, which runs in the image `proxy` on one control
+/// plane node.
 pub fn ingress_controller(image: &Image, proxy: &str, node: &str, mode: IngressMode) -> Manifest {
     let program = format!("{INGRESS_FOLDER}/recoup-ingress");
     let mount = json!([{ "name": "files", "mountPath": INGRESS_FOLDER }]);
@@ -267,7 +274,7 @@ pub fn ingress_controller(image: &Image, proxy: &str, node: &str, mode: IngressM
     let mut controller = container(INGRESS, INGRESS, &proxy);
     controller["command"] = json!([program, "ingress", mode]);
     controller["volumeMounts"] = mount;
-    // It reads the API with the node's own kubectl.
+    // The controller needs privileges, because it reads the API with the node's kubectl.
     controller["securityContext"] = json!({ "privileged": true, "runAsUser": 0 });
     let mut daemon_set = daemon_set(INGRESS, controller);
     let spec = &mut daemon_set.object["spec"]["template"]["spec"];
@@ -313,7 +320,8 @@ fn deployment(
             "replicas": workload.replicas,
             "revisionHistoryLimit": 1,
             "selector": { "matchLabels": { "app": name } },
-            // All old pods first: this is quick between experiments, and no old pod disturbs the spreading.
+            // Delete all old pods first. This is fast, and old pods do not affect how the new pods are
+            // spread.
             "strategy": { "type": "RollingUpdate", "rollingUpdate": { "maxSurge": 0, "maxUnavailable": "100%" } },
             "template": { "metadata": without_sidecar(json!({ "labels": { "app": name } })), "spec": pod },
         },
@@ -321,8 +329,8 @@ fn deployment(
     Manifest { path: apps("deployments", name), object }
 }
 
-/// A bare pod for a scheduler to place. `probe`: the UID of [`PROBE`], which counts as its controller, because `kubectl
-/// drain` refuses to evict pods without one.
+/// A bare pod for the scheduling probes. `probe` is the UID of the ConfigMap [`PROBE`], which is set as the
+/// pod's controller, because `kubectl drain` does not evict pods without a controller.
 pub fn schedule_pod(image: &Image, workers: bool, taints: &[String], probe: Option<String>) -> Value {
     let mut metadata = without_sidecar(metadata(SCHEDULE));
     metadata["labels"]["app"] = json!(SCHEDULE);
@@ -333,10 +341,10 @@ pub fn schedule_pod(image: &Image, workers: bool, taints: &[String], probe: Opti
     json!({ "apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec })
 }
 
-/// Another Service with its only pod, which is made of a [`schedule_pod`] and runs on that node.
+/// The Service [`OTHER`] and its only pod, which is based on a [`schedule_pod`] and runs on `node`.
 pub fn other_service(mut pod: Value, node: &str) -> [Manifest; 2] {
     let mut service = service(OTHER, Routing::Even);
-    // The Service stays, and must not lead to the pods of later scheduling probes.
+    // The Service outlives the step, and must not select the pods of later scheduling probes.
     service.object["spec"]["selector"] = json!({ (OTHER): "true" });
     pod["metadata"]["name"] = json!(OTHER);
     pod["metadata"]["labels"][OTHER] = json!("true");
@@ -344,7 +352,7 @@ pub fn other_service(mut pod: Value, node: &str) -> [Manifest; 2] {
     [service, Manifest { path: format!("{}/{OTHER}", core("pods")), object: pod }]
 }
 
-/// A pod that serves. See [`all`].
+/// The spec of a canary pod. See [`all`] for `workers` and `taints`.
 fn pod_spec(
     app: &str,
     image: &Image,
@@ -405,9 +413,10 @@ fn container(mode: &str, app: &str, image: &Image) -> Value {
         "image": image.name,
         "imagePullPolicy": if image.pulled { "IfNotPresent" } else { "Never" },
         "command": [program_path(), mode],
-        // Its last output then shows in the pod's status.
+        // The pod's status then contains the last output of a failed container; see
+        // `TerminationMessagePolicy` in <https://github.com/kubernetes/api/blob/v0.35.0/core/v1/types.go>.
         "terminationMessagePolicy": "FallbackToLogsOnError",
-        // Some policies admit no pod without them.
+        // Some admission policies deny pods without resource requests.
         "resources": { "requests": { "cpu": "10m", "memory": "16Mi" } },
         "env": [
             { "name": "APP", "value": app },

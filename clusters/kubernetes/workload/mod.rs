@@ -1,4 +1,4 @@
-//! recoup's own workload: its objects, its routes, and the nodes that can run it.
+//! recoup's canary pods: their manifests, the routes to them, and the nodes that can run them.
 
 pub mod architecture;
 pub mod closed_workers;

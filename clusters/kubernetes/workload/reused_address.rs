@@ -1,8 +1,11 @@
-//! Gives the address of a deleted pod to a pod of another Service.
+//! Reassigns the IP address of a deleted pod to a pod of another Service.
 //!
-//! The host-local IPAM plugin assigns a node's addresses round-robin: in kind, an address is reused after about 250
-//! pods. The plugin keeps the last address in a file. recoup writes the predecessor of the wanted address there, so
-//! that a single new pod is enough.
+//! The host-local IPAM plugin assigns a node's addresses round-robin, so kind reuses an address after about
+//! 250 pods. See `GetIter` in
+//! <https://github.com/containernetworking/plugins/blob/main/plugins/ipam/host-local/backend/allocator/allocator.go>.
+//!
+//! The plugin stores the last assigned address in a file. recoup writes the predecessor of the desired
+//! address to that file, so that a single new pod is enough.
 
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
@@ -27,7 +30,7 @@ use crate::{
     },
 };
 
-/// A shell script after which the plugin gives out the address that follows `last`.
+/// Returns a shell script that makes the plugin assign the address after `last` to the next pod.
 fn continue_after(last: IpAddr) -> String {
     format!(
         "found=1
@@ -46,39 +49,43 @@ fn before(ip: IpAddr) -> IpAddr {
 }
 
 impl KubernetesCluster {
-    /// See [`crate::Cluster::reuse_address`].
+    /// Starts a pod of another Service with the IP address of the deleted `pod`, and waits until the new pod
+    /// responds.
     pub async fn give_address(&self, pod: &PodState, limit: Duration) -> Result<(), ClusterError> {
         let deadline = Instant::now() + limit;
         let lb = &self.api.lb;
         let ip = pod.ip.as_ref().and_then(|ip| ip.parse::<IpAddr>().ok());
         let (Some(ip), Some(node), Some(hosts)) = (ip, &pod.node, &self.hosts) else {
             return Err(ClusterError::Missing {
-                missing: format!("the address of {}, or access to its node", pod.name),
+                missing: format!(
+                    "the pod {} has no IP address, or recoup has no access to its node",
+                    pod.name
+                ),
                 remedy: "run this experiment on a cluster whose nodes are reachable".to_owned(),
             });
         };
-        // Its replacement must not get the address.
+        // Wait for the replacement pod first, so that it does not take the address.
         wait_for(format!("{} to be replaced", pod.name), deadline, || async {
             let pods = lb.list::<Pod>(workload_pods(), REQUEST_TIMEOUT).await;
             let pods = pods.map_err(|failure| failure.to_string())?;
             if pods.iter().any(|one| name(&one.metadata) == pod.name && !idle(one)) {
-                return Err("it has not ended".to_owned());
+                return Err("the old pod is still running".to_owned());
             }
             let mut others = pods.iter().filter(|one| !deleting(&one.metadata));
             let placed = others.all(|one| pod_state(one).ip.is_some());
-            if placed { Ok(()) } else { Err("its replacement has no address".to_owned()) }
+            if placed { Ok(()) } else { Err("the replacement pod has no IP address yet".to_owned()) }
         })
         .await?;
         let [service, other] = manifests::other_service(self.schedule_pod(), node);
         service.apply(lb, deadline).await?;
-        let waiting = Waiting::new(format!("{ip} to be given to another pod"), deadline);
+        let waiting = Waiting::new(format!("{ip} to be assigned to another pod"), deadline);
         loop {
             hosts.shell(node, &continue_after(before(ip))).await?;
             other.apply(lb, deadline).await?;
-            let got = wait_for("the address of another Service's pod", deadline, || async {
+            let got = wait_for("the IP address of another Service's pod", deadline, || async {
                 let read = lb.read::<Pod>(&other.path, REQUEST_TIMEOUT).await;
                 let read = read.map_err(|failure| failure.to_string())?;
-                pod_state(&read).ip.ok_or_else(|| "it has none yet".to_owned())
+                pod_state(&read).ip.ok_or_else(|| "the pod has no IP address yet".to_owned())
             });
             let got = got.await?;
             if got.parse::<IpAddr>() == Ok(ip) {
@@ -86,10 +93,11 @@ impl KubernetesCluster {
             }
             // The address was not free yet.
             let removed = lb.delete_pod(&core("pods"), OTHER, 0, REQUEST_TIMEOUT).await;
-            let last = removed.map_or_else(|failure| failure.to_string(), |()| format!("it got {got}"));
+            let last = removed
+                .map_or_else(|failure| failure.to_string(), |()| format!("the new pod was assigned {got}"));
             waiting.pause(last).await?;
         }
-        let from = self.node(node).map_err(while_doing("find its node"))?.address;
+        let from = self.node(node).map_err(while_doing("find the pod's node"))?.address;
         let address = SocketAddr::new(ip, PORT);
         let responds = || self.prober.identify(from, address, REQUEST_TIMEOUT);
         wait_for(format!("the new pod at {ip} to respond"), deadline, responds).await.map(drop)

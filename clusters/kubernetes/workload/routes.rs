@@ -1,4 +1,4 @@
-//! Checks that every node's route through Services leads to every pod of the workload, and nowhere else.
+//! Checks that every node routes Service traffic to all canary pods, and to no other pod.
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
@@ -29,32 +29,35 @@ use crate::{
     },
 };
 
-/// Requests per pod in one check. A fair choice misses one pod of two in 20 requests once in a million checks.
+/// The number of requests per pod in one check. With two pods and random load balancing, 20 requests miss a
+/// given pod once in a million checks.
 const REQUESTS: usize = 10;
-/// kube-proxy follows a Service within a second or two; a node that does not in this time is repaired, unless its
-/// kube-proxy is busy.
+/// How long a node may take to apply a Service change, which normally takes a second or two. After this time,
+/// recoup replaces the node's kube-proxy pod, unless kube-proxy is busy.
 const FOLLOW_LIMIT: Duration = Duration::from_secs(10);
-/// The same on clusters that recoup did not create, where kube-proxy may sync less often: every 10 s at most in GKE
-/// (`--iptables-min-sync-period`).
+/// Replaces [`FOLLOW_LIMIT`] on clusters that recoup did not create, where kube-proxy may sync less often. In
+/// GKE, it syncs at most every 10 s (`--iptables-min-sync-period`).
 const OTHERS_FOLLOW_LIMIT: Duration = Duration::from_secs(30);
-/// A new kube-proxy starts and programs its rules within this time, or the node is left out.
+/// How long a new kube-proxy may take to start and write its rules. After this time, the probes skip the
+/// node.
 const REPAIR_LIMIT: Duration = Duration::from_secs(40);
-/// Between two readings of kube-proxy's CPU time.
+/// The interval between readings of kube-proxy's CPU time.
 const ROUND: Duration = Duration::from_secs(5);
-/// A kube-proxy that uses this much CPU time in a [`ROUND`] is busy: 2 % of a core. On a machine without idle time, one
-/// that needed 30 s for each sync got 7 %. Its metrics do not show a sync until that has ended.
+/// kube-proxy counts as busy if it uses this much CPU time in a [`ROUND`], which is 2 % of a core. For
+/// comparison, a kube-proxy that needed 30 s per sync on a saturated host used 7 %. Metrics cannot be used,
+/// because they show a sync only after it has finished.
 const BUSY: Duration = Duration::from_millis(100);
 
-/// A node whose route does not follow the Service.
+/// A problem with the Service routes of one node.
 struct Finding {
     finding: String,
-    /// What was done about it.
+    /// How recoup handled the problem.
     remedy: String,
-    /// The route is left out of the probes.
+    /// Whether the probes skip the node's route.
     left_out: bool,
 }
 
-/// Whether kube-proxy runs: as a DaemonSet, as kubeadm installs it, or as static pods, as in GKE.
+/// Whether kube-proxy runs, either as a DaemonSet (kubeadm) or as static pods (GKE).
 pub async fn has_kube_proxy(lb: &Server) -> Result<bool, ClusterError> {
     match runs_kube_proxy(lb).await {
         Err(failure) if matches!(failure.status, Some(403 | 404)) => Ok(false),
@@ -65,11 +68,12 @@ pub async fn has_kube_proxy(lb: &Server) -> Result<bool, ClusterError> {
 async fn runs_kube_proxy(lb: &Server) -> Result<bool, Failure> {
     let path = "/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy";
     let status = lb.read::<DaemonSet>(path, REQUEST_TIMEOUT).await?.status.unwrap_or_default();
-    // On a new cluster, its pods may not have been counted yet.
+    // On a new cluster, the DaemonSet's status may not be set yet.
     if status.desired_number_scheduled > 0 || status.observed_generation.is_none() {
         return Ok(true);
     }
-    // With Calico's eBPF mode, it selects no node. In GKE, it selects none either, but there may be static pods.
+    // With Calico's eBPF mode, the DaemonSet selects no node. The same is true in GKE, where kube-proxy may
+    // run as static pods.
     let path = format!("{}?labelSelector=component%3Dkube-proxy&limit=1", pods_in("kube-system"));
     Ok(!lb.list_at_once::<Pod>(path, REQUEST_TIMEOUT).await?.is_empty())
 }
@@ -80,24 +84,29 @@ async fn kube_proxies(lb: &Server, node: &str) -> Result<Vec<Pod>, Failure> {
     lb.list(path, REQUEST_TIMEOUT).await
 }
 
-/// What the owner of a cluster can do about a node that does not follow Services. Changes nothing.
+/// Suggests to the cluster's owner how to fix a node that does not apply Service changes. Does not modify the
+/// cluster.
 async fn advise_owner(lb: &Server, node: &str) -> String {
     match kube_proxies(lb, node).await {
         Ok(pods) => match pods.iter().find(|pod| !deleting(&pod.metadata)) {
             Some(pod) => format!(
-                "kube-proxy on {node} does not apply changes of Services; restart its pod yourself: `kubectl \
+                "kube-proxy on {node} does not apply Service changes; restart its pod with `kubectl \
                  -n kube-system delete pod {}`",
                 name(&pod.metadata)
             ),
             None => {
-                format!("no pod of kube-proxy runs on {node}: another component must route to Services there")
+                format!(
+                    "no kube-proxy pod is running on {node}, so another component must route its Service \
+                     traffic"
+                )
             }
         },
-        Err(failure) => format!("it is unknown whether kube-proxy runs on {node}: {failure}"),
+        Err(failure) => format!("could not check whether kube-proxy is running on {node}: {failure}"),
     }
 }
 
-/// The workers whose connections may reach no pod: with a policy of `Local`, and more workers than pods.
+/// The workers whose requests may reach no pod, because the traffic policy is `Local` and there are more
+/// workers than pods.
 fn cut_off(nodes: &[Node], routing: Routing, has_pod: impl Fn(&str) -> bool) -> Vec<String> {
     let is_cut_off = |worker: &&Node| {
         let requested = match routing {
@@ -112,8 +121,9 @@ fn cut_off(nodes: &[Node], routing: Routing, has_pod: impl Fn(&str) -> bool) -> 
 }
 
 impl KubernetesCluster {
-    /// Checks all nodes at once. On a cluster of recoup's own it repairs a node that does not follow; otherwise, and if
-    /// that does not help, the node's route is left out.
+    /// Checks the Service routes of all nodes concurrently. The probes skip a node whose route does not work.
+    /// On a cluster that recoup created, recoup first tries to repair the route by replacing the node's
+    /// kube-proxy pod.
     pub async fn check_routes(
         &self,
         placed: &DeployedWorkload,
@@ -123,17 +133,18 @@ impl KubernetesCluster {
         let nodes = &self.fingerprint.nodes;
         if let Some((_, target)) = placed.pods.values().next() {
             for node in nodes {
-                let what = format!("the prober on {} to reach the workload", node.name);
+                let what = format!("the prober on {} to reach a canary pod", node.name);
                 wait_for(what, deadline, || self.prober.identify(node.address, *target, REQUEST_TIMEOUT))
                     .await?;
             }
         }
-        let pods = wait_for("the workload's pods", deadline, || {
+        let pods = wait_for("the canary pods", deadline, || {
             self.api.lb.list::<Pod>(workload_pods(), REQUEST_TIMEOUT)
         });
         let pods: BTreeSet<String> = pods.await?.iter().map(|pod| name(&pod.metadata).to_owned()).collect();
         let mut services = vec![self.renew_service(&pods, deadline).await?];
-        // Only with even routing does the workload's Service reach every pod. A node that has the new Service has both.
+        // The main Service reaches every pod only with even routing. A node that has rules for the new
+        // Service also has rules for the main Service.
         if routing == Routing::Even {
             services.push(placed.service);
         }
@@ -145,8 +156,12 @@ impl KubernetesCluster {
         };
         if !fixture.unrouted.is_empty() {
             let workers = fixture.unrouted.join(", ");
-            let finding = format!("there are more workers than pods, so {workers} may reach none");
-            fixture.preconditions.push((finding, "the Service's routes there are not measured".to_owned()));
+            let finding = format!(
+                "there are more workers than canary pods, so requests from {workers} may reach no pod"
+            );
+            fixture
+                .preconditions
+                .push((finding, "the Service's routes on these workers are not measured".to_owned()));
         }
         for (node, found) in nodes.iter().zip(join_all(checks).await) {
             let Some(Finding { finding, remedy, left_out }) = found? else { continue };
@@ -164,6 +179,8 @@ impl KubernetesCluster {
     /// A connection attempt to a deleted pod keeps its entry for two minutes (`nf_conntrack_tcp_timeout_syn_sent`). A
     /// new connection that reuses its port in that time goes to the same pod, whatever kube-proxy's rules are by then.
     /// A prober with 50 connections per second cycles through all ports in about that time.
+    /// For the default, see
+    /// <https://github.com/torvalds/linux/blob/master/Documentation/networking/nf_conntrack-sysctl.rst>.
     async fn forget_connections(
         &self,
         placed: &DeployedWorkload,
@@ -172,7 +189,7 @@ impl KubernetesCluster {
         let Some(hosts) = &self.hosts else { return Ok(()) };
         let address = placed.service.ip();
         let family = if address.is_ipv4() { "ipv4" } else { "ipv6" };
-        // It lists connections on stdout, counts on stderr, and fails if there was nothing to forget.
+        // conntrack prints the entries to stdout and their count to stderr, and fails if no entry matched.
         let requested = match placed.node_port {
             Some(port) => format!("--orig-port-dst {port}"),
             None => format!("--orig-dst {address}"),
@@ -195,10 +212,10 @@ impl KubernetesCluster {
         Ok(())
     }
 
-    /// Creates a Service again, waits until its controllers know all pods of the workload, and returns its address.
+    /// Recreates a Service, waits until its EndpointSlices contain all canary pods, and returns its address.
     ///
-    /// A stuck kube-proxy has no rules for this Service, while its rules for the workload's Service, which stays from
-    /// one experiment to the next, may still happen to be right.
+    /// A stuck kube-proxy has no rules for this new Service. Its rules for the main Service may still be
+    /// correct by chance, because that Service persists between experiments.
     async fn renew_service(
         &self,
         pods: &BTreeSet<String>,
@@ -209,11 +226,12 @@ impl KubernetesCluster {
         let what = format!("the Service {RENEWED} to be deleted");
         wait_for(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
         manifests::service(RENEWED, Routing::Even).apply(lb, deadline).await?;
-        // EndpointSlices, not Endpoints: that controller may be busy for minutes after many Services were deleted.
+        // Read EndpointSlices, because the Endpoints controller may be busy for minutes after many Services
+        // were deleted.
         let slices =
             format!("/apis/{}/namespaces/{NAMESPACE}", manifests::discovery(&self.fingerprint.kubernetes));
         let path = format!("{slices}/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3D{RENEWED}");
-        let what = format!("the Service {RENEWED} to have the workload's pods as endpoints");
+        let what = format!("the Service {RENEWED} to have the canary pods as endpoints");
         wait_for(what, deadline, || async {
             let slices = lb.list::<EndpointSlice>(&path, REQUEST_TIMEOUT).await;
             let slices = slices.map_err(|failure| failure.to_string())?;
@@ -221,13 +239,17 @@ impl KubernetesCluster {
                 endpoint.conditions.as_ref().is_some_and(|conditions| conditions.ready == Some(true))
             });
             let known: BTreeSet<String> = ready.filter_map(|endpoint| endpoint.target_ref?.name).collect();
-            if known == *pods { Ok(()) } else { Err(format!("it has {known:?}, not {pods:?}")) }
+            if known == *pods {
+                Ok(())
+            } else {
+                Err(format!("the ready endpoints are {known:?}, but should be {pods:?}"))
+            }
         })
         .await?;
         parse_address(self.read_service(RENEWED).await?.cluster_ip.as_deref())
     }
 
-    /// Checks a node's route; none if it works.
+    /// Checks the Service routes of one node. Returns `None` if they work.
     async fn check_route(
         &self,
         node: &Node,
@@ -269,14 +291,15 @@ impl KubernetesCluster {
         let limit = deadline.min(Instant::now() + REPAIR_LIMIT);
         let left_out = self.wait_for_routes(node, services, pods, limit).await.is_err();
         let remedy = if left_out {
-            format!("a new kube-proxy pod did not help: the Service's route on {name} is not measured")
+            format!("restarting kube-proxy did not help, so the Service's route on {name} is not measured")
         } else {
-            format!("its kube-proxy pod on {name} was deleted once, and the new one works")
+            format!("recoup restarted kube-proxy on {name}, and the route works now")
         };
         Ok(Some(Finding { finding, remedy, left_out }))
     }
 
-    /// The CPU time of a node's kube-proxy so far. None if it is frozen, or if the node cannot be reached.
+    /// The total CPU time of a node's kube-proxy, or `None` if kube-proxy is frozen or the node is
+    /// unreachable.
     async fn read_proxy_cpu(&self, node: &str) -> Option<Duration> {
         Some(self.act(node, &NodeAction::ReadProxyStatus).await.ok()?.proxy?.cpu.0)
     }
@@ -296,7 +319,8 @@ impl KubernetesCluster {
         Ok(())
     }
 
-    /// Sends a number of requests at once, none of which may fail or reach another pod.
+    /// Sends concurrent requests to `service` from `node`. Every request must succeed, and together they must
+    /// reach exactly `pods`.
     async fn try_route(
         &self,
         node: &Node,
@@ -335,10 +359,11 @@ impl KubernetesCluster {
             let is_old = |pod: &&Pod| old.iter().any(|old| old.metadata.name == pod.metadata.name);
             let Some(pod) = left.iter().find(is_old) else { return Ok(Ok(())) };
             if deleting(&pod.metadata) && idle(pod) {
-                // Its successor is created only when the object is gone, for which an old kubelet takes its time.
+                // The DaemonSet creates the replacement only after the Pod object is gone, and older kubelets
+                // are slow to delete it.
                 let _ = lb.delete_pod(&system, name(&pod.metadata), 0, REQUEST_TIMEOUT).await;
             }
-            Err("it is still there")
+            Err("the old pod still exists")
         });
         gone.await?
     }
@@ -368,7 +393,7 @@ mod tests {
         },
     };
 
-    /// Otherwise its experiments are inconclusive instead of skipped.
+    /// Otherwise, the kube-proxy experiments would be inconclusive instead of skipped.
     #[tokio::test]
     async fn a_daemon_set_without_pods_does_not_count_as_kube_proxy() {
         let found = async |status: Value, static_pods: Value| {
@@ -392,7 +417,7 @@ mod tests {
         assert!(!has_kube_proxy(&server(&without.uri())).await.unwrap(), "there is no DaemonSet");
     }
 
-    /// Checks a node whose prober never answers; returns the result and the number of deleted pods.
+    /// Checks a node whose prober never responds; returns the result and the number of deleted pods.
     async fn check(own: bool) -> (Result<Option<Finding>, ClusterError>, usize) {
         let api = MockServer::start().await;
         let pods = json!({ "items": [{ "metadata": { "name": "kube-proxy-abcde" } }] });
@@ -426,7 +451,7 @@ mod tests {
         let Finding { finding, remedy, left_out } = found.unwrap().unwrap();
         assert!(finding.starts_with("the Service's route on c-worker was not updated"), "{finding}");
         assert!(
-            left_out && remedy.contains("kube-proxy on c-worker does not apply changes of Services"),
+            left_out && remedy.contains("kube-proxy on c-worker does not apply Service changes"),
             "{remedy}"
         );
         assert!(remedy.contains("`kubectl -n kube-system delete pod kube-proxy-abcde`"), "{remedy}");
@@ -434,7 +459,7 @@ mod tests {
         assert!(deleted_own > 0 && repaired.is_err());
     }
 
-    /// A node whose kube-proxy has used that percentage of a core since a moment.
+    /// A node whose kube-proxy has used the given percentage of a core since the given instant.
     struct Proxy(u32, Instant);
 
     #[async_trait]
@@ -470,7 +495,7 @@ mod tests {
         };
         let (slow, waited) = check(10).await;
         assert!(slow.unwrap().unwrap().remedy.starts_with("kube-proxy is slow") && waited >= 80, "{waited}");
-        // There is no API server to delete it.
+        // The deletion of the pod fails, because there is no API server.
         let (stuck, waited) = check(1).await;
         assert!(stuck.err().unwrap().to_string().contains("replace kube-proxy") && waited < 30, "{waited}");
     }

@@ -317,7 +317,7 @@ fn a_plan_for_a_kubeconfig_context_lists_skipped_experiments_and_changes_nothing
         let args = ["plan", "workload/kill/one", "--disrupt", "theirs", "--kubeconfig", "kubeconfig"];
         let (code, stdout, stderr) = run_recoup(dir.path(), &[&args[..], more].concat());
         assert_eq!(code, 0, "{stdout}{stderr}");
-        assert!(stderr.contains("WARNING: it is not known whose pods run on theirs"), "{stderr}");
+        assert!(stderr.contains("WARNING: recoup could not list the pods on theirs"), "{stderr}");
         stdout
     };
     let without = plan(&[]);
