@@ -21,7 +21,13 @@ const MIN_REJECTIONS: usize = 3;
 const OF_SIMULATION: [&str; 2] = ["Node recoup-simulated Not Found", "recoup simulates this pod"];
 const MAX_LINES: usize = 6;
 const MAX_LINE_LENGTH: usize = 500;
-const ERROR_WORDS: [&str; 5] = ["error", "fail", "panic", "exception", "warning "];
+
+/// Whether a log line or an event reports an error or a warning.
+pub(crate) fn reports_error(line: &str) -> bool {
+    const KEYWORDS: [&str; 5] = ["error", "fail", "panic", "exception", "warning "];
+    let line = line.to_lowercase();
+    KEYWORDS.iter().any(|keyword| line.contains(keyword))
+}
 
 /// An error that keeps recurring. Its last occurrence must be recent enough to fit an exponential backoff.
 pub(super) struct Failing {
@@ -85,12 +91,11 @@ pub(crate) fn last_errors(logs: &[LogLine]) -> Vec<String> {
                 && !OF_SIMULATION.iter().any(|words| text.contains(words))
         })
     };
-    let is_error = |text: &String| ERROR_WORDS.iter().any(|word| text.to_lowercase().contains(word));
-    let has_errors = messages().any(is_error);
+    let has_errors = messages().any(|text| reports_error(text));
     let mut seen: BTreeSet<String> = BTreeSet::new();
     // Repetitions differ in their times and ids.
     let different = messages().filter(|text| {
-        (!has_errors || is_error(text)) && seen.insert(text.replace(|c: char| c.is_ascii_hexdigit(), ""))
+        (!has_errors || reports_error(text)) && seen.insert(text.replace(|c: char| c.is_ascii_hexdigit(), ""))
     });
     let mut lines: Vec<String> =
         different.take(MAX_LINES).map(|text| text.chars().take(MAX_LINE_LENGTH).collect()).collect();

@@ -27,7 +27,7 @@ pub(crate) use behaviour::{Behaviour, ExercisedRequest, RequestKind};
 pub(crate) use content::{Content, ContentField};
 pub(crate) use control::Control;
 pub(crate) use election::Election;
-pub(crate) use errors::last_errors;
+pub(crate) use errors::{last_errors, reports_error};
 pub(crate) use races::Race;
 pub(crate) use samples::{Sample, samples};
 pub(crate) use survey::{Reach, verb_of};

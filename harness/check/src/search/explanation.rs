@@ -12,14 +12,18 @@ use recoup_model::{
     result::WritePair,
 };
 
-use crate::{Knowledge, Ran, knowledge::with_short_names, learn::Writes, trial::Trial};
+use crate::{
+    Knowledge, Ran,
+    knowledge::with_short_names,
+    learn::{Writes, reports_error},
+    trial::Trial,
+};
 
 /// The maximum number of rows per action.
 const MOST_ROWS: usize = 10;
 /// The maximum number of identical rows shown before the first difference.
 const COMMON_ROWS: usize = 3;
 const MOST_LINES: usize = 4;
-const TROUBLE: [&str; 4] = ["error", "fail", "panic", "exception"];
 
 /// The index of the action after which a symptom was seen.
 pub(super) fn failed_action(harm: &HarmKind) -> Option<usize> {
@@ -87,7 +91,7 @@ fn describe(write: &Exchange) -> String {
     }
 }
 
-/// Returns the first errors that the application logged after the fault.
+/// Returns the first errors and warnings that the application logged after the fault.
 pub(super) fn log_lines(ran: &Ran) -> Vec<String> {
     let mut clients = BTreeSet::new();
     let mut fault = None;
@@ -102,9 +106,7 @@ pub(super) fn log_lines(ran: &Ran) -> Vec<String> {
     let of_clients = excerpts.filter(|excerpt| clients.iter().any(|pod| excerpt.of.contains(*pod)));
     of_clients
         .flat_map(|excerpt| &excerpt.lines)
-        .filter(|(at, line)| {
-            Some(*at) >= fault && TROUBLE.iter().any(|word| line.to_lowercase().contains(word))
-        })
+        .filter(|(at, line)| Some(*at) >= fault && reports_error(line))
         .map(|(_, line)| line.clone())
         .take(MOST_LINES)
         .collect()

@@ -94,7 +94,7 @@ pub struct Finding {
     /// The application's writes with and without the fault, starting shortly before the first difference.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub writes: Vec<WritePair>,
-    /// The first errors that the application logged after the fault.
+    /// The first errors and warnings that the application logged after the fault.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub log: Vec<String>,
 }
