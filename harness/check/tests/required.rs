@@ -99,7 +99,7 @@ fn the_same_duplicate_after_another_fault_is_the_same_finding() {
 
 #[test]
 fn a_typo_is_recognized_and_no_real_name_is_taken_for_one() {
-    assert_eq!(misspelled_type("lost-anwsers").unwrap(), "lost-answers");
+    assert_eq!(misspelled_type("lost-anwsers").unwrap(), "lost-responses");
     for trial in BROKEN.iter().flat_map(|(program, _)| RecordedLab::new(*program, &[]).check().trials) {
         assert_eq!([trial.id.trim_start_matches("check/"), &trial.group].map(misspelled_type), [None, None]);
     }

@@ -126,12 +126,13 @@ fn details(finding: &Finding) -> Vec<String> {
     lines.iter().map(|line| clean(line).replace('\n', " ")).collect()
 }
 
-/// Counts trials by their groups, for example `drains, errors on watches (3)`.
+/// Counts trials by fault type, for example `drains, watch errors (3)`.
 fn by_group<'c>(trials: impl Iterator<Item = &'c CheckTrial>) -> Option<String> {
-    let word = |(name, all): (&String, Vec<()>)| {
-        if all.len() == 1 { name.clone() } else { format!("{name} ({})", all.len()) }
+    let word = |(name, all): (&str, Vec<()>)| {
+        if all.len() == 1 { name.to_owned() } else { format!("{name} ({})", all.len()) }
     };
-    let groups: Vec<String> = group(trials.map(|trial| (&trial.group, ()))).into_iter().map(word).collect();
+    let groups: Vec<String> =
+        group(trials.map(|trial| (trial.fault_type(), ()))).into_iter().map(word).collect();
     (!groups.is_empty()).then(|| groups.join(", "))
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use recoup_model::{hash::stable, plan::shard::Shard, suite::yaml::slug};
+use recoup_model::{hash::stable, plan::shard::Shard, result::CheckTrial, suite::yaml::slug};
 
 use crate::{
     learn::Variation,
@@ -34,20 +34,23 @@ pub fn misspelled_type(word: &str) -> Option<String> {
     const TRIALS: [&str; 3] = ["restart", "drain", "restart-without-api"];
     const MAX_TYPOS: usize = 2;
     let word = slug(word);
-    let known: Vec<String> = FaultKind::ALL
-        .map(FaultKind::title)
-        .into_iter()
-        .chain(TRIALS)
-        .chain([VARIATIONS])
-        .map(slug)
-        .collect();
+    let names = FaultKind::ALL.map(FaultKind::title).into_iter().chain(TRIALS).chain([VARIATIONS]);
     // The name of a workload may come first.
-    if known.iter().any(|name| word == *name || word.ends_with(&format!("-{name}"))) {
+    if names.clone().flat_map(spellings).any(|name| word == name || word.ends_with(&format!("-{name}"))) {
         return None;
     }
-    let nearest = known.into_iter().min_by_key(|name| strsim::damerau_levenshtein(name, &word))?;
+    let (typos, nearest) = names
+        .flat_map(|name| {
+            spellings(name).map(|spelling| (strsim::damerau_levenshtein(&spelling, &word), name))
+        })
+        .min_by_key(|(typos, _)| *typos)?;
     // Every other name has several words.
-    (!word.contains('-') || strsim::damerau_levenshtein(&nearest, &word) <= MAX_TYPOS).then_some(nearest)
+    (!word.contains('-') || typos <= MAX_TYPOS).then(|| slug(CheckTrial::display_name(nearest)))
+}
+
+/// The `--only` values for a fault type: its display name, and its `group` as a hidden alias.
+fn spellings(group: &str) -> [String; 2] {
+    [CheckTrial::display_name(group), group].map(slug)
 }
 
 /// True if the trial or the variation of that name belongs to the shard.
@@ -58,7 +61,7 @@ pub(super) fn has_name(shard: Shard, name: &str) -> bool {
 pub(super) fn is_selected_by(trial: &Trial, word: &str) -> bool {
     let word = slug(word);
     let names_variation = trial.variation.as_ref().is_some_and(|name| word == *name || word == VARIATIONS);
-    trial.name == word || slug(trial.kind.title()) == word || names_variation
+    trial.name == word || spellings(trial.kind.title()).contains(&word) || names_variation
 }
 
 /// True for the name of a variation, or of one of its trials.
@@ -86,4 +89,34 @@ pub(super) fn keep_only(trials: &mut Vec<Trial>, words: &[String]) -> Vec<Trial>
     let parts: Vec<String> =
         trials.iter().filter(|trial| is_selected(trial)).flat_map(|trial| trial.parts.clone()).collect();
     trials.extract_if(.., |trial| !is_selected(trial) && !parts.contains(&trial.name)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn selected_types(word: &str) -> Vec<FaultKind> {
+        let trial =
+            |kind: FaultKind| Trial::new(kind, "a".to_owned(), String::new(), String::new(), Vec::new());
+        FaultKind::ALL.into_iter().filter(|kind| is_selected_by(&trial(*kind), word)).collect()
+    }
+
+    #[test]
+    fn both_spellings_select_exactly_their_fault_type() {
+        assert_eq!(spellings(FaultKind::LostAnswer.title())[0], "lost-responses");
+        assert_eq!(spellings(FaultKind::OldView.title()), ["stale-caches", "outdated-lists"]);
+        for kind in FaultKind::ALL {
+            for word in spellings(kind.title()) {
+                assert_eq!(selected_types(&word), [kind], "{word}");
+                assert_eq!(misspelled_type(&word), None, "{word}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_typo_in_either_spelling_suggests_the_display_name() {
+        for typo in ["stale-cahces", "outdated-list"] {
+            assert_eq!(misspelled_type(typo).as_deref(), Some("stale-caches"));
+        }
+    }
 }

@@ -179,6 +179,30 @@ pub enum TrialOutcome {
     NotTried,
 }
 
+impl CheckTrial {
+    /// The trial's fault type, as reports and `--list` display it.
+    pub fn fault_type(&self) -> &str {
+        CheckTrial::display_name(&self.group)
+    }
+
+    /// Returns the display name for a `group`, whose value in `results.json` must not change.
+    pub fn display_name(group: &str) -> &str {
+        match group {
+            "broken watches" => "watch disconnects",
+            "errors on watches" => "watch errors",
+            "lasting errors" => "sustained errors",
+            "lasting errors on watches" => "sustained watch errors",
+            "late answers" => "late responses",
+            "losses of the leader" => "leader loss",
+            "lost answers" => "lost responses",
+            "outages of the API" => "API outages",
+            "outdated lists" => "stale caches",
+            "pairs of faults" => "fault pairs",
+            other => other,
+        }
+    }
+}
+
 impl TrialOutcome {
     fn is_measured(self) -> bool {
         matches!(self, TrialOutcome::Harmless | TrialOutcome::Harmful | TrialOutcome::NotRepeated)

@@ -121,7 +121,7 @@ fn grids(check: &CheckResult) -> Markup {
 fn grid(trials: &[&CheckTrial]) -> Markup {
     let mut columns = vec!["request"];
     columns.extend(
-        group(trials.iter().map(|trial| (trial.group.as_str(), ()))).into_iter().map(|(fault, _)| fault),
+        group(trials.iter().map(|trial| (trial.fault_type(), ()))).into_iter().map(|(fault, _)| fault),
     );
     let rows = html! {
         @for (request, of_request) in group(trials.iter().map(|trial| (trial.request.as_str(), *trial))) {
@@ -144,7 +144,7 @@ fn cell(trials: &[&CheckTrial], fault: &str) -> Markup {
         (TrialOutcome::NotTried, "quiet"),
     ];
     let outcomes: Vec<TrialOutcome> =
-        trials.iter().filter(|trial| trial.group == fault).map(|trial| trial.outcome).collect();
+        trials.iter().filter(|trial| trial.fault_type() == fault).map(|trial| trial.outcome).collect();
     let Some((worst, class)) = WORST_FIRST.into_iter().find(|(outcome, _)| outcomes.contains(outcome)) else {
         return html! {};
     };

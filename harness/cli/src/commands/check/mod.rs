@@ -238,7 +238,7 @@ fn table(trials: &[CheckTrial]) -> String {
         let set = if trial.set == TrialSet::Extended { " (extended)" } else { "" };
         format!(
             "{:<26} {:<44} {}{set}\n",
-            slug(&trial.group),
+            slug(trial.fault_type()),
             trial.id.trim_start_matches("check/"),
             trial.fault
         )
