@@ -297,7 +297,8 @@ impl<L: Lab> Job<'_, L> {
     ) -> Result<(), L::Error> {
         let mut finding = self.draft(trial, harm, &plan.id);
         finding.writes = compare_writes(trial, &harm.kind, ran, &self.known);
-        finding.steps = story::steps(trial, harm, ran, &self.known);
+        let description = self.board.borrow().findings.headlines.describe_symptom(trial, harm);
+        finding.steps = story::steps(trial, harm, &description, ran, &self.known);
         finding.log = log_lines(ran);
         let replay = Plan {
             id: format!("{}/{}", self.known.name(), finding.name),

@@ -6,15 +6,16 @@ use recoup_model::result::Finding;
 
 use super::{
     guidance::{NO_DEFAULT_ON_ERROR, severity, usual_fix},
+    headline::Headlines,
     naming::{LOST_WATCH, NamedHarm},
 };
-use crate::{Knowledge, trial::Trial};
+use crate::{Knowledge, manifests::Manifest, trial::Trial};
 
 /// The findings so far.
 #[derive(Debug)]
 pub(super) struct Findings {
     pub all: Vec<Finding>,
-    application: String,
+    pub headlines: Headlines,
     /// The names that the Application file accepts.
     accepted: Vec<String>,
     /// For each trial name, maps the names of its symptoms to the names of their findings.
@@ -52,7 +53,7 @@ impl Findings {
     pub fn new(known: &Knowledge) -> Findings {
         Findings {
             all: Vec::new(),
-            application: known.name().to_owned(),
+            headlines: Headlines::new(known.name(), &Manifest::all(&known.file.spec.setup)),
             accepted: known.file.spec.accepted.clone(),
             harms: BTreeMap::new(),
             bugs: BTreeMap::new(),
@@ -64,16 +65,10 @@ impl Findings {
     pub fn draft(&self, trial: &Trial, harm: &NamedHarm, experiment: &str) -> Finding {
         let of_part = trial.parts.iter().find_map(|part| self.harms.get(part)?.get(&harm.name));
         let name = of_part.cloned().unwrap_or_else(|| name_of(&harm.name, trial));
-        let symptom = match harm.name.strip_prefix("stale-") {
-            Some(kind) if trial.needs_reference => {
-                format!("{} leaves wrong content in {kind}", self.application)
-            }
-            _ => harm.describe(&self.application),
-        };
         Finding {
             accepted: self.accepted.contains(&name),
             name,
-            sentence: format!("After {}, {symptom}.", trial.injected()),
+            sentence: self.headlines.headline(trial, harm),
             evidence: harm.evidence(),
             experiment: experiment.to_owned(),
             severity: Some(severity(&harm.kind)),

@@ -9,8 +9,14 @@ use crate::{Knowledge, Ran, knowledge::with_short_names, learn::Writes, trial::T
 /// The maximum number of requests listed in a step.
 const MAX_REQUESTS: usize = 3;
 
-/// Returns the steps of the confirmation run `ran`, each as a sentence.
-pub(super) fn steps(trial: &Trial, harm: &NamedHarm, ran: &Ran, known: &Knowledge) -> Vec<String> {
+/// Returns the steps of the confirmation run `ran`, each as a sentence. `description` describes the symptom.
+pub(super) fn steps(
+    trial: &Trial,
+    harm: &NamedHarm,
+    description: &str,
+    ran: &Ran,
+    known: &Knowledge,
+) -> Vec<String> {
     let fault_action = trial.action().filter(|_| !trial.has_own_exercise()).map(|number| number as usize - 1);
     let failed = failed_action(&harm.kind).filter(|_| !known.exercise.is_empty());
     let injection = format!("recoup injects {}.", trial.injected());
@@ -32,7 +38,7 @@ pub(super) fn steps(trial: &Trial, harm: &NamedHarm, ran: &Ran, known: &Knowledg
     let reaction = failed
         .filter(|_| !trial.has_own_exercise())
         .and_then(|action| describe_reaction(trial, action, ran, known));
-    steps.push(reaction.unwrap_or_else(|| format!("Then {}.", harm.describe(known.name()))));
+    steps.push(reaction.unwrap_or_else(|| format!("Then {description}.")));
     steps.push(format!("Result: {}.", harm.evidence()));
     steps.iter().map(|step| with_short_names(step, known)).collect()
 }
