@@ -34,8 +34,8 @@ use crate::{
 const LEVEL: f64 = 0.001;
 /// The required number of connections per degree of freedom.
 ///
-/// If one pod loses half of its share to the others, the noncentrality is connections / (4 (pods - 1)), here
-/// 25. With two worker nodes, the power is then 82 % with four pods and 59 % with ten.
+/// If one pod loses half of its share to the others, the noncentrality is connections / (4 (pods - 1)),
+/// here 25. With two worker nodes, the power is then 82 % with four pods and 59 % with ten.
 const EACH: u64 = 100;
 
 pub(crate) fn balance(timeline: &Timeline, streams: &Pattern, from: Offset) -> Judged {
