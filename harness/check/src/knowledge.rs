@@ -333,21 +333,29 @@ impl Knowledge {
         all.into_iter().map(str::to_owned).chain(self.untested.clone()).collect()
     }
 
+    /// Returns the caveats that are known only after learning: what the trials cannot test.
+    pub(crate) fn coverage_gaps(&self) -> Vec<String> {
+        let mut all: Vec<String> = Vec::new();
+        if let Some(why) = &self.unseen {
+            all.push(format!(
+                "request faults are skipped, because recoup cannot observe the application's requests: \
+    {why}"
+            ));
+        } else if !self.seeks_panics {
+            all.push("panics are not checked, because the application's logs are unreadable or show a panic without \
+    any fault".to_owned());
+        }
+        if self.exercise.is_empty() {
+            all.push("reconciliation is not tested, because there is no exercise".to_owned());
+        }
+        all
+    }
+
     /// Describes the learned behaviour and what the trials will measure.
     pub(crate) fn sentences(&self) -> Vec<String> {
-        let mut all = match &self.unseen {
-            Some(why) => vec![format!(
-                "request faults are skipped, because recoup cannot observe the application's requests: {why}"
-            )],
-            None => self.workloads.iter().map(|(workload, seen)| describe(&workload.name, seen)).collect(),
-        };
-        if self.unseen.is_none() && !self.seeks_panics {
-            all.push(
-                "panics are not checked, because the application's logs are unreadable or show a panic \
-                 without any fault"
-                    .to_owned(),
-            );
-        }
+        let observed = self.workloads.iter().filter(|_| self.unseen.is_none());
+        let mut all: Vec<String> = observed.map(|(workload, seen)| describe(&workload.name, seen)).collect();
+        all.extend(self.coverage_gaps());
         let served: Vec<&str> = self.served().map(String::as_str).collect();
         all.push(match &served[..] {
             [] => "user-facing outages are not measured, because no stream sends requests to the application"
@@ -356,11 +364,9 @@ impl Knowledge {
         });
         let objects: BTreeSet<String> =
             self.exercise.iter().filter_map(ExerciseAction::object).map(String::from).collect();
-        all.push(if objects.is_empty() {
-            "reconciliation is not tested, because there is no exercise".to_owned()
-        } else {
-            format!("reconciliation is tested with {}", Vec::from_iter(objects).join(" and "))
-        });
+        if !objects.is_empty() {
+            all.push(format!("reconciliation is tested with {}", Vec::from_iter(objects).join(" and ")));
+        }
         all
     }
 }

@@ -9,11 +9,13 @@ use recoup_model::{
 };
 
 use crate::{
+    check::Detail,
     figures::{self, INCOMPLETE},
     parties,
     repetition::{self, Group},
     terminal::{INDENT, compared, figures_of_trials},
     text::{clean, wrap_at},
+    verdict::{next_after_run, with_verdict},
 };
 
 /// Maximum length of a line.
@@ -34,7 +36,7 @@ pub fn brief(run: &RunResult) -> String {
         return crate::exploration::terminal(run, search);
     }
     if let Some(check) = &run.check {
-        return crate::check::terminal(run, check);
+        return crate::check::terminal(run, check, Detail::Summary);
     }
     let mut blocks = Blocks { run, causes: Vec::new(), issues: BTreeSet::new(), out: String::new() };
     let groups = Group::all(run);
@@ -71,11 +73,13 @@ pub fn brief(run: &RunResult) -> String {
         out += &format!("{INCOMPLETE}\n");
     }
     let result = format!("{}: {}", run.verdict(), figures::counts(run));
-    if figures::simulated(run) {
-        format!("{out}SIMULATED {result}. This proves nothing about a real cluster.\n")
+    let verdict = if figures::simulated(run) {
+        format!("SIMULATED {result}. This proves nothing about a real cluster.\n")
     } else {
-        format!("{out}{result}\n")
-    }
+        format!("{result}\n")
+    };
+    let next = next_after_run(run).map(|next| format!("Next: {next}\n")).unwrap_or_default();
+    with_verdict(&out, &next, &verdict)
 }
 
 struct Blocks<'a> {

@@ -3,13 +3,16 @@
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use recoup_model::{
     figure::count,
-    result::{CheckResult, CheckTrial, Finding, RunResult, Severity, TrialOutcome, TrialSet, Verdict},
+    result::{
+        CheckResult, CheckTrial, Finding, NextStep, RunResult, Severity, TrialOutcome, TrialSet, Verdict,
+    },
     trials::repetition::group,
 };
 
 use crate::{
     figures::{self, INCOMPLETE, sentence},
     text::{clean, escape, wrap_at},
+    verdict::with_verdict,
 };
 
 const WIDTH: usize = 120;
@@ -18,6 +21,15 @@ const INDENT: &str = "          ";
 const NAMED: usize = 2;
 pub(crate) const WITHOUT_FAULT: &str = "without the fault";
 pub(crate) const WITH_FAULT: &str = "with the fault";
+
+/// How much a report says about a check.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Detail {
+    /// The findings, the advice, and everything that limits the verdict.
+    Summary,
+    /// Also the passed and skipped trials, and the learned behaviour.
+    Full,
+}
 
 /// Summarizes the check, for example `shop has 2 findings, after 14 of 20 required trials in 9 min; 6 not
 /// run`.
@@ -136,14 +148,12 @@ fn by_group<'c>(trials: impl Iterator<Item = &'c CheckTrial>) -> Option<String> 
     (!groups.is_empty()).then(|| groups.join(", "))
 }
 
-/// Everything beside the findings, as labels with sentences.
-pub(crate) fn notes(check: &CheckResult) -> Vec<(&'static str, String)> {
+/// Returns everything except the findings, as labels with sentences.
+pub(crate) fn notes(check: &CheckResult, detail: Detail) -> Vec<(&'static str, String)> {
     let mut all = Vec::from_iter(check.problem.iter().map(|problem| ("Stopped", sentence(problem))));
-    all.extend(check.doubts.iter().map(|doubt| ("In doubt", sentence(doubt))));
+    all.extend(check.doubts.iter().map(|doubt| ("Problem", sentence(doubt))));
     all.extend(check.last_errors.iter().map(|line| ("Log", line.clone())));
     all.extend(check.caveats.iter().map(|caveat| ("Caveat", sentence(caveat))));
-    all.extend(check.advice.iter().map(|advice| ("Advice", format!("{advice}."))));
-    all.extend(by_group(check.with(TrialOutcome::Harmless)).map(|groups| ("Harmless", sentence(&groups))));
     for (label, outcome) in [
         ("Undecided", TrialOutcome::Undecided),
         ("Flaky", TrialOutcome::NotRepeated),
@@ -153,32 +163,75 @@ pub(crate) fn notes(check: &CheckResult) -> Vec<(&'static str, String)> {
             .with(outcome)
             .map(|trial| (label, sentence(&format!("after {}: {}", trial.fault, trial.detail))));
         let lines: Vec<_> = lines.collect();
-        let more = (lines.len() > NAMED)
-            .then(|| (label, format!("{} more, which report.html names.", lines.len() - NAMED)));
+        let more =
+            (lines.len() > NAMED).then(|| (label, format!("{} more; see report.html.", lines.len() - NAMED)));
         all.extend(lines.into_iter().take(NAMED).chain(more));
     }
-    let (extended, skipped): (Vec<&CheckTrial>, Vec<&CheckTrial>) =
-        check.with(TrialOutcome::NotTried).partition(|trial| trial.set == TrialSet::Extended);
-    for (why, trials) in group(skipped.into_iter().map(|trial| (trial.detail.as_str(), trial))) {
-        let groups = by_group(trials.into_iter()).unwrap_or_default();
-        let why =
-            if why.is_empty() { "for lack of time (--for)".to_owned() } else { format!("because {why}") };
-        all.push(("Not tried", sentence(&format!("{why}: {groups}"))));
+    for (why, trials) in by_skip_reason(check.missing()) {
+        let number = count(trials.len(), "required trial");
+        let types = by_group(trials.into_iter()).filter(|_| detail == Detail::Full);
+        let types = types.map(|types| format!(": {types}")).unwrap_or_default();
+        all.push(("Not run", sentence(&format!("{number}, because {why}{types}"))));
     }
-    if !extended.is_empty() {
-        all.push((
-            "Extended",
-            format!(
-                "{} can run with a longer --for. A PASS does not need them.",
-                count(extended.len(), "more trial")
-            ),
-        ));
+    all.extend(check.advice.iter().map(|advice| ("Advice", format!("{advice}."))));
+    if detail == Detail::Full {
+        all.extend(coverage_notes(check));
+    }
+    all
+}
+
+/// Groups trials that did not run by their reason, which is a clause that follows "because".
+fn by_skip_reason<'c>(trials: impl Iterator<Item = &'c CheckTrial>) -> Vec<(&'c str, Vec<&'c CheckTrial>)> {
+    group(trials.map(|trial| {
+        let why = if trial.detail.is_empty() {
+            "the time limit (--for) was reached"
+        } else {
+            trial.detail.as_str()
+        };
+        (why, trial)
+    }))
+}
+
+/// Returns the notes that do not affect the verdict: what passed, what was not needed, and what was learned.
+fn coverage_notes(check: &CheckResult) -> Vec<(&'static str, String)> {
+    let passed = by_group(check.with(TrialOutcome::Harmless));
+    let mut all = Vec::from_iter(passed.map(|types| ("Passed", sentence(&types))));
+    let not_run = |set: TrialSet| check.with(TrialOutcome::NotTried).filter(move |trial| trial.set == set);
+    for (why, trials) in by_skip_reason(not_run(TrialSet::Inapplicable)) {
+        let types = by_group(trials.into_iter()).unwrap_or_default();
+        all.push(("Skipped", sentence(&format!("{types}, because {why}"))));
+    }
+    let extended = not_run(TrialSet::Extended).count();
+    if extended > 0 {
+        let trials = count(extended, "more trial");
+        all.push(("Extended", format!("{trials} can run with a longer --for. A PASS does not need them.")));
     }
     for (rule, number) in &check.pruned {
-        all.push(("Left out", format!("{}, because {rule}.", count(*number, "more fault"))));
+        all.push(("Redundant", format!("{}, because {rule}.", count(*number, "more fault"))));
     }
-    all.extend((!check.learned.is_empty()).then(|| ("Learned", format!("{}.", check.learned.join("; ")))));
+    let learned = check.learned.iter().filter(|fact| !check.caveats.contains(fact));
+    all.extend(learned.map(|fact| ("Learned", format!("{fact}."))));
     all
+}
+
+/// What to do after a check that did not fully pass. The command may be empty.
+fn next_step(run: &RunResult, check: &CheckResult) -> Option<NextStep> {
+    if check.next.is_some() && run.verdict() == Verdict::Inconclusive {
+        return check.next.clone();
+    }
+    let purpose = if run.verdict() == Verdict::Fail {
+        "Reproduce each finding with its command, and fix it. To accept a finding instead, list its names under \
+ `spec.accepted` in the Application file, and check that file."
+    } else if !is_partial(run, check) {
+        return None;
+    } else if check.missing().any(|trial| trial.detail.is_empty()) {
+        "To run all required trials, repeat the check without --for, or with a longer time."
+    } else if check.missing().next().is_some() {
+        "For a complete verdict, resolve the reasons under `Not run`, and repeat the check."
+    } else {
+        "For a complete verdict, run the other shards and merge their results."
+    };
+    Some(NextStep { purpose: purpose.to_owned(), command: String::new() })
 }
 
 fn label(finding: &Finding) -> &'static str {
@@ -186,7 +239,7 @@ fn label(finding: &Finding) -> &'static str {
 }
 
 /// The text for stdout.
-pub(crate) fn terminal(run: &RunResult, check: &CheckResult) -> String {
+pub(crate) fn terminal(run: &RunResult, check: &CheckResult, detail: Detail) -> String {
     let labelled =
         |label: &str, text: &str| format!("{label:<10}{}", &wrap_at(text, INDENT, WIDTH)[INDENT.len()..]);
     let mut out = String::new();
@@ -200,20 +253,29 @@ pub(crate) fn terminal(run: &RunResult, check: &CheckResult) -> String {
         out.extend(texts.map(|text| wrap_at(&text, INDENT, WIDTH)));
         out.extend(details(finding).iter().map(|line| format!("{INDENT}{line}\n")));
         out.extend(fix(finding).map(|text| wrap_at(&text, INDENT, WIDTH)));
-        out.extend((!finding.replay.is_empty()).then(|| format!("{INDENT}{}\n", clean(&finding.replay))));
+        out.extend(
+            (!finding.replay.is_empty())
+                .then(|| format!("{INDENT}To reproduce:\n{INDENT}{}\n", clean(&finding.replay))),
+        );
         out.push('\n');
     }
-    out.extend(notes(check).iter().map(|(label, text)| labelled(label, text)));
-    out.extend(
-        (!check.file.is_empty())
-            .then(|| format!("{INDENT}To change that, edit and check {}\n", clean(&check.file))),
-    );
-    if let Some(next) = &check.next {
-        out += &format!("{}{INDENT}{}\n", labelled("Next", &next.purpose), clean(&next.command));
+    out.extend(notes(check, detail).iter().map(|(label, text)| labelled(label, text)));
+    if !check.file.is_empty() {
+        out += &labelled("Settings", "To change what is tested, edit and check the Application file:");
+        out += &format!("{INDENT}{}\n", clean(&check.file));
+    }
+    if detail == Detail::Summary && !check.trials.is_empty() {
+        out += &labelled("Details", "report.html and --verbose list the passed and skipped trials.");
+    }
+    let mut next = String::new();
+    if let Some(step) = next_step(run, check) {
+        next += &labelled("Next", &step.purpose);
+        next.extend((!step.command.is_empty()).then(|| format!("{INDENT}{}\n", clean(&step.command))));
     }
     out.extend(run.incomplete.then(|| format!("{INCOMPLETE}\n")));
     let shard = run.shard.map(|shard| format!(" (shard {shard})")).unwrap_or_default();
-    format!("{out}\n{}: {}{shard}\n", verdict_word(run), clean(&counts(check)))
+    out.push('\n');
+    with_verdict(&out, &next, &format!("{}: {}{shard}\n", verdict_word(run), clean(&counts(check))))
 }
 
 /// The body of `summary.md`.
@@ -226,6 +288,9 @@ pub(crate) fn markdown(run: &RunResult, check: &CheckResult) -> String {
         verdict_word(run),
         escape(&counts(check))
     );
+    if let Some(NextStep { purpose, command }) = next_step(run, check) {
+        out += &format!("**Next:** {}\n\n", escape(&format!("{purpose} {command}")).trim_end());
+    }
     for finding in &check.findings {
         let accepted = if finding.accepted { " (accepted)" } else { "" };
         out += &format!("### {}{accepted}\n\n{}\n\n", escape(&heading(finding)), escape(&finding.sentence));
@@ -244,13 +309,14 @@ pub(crate) fn markdown(run: &RunResult, check: &CheckResult) -> String {
         out.extend(lines.map(|line| format!("- {}\n", escape(&line))));
         out.push('\n');
     }
-    out.extend(notes(check).iter().map(|(label, text)| format!("**{label}:** {}\n\n", escape(text))));
     out.extend(
-        check
-            .next
+        notes(check, Detail::Summary)
             .iter()
-            .map(|next| format!("**Next:** {} {}\n\n", escape(&next.purpose), escape(&next.command))),
+            .map(|(label, text)| format!("**{label}:** {}\n\n", escape(text))),
     );
+    if !check.trials.is_empty() {
+        out += "report.html lists the passed and skipped trials.\n";
+    }
     out
 }
 
@@ -306,4 +372,58 @@ pub(crate) fn junit(run: &RunResult, check: &CheckResult) -> TestSuite {
     }
     suite.set_time(check.took.0);
     suite
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn partial_check() -> (RunResult, CheckResult) {
+        let trial = |set: TrialSet, outcome: TrialOutcome| CheckTrial {
+            id: "check/a".to_owned(),
+            group: "outdated lists".to_owned(),
+            fault: "a restart".to_owned(),
+            request: String::new(),
+            set,
+            outcome,
+            detail: String::new(),
+        };
+        let check = CheckResult {
+            learned: vec!["shop watches 2 resources".to_owned()],
+            caveats: vec!["the pods were simulated".to_owned()],
+            pruned: [("it is a duplicate".to_owned(), 1)].into(),
+            trials: vec![
+                trial(TrialSet::Required, TrialOutcome::Harmless),
+                trial(TrialSet::Required, TrialOutcome::NotTried),
+                trial(TrialSet::Extended, TrialOutcome::NotTried),
+                trial(TrialSet::Inapplicable, TrialOutcome::NotTried),
+            ],
+            ..CheckResult::default()
+        };
+        (RunResult { check: Some(check.clone()), ..RunResult::default() }, check)
+    }
+
+    #[test]
+    fn a_summary_shows_what_limits_the_verdict_and_omits_the_other_lists() {
+        let (run, check) = partial_check();
+        let full = terminal(&run, &check, Detail::Full);
+        for summary in [terminal(&run, &check, Detail::Summary), markdown(&run, &check)] {
+            for shown in ["Next", "Caveat", "1 required trial, because the time limit"] {
+                assert!(summary.contains(shown), "{shown}: {summary}");
+            }
+            for omitted in ["Passed", "Skipped", "Extended", "Redundant", "Learned", "stale caches"] {
+                assert!(full.contains(omitted) && !summary.contains(omitted), "{omitted}: {summary}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_verdict_is_last_in_a_terminal_and_first_in_markdown() {
+        let (run, check) = partial_check();
+        let text = terminal(&run, &check, Detail::Summary);
+        assert!(text.lines().next_back().unwrap().starts_with("PARTIAL: "), "{text}");
+        assert_eq!(text.matches("PARTIAL").count(), 1);
+        let text = markdown(&run, &check);
+        assert!(["PARTIAL", "Next", "Caveat"].map(|word| text.find(word).unwrap()).is_sorted(), "{text}");
+    }
 }

@@ -29,6 +29,7 @@ mod summary;
 mod terminal;
 mod text;
 mod tradeoff;
+mod verdict;
 mod versions;
 
 pub use acceptance::{answers_terminal, readme};

@@ -12,6 +12,7 @@ use crate::{
     repetition::{self, Group},
     text::escape,
     tradeoff::{self, tradeoffs},
+    verdict::next_after_run,
 };
 
 /// Maximum size in bytes. GitHub accepts 1 MiB, and other jobs may add to it.
@@ -79,6 +80,7 @@ fn body(run: &RunResult) -> String {
         figures::sign(verdict),
         figures::counts(run)
     );
+    out.extend(next_after_run(run).map(|next| format!("**Next:** {next}\n\n")));
     let mut groups = Group::all(run);
     let did_not_pass = |one: &ExperimentResult| matches!(one.verdict, Verdict::Fail | Verdict::Inconclusive);
     let mut shown = groups.len();

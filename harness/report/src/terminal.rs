@@ -3,12 +3,14 @@
 use recoup_model::result::{ExperimentResult, LoadResult, LoadStage, Repetition, RunResult, Verdict};
 
 use crate::{
+    check::Detail,
     distributions,
     figures::{self, INCOMPLETE, SIMULATED, mark},
     load, metrics, parties, predicted,
     repetition::{self, Group},
     text::{clean, wrap_at},
     tradeoff::{self, tradeoffs},
+    verdict::next_after_run,
 };
 
 /// Maximum length of a line.
@@ -41,11 +43,12 @@ pub fn terminal(run: &RunResult) -> String {
         return format!("{out}\n{}", crate::exploration::terminal(run, search));
     }
     if let Some(check) = &run.check {
-        return format!("{out}\n{}", crate::check::terminal(run, check));
+        return format!("{out}\n{}", crate::check::terminal(run, check, Detail::Full));
     }
     if run.incomplete {
         out += &format!("{INCOMPLETE}\n");
     }
+    out.extend(next_after_run(run).map(|next| format!("Next: {next}\n")));
     let prefix = if simulated { "SIMULATED " } else { "" };
     out += &format!("{prefix}{}: {}\n", run.verdict(), figures::counts(run));
     if simulated {

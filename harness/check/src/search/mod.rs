@@ -94,6 +94,7 @@ impl Check {
             }
         }
         self.result.learned = known.sentences();
+        self.result.caveats = known.coverage_gaps();
         self.result.learned.iter().chain(&known.doubts).for_each(|sentence| lab.say(sentence));
         self.result.file = lab.keep(known.name(), &known.application_text(&lab.setup()))?;
         let only = &self.limits.only;
@@ -232,7 +233,7 @@ impl Check {
             learned: [self.result.learned, board.sentences_on_variations()].concat(),
             took: Span::seconds(took.as_secs()),
             problem: self.result.problem.or(problem).or_else(|| board.unused_word()),
-            caveats: board.known.caveats(),
+            caveats: [board.known.caveats(), self.result.caveats].concat(),
             doubts: board.known.doubts,
             advice: board.known.advice,
             findings: board.findings.all,

@@ -19,7 +19,10 @@ fn a_passed_experiment_takes_three_lines_and_an_inconclusive_one_six() {
     let open = output(&["spoiled.yaml", "--retries", "3"]);
     let more = |text: &str| text.lines().count() - one.lines().count();
     assert!(passed.contains("PASS: 3 passed") && more(&passed) <= 2 * 3, "{passed}");
-    assert!(open.contains("1 inconclusive") && more(&open) <= 6, "{open}");
+    assert!(
+        open.contains("1 inconclusive") && open.matches("\nNext: ").count() == 1 && more(&open) <= 7,
+        "{open}"
+    );
     let verbose = output(&["--verbose"]);
     for detail in ["step 1: SIGKILL", "Slower during the fault", "Increased metrics"] {
         assert!(verbose.contains(detail) && !one.contains(detail), "{detail}:\n{verbose}");

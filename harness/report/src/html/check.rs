@@ -8,7 +8,7 @@ use recoup_model::{
 
 use super::tables::{chip, table};
 use crate::{
-    check::{WITH_FAULT, WITHOUT_FAULT, also, counts, fix, heading, is_partial, notes, other_names},
+    check::{Detail, WITH_FAULT, WITHOUT_FAULT, also, counts, fix, heading, is_partial, notes, other_names},
     figures::{INCOMPLETE, sentence},
     text::prose,
 };
@@ -66,7 +66,7 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
             }
         }
         (grids(check))
-        @for (label, text) in notes(check) { p { b { (label) ": " } (prose(&text)) } }
+        @for (label, text) in notes(check, Detail::Full) { p { b { (label) ": " } (prose(&text)) } }
         @if let Some(next) = &check.next { p { b { "Next: " } (prose(&next.purpose)) " " code { (prose(&next.command)) } } }
         @if untried < check.trials.len() {
             h2 { "Trials" }

@@ -1,0 +1,39 @@
+//! Places the verdict and the next step where the reader of a summary sees them first.
+
+use recoup_model::result::{RunResult, Verdict};
+
+/// The height of a small terminal, in lines.
+const SCREEN_LINES: usize = 24;
+
+/// Appends the next step and the verdict line to `body`. Each part is empty or ends with a line break.
+///
+/// The verdict is always the last line. A summary that does not fit on one screen also starts with the
+/// verdict and the next step, for readers of a pager or a CI log.
+pub(crate) fn with_verdict(body: &str, next: &str, verdict: &str) -> String {
+    let text = format!("{body}{next}{verdict}");
+    if text.lines().count() > SCREEN_LINES { format!("{verdict}{next}\n{text}") } else { text }
+}
+
+/// What to do after a run of experiments that did not pass.
+pub(crate) fn next_after_run(run: &RunResult) -> Option<&'static str> {
+    match run.verdict() {
+        Verdict::Fail => Some("Open the run's report.html to see the timeline of each failure."),
+        Verdict::Inconclusive if !run.incomplete => Some(
+            "Fix the cause of each inconclusive experiment, then run \
+    it again.",
+        ),
+        Verdict::Inconclusive | Verdict::Pass | Verdict::Skipped => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_long_summary_repeats_the_verdict_at_the_top() {
+        assert_eq!(with_verdict("a\n", "Next\n", "FAIL\n"), "a\nNext\nFAIL\n");
+        let long = with_verdict(&"a\n".repeat(SCREEN_LINES), "Next\n", "FAIL\n");
+        assert!(long.starts_with("FAIL\nNext\n\na\n") && long.ends_with("a\nNext\nFAIL\n"), "{long}");
+    }
+}
