@@ -5,8 +5,8 @@ use std::{borrow::Cow, collections::BTreeSet, ops::Range};
 /// The placeholder for a redacted secret.
 pub const HIDDEN: &str = "***";
 /// The error message for running a file whose secrets recoup redacted.
-pub(crate) const NOT_KEPT: &str = "contains redacted values, because run directories do not store secrets: restore the values, or run \
-     the check again with --out";
+pub(crate) const NOT_KEPT: &str = "contains redacted values, because run directories do not store \
+    secrets: restore the values, or run the check again with --out";
 /// A secret shorter than this is redacted only where it is a separate word.
 pub const SHORT: usize = 4;
 /// The suffixes of names whose values are secret.

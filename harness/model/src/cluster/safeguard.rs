@@ -45,7 +45,8 @@ impl Safeguard {
                 "list every etcd member in --etcd-servers of each API server, not only the local member"
             }
             Safeguard::PromptShutdown => {
-                "start the API servers with --shutdown-watch-termination-grace-period=2s and --shutdown-send-retry-after=true"
+                "start the API servers with --shutdown-watch-termination-grace-period=2s and \
+                 --shutdown-send-retry-after=true"
             }
         }
     }
