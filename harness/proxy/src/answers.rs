@@ -1,4 +1,4 @@
-//! Refusals, with the headers and bodies that API servers and load balancers give them.
+//! Builds error responses with the same headers and bodies that API servers and load balancers send.
 
 use http_body_util::Full;
 use hyper::{
@@ -18,7 +18,10 @@ pub fn status(code: u16, reason: &str, message: &str) -> Value {
     })
 }
 
-/// The answer with that status.
+/// Builds the response that `from` would send with the status `code`.
+///
+/// An API server sends 429 as plain text with `Retry-After`. See `tooManyRequests` in
+/// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/filters/priority-and-fairness.go>.
 pub fn refusal(code: u16, from: Sender, request: &ApiRequest) -> Response<Body> {
     let code = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let is_throttled = from == Sender::ApiServer && code == StatusCode::TOO_MANY_REQUESTS;
@@ -41,7 +44,9 @@ pub fn refusal(code: u16, from: Sender, request: &ApiRequest) -> Response<Body> 
     response
 }
 
-/// Clients decide by the reason, and some by the words.
+/// Builds an API server's `Status`. Clients check the reason, and some also match the message. See
+/// `NewConflict` and the other constructors in
+/// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/api/errors/errors.go>.
 fn of_api_server(code: u16, request: &ApiRequest) -> Value {
     let ApiRequest { verb, group, resource, name, .. } = request;
     let kind = if group.is_empty() { resource.clone() } else { format!("{resource}.{group}") };

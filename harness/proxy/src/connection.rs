@@ -18,10 +18,12 @@ use crate::{
     upstream::Upstream,
 };
 
-/// What an API server allows at least. With more, a watch would wait in the proxy until another one ends.
+/// The maximum number of concurrent HTTP/2 streams. If it exceeded the API server's limit, a watch would wait
+/// in the proxy until another watch closed. See the default of `MaxConcurrentStreams` in
+/// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/secure_serving.go>.
 const STREAMS: u32 = 100;
 
-/// Keeps a connection among the open ones of its proxy.
+/// Removes a connection from the proxy's list of open connections when dropped.
 struct Listed<'a>(&'a Proxy, u64);
 
 impl Drop for Listed<'_> {
@@ -31,7 +33,7 @@ impl Drop for Listed<'_> {
 }
 
 impl Proxy {
-    /// Serves a connection until it ends. Once `closing` is cancelled, it takes no new requests.
+    /// Serves a connection until it closes. Accepts no new requests once `closing` is cancelled.
     pub(crate) async fn serve(
         &self,
         client: TlsStream<TcpStream>,
@@ -57,7 +59,7 @@ impl Proxy {
             tokio::select! {
                 biased;
                 () = connection.dead.cancelled() => break,
-                // An error is the client's own, or a rule's.
+                // Ignore errors, which come from the client or from a rule.
                 _ = serving.as_mut() => return,
                 () = closing.cancelled(), if !is_closing => {
                     is_closing = true;
@@ -72,7 +74,8 @@ impl Proxy {
     pub(crate) async fn hold_dead(&self, connection: &Connection) {
         let released = self.state().released.clone();
         released.cancelled().await;
-        // It may be idle in its client's pool, and would hang a request of the next experiment.
+        // The connection may be idle in the client's pool, and would make a request of the next experiment
+        // hang.
         connection.link.close();
     }
 }

@@ -1,5 +1,8 @@
-//! The copies of client certificates. A client waits while its copy is signed, and a leader that waits for 10 s loses its
-//! Lease, so no client waits for the copy of another one.
+//! Caches the proxy's copies of client certificates.
+//!
+//! Each copy has its own lock, so that no client waits while another client's copy is signed. A leader that
+//! waits for 10 s loses its Lease. See `RenewDeadline` in
+//! <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
 
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -8,15 +11,15 @@ use tokio::sync::Mutex;
 
 use crate::ProxyError;
 
-/// Locked for as long as it is being signed.
+/// One copy. The mutex is held while the copy is being signed.
 type Slot = Arc<Mutex<Option<CertificateDer<'static>>>>;
 
-/// By the client's certificate.
+/// The copies, keyed by the client's original certificate.
 #[derive(Default)]
 pub(crate) struct Copies(Mutex<BTreeMap<Vec<u8>, Slot>>);
 
 impl Copies {
-    /// The copy of a certificate. `sign` is awaited only if there is none yet.
+    /// Returns the copy of a certificate. Awaits `sign` only if the copy is not cached.
     pub async fn of(
         &self,
         original: &[u8],

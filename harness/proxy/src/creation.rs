@@ -1,4 +1,4 @@
-//! Which object a `create` is about. Only its body says so.
+//! Reads the object's name from the body of a `create` request, because the URL does not contain it.
 
 use http_body_util::{BodyExt as _, Full};
 use hyper::Request;
@@ -8,11 +8,14 @@ use serde::Deserialize;
 
 use crate::{Body, BoxError, boxed};
 
-/// An API server takes 3 MiB, and gives its own answer to somewhat more.
+/// The largest body that the proxy buffers. It exceeds the API server's limit of 3 MiB, so that the server
+/// itself rejects a moderately oversized object. See `MaxRequestBodyBytes` in
+/// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/config.go>.
 const LARGEST_BODY: usize = 16 << 20;
 const PROTOBUF_PREFIX: &[u8] = b"k8s\0";
 
-/// Kubernetes' `runtime.Unknown`, which wraps every object in protobuf.
+/// Kubernetes' `runtime.Unknown`, which wraps every object in protobuf:
+/// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/runtime/generated.proto>.
 #[derive(prost::Message)]
 struct Envelope {
     #[prost(message, required, tag = "2")]
@@ -25,7 +28,7 @@ struct Object {
     metadata: NewObject,
 }
 
-/// The names in the `metadata` of an object that is to be created.
+/// The `name` and `generateName` of an object that a client is creating.
 #[derive(Clone, prost::Message, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(crate) struct NewObject {
@@ -36,7 +39,7 @@ pub(crate) struct NewObject {
 }
 
 impl NewObject {
-    /// Reads the body, and puts it back. None for an encoding that is not known.
+    /// Parses the request's body and puts it back. Returns `None` for an unknown encoding.
     pub async fn of(request: &mut Request<Body>) -> Result<Option<NewObject>, BoxError> {
         let mut body = Vec::new();
         while let Some(frame) = request.body_mut().frame().await {
@@ -58,12 +61,12 @@ impl NewObject {
         Some(object.metadata)
     }
 
-    /// False if the server chooses its name.
+    /// Returns false if the API server generates the object's name.
     pub fn has_name(&self) -> bool {
         !self.name().is_empty()
     }
 
-    /// A number that tells it from other new objects.
+    /// Returns a hash of `name` or `generateName`, which distinguishes the object from other new objects.
     pub fn number(&self) -> u32 {
         hash::stable(0, if self.has_name() { self.name() } else { self.generate_name() }) as u32
     }

@@ -1,15 +1,15 @@
-//! Why the proxy cannot serve a client.
+//! The proxy's error type.
 
 use std::io;
 
 /// Why the proxy cannot serve a client.
 #[derive(Debug, thiserror::Error)]
 pub enum ProxyError {
-    /// A connection or a file failed.
+    /// A network or file operation failed.
     #[error(transparent)]
     Io(#[from] io::Error),
-    /// A certificate cannot be made, signed or used.
-    #[error("the proxy has no certificate: {0}")]
+    /// A certificate cannot be created, signed or used.
+    #[error("the proxy could not obtain a usable certificate: {0}")]
     Certificate(String),
     /// The node cannot redirect connections.
     #[error("{0}")]

@@ -1,4 +1,4 @@
-//! One request on its way through the proxy.
+//! Handles one request: applies the rules, forwards the request and reports it.
 
 use std::{sync::Arc, time::Duration};
 
@@ -17,10 +17,11 @@ use crate::{
     state::Seen, upstream::Upstream, watch, websocket,
 };
 
-/// The longest time for which a write waits for a view. The action may itself wait for that write, through a webhook.
+/// How long a write waits for the revision of a stale view. The timeout prevents a deadlock, because the
+/// exercise's action may itself wait for that write through a webhook.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Reports a request when it is dropped, so also one that its client has given up.
+/// Reports a request when dropped, so that requests that the client cancels are reported too.
 struct Report<'a> {
     proxy: &'a Proxy,
     seen: &'a Seen,
@@ -34,14 +35,14 @@ impl Drop for Report<'_> {
     }
 }
 
-/// Answers a request. An error breaks its stream or, with HTTP/1.1, its connection.
+/// Responds to a request. An error resets the HTTP/2 stream, or closes the HTTP/1.1 connection.
 pub(crate) async fn answer(
     proxy: Proxy,
     connection: Arc<Connection>,
     upstream: Upstream,
     mut request: Request<Body>,
 ) -> Result<Response<Body>, BoxError> {
-    // A kubelet that probes the API server on its node is not its client.
+    // Forward the kubelet's health probes of the API server unchanged. They do not count as API requests.
     if request.headers().get(USER_AGENT).is_some_and(|agent| agent.as_bytes().starts_with(b"kube-probe/")) {
         return upstream(request).await;
     }
@@ -54,10 +55,11 @@ pub(crate) async fn answer(
         Seen { id, connection, request: about, sent, new_object, timeout: request::timeout(request.uri()) };
     let mut report = Report { proxy: &proxy, seen: &seen, status: None, applied: false };
     if seen.request.is_watch() {
-        // No event could be added to a compressed stream.
+        // Disable compression, because the proxy cannot append an event to a compressed stream.
         request.headers_mut().remove(ACCEPT_ENCODING);
     }
-    // Otherwise a quick client could remove its finalizer before the view of the terminating object is taken.
+    // Delay writes until the stale view has its revision. Otherwise, a fast client could remove its finalizer
+    // first, and the view would lack the terminating object.
     let pending_view = proxy.state().pending_view().filter(|_| seen.request.is_write());
     if let Some(has_view) = pending_view {
         timeout(VIEW_TIMEOUT, has_view.cancelled()).await.ok();
@@ -86,7 +88,8 @@ pub(crate) async fn answer(
     Ok(response)
 }
 
-/// Applies the first rule that hits the request before the server has it. None if the request goes on to the server.
+/// Applies the first matching rule that acts before the server receives the request. Returns `None` if the
+/// request must be forwarded.
 fn before<'a>(
     proxy: &'a Proxy,
     seen: &'a Seen,
@@ -115,7 +118,8 @@ fn before<'a>(
     async move {
         let Some((rule, harm, old_view, released)) = taken else { return Ok(None) };
         if let Some(old_view) = old_view {
-            // A revision that is compacted would get an error that this list cannot have.
+            // If the revision was compacted, forward the original list, which could never fail for that
+            // reason.
             let response = upstream(old_view).await?;
             if !response.status().is_success() {
                 return Ok(None);
@@ -131,24 +135,24 @@ fn before<'a>(
             Harm::Delay(_) => Ok(None),
             _ => {
                 released.cancelled().await;
-                Err("a rule has left the request without an answer".into())
+                Err("a rule withheld the response".into())
             }
         }
     }
 }
 
-/// True if the server gets the request before the rule hits it.
+/// Returns true if the request is forwarded to the server before the rule acts on it.
 fn follows_write(active: &Active, seen: &Seen) -> bool {
     active.harm.follows_write() || active.rule.settings.delays_answer() || needs_object(active.harm, seen)
 }
 
-/// True for AlreadyExists to the creation of a named object. That object must exist, and watches must hear of it, so the
-/// server gets the request first.
+/// Returns true if the rule responds to the creation of a named object with AlreadyExists. The request is
+/// then forwarded first, so that the object really exists and watches report it.
 fn needs_object(harm: Harm, seen: &Seen) -> bool {
     matches!(harm, Harm::Status(409, _)) && seen.new_object.as_ref().is_some_and(NewObject::has_name)
 }
 
-/// The same read with another URL.
+/// Copies a read request, with another URL.
 fn copy(request: &Request<Body>, uri: Uri) -> Request<Body> {
     let mut copy = Request::new(boxed(Empty::new()));
     *copy.uri_mut() = uri;
@@ -157,7 +161,7 @@ fn copy(request: &Request<Body>, uri: Uri) -> Request<Body> {
     copy
 }
 
-/// Applies the first rule that hits a write that the server has applied.
+/// Applies the first matching rule to a write that the server has already applied.
 async fn after_write(
     proxy: &Proxy,
     seen: &Seen,
@@ -177,18 +181,18 @@ async fn after_write(
     }
     if harm == Harm::Kill {
         seen.connection.link.kill();
-        // The client must not learn anything more. Its death closes the connection.
+        // The client must not receive the response. The connection closes when the client dies.
         released.cancelled().await;
     }
-    // The server must not see a client that has left.
+    // Read the response to its end, so that the server does not see a cancelled request.
     response.into_body().collect().await?;
     match harm {
         Harm::Status(code, from) => Ok(answers::refusal(code, from, &seen.request)),
-        _ => Err("a rule has lost the answer".into()),
+        _ => Err("a rule dropped the response".into()),
     }
 }
 
-/// Copies between the two ends of an upgraded connection.
+/// Copies data in both directions of an upgraded connection.
 async fn join(client: OnUpgrade, server: OnUpgrade) -> Result<(), BoxError> {
     let mut client = TokioIo::new(client.await?);
     let mut server = TokioIo::new(server.await?);

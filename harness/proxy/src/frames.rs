@@ -1,4 +1,4 @@
-//! Where the events of a watch end, so that one more can follow them.
+//! Tracks the event boundaries in a watch stream, so that the proxy can append an event.
 
 use hyper::body::Bytes;
 use serde_json::json;
@@ -7,20 +7,22 @@ use crate::{answers::status, websocket_frames::last_message};
 
 const EXPIRED: &str = "too old resource version";
 
-/// The state of a watch's stream after the bytes that the client has got.
+/// The framing state of a watch stream, after the bytes that the client has received.
 pub enum Frames {
     /// One event per line.
     Json { is_inside: bool },
-    /// Each event follows its length in four bytes. `header` has those that have come so far.
+    /// Each event has a four-byte length prefix. `header` holds the prefix bytes received so far, and `left`
+    /// counts the event's remaining bytes. See `lengthDelimitedFrameWriter` in
+    /// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/framer/framer.go>.
     Protobuf { header: Vec<u8>, left: usize },
-    /// Each event is a frame with JSON, and the client gets only whole frames.
+    /// Each event is a WebSocket frame with JSON. The proxy forwards only complete frames.
     WebSocket,
     /// Another encoding.
     Unknown,
 }
 
 impl Frames {
-    /// For a response with this `Content-Type`.
+    /// Returns the initial state for a response with this `Content-Type`.
     pub fn of(content: &[u8]) -> Frames {
         if content.starts_with(b"application/json") {
             Frames::Json { is_inside: false }
@@ -31,7 +33,7 @@ impl Frames {
         }
     }
 
-    /// Follows the next bytes of the stream.
+    /// Advances the state past the next bytes of the stream.
     pub fn pass(&mut self, mut bytes: &[u8]) {
         match self {
             Frames::Json { is_inside } => *is_inside = bytes.last().map_or(*is_inside, |last| *last != b'\n'),
@@ -50,7 +52,7 @@ impl Frames {
         }
     }
 
-    /// True if the client has a part of an event.
+    /// Returns true if the client has received only part of an event.
     pub fn is_inside(&self) -> bool {
         match self {
             Frames::Json { is_inside } => *is_inside,
@@ -59,7 +61,10 @@ impl Frames {
         }
     }
 
-    /// The event `ERROR` with the status 410; none in an unknown encoding.
+    /// Encodes an `ERROR` event with the status 410 Gone. Returns `None` for an unknown encoding.
+    ///
+    /// For the protobuf field numbers, see `Status` and `WatchEvent` in
+    /// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/apis/meta/v1/generated.proto>.
     pub fn gone(&self) -> Option<Bytes> {
         match self {
             Frames::Json { .. } => Some(
@@ -83,7 +88,7 @@ impl Frames {
     }
 }
 
-/// A field of protobuf with fewer than 128 bytes.
+/// Encodes a length-delimited protobuf field of fewer than 128 bytes.
 fn field(number: u8, content: &[u8]) -> Vec<u8> {
     [&[number << 3 | 2, content.len() as u8], content].concat()
 }

@@ -1,8 +1,9 @@
-//! The certificates with which the proxy stands for the API server before a client, and for the client before the API
-//! server.
+//! The certificates with which the proxy terminates TLS. It presents itself to a client as the API server,
+//! and to the API server as that client.
 //!
-//! A token passes through unchanged. A client certificate cannot, so the proxy gets a copy of it for its own key, and uses
-//! that copy only for a client that has proved that it has the original's key. The proxy's key never leaves the memory.
+//! A bearer token passes through unchanged, but a client certificate cannot. The proxy therefore has a copy
+//! of the certificate signed for its own key. It uses the copy only for a client that proved possession of
+//! the original's key. The proxy's key exists only in memory.
 
 use std::{net::IpAddr, sync::Arc};
 
@@ -20,10 +21,10 @@ use tokio_rustls::{TlsAcceptor, TlsConnector, client, server};
 
 use crate::{ProxyError, copies::Copies};
 
-/// Has a node sign a certificate.
+/// A callback that has a control plane node sign a certificate with the cluster's CA.
 pub type Signer = Box<dyn Fn(Reissue) -> BoxFuture<'static, Result<Reissued, ProxyError>> + Send + Sync>;
 
-/// A name that the certificate of every API server has.
+/// A DNS name in the serving certificate of every API server.
 const API_SERVER: &str = "kubernetes.default.svc";
 
 /// The proxy's key, and its certificates from the cluster's CA.
@@ -59,10 +60,11 @@ pub(crate) fn acceptor(
 }
 
 impl Identities {
-    /// Creates a key, and gets a serving certificate that is also valid for these addresses of control planes.
+    /// Creates a key, and obtains a serving certificate that is also valid for `addresses`, the IP addresses
+    /// of the control plane nodes.
     ///
     /// # Errors
-    /// If no node signs it.
+    /// If no node signs the certificate.
     pub async fn new(signer: Signer, addresses: Vec<IpAddr>) -> Result<Identities, ProxyError> {
         let key = KeyPair::generate().map_err(ProxyError::certificate)?;
         let wanted = Reissue { public_key: key.public_key_pem(), of: Original::Server(addresses) };
@@ -77,7 +79,7 @@ impl Identities {
         Ok(Identities { key, signer, roots, acceptor, copies: Copies::default() })
     }
 
-    /// Shakes hands with the client, and then with the server as that client.
+    /// Performs the TLS handshake with the client, and then with the server under that client's identity.
     pub(crate) async fn handshake(
         &self,
         client: TcpStream,
@@ -91,7 +93,7 @@ impl Identities {
         let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
         let builder = builder.with_safe_default_protocol_versions().map_err(ProxyError::certificate)?;
         let builder = builder.with_root_certificates(Arc::clone(&self.roots));
-        // Each connection has settings of its own, so none can resume the session of another client.
+        // Each connection has its own configuration, so that it cannot resume another client's TLS session.
         let mut config = match original {
             Some(original) => builder
                 .with_client_auth_cert(vec![self.copy(original).await?], private_key(&self.key))

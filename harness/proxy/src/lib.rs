@@ -1,7 +1,8 @@
-//! The proxy between clients and the API. It passes requests on unchanged, reports what they are about, and applies the
-//! rules of `requests` steps.
+//! A proxy between clients and the Kubernetes API server. It forwards requests, reports their verbs and
+//! resources, and injects the faults of `requests` steps.
 //!
-//! A [`Proxy`] has the rules. Connections reach it from the [`Relay`] on a node, or from a [`LocalProxy`] on this machine.
+//! A [`Proxy`] holds the rules. Connections reach it from the [`Relay`] on a node, or from a [`LocalProxy`]
+//! on this host.
 
 mod answers;
 mod connection;

@@ -1,5 +1,5 @@
-//! The proxy for processes on this machine. It listens on the loopback interface, and admits only the holder of its
-//! kubeconfig.
+//! The proxy for processes on this host. It listens on the loopback interface, and accepts only requests with
+//! the bearer token from its kubeconfig.
 
 use std::{
     io::{self, Write as _},
@@ -30,23 +30,25 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{BoxError, Peer, Proxy, ProxyError, Token, boxed, identity, peer::Link, upstream::Upstream};
 
-/// A proxy on this machine, which is the client `local` of rules. Dropping it closes its connections.
+/// A proxy endpoint on this host. Rules refer to its client as `local`. Dropping it closes its connections.
 pub struct LocalProxy {
     url: String,
     certificate: Vec<u8>,
     token: Token,
-    /// The kubeconfig, and the certificate that it names. Only their owner can read them.
+    /// The kubeconfig and its CA certificate. Only their owner can read the files.
     files: [NamedTempFile; 2],
     killed: CancellationToken,
     _serving: JoinSet<()>,
 }
 
 impl LocalProxy {
-    /// Starts it on the current runtime. `send` gets each admitted request, with a path as its URL and without
-    /// credentials, and adds those of the cluster. `namespace` is the default one of the kubeconfig.
+    /// Starts the proxy on the current runtime. `namespace` is the kubeconfig's default namespace.
+    ///
+    /// `send` receives each authenticated request, without credentials and with only a path as its URL. It
+    /// must add the cluster's credentials and forward the request.
     ///
     /// # Errors
-    /// If it cannot listen, or write its files.
+    /// If the proxy cannot listen on a port or write its files.
     pub fn start<F, B, E>(
         proxy: &Proxy,
         namespace: &str,
@@ -61,7 +63,7 @@ impl LocalProxy {
         let upstream: Upstream = Arc::new(move |request| {
             let send = Arc::clone(&send);
             Box::pin(async move {
-                // An API server takes at most 3 MB.
+                // Buffer the body. An API server accepts at most 3 MiB anyway.
                 let (head, body) = request.into_parts();
                 let body = body.collect().await?.to_bytes();
                 let response = send(Request::from_parts(head, body)).await.map_err(Into::<BoxError>::into)?;
@@ -102,27 +104,27 @@ impl LocalProxy {
         Ok(LocalProxy { url, certificate: own.cert.der().to_vec(), token, files, killed, _serving: serving })
     }
 
-    /// Waits until a rule wants its client killed. The successor needs a proxy of its own.
+    /// Waits until a rule requires the client to be killed. The restarted client needs a new `LocalProxy`.
     pub async fn killed(&self) {
         self.killed.cancelled().await;
     }
 
-    /// Its URL.
+    /// The proxy's URL.
     pub fn url(&self) -> &str {
         &self.url
     }
 
-    /// Its certificate, as DER.
+    /// The proxy's serving certificate, in DER format.
     pub fn certificate(&self) -> &[u8] {
         &self.certificate
     }
 
-    /// The bearer token that it requires.
+    /// The bearer token that the proxy requires.
     pub fn token(&self) -> &str {
         &self.token.0
     }
 
-    /// A kubeconfig with all of these.
+    /// The path of a kubeconfig with the proxy's URL, certificate and token.
     pub fn kubeconfig(&self) -> &Path {
         self.files[0].path()
     }
@@ -139,9 +141,10 @@ struct Door {
     proxy: Proxy,
     acceptor: TlsAcceptor,
     upstream: Upstream,
-    /// The hash of the header `Authorization`. Comparing hashes tells nothing about the token.
+    /// The hash of the expected `Authorization` header. Comparing hashes leaks no timing information about
+    /// the token.
     bearer: String,
-    /// A number that tells the client from its successor.
+    /// A number that distinguishes this client process from the process after a restart.
     process: u32,
     killed: CancellationToken,
 }
@@ -179,9 +182,10 @@ struct LocalLink {
 }
 
 impl Link for LocalLink {
-    /// Without a filter, it is silent all the same, but the kernel acknowledges what arrives.
+    /// Drops incoming packets with a socket filter. Where that is unavailable, the proxy still sends no data,
+    /// but the kernel acknowledges the client's packets.
     fn deaden(&self) {
-        // `BPF_RET` with 0 accepts nothing.
+        // `BPF_RET` with 0 drops every packet.
         #[cfg(target_os = "linux")]
         let _ = self.socket.attach_filter(&[socket2::SockFilter::new(0x06, 0, 0, 0)]);
     }

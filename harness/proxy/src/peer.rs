@@ -4,30 +4,30 @@ use hyper::{Request, body::Incoming};
 use recoup_model::{cluster::client::Client, record::request::Instance};
 use tokio_util::sync::CancellationToken;
 
-/// Who is at the other end of a connection.
+/// The identity of a connection's client.
 #[derive(Clone, Debug)]
 pub struct Peer {
     /// The process or pod.
     pub instance: Instance,
-    /// The clients of the plan that it belongs to, without `holderOf`.
+    /// The plan's clients that select this instance, ignoring `holderOf`.
     pub clients: Vec<Client>,
 }
 
-/// What only the machine of a client can do to its connection.
+/// Operations on a connection that must run on the client's node or host.
 pub(crate) trait Link: Send + Sync {
-    /// Lets the client get no more packets.
+    /// Drops all further packets to the client, without closing the connection.
     fn deaden(&self);
 
     /// Resets a dead connection.
     fn close(&self) {}
 
-    /// A number that tells the client's container from its successor.
+    /// A number that distinguishes the client's container from the container after a restart.
     fn container(&self) -> u32;
 
     /// Kills the client's container.
     fn kill(&self);
 
-    /// Whether the request may pass. It may be changed for the server.
+    /// Returns whether the request may be forwarded. May also rewrite the request for the server.
     fn admit(&self, _request: &mut Request<Incoming>) -> bool {
         true
     }
@@ -37,6 +37,6 @@ pub(crate) struct Connection {
     pub id: u64,
     pub peer: Peer,
     pub link: Box<dyn Link>,
-    /// Cancelled by a rule.
+    /// Cancelled when a rule starts to drop the connection's packets.
     pub dead: CancellationToken,
 }

@@ -1,4 +1,4 @@
-//! recoup's end of the relay on a node. recoup opens all connections, so the proxy listens on no network.
+//! The client of the relay on a node. recoup opens all connections, so the proxy needs no listening port.
 
 use std::{
     collections::BTreeSet,
@@ -29,43 +29,44 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{BoxError, Identities, Peer, Proxy, ProxyError, peer::Link, upstream};
 
-/// The relay runs iptables before it is ready, which may wait for kube-proxy's lock.
+/// The timeout for a relay to become ready. It first runs iptables, which may wait for a lock that kube-proxy
+/// holds.
 const READY_LIMIT: Duration = Duration::from_secs(20);
 
-/// A secret that admits its holder.
+/// A secret that authenticates its holder.
 #[derive(Clone)]
 pub struct Token(pub(crate) String);
 
 impl Token {
-    /// A new one.
+    /// Generates a random token.
     pub fn random() -> Token {
         Token(to_hex(&rand::random::<[u8; 32]>()))
     }
 
-    /// Its hash, which need not be secret.
+    /// Returns the token's hash, which need not be secret.
     pub fn hash(&self) -> String {
         hash_token(&self.0)
     }
 }
 
-/// Whose a new connection is.
+/// The decision about a new connection.
 pub enum Admitted {
-    /// That of a client of the experiment.
+    /// The connection belongs to a client of the experiment, and goes through the proxy.
     Client(Peer),
-    /// Somebody else's. It goes to its server.
+    /// The connection belongs to an exempt pod or process, and goes directly to the API server.
     Bystander,
-    /// That is not known. It is reset, because no client may pass unseen.
+    /// The owner is unknown. The connection is reset, so that no client bypasses the proxy.
     Unknown,
 }
 
-/// Says whose a new connection is.
+/// A callback that classifies each new connection.
 pub type Admission = Arc<dyn Fn(Opened) -> BoxFuture<'static, Admitted> + Send + Sync>;
 
-/// The control connection to a relay. The node redirects connections until it is dropped.
+/// The control connection to a relay. The node redirects connections until this is dropped.
 pub struct Relay {
-    /// The way to it.
+    /// Opens further connections to the relay.
     pub door: Door,
-    /// The uids of the pods whose open connections it has closed.
+    /// The UIDs of the pods whose open connections the relay closed when it started.
     pub interrupted: BTreeSet<String>,
     notices: Lines<BufReader<OwnedReadHalf>>,
     orders: OwnedWriteHalf,
@@ -81,10 +82,11 @@ pub struct Door {
 }
 
 impl Door {
-    /// Has the relay connect to the API from the network of the pod with this uid.
+    /// Tests the interception: the relay connects to the API from the network namespace of the pod with this
+    /// UID.
     ///
     /// # Errors
-    /// If the relay does not answer.
+    /// If the relay does not respond.
     pub async fn prove(&self, pod: &str) -> io::Result<Proof> {
         let asking = async {
             BufReader::new(self.open(Wants::Proof(pod.to_owned())).await?).lines().next_line().await
@@ -117,7 +119,7 @@ struct RelayLink {
 
 impl RelayLink {
     fn order(&self, order: fn(u64) -> Order) {
-        // It fails if the relay has ended, and the connection with it.
+        // Sending fails only if the relay exited, which also closed the connection.
         let _ = self.orders.send(order(self.id));
     }
 }
@@ -141,10 +143,11 @@ impl Link for RelayLink {
 }
 
 impl Relay {
-    /// Connects to the relay that was started on the node with this address, and waits until it redirects connections.
+    /// Connects to the relay that was started on the node with this address, and waits until it redirects
+    /// connections.
     ///
     /// # Errors
-    /// If it cannot be reached, or its node cannot redirect.
+    /// If the relay is unreachable, or its node cannot redirect connections.
     pub async fn connect(node: IpAddr, token: Token) -> Result<Relay, ProxyError> {
         let door = Door { address: SocketAddr::new(node, RELAY_PORT), token };
         let connecting = async {
@@ -166,10 +169,11 @@ impl Relay {
             }
         };
         let answer = timeout(READY_LIMIT, connecting).await;
-        answer.map_err(|_| io::Error::other(format!("{} does not answer", door.address)))?
+        answer.map_err(|_| io::Error::other(format!("the relay at {} did not respond", door.address)))?
     }
 
-    /// Serves the connections of the node's clients until the relay ends, and returns why it has.
+    /// Serves the connections of the node's clients until the control connection fails, and returns that
+    /// error.
     pub async fn serve(
         mut self,
         proxy: Proxy,
@@ -193,7 +197,7 @@ impl Relay {
                     };
                     let client = peer.instance.title();
                     if let Err(error) = take_over(&door, &proxy, &identities, peer, link).await {
-                        tracing::debug!(client, %error, "a connection has ended before its first request");
+                        tracing::debug!(client, %error, "a connection closed before its first request");
                     }
                 });
             }

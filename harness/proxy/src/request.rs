@@ -1,10 +1,12 @@
-//! What a request is about, read from its method and URL as an API server reads it.
+//! Derives a request's verb, resource and name from its method and URL, as the API server does. See
+//! `NewRequestInfo` in
+//! <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/endpoints/request/requestinfo.go>.
 
 use hyper::{Method, Uri};
 use percent_encoding::percent_decode_str;
 use recoup_model::{cluster::request::ApiRequest, hash};
 
-/// Longer than any name in the API.
+/// The maximum length of a recorded name. Longer path segments are truncated.
 const LONGEST: usize = 253;
 
 fn decode(text: &str) -> String {
@@ -16,7 +18,7 @@ fn parameter(uri: &Uri, name: &str) -> Option<String> {
     pairs.find(|(key, _)| *key == name).map(|(_, value)| decode(value))
 }
 
-/// What the request is about.
+/// Parses the attributes of a request.
 pub fn read(method: &Method, uri: &Uri) -> ApiRequest {
     let parts: Vec<&str> = uri.path().split('/').filter(|part| !part.is_empty()).collect();
     let short = |text: &str| decode(text).chars().take(LONGEST).collect::<String>();
@@ -69,13 +71,16 @@ pub fn read(method: &Method, uri: &Uri) -> ApiRequest {
     ApiRequest { verb, group, resource, subresource, namespace, name, selectors, has_timeout, dry_run }
 }
 
-/// The seconds after which the server is to end a watch.
+/// Returns `timeoutSeconds`, after which the server closes a watch.
 pub fn timeout(uri: &Uri) -> Option<u32> {
     parameter(uri, "timeoutSeconds")?.parse().ok()
 }
 
-/// The URL of the same list at that revision, if Kubernetes may answer it with this one: it asks for any revision, or for
-/// one that is not older than an earlier one.
+/// Rewrites the URL of a list so that it returns the state at exactly `revision`.
+///
+/// Returns `None` unless an API server could legitimately serve that state: the list must have the semantics
+/// "Any", or "Not older than" a resourceVersion up to `revision`. See
+/// <https://kubernetes.io/docs/reference/using-api/api-concepts/#resource-versions>.
 pub fn at_revision(uri: &Uri, revision: u64) -> Option<Uri> {
     let least: u64 = parameter(uri, "resourceVersion")?.parse().ok()?;
     let is_exact = match parameter(uri, "resourceVersionMatch") {

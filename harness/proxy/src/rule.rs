@@ -1,4 +1,4 @@
-//! A rule, and its choice of what it hits.
+//! Proxy rules, and how they select the requests and connections to affect.
 
 use recoup_model::{
     cluster::{client::Client, request::ApiRequest},
@@ -10,44 +10,44 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Peer;
 
-/// A `requests` step with what was found out when it began.
+/// A `requests` step, with the targets that were resolved when it began.
 #[derive(Clone, Debug)]
 pub struct Rule {
     /// The step's number.
     pub step: u32,
-    /// Its settings.
+    /// The step's settings.
     pub settings: RequestsStep,
-    /// Only instances on these nodes are hit; all if it is empty.
+    /// The rule affects only instances on these nodes. An empty list means all nodes.
     pub nodes: Vec<String>,
-    /// Only the pod with this name is hit.
+    /// If set, the rule affects only the pod with this name.
     pub pod: Option<String>,
     /// The seed for `share`.
     pub seed: u64,
-    /// The revision of an older view.
+    /// The resourceVersion at which stale lists are served.
     pub revision: u64,
 }
 
 impl Rule {
-    /// The number of hits after which it is over.
+    /// Returns the maximum number of requests that the rule affects, if it has a limit.
     pub(crate) fn quota(&self) -> Option<u32> {
         let is_single = self.settings.duration.is_none() && !self.settings.hits_all_open();
         self.settings.times.or(is_single.then_some(1))
     }
 }
 
-/// A rule while it is in the proxy.
+/// The state of a rule that is installed in the proxy.
 pub(crate) struct Active {
     pub rule: Rule,
     pub harm: Harm,
-    /// The number of hits.
+    /// The number of requests or connections affected so far.
     pub hits: watch::Sender<u32>,
-    /// Cancelled when the rule is taken out.
+    /// Cancelled when the rule is removed.
     pub over: CancellationToken,
-    /// It waits for its action of the exercise.
+    /// Whether the rule is still waiting for the exercise to reach its `fromAction`.
     pub is_dormant: bool,
-    /// Cancelled at the end of that exercise.
+    /// Cancelled when the exercise finishes.
     pub exercised: CancellationToken,
-    /// Cancelled once the revision of its older view is known.
+    /// Cancelled once the revision for stale lists is known.
     pub has_view: CancellationToken,
     client: Client,
     matches: u32,
@@ -72,7 +72,8 @@ impl Active {
         }
     }
 
-    /// Counts a request or, without one, a connection, if it matches; true if it is to be hit.
+    /// Counts a matching request, or a matching connection if `request` is `None`. Returns true if the rule
+    /// must inject its fault, given `nth`, `times` and `share`.
     pub fn take(&mut self, peer: &Peer, request: Option<&ApiRequest>) -> bool {
         let Rule { settings, nodes, pod, .. } = &self.rule;
         let matches = !self.is_dormant
@@ -90,7 +91,7 @@ impl Active {
     }
 }
 
-/// What a rule does to a watch.
+/// A fault that a rule injects into a watch.
 pub(crate) struct Strike {
     pub fault: WatchFault,
     /// Cancelled at the end of a rule with a duration.

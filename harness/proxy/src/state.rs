@@ -1,4 +1,4 @@
-//! What all connections of a proxy share: the rules, the open watches, and who is told about requests.
+//! The state that all connections of a proxy share: the rules, the open watches and the observer.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -31,9 +31,9 @@ use crate::{
     rule::{Active, Rule, Strike},
 };
 
-/// The most requests of one experiment that are reported: 20 MB in memory.
+/// The maximum number of requests reported per experiment. They take 20 MB of memory.
 const MOST_REQUESTS: u32 = 50_000;
-/// The most different requests whose last sender is remembered.
+/// The maximum number of distinct requests whose last sender is remembered.
 const MOST_REMEMBERED: usize = 2_000;
 
 /// The resources in which a controller keeps state that outlasts its installation.
@@ -49,7 +49,7 @@ struct Observer {
     requests: u32,
 }
 
-/// A request on its way.
+/// A request in flight.
 #[derive(Clone)]
 pub(crate) struct Seen {
     pub id: u64,
@@ -57,13 +57,13 @@ pub(crate) struct Seen {
     pub request: ApiRequest,
     pub sent: Instant,
     pub new_object: Option<NewObject>,
-    /// Its `timeoutSeconds`.
+    /// The request's `timeoutSeconds`.
     pub timeout: Option<u32>,
 }
 
 struct OpenWatch {
     seen: Seen,
-    /// None once a rule has ended it.
+    /// Sends faults to the watch. `None` once a rule has ended the watch.
     strikes: Option<mpsc::UnboundedSender<Strike>>,
 }
 
@@ -72,13 +72,14 @@ pub(crate) struct State {
     next: u64,
     observer: Option<Observer>,
     rules: Vec<Active>,
-    /// When each request last succeeded, and for whom. It outlasts experiments.
+    /// When each request last succeeded, and who sent it. Persists across experiments.
     senders: BTreeMap<ApiRequest, (Instant, Instance)>,
     /// The named objects of [`STORES`] that clients have created.
     created: BTreeSet<ObjectRef>,
     watches: BTreeMap<u64, OpenWatch>,
     pub connections: BTreeMap<u64, Arc<Connection>>,
-    /// Cancelled when the experiment is over. It ends what rules have left hanging.
+    /// Cancelled when the experiment finishes. Releases the requests, watches and connections that rules left
+    /// hanging.
     pub released: CancellationToken,
 }
 
@@ -87,7 +88,8 @@ impl Proxy {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Reports the watches that are open, and all that happens until the result is dropped. `tell` must not block.
+    /// Calls `tell` for each open watch, and then for every event until the returned guard is dropped. `tell`
+    /// must not block.
     pub fn observe(
         &self,
         clock: impl Fn(Instant) -> Offset + Send + 'static,
@@ -101,9 +103,9 @@ impl Proxy {
         Observing(self.clone())
     }
 
-    /// Puts a rule in, and lets it hit the watches and connections that are open. Earlier rules come first.
+    /// Adds a rule, and applies it to the open watches and connections. Earlier rules take precedence.
     pub fn arm(&self, rule: Rule) -> Armed {
-        // A step without a harm is refused when its suite is read.
+        // The fallback is never used: loading a suite rejects a step without a fault.
         let harm = rule.settings.harm().unwrap_or(Harm::DeadConnections);
         let active = Active::new(rule.clone(), harm);
         let exercised = active.exercised.clone();
@@ -115,7 +117,7 @@ impl Proxy {
         armed
     }
 
-    /// Wakes the rules that wait for the action of an exercise with this number; true if there was one.
+    /// Activates the rules whose `fromAction` is `action`. Returns true if there were any.
     pub fn begin_action(&self, action: u32) -> bool {
         let mut state = self.state();
         let mut has_woken = false;
@@ -130,7 +132,7 @@ impl Proxy {
         has_woken
     }
 
-    /// Gives the rules that have begun with that action the revision of their older view.
+    /// Sets the revision for stale lists in the rules whose `fromAction` is `action`.
     pub fn set_view(&self, action: u32, revision: u64) {
         for active in &mut self.state().rules {
             if active.rule.settings.matching.from_action == Some(action) {
@@ -140,14 +142,14 @@ impl Proxy {
         }
     }
 
-    /// Ends the rules that are for an action of the exercise.
+    /// Ends all rules that have a `fromAction`.
     pub fn end_exercise(&self) {
         let state = self.state();
         let bound = state.rules.iter().filter(|active| active.rule.settings.matching.from_action.is_some());
         bound.for_each(|active| active.exercised.cancel());
     }
 
-    /// The instance that has last written a lock through this proxy.
+    /// Returns the instance that last wrote a leader election lock through this proxy.
     pub fn holder(&self, lock: &Lock) -> Option<Instance> {
         let state = self.state();
         let writes =
@@ -155,7 +157,7 @@ impl Proxy {
         writes.map(|(_, sender)| sender).max().map(|(_, instance)| instance.clone())
     }
 
-    /// The Leases that an instance has written last.
+    /// Returns the Leases whose last writer is `instance`.
     pub fn leases_of(&self, instance: &Instance) -> Vec<Lock> {
         let state = self.state();
         let writes = state.senders.iter().filter(|(request, (_, by))| request.is_write() && by == instance);
@@ -184,13 +186,13 @@ impl Proxy {
 }
 
 impl State {
-    /// Lets a rule hit the watches and connections that are open.
+    /// Applies a rule to the open watches and connections.
     fn offer_open(&mut self, rule: usize) {
         for id in Vec::from_iter(self.watches.keys().copied()) {
             self.offer_watch(rule, id);
         }
         if self.rules[rule].harm == Harm::DeadConnections {
-            // The connection of a watch over WebSocket is not served any more.
+            // An upgraded WebSocket connection is not in `connections`, so find it through its watch.
             let of_watches = self.watches.values().map(|watch| &watch.seen.connection);
             let mut open = self.connections.clone();
             open.extend(of_watches.map(|connection| (connection.id, Arc::clone(connection))));
@@ -225,7 +227,8 @@ impl State {
         }
     }
 
-    /// The signal of a rule whose action has begun, and that still needs the revision of its older view.
+    /// Returns the `has_view` token of an active rule that is still waiting for the revision of its stale
+    /// lists.
     pub fn pending_view(&self) -> Option<CancellationToken> {
         let begun = self.rules.iter().filter(|active| {
             active.harm == Harm::OldView
@@ -235,7 +238,7 @@ impl State {
         begun.map(|active| active.has_view.clone()).find(|signal| !signal.is_cancelled())
     }
 
-    /// A number that nothing else has.
+    /// Returns a new unique id.
     pub fn number(&mut self) -> u64 {
         self.next += 1;
         self.next
@@ -247,9 +250,9 @@ impl State {
         }
     }
 
-    /// Reports a request with the status that its client has got.
+    /// Reports a request, with the status that the client received.
     pub fn answered(&mut self, seen: &Seen, status: Option<u16>, applied: bool) {
-        // An apply may create its object too.
+        // A server-side apply can also create an object.
         if status == Some(201) || (applied && seen.request.verb == "create") {
             self.note_creation(seen);
         }
@@ -277,7 +280,8 @@ impl State {
         }
     }
 
-    /// The first rule of those `wanted` that takes the request. It has hit once [`State::hit`] is called.
+    /// Returns the first rule that passes the filter and selects the request. The request counts as affected
+    /// only once [`State::hit`] is called.
     pub fn take(&mut self, seen: &Seen, wanted: impl Fn(&Active) -> bool) -> Option<(Rule, Harm)> {
         let mut rules = self.rules.iter_mut().filter(|active| wanted(active));
         let peer = &seen.connection.peer;
@@ -286,7 +290,7 @@ impl State {
         })
     }
 
-    /// Reports that the rule of a step has hit a request.
+    /// Reports that the rule of a step affected a request.
     pub fn hit(&self, step: u32, seen: &Seen) {
         let by = seen.connection.peer.instance.clone();
         self.count(RuleHit { step, by, ids: vec![seen.id], request: Some(seen.request.clone()) });
@@ -300,12 +304,13 @@ impl State {
         active.hits.send_modify(|hits| *hits += 1);
     }
 
-    /// Adds a watch that the server has accepted. It gets what rules do to it through the result.
+    /// Registers a watch that the server accepted. Returns the channel on which the watch receives faults.
     pub fn open_watch(&mut self, seen: &Seen) -> mpsc::UnboundedReceiver<Strike> {
         let (strikes, received) = mpsc::unbounded_channel();
         self.watches.insert(seen.id, OpenWatch { seen: seen.clone(), strikes: Some(strikes) });
         for index in 0..self.rules.len() {
-            // One that has hit what was open is about to be taken out.
+            // A rule for all open watches is about to be removed once it has matched, and must not affect new
+            // watches.
             let active = &self.rules[index];
             if !active.rule.settings.hits_all_open() || *active.hits.borrow() == 0 {
                 self.offer_watch(index, seen.id);
@@ -328,7 +333,7 @@ impl State {
             return;
         }
         let until = active.rule.settings.duration.map(|_| active.over.clone());
-        // It fails if the watch is ending at this moment.
+        // Sending fails only if the watch is just closing.
         let _ = strikes.send(Strike { fault, until, released: self.released.clone() });
         if active.harm.ends_watch() {
             watch.strikes = None;
@@ -357,7 +362,8 @@ impl State {
     }
 }
 
-/// An observer of a proxy. Dropping it also ends the requests, watches and connections that rules have left hanging.
+/// An observer of a proxy. Dropping it also ends the requests, watches and connections that rules have left
+/// hanging.
 pub struct Observing(Proxy);
 
 impl Drop for Observing {
@@ -368,7 +374,7 @@ impl Drop for Observing {
     }
 }
 
-/// A rule in a proxy. Dropping it takes the rule out.
+/// A guard for an installed rule. Dropping it removes the rule from the proxy.
 pub struct Armed {
     proxy: Proxy,
     rule: Rule,
@@ -377,7 +383,8 @@ pub struct Armed {
 }
 
 impl Armed {
-    /// Takes the rule out when it is over or `early` is cancelled, and returns the number of its hits.
+    /// Removes the rule once it has finished or `early` is cancelled. Returns the number of requests or
+    /// connections that it affected.
     pub async fn finish(mut self, early: &CancellationToken) -> u32 {
         let settings = &self.rule.settings;
         let hits = &mut self.hits;

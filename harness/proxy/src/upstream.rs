@@ -1,4 +1,5 @@
-//! The proxy's connection to an API server. Each connection of a client has one of its own, with the same protocol.
+//! The proxy's connections to API servers. Each client connection has its own upstream connection, with the
+//! same HTTP version.
 
 use std::{
     error::Error as _,
@@ -26,11 +27,13 @@ use crate::{Body, BoxError, boxed};
 pub(crate) type Upstream =
     Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Result<Response<Body>, BoxError>> + Send + Sync>;
 
-/// The proxy answers its client's pings, so it checks the server in its place, with client-go's times.
+/// The proxy acknowledges the client's HTTP/2 pings itself, so it pings the server on the client's behalf,
+/// with client-go's defaults. See `readIdleTimeoutSeconds` and `pingTimeoutSeconds` in
+/// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>.
 const PING_PERIOD: Duration = Duration::from_secs(30);
 const PING_LIMIT: Duration = Duration::from_secs(15);
 
-/// Speaks HTTP on a connection. Cancels `closing` when the server takes no new requests.
+/// Starts an HTTP client on the connection. Cancels `closing` when the server stops accepting requests.
 pub(crate) async fn open(
     server: TlsStream<TcpStream>,
     closing: CancellationToken,
@@ -49,7 +52,8 @@ async fn open_http1(server: Io, closing: CancellationToken) -> Result<Upstream, 
     let is_upgrading = Arc::new(AtomicBool::new(false));
     let was_upgrading = Arc::clone(&is_upgrading);
     tokio::spawn(async move {
-        // Its requests get its error. After an upgrade, the connection lives on without HTTP.
+        // Pending requests receive the connection's error. After an upgrade, the connection stays open
+        // without HTTP.
         if connection.with_upgrades().await.is_err() || !was_upgrading.load(Ordering::SeqCst) {
             closing.cancel();
         }
@@ -71,7 +75,7 @@ async fn open_http2(server: Io, closing: CancellationToken) -> Result<Upstream, 
     let (sender, connection) = builder.handshake::<_, Body>(server).await?;
     let closed = closing.clone();
     tokio::spawn(async move {
-        // Its requests get its error.
+        // Pending requests receive the connection's error.
         let _ = connection.await;
         closed.cancel();
     });
@@ -89,7 +93,7 @@ async fn open_http2(server: Io, closing: CancellationToken) -> Result<Upstream, 
             if !is_unsent && !cause.is_some_and(|cause| cause.is_go_away() && cause.is_remote()) {
                 return Err(error.into());
             }
-            // The server has not processed it, so the client may send it again on a new connection.
+            // The server did not process the request, so the client may retry it on a new connection.
             closing.cancel();
             Err(h2::Error::from(h2::Reason::REFUSED_STREAM).into())
         })

@@ -1,4 +1,4 @@
-//! The events of a watch on their way to the client.
+//! Forwards the events of a watch to the client, and injects watch faults.
 
 use std::{collections::VecDeque, time::Duration};
 
@@ -17,33 +17,34 @@ use tokio::{
 
 use crate::{Body, BoxError, Proxy, boxed, frames::Frames, rule::Strike, state::Seen};
 
-/// The most late parts of one watch that are held. Further ones wait at the server, and are later still.
+/// The maximum number of delayed chunks buffered per watch. Further chunks wait at the server, which delays
+/// them more.
 const MOST_HELD: usize = 4096;
 
-/// Some bytes, an error, or the end.
+/// A chunk of the response body, an error, or `None` at the end of the body.
 type Part = Option<Result<Bytes, BoxError>>;
 
 struct Watch {
     proxy: Proxy,
     id: u64,
-    /// None once it has ended or is not needed.
+    /// The server's response body. `None` once it has ended or a rule has ended the watch.
     server: Option<Body>,
     frames: Frames,
     strikes: mpsc::UnboundedReceiver<Strike>,
     strike: Option<Strike>,
-    /// Late parts, with the times at which they are due.
+    /// The delayed chunks, each with the time at which it is due.
     held: VecDeque<(Instant, Part)>,
-    /// Set when its last part was given out.
+    /// Set once the last chunk was sent to the client.
     ended_by: Option<EndedBy>,
 }
 
-/// The response of an accepted watch, with a body that rules can hit.
+/// Wraps the response of an accepted watch, so that rules can affect its body.
 pub(crate) fn follow(proxy: &Proxy, seen: &Seen, response: Response<Body>) -> Response<Body> {
     let frames = Frames::of(response.headers().get(CONTENT_TYPE).map_or(&[], |content| content.as_bytes()));
     response.map(|server| under_rules(proxy, seen, frames, server))
 }
 
-/// The server's events as the rules let the client have them.
+/// Returns a body that yields the server's events with the rules applied.
 pub(crate) fn under_rules(proxy: &Proxy, seen: &Seen, frames: Frames, server: Body) -> Body {
     let watch = Watch {
         proxy: proxy.clone(),
@@ -76,7 +77,7 @@ impl Watch {
                 return self.end(strike).await;
             }
             let due = self.held.front().map(|(due, _)| *due);
-            // No event stays late into the next experiment.
+            // Release delayed events when the experiment finishes, so that they do not affect the next one.
             let released = self.strike.as_ref().map(|strike| strike.released.clone()).unwrap_or_default();
             let server = if self.held.len() < MOST_HELD { self.server.as_mut() } else { None };
             tokio::select! {
@@ -114,7 +115,8 @@ impl Watch {
         }
     }
 
-    /// The last part, after the silence that the fault has.
+    /// Stays silent for as long as the fault requires, and then returns the last chunk: a 410 event or an
+    /// error.
     async fn end(&mut self, strike: Strike) -> Part {
         self.server = None;
         match (strike.fault, strike.until) {
@@ -124,11 +126,11 @@ impl Watch {
         }
         self.ended_by = Some(EndedBy::Rule);
         let gone = if strike.fault == WatchFault::Expired { self.frames.gone() } else { None };
-        Some(gone.ok_or_else(|| "a rule has cut the watch".into()))
+        Some(gone.ok_or_else(|| "a rule disconnected the watch".into()))
     }
 }
 
-/// The next part from the server; without one, it never comes.
+/// Reads the next chunk from the server. Never completes if `server` is `None`.
 async fn read(server: Option<&mut Body>) -> Part {
     let Some(server) = server else { return std::future::pending().await };
     Some(server.frame().await?.map(|frame| frame.into_data().unwrap_or_default()))

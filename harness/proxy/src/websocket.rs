@@ -1,4 +1,4 @@
-//! A watch over WebSocket, as fabric8 opens it. Rules hit it like any other.
+//! Watches over WebSocket, which the fabric8 Java client uses. Rules affect them like any other watch.
 
 use std::io;
 
@@ -10,7 +10,7 @@ use tokio::io::{AsyncWriteExt as _, copy, split};
 
 use crate::{BoxError, Proxy, boxed, frames::Frames, state::Seen, watch, websocket_frames::read_frame};
 
-/// Passes the frames on until one side or a rule ends the watch.
+/// Forwards frames until the client, the server or a rule closes the watch.
 pub(crate) async fn follow(
     proxy: Proxy,
     seen: Seen,

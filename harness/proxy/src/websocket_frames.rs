@@ -1,23 +1,23 @@
-//! Reads and writes the frames of WebSocket.
+//! Reads and writes WebSocket frames.
 
 use std::io;
 
 use hyper::body::Bytes;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-/// The last frame of a text message.
+/// The first byte of an unfragmented text message: the FIN bit and the text opcode.
 const TEXT: u8 = 0x81;
 
 /// A frame that closes the connection, with the status 1000.
 const CLOSE: [u8; 4] = [0x88, 2, 0x03, 0xe8];
 
-/// In place of a length: the length follows in two bytes.
+/// A length byte that means that the real length follows in two bytes.
 const SHORT_LENGTH: u8 = 126;
 
-/// The same for eight bytes.
+/// A length byte that means that the real length follows in eight bytes.
 const LONG_LENGTH: u8 = 127;
 
-/// One whole frame of a server, which uses no mask.
+/// Reads one complete frame from a server. Servers do not mask their frames.
 pub(crate) async fn read_frame(server: &mut (impl AsyncRead + Unpin)) -> io::Result<Bytes> {
     let mut frame = vec![0; 2];
     server.read_exact(&mut frame).await?;
@@ -38,7 +38,7 @@ pub(crate) async fn read_frame(server: &mut (impl AsyncRead + Unpin)) -> io::Res
     Ok(frame.into())
 }
 
-/// A text of at most 64 KiB, and then the end of the connection.
+/// Encodes a text message of less than 64 KiB, followed by a close frame.
 pub(crate) fn last_message(text: &[u8]) -> Bytes {
     let mut frames = vec![TEXT];
     if text.len() < usize::from(SHORT_LENGTH) {

@@ -1,4 +1,4 @@
-//! The proxy between a client and a stand-in for the API server, both in this process.
+//! Tests the proxy between a client and a fake API server, both in this process.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 use std::{
@@ -26,13 +26,13 @@ use tokio_util::sync::CancellationToken;
 
 const PODS: &str = "/api/v1/namespaces/db/pods";
 const WATCH: &str = "/api/v1/namespaces/db/pods?watch=1";
-/// How long a test listens to what must stay silent.
+/// How long a test waits to confirm that nothing arrives.
 const SILENCE: Duration = Duration::from_millis(300);
 
 struct Bench {
     proxy: Proxy,
     local: LocalProxy,
-    /// The method and the URL of what the API has got.
+    /// The method and URL of each request that the fake API server received.
     received: Arc<Mutex<Vec<String>>>,
     watches: Arc<Mutex<Vec<mpsc::UnboundedSender<&'static str>>>>,
     events: Arc<Mutex<Vec<Event>>>,
@@ -215,7 +215,7 @@ async fn a_write_is_applied_before_its_late_answer() {
     assert_eq!(bench.status("GET", PODS).await, Some(200));
     let never = CancellationToken::new();
     tokio::select! {
-        _ = bench.send("POST", PODS) => panic!("it was answered"),
+        _ = bench.send("POST", PODS) => panic!("the response was not delayed"),
         hits = armed.finish(&never) => assert_eq!(hits, 1),
     }
     assert_eq!(bench.received.lock().unwrap().len(), 2);
@@ -269,7 +269,7 @@ async fn an_expired_watch_finishes_its_event_misses_the_others_and_gets_410() {
     drop(armed);
     let event: Value = serde_json::from_str(&next(&mut watch).await.unwrap()).unwrap();
     assert_eq!((&event["type"], &event["object"]["code"]), (&json!("ERROR"), &json!(410)));
-    assert!(watch.frame().await.is_none(), "it ends without an error");
+    assert!(watch.frame().await.is_none(), "the watch closes without an error");
 }
 
 #[tokio::test]

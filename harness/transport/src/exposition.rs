@@ -1,4 +1,5 @@
-//! Reads Prometheus' text format line by line: of 1 to 3 MB from an API server, a few dozen numbers are kept.
+//! A streaming parser for the Prometheus text format. It keeps only a few dozen values from the 1 to 3 MB
+//! that an API server exposes.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use recoup_model::{
 /// The series of [`STARTED`], which every component written in Go has.
 const START_TIME: &str = "process_start_time_seconds";
 
-/// Longer lines are never needed.
+/// The maximum length of a buffered line. No metric that recoup reads has longer lines.
 const LONGEST: usize = 16 * 1024;
 
 /// The values of one source so far, summed over all other labels.
@@ -26,11 +27,11 @@ struct Sum {
 #[derive(Debug)]
 struct Wanted {
     metric: &'static Metric,
-    /// One for each alternative.
+    /// One sum for each of the metric's alternative sources.
     sums: Vec<Sum>,
 }
 
-/// Reads a component's `/metrics`, in pieces of any size.
+/// Reads a component's `/metrics`, in chunks of any size.
 #[derive(Debug, Default)]
 pub struct Reader {
     wanted: Vec<Wanted>,
@@ -39,7 +40,8 @@ pub struct Reader {
     open: Vec<u8>,
     /// The incomplete line is too long and is skipped.
     skip: bool,
-    /// The last name that is not wanted. A histogram has thousands of lines with one name.
+    /// The last metric name that was ignored. Caching it saves time, because a histogram has thousands of
+    /// lines with one name.
     unwanted: Vec<u8>,
 }
 
@@ -51,7 +53,7 @@ impl Reader {
         Reader { wanted: wanted.collect(), ..Reader::default() }
     }
 
-    /// Reads the next piece.
+    /// Reads the next chunk.
     pub fn feed(&mut self, mut piece: &[u8]) {
         while let Some(end) = piece.iter().position(|byte| *byte == b'\n') {
             let (line, rest) = piece.split_at(end);
@@ -72,8 +74,8 @@ impl Reader {
         }
     }
 
-    /// The values by name, in millionths; missing series are left out. A histogram has three kinds of keys: `name/count`,
-    /// `name/sum`, and `name/le/BOUND` for the observations up to a bound.
+    /// Returns the values by name, in millionths. Missing series are omitted. A histogram has three types of
+    /// keys: `name/count`, `name/sum`, and `name/le/BOUND` for the observations up to a bound.
     pub fn finish(mut self) -> BTreeMap<String, i64> {
         let last = std::mem::take(&mut self.open);
         self.read_line(&last);
@@ -98,7 +100,8 @@ impl Reader {
             return;
         }
         let Ok(line) = std::str::from_utf8(line) else { return };
-        // A search for one character takes a fraction of the time of other searches, and there are tens of thousands of lines.
+        // Searching for a single character is much faster than other searches, and there are tens of
+        // thousands of lines.
         let Some(end) = line.find('{').or_else(|| line.find(' ')) else { return };
         let (name, rest) = line.split_at(end);
         if name == START_TIME {
@@ -147,7 +150,7 @@ fn add(source: &Source, suffix: &str, rest: &str, sum: &mut Sum) {
     let Some(value) = number(rest) else { return };
     match (suffix, bound) {
         ("_count", _) => sum.count += value,
-        // The last bucket, without a bound, equals the count.
+        // The `+Inf` bucket is skipped, because it equals the count.
         ("_bucket", Some(bound)) if bound.is_finite() => {
             match sum.buckets.binary_search_by(|(known, _)| known.total_cmp(&bound)) {
                 Ok(at) => sum.buckets[at].1 += value,
@@ -167,7 +170,7 @@ fn is(wanted: &str, value: &str) -> bool {
     }
 }
 
-/// The next label with its value; none at the closing brace, which is skipped.
+/// Parses the next label and its value. At the closing brace, consumes the brace and returns `None`.
 fn next_label<'a>(labels: &mut &'a str) -> Option<(&'a str, &'a str)> {
     let text = labels.trim_start_matches([',', ' ']);
     if let Some(rest) = text.strip_prefix('}') {

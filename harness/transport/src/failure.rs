@@ -1,7 +1,7 @@
 //! Classifies the errors of clients into the failure classes that users see.
 //!
-//! A client's top-level message ("client error") is useless: the cause is at the end of the chain of sources, and some
-//! links hide the next one.
+//! A client's top-level message ("client error") is useless. The cause is at the end of the chain of sources,
+//! and some errors in that chain hide their source.
 
 use std::{error::Error, io, time::Duration};
 
@@ -12,7 +12,7 @@ use recoup_model::{
 
 use super::resend::proof_of_no_effect;
 
-/// The failure of a request without answer.
+/// Classifies the error of a request that received no response.
 pub fn from_transport(error: impl Error + 'static) -> Failure {
     from_chain(&error)
 }
@@ -21,7 +21,7 @@ pub fn from_transport(error: impl Error + 'static) -> Failure {
 pub fn from_chain(error: &(dyn Error + 'static)) -> Failure {
     let chain: Vec<&(dyn Error + 'static)> =
         std::iter::successors(Some(error), |link: &&(dyn Error + 'static)| (*link).source()).collect();
-    // From the cause upwards: the innermost link that can be classified decides.
+    // The innermost error that can be classified determines the class.
     let class = chain.iter().rev().find_map(|link| classify(*link)).unwrap_or(FailureClass::Reset);
     let cause = chain.last().map(ToString::to_string).unwrap_or_default();
     // rustls adds a link to its documentation.
@@ -35,8 +35,8 @@ pub fn from_chain(error: &(dyn Error + 'static)) -> Failure {
     Failure { cause: proof, ..Failure::new(class, message) }
 }
 
-/// Linux error numbers for exhausted local resources: open files (of the process, of the system), memory, addresses,
-/// buffers. The request was never sent.
+/// Linux error numbers for exhausted local resources: open files (of the process, of the system), memory,
+/// addresses, buffers. The request was never sent.
 const RUN_OUT: [i32; 5] = [24, 23, 12, 99, 105];
 
 fn classify(error: &(dyn Error + 'static)) -> Option<FailureClass> {
@@ -70,7 +70,7 @@ fn classify(error: &(dyn Error + 'static)) -> Option<FailureClass> {
 fn of_io(kind: io::ErrorKind) -> Option<FailureClass> {
     use io::ErrorKind as Kind;
     Some(match kind {
-        // An unreachable address counts as refused, because the failure is immediate.
+        // An unreachable address counts as "connection refused", because the failure is immediate.
         Kind::ConnectionRefused | Kind::HostUnreachable | Kind::NetworkUnreachable => FailureClass::Refused,
         Kind::ConnectionReset
         | Kind::ConnectionAborted
@@ -82,9 +82,9 @@ fn of_io(kind: io::ErrorKind) -> Option<FailureClass> {
     })
 }
 
-/// The failure of an API request that was answered with another status than 2xx.
+/// Classifies an API response with a status other than 2xx.
 pub fn from_status(status: u16, body: &[u8]) -> Failure {
-    // Kubernetes answers with a Status object, a proxy with a page of text.
+    // Kubernetes responds with a Status object, and a proxy with plain text or HTML.
     let text = serde_json::from_slice::<serde_json::Value>(body)
         .ok()
         .and_then(|status| status["message"].as_str().map(str::to_owned))
@@ -94,8 +94,11 @@ pub fn from_status(status: u16, body: &[u8]) -> Failure {
     from_answer(status, text).shortened()
 }
 
-/// The failure of an answer with this text, which is kept whole. The API server gives these causes no reason of their
-/// own, so its words are read here, and nowhere else.
+/// Classifies an error response, without truncating its text.
+///
+/// The API server has no distinct `reason` for these causes, so this function, and no other, matches the
+/// message. For example, see `Admit` in
+/// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/admission/plugin/namespace/lifecycle/admission.go>.
 pub fn from_answer(status: u16, text: &str) -> Failure {
     let not_ready = ["being terminated", "error looking up service account", "status unknown for quota"];
     let cause = match status {
@@ -109,15 +112,17 @@ pub fn from_answer(status: u16, text: &str) -> Failure {
     Failure { cause, ..Failure::answered(status, text) }
 }
 
-/// Whether a retry is pointless: a rejection by validation, authorisation or admission. False if the object or its
-/// namespace is not known yet or is being removed, on a conflict, and if the server throttles the client.
+/// Returns true if validation, authorisation or admission rejected the request, so a retry is pointless.
+///
+/// Conflicts and throttling are retryable. So is an error about an object or a namespace that does not exist
+/// yet or is being deleted.
 pub fn is_final(failure: &Failure) -> bool {
     failure.class == FailureClass::Rejected
         && !matches!(failure.status, None | Some(404 | 408 | 409 | 425))
         && !failure.is(FailureCause::NamespaceNotReady)
 }
 
-/// The failure of a gRPC call.
+/// Classifies the error of a gRPC call.
 pub fn from_grpc(status: tonic::Status) -> Failure {
     match status.source() {
         // The client derived this status from a connection error.
@@ -126,21 +131,23 @@ pub fn from_grpc(status: tonic::Status) -> Failure {
     }
 }
 
-/// gRPC's codes by number, as its specification lists them.
+/// Classifies a numeric gRPC status code. For the codes that etcd uses, see
+/// <https://github.com/etcd-io/etcd/blob/v3.6.5/api/v3rpc/rpctypes/error.go>.
 fn of_grpc(code: i32) -> FailureClass {
     match code {
         1 => FailureClass::Reset,
         4 => FailureClass::Timeout,
-        // RESOURCE_EXHAUSTED is etcd's answer for a full database, too: a refusal, and retrying does not help.
+        // RESOURCE_EXHAUSTED (8) counts as a rejection: etcd also returns it for a full database, where
+        // retrying does not help.
         3 | 5 | 6 | 7 | 8 | 9 | 11 | 12 | 16 => FailureClass::Rejected,
         // UNAVAILABLE, UNKNOWN, INTERNAL, ABORTED: no leader, leader changed, request timed out in raft.
         _ => FailureClass::Unavailable,
     }
 }
 
-/// The attempt's own time limit has expired.
+/// The failure of an attempt that reached its own timeout.
 pub fn timed_out(after: Duration) -> Failure {
-    Failure::new(FailureClass::Timeout, format!("no answer within {}", Span(after)))
+    Failure::new(FailureClass::Timeout, format!("no response within {}", Span(after)))
 }
 
 /// A failure of the harness itself.
@@ -148,7 +155,7 @@ pub fn observer(message: impl std::fmt::Display) -> Failure {
     Failure::new(FailureClass::Observer, message)
 }
 
-/// The failure of a stream whose settings do not fit the cluster or this machine. Its message is kept whole.
+/// The failure of a stream whose settings cannot work on this cluster or host. The message is not truncated.
 pub fn unfit(message: impl std::fmt::Display) -> Failure {
     Failure::whole(FailureClass::Rejected, message)
 }

@@ -1,8 +1,8 @@
-//! One kept HTTP/2 connection, used with hyper itself and without a pool.
+//! A single keep-alive HTTP/2 connection, which uses hyper directly instead of a connection pool.
 //!
-//! A pool sends a request again, on another connection, when the server closes the one on which the request was
-//! waiting. Such a retry would hide the very failure that a probe looks for. Here an attempt is one request on one
-//! connection, and it fails with that connection. The exception is in [`super::resend`].
+//! A pool sends a request again, on another connection, when the server closes the one on which the request
+//! was waiting. Such a retry would hide the very failure that a probe looks for. Here an attempt is one
+//! request on one connection, and it fails with that connection. The exception is in [`super::resend`].
 
 use std::{sync::Arc, time::Duration};
 
@@ -30,16 +30,21 @@ use super::{
     resend::{had_no_effect, once_more},
 };
 
-/// client-go pings a keep-alive connection that was silent for this long (`HTTP2_READ_IDLE_TIMEOUT_SECONDS`) …
+/// client-go pings a keep-alive connection that was silent for this long (`HTTP2_READ_IDLE_TIMEOUT_SECONDS`).
+/// See `readIdleTimeoutSeconds` in
+/// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>.
 pub const PING_AFTER: Duration = Duration::from_secs(30);
-/// … and gives it up when the ping is not answered for this long (`HTTP2_PING_TIMEOUT_SECONDS`).
+/// client-go closes a connection if a ping is not acknowledged within this time
+/// (`HTTP2_PING_TIMEOUT_SECONDS`). See `pingTimeoutSeconds` in
+/// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>.
 pub const PING_TIMEOUT: Duration = Duration::from_secs(15);
-/// client-go's `TLSHandshakeTimeout`.
+/// client-go's `TLSHandshakeTimeout`:
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/transport/cache.go>.
 const CONNECT_LIMIT: Duration = Duration::from_secs(10);
 
-/// A connection that is opened at its first request, and again after it has broken.
+/// A connection that opens on its first request, and reopens after it breaks.
 pub struct H2Connection {
-    /// Scheme and authority of its server.
+    /// The server's scheme and authority.
     base: Uri,
     tls: TlsConnector,
     agent: &'static str,
@@ -47,7 +52,8 @@ pub struct H2Connection {
 }
 
 impl H2Connection {
-    /// To the server at `base`, without TLS for `http`. `agent` is the `User-Agent`.
+    /// Creates an unopened connection to the server at `base`. The scheme `http` disables TLS. `agent` is the
+    /// `User-Agent`.
     pub fn new(base: Uri, tls: &ClientConfig, agent: &'static str) -> H2Connection {
         let mut tls = tls.clone();
         tls.alpn_protocols = vec![b"h2".to_vec()];
@@ -64,7 +70,8 @@ impl H2Connection {
         *self.open.lock().await = None;
     }
 
-    /// A handle to the open connection. The first request that finds it broken opens it again; the others wait.
+    /// A handle to the open connection. The first request that finds it broken opens it again; the others
+    /// wait.
     async fn sender(&self) -> Result<SendRequest<Full<Bytes>>, Failure> {
         let mut open = self.open.lock().await;
         if let Some(sender) = open.as_ref().filter(|sender| !sender.is_closed()) {
@@ -88,10 +95,10 @@ impl H2Connection {
         handshake(self.tls.connect(name, stream).await.map_err(from_transport)?).await
     }
 
-    /// Sends a request once and waits for the head of its answer, whatever its status.
+    /// Sends a request once and waits for the response headers, whatever the status.
     ///
     /// # Errors
-    /// Why there was none; a connection that broke meanwhile is a reset.
+    /// If no response arrives. A connection that breaks in the meantime counts as a reset.
     pub fn send(&self, call: Call) -> BoxFuture<'_, Result<Response<Incoming>, Failure>> {
         Box::pin(async move {
             let request = call.request(&self.base, self.agent)?;
@@ -104,7 +111,7 @@ impl H2Connection {
         })
     }
 
-    /// Sends a request as [`once_more`] does, and waits for the end of a successful answer without keeping it.
+    /// Sends a request with [`once_more`], and reads and discards the body of a successful response.
     pub fn exchange_and_discard(&self, call: Call) -> BoxFuture<'_, Result<(), Failure>> {
         Box::pin(async move {
             let mut body = successful(once_more(|| self.send(call.clone())).await?).await?;
@@ -126,7 +133,7 @@ async fn handshake(
         .keep_alive_timeout(PING_TIMEOUT)
         .keep_alive_while_idle(true);
     let (sender, connection) = builder.handshake(TokioIo::new(stream)).await.map_err(from_transport)?;
-    // The connection ends when its last handle is dropped; its requests receive its error.
+    // The connection closes when its last handle is dropped. Pending requests receive the connection's error.
     tokio::spawn(async move { drop(connection.await) });
     Ok(sender)
 }

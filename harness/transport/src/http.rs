@@ -1,4 +1,4 @@
-//! HTTP requests, their answers, and a client for HTTP/1.1.
+//! HTTP requests, their responses, and a client for HTTP/1.1.
 
 use std::{fmt::Display, net::SocketAddr, time::Duration};
 
@@ -28,27 +28,27 @@ pub const AGENT: &str = "recoup";
 pub const JSON: &str = "application/json";
 /// JSON merge patch.
 pub const MERGE: &str = "application/merge-patch+json";
-/// Server-side apply; JSON is YAML.
+/// Server-side apply. The body may be JSON, which is valid YAML.
 pub const APPLY: &str = "application/apply-patch+yaml";
-/// Asks for an answer without spec and status.
+/// Requests only an object's metadata, without spec and status.
 pub const METADATA_ONLY: &str =
     "application/json;as=PartialObjectMetadata;g=meta.k8s.io;v=v1,application/json";
-/// The same for a list.
+/// Like [`METADATA_ONLY`], for a list.
 pub const METADATA_LIST: &str =
     "application/json;as=PartialObjectMetadataList;g=meta.k8s.io;v=v1,application/json";
 
-/// One request, without address and time limit.
+/// An HTTP request, without a server address or a timeout.
 #[derive(Clone, Debug)]
 pub struct Call {
-    /// Its method.
+    /// The HTTP method.
     pub method: Method,
     /// Path and query.
     pub path: String,
-    /// The media types that the answer may have.
+    /// The `Accept` header.
     pub accept: &'static str,
-    /// With its media type.
+    /// The body's media type and content.
     pub body: Option<(&'static str, Bytes)>,
-    /// The user whom it impersonates.
+    /// The user to impersonate.
     pub user: Option<String>,
     /// Further headers.
     pub headers: &'static [(&'static str, &'static str)],
@@ -75,12 +75,12 @@ impl Call {
         Call { method: Method::PATCH, body: Some((content, body.into())), ..Call::get(path) }
     }
 
-    /// The same, asking for other media types.
+    /// Sets the `Accept` header.
     pub fn accept(self, accept: &'static str) -> Call {
         Call { accept, ..self }
     }
 
-    /// The request to the server at `base`, from the `User-Agent` of that name.
+    /// Builds the request for the server at `base`. `agent` is the `User-Agent`.
     pub fn request(self, base: &Uri, agent: &str) -> Result<Request<Full<Bytes>>, Failure> {
         let mut uri = base.clone().into_parts();
         uri.path_and_query = Some(self.path.parse().map_err(observer)?);
@@ -103,21 +103,21 @@ impl Call {
     }
 }
 
-/// The host, without the brackets that an IPv6 address has in a URL, and the port.
+/// Returns the URL's host and port. An IPv6 address is returned without brackets.
 pub fn host_and_port(url: &Uri) -> (&str, u16) {
     let usual = if url.scheme_str() == Some("http") { 80 } else { 443 };
     (url.host().unwrap_or_default().trim_matches(['[', ']']), url.port_u16().unwrap_or(usual))
 }
 
-/// Host and port as in a URL.
+/// Formats a host and a port for a URL, for example `[::1]:443`.
 pub fn authority(host: &str, port: impl Display) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// The body of an answer of 2xx, as it arrives.
+/// Returns the streaming body of a 2xx response.
 ///
 /// # Errors
-/// The failure of another status, with the text of the answer.
+/// For any other status. The failure contains the text of the response.
 pub async fn successful(answer: Response<Incoming>) -> Result<Incoming, Failure> {
     let status = answer.status();
     if status.is_success() {
@@ -126,7 +126,7 @@ pub async fn successful(answer: Response<Incoming>) -> Result<Incoming, Failure>
     Err(from_status(status.as_u16(), &read(answer.into_body()).await?))
 }
 
-/// The whole of a body.
+/// Reads a body to its end.
 pub fn read(body: Incoming) -> BoxFuture<'static, Result<Bytes, Failure>> {
     Box::pin(async move { Ok(body.collect().await.map_err(from_transport)?.to_bytes()) })
 }
@@ -141,8 +141,8 @@ pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
 pub struct Http1Client(Client<HttpsConnector<HttpConnector>, Full<Bytes>>);
 
 impl Http1Client {
-    /// Keeps its connections, with one request on each at a time. It gives up a connection that is not open after
-    /// `connect_limit`.
+    /// Creates a client with keep-alive connections, each of which serves one request at a time.
+    /// `connect_limit` is the connect timeout.
     pub fn persistent(tls: ClientConfig, connect_limit: Option<Duration>) -> Http1Client {
         Http1Client::new(tls, connect_limit, usize::MAX)
     }
@@ -159,22 +159,24 @@ impl Http1Client {
         http.set_connect_timeout(connect_limit);
         http.enforce_http(false);
         let client = Client::builder(TokioExecutor::new())
-            // By default, a request that waits on a connection which the server closes is sent again on another one.
+            // By default, a request that waits on a connection which the server closes is sent again on
+            // another one.
             .retry_canceled_requests(false)
             .pool_max_idle_per_host(idle)
-            // Shorter than recoup's own probers keep them, so that those are never the first to close.
+            // Shorter than the idle timeout of recoup's probers, so that the client always closes first.
             .pool_idle_timeout(Duration::from_secs(60))
             .pool_timer(TokioTimer::new())
             .build(HttpsConnector::from((http, tls)));
         Http1Client(client)
     }
 
-    /// Sends a request once and waits for the head of its answer, whatever its status.
+    /// Sends a request once and waits for the response headers, whatever the status.
     pub fn send(&self, request: Request<Full<Bytes>>) -> BoxFuture<'_, Result<Response<Incoming>, Failure>> {
         Box::pin(async move { self.0.request(request).await.map_err(from_transport) })
     }
 
-    /// The body of a successful answer of a server without TLS, within `limit`.
+    /// Sends a GET request without TLS, and returns the body of a successful response. Times out after
+    /// `limit`.
     pub fn get<'a>(
         &'a self,
         server: SocketAddr,

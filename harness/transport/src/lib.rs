@@ -1,7 +1,9 @@
-//! What every probe passes through: HTTP connections, the classes of their failures, and the reader of metrics.
+//! The transport layer of all probes: HTTP connections, the classification of their failures, and a metrics
+//! parser.
 //!
-//! Development builds optimise only this crate of recoup, because its CPU time is taken from the cluster. Its busy
-//! functions return boxed futures: the body of an `async fn` is compiled in the crate that awaits it.
+//! This is the only recoup crate that development builds optimise, because it competes with the cluster for
+//! CPU time. Its hot functions return boxed futures, because the body of an `async fn` is compiled in the
+//! crate that awaits it.
 
 pub mod exposition;
 pub mod failure;

@@ -1,8 +1,12 @@
-//! The one case in which a measured request is sent again: it is known that the server has not processed it.
+//! Resends a measured request, but only if the server is known not to have processed it.
 //!
-//! API servers with `--goaway-chance` close healthy HTTP/2 connections at random, to spread their clients. A request that
-//! crosses the GOAWAY frame is discarded, and client-go sends it on a new connection without telling its caller (RFC 9113,
-//! section 8.7). That is no outage.
+//! API servers with `--goaway-chance` close healthy HTTP/2 connections at random, to rebalance their clients.
+//! A request that crosses the GOAWAY frame is discarded, and client-go transparently retries it on a new
+//! connection (RFC 9113, section 8.7). That is not an outage.
+//!
+//! See `WithProbabilisticGoaway` in
+//! <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/filters/goaway.go>, and `canRetryError`
+//! in <https://github.com/golang/net/blob/v0.8.0/http2/transport.go>.
 
 use std::{cell::Cell, error::Error};
 
@@ -21,7 +25,7 @@ pub async fn noting_resends<T>(attempt: impl Future<Output = T>) -> (T, bool) {
     RESENT.scope(Cell::new(false), async { (attempt.await, RESENT.with(Cell::get)) }).await
 }
 
-/// The cause of a failure and its words, if this error proves that the request had no effect.
+/// Returns the cause and its description, if this error proves that the request had no effect.
 pub fn proof_of_no_effect(error: &(dyn Error + 'static)) -> Option<(FailureCause, &'static str)> {
     if let Some(error) = error.downcast_ref::<h2::Error>().filter(|error| error.is_remote()) {
         // A GOAWAY fails only the streams after the last one that the server has accepted.
@@ -32,20 +36,22 @@ pub fn proof_of_no_effect(error: &(dyn Error + 'static)) -> Option<(FailureCause
     error.downcast_ref::<hyper::Error>().filter(|error| error.is_canceled()).map(|_| (Unsent, "not sent"))
 }
 
-/// Whether the request of this failure had no effect.
+/// Whether the failed request is known to have had no effect.
 pub fn had_no_effect(failure: &Failure) -> bool {
     matches!(failure.cause, Some(Unprocessed | Unsent))
 }
 
-/// Sends a request, and once more if the server has not processed it. A pool notices that a connection is closing only
-/// when it is given the next request, so each of the two may need a second try to be written at all.
+/// Sends a request, and resends it once if the server did not process it.
+///
+/// A pool notices that a connection is closing only when it receives the next request. Each of the two sends
+/// is therefore also repeated once if the request was never written.
 pub async fn once_more<T, F: Future<Output = Result<T, Failure>>>(
     send: impl Fn() -> F,
 ) -> Result<T, Failure> {
     let mut sent = send().await;
     for proof in [Unsent, Unprocessed, Unsent] {
         if sent.as_ref().is_err_and(|failure| failure.is(proof)) {
-            // Outside of a probe, nobody counts.
+            // The flag exists only inside `noting_resends`.
             RESENT.try_with(|resent| resent.set(true)).ok();
             sent = send().await;
         }
