@@ -12,10 +12,10 @@ use tokio::time::Instant;
 
 use crate::context::Context;
 
-/// How a wait ended.
+/// The result of waiting for a process to start or exit.
 #[derive(Default)]
 pub struct Awaited {
-    /// The component's processes at the end.
+    /// The component's processes when the wait finished.
     pub report: ActionReport,
     /// The change happened after this time; `None` if it happened before the first poll.
     pub missed: Option<Offset>,
@@ -24,7 +24,7 @@ pub struct Awaited {
 }
 
 impl Context {
-    /// Waits until a process has started or ended, at most for `limit`. Dropping the future ends the wait on the node.
+    /// Waits up to `limit` for a process to start or exit. Dropping the future cancels the wait on the node.
     pub async fn await_process(
         &self,
         node: &str,
@@ -43,9 +43,9 @@ impl Context {
             let answered = clock.now();
             let Some(waited) = awaited.report.waited else {
                 return Err(ClusterError::Command {
-                    command: format!("waiting for a change of {process} on {node}"),
-                    status: "not carried out".into(),
-                    output: "the node did not report when it checked".into(),
+                    command: format!("waiting for {process} to start or exit on {node}"),
+                    status: "incomplete response".into(),
+                    output: "the node did not report when it checked the process".into(),
                 });
             };
             awaited.missed = waited.missed_after.map(|after| asked.plus(after.0)).or(awaited.missed);

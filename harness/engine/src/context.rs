@@ -39,10 +39,11 @@ use crate::{
     },
 };
 
-/// A cluster may still be recovering from the previous experiment, and the restart back-off of a killed static pod
-/// grows by doubling. After this long, an unhealthy cluster counts as unhealthy.
+/// How long to wait for a cluster to become healthy. It may still be recovering from the previous experiment,
+/// and the restart back-off of a killed static pod doubles each time:
+/// <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>.
 const HEALTHY_WITHIN: Duration = Duration::from_secs(150);
-/// The same limit after the run is cancelled, when the user is waiting for the prompt.
+/// Replaces [`HEALTHY_WITHIN`] after the run is cancelled, when the user is waiting for recoup to exit.
 const HEALTHY_WITHIN_CANCELLED: Duration = Duration::from_secs(30);
 const HEALTH_PERIOD: Duration = Duration::from_millis(500);
 
@@ -66,9 +67,10 @@ pub struct Context {
     pub proxy: Proxy,
     /// The relays that lead clients to it.
     pub interception: Interception,
-    /// What the set-up runs on this machine.
+    /// What the setup runs on this host.
     pub stand_ins: StandIns,
-    /// People look for the faults and mend them: the API gets no notes of their undos, and they need not last.
+    /// People look for the faults and mend them: the API gets no notes of their undos, and they need not
+    /// last.
     pub is_game: bool,
     /// In a game, the checks which show that a fault on a node is still in place.
     pub unmended: Arc<Mutex<Vec<EvidenceCheck>>>,
@@ -76,7 +78,7 @@ pub struct Context {
     pub application: Arc<OnceLock<Arc<dyn Application>>>,
     /// The canaries, once their nodes are chosen.
     pub(crate) canaries: Arc<OnceLock<Canaries>>,
-    /// The set-up stays in place if the experiment does not pass.
+    /// The setup stays in place if the experiment does not pass.
     pub keeps_failed: bool,
     /// It is a job of a check.
     pub is_check: bool,
@@ -84,11 +86,12 @@ pub struct Context {
     pub has_kept: Arc<OnceLock<()>>,
     /// The objects that steps delete and create again.
     pub recreated: Vec<ObjectRef>,
-    /// The entries of the undo log whose fault is over, and that wait for the undo of a later change of their object.
+    /// The entries of the undo log whose fault is over, and that wait for the undo of a later change of their
+    /// object.
     pub overdue: Arc<tokio::sync::Mutex<BTreeSet<u64>>>,
     /// Actions that nodes have not answered yet.
     pub in_flight: InFlight,
-    /// The probes' last good answers.
+    /// The probes' last good responses.
     pub latest: Latest,
     /// Held while the nodes' deadlines for changed flags are extended, and while these are undone: a deadline
     /// that is set after its undo would never be cleared.
@@ -147,7 +150,7 @@ impl Context {
         }
     }
 
-    /// The context of the last of these steps, with random numbers of its own.
+    /// Returns the context for the last of `steps`, which has its own random number generator.
     pub fn for_step(&self, steps: &[Step]) -> Context {
         let rng = StdRng::seed_from_u64(step_seed(self.seed, steps));
         Context { rng: Arc::new(Mutex::new(rng)), ..self.clone() }
@@ -203,18 +206,18 @@ impl Context {
         tasks.shutdown().await;
     }
 
-    /// Returns a guard that stops all background tasks when dropped. Otherwise they would keep running, because the
-    /// tasks and the context hold references to each other.
+    /// Returns a guard that stops all background tasks when dropped. Otherwise they would keep running,
+    /// because the tasks and the context hold references to each other.
     pub fn stop_on_drop(&self) -> StopOnDrop {
         StopOnDrop(Arc::clone(&self.background))
     }
 
-    /// Keeps an answer for a step that may find the API down.
+    /// Keeps a response for a step that may find the API down.
     pub fn keep_ahead(&self, read: ApiAction, answer: ApiReport) {
         lock(&self.ahead).push((read, answer));
     }
 
-    /// The answer that was kept for this read.
+    /// The response that was kept for this read.
     pub fn answer_ahead(&self, read: &ApiAction) -> Option<ApiReport> {
         lock(&self.ahead).iter().find(|(kept, _)| kept == read).map(|(_, answer)| answer.clone())
     }
@@ -242,11 +245,11 @@ impl Context {
         StepContext { context: self.clone(), step }
     }
 
-    /// Writes an undo to the undo log and to the cluster, before the change that it undoes. A node runs the undo by itself
-    /// `after` this time, unless the deadline is cleared first.
+    /// Writes an undo to the undo log and to the cluster. Call this before making the change. A node runs the
+    /// undo by itself once `after` has elapsed, unless the deadline is cleared first.
     ///
     /// # Errors
-    /// If it could not be stored in both places. Do not make the change then.
+    /// If the undo could not be stored in both places. The caller must not make the change.
     pub async fn register_undo(
         &self,
         step: u32,
@@ -258,7 +261,8 @@ impl Context {
         let Context { cluster, undo_log, in_flight, is_game, .. } = self.clone();
         let is_secret = is_game && step != SETUP && matches!(undo, Action::Api(_));
         let to = node.to_owned();
-        // Tracked as an in-flight change, so that a delayed request cannot set the deadline after it was cleared.
+        // Tracked as an in-flight change, so that a delayed request cannot set the deadline after it was
+        // cleared.
         let arming = self.in_flight.change(node, step, DISK_LIMIT + ANSWER_LIMIT, async move {
             let provider = cluster.fingerprint().provider;
             let name = cluster.fingerprint().cluster.clone();
@@ -282,7 +286,7 @@ impl Context {
         arming.await
     }
 
-    /// Carries out an undo and records it; false if nothing was left to undo. See [`InFlight::undo`].
+    /// Runs an undo and records it. Returns false if nothing was left to undo. See [`InFlight::undo`].
     #[tracing::instrument(skip_all, fields(node = entry.node, action = entry.undo.name()))]
     pub async fn undo(&self, entry: &Entry) -> Result<bool, ClusterError> {
         let is_recorded = self.overdue.lock().await.contains(&entry.id);
@@ -291,8 +295,8 @@ impl Context {
             .await
     }
 
-    /// Carries out all pending undos of the steps, on all nodes in parallel and latest first on each. Returns the
-    /// failures; their entries stay in the undo log.
+    /// Runs all pending undos of the steps: nodes in parallel, and the latest undo first on each node.
+    /// Returns a message for each undo that failed. Failed undos stay in the undo log.
     pub async fn undo_all(&self) -> Vec<String> {
         // Wait first: an undo that is still being registered is not in the undo log yet.
         self.in_flight.settle().await;
@@ -300,7 +304,7 @@ impl Context {
             |entry, is_api_away| async move { if is_api_away { Ok(false) } else { self.undo(&entry).await } };
         let undone = in_order(self.undo_log.pending_in(..=Scope::Step), undo).await.into_iter();
         let problem =
-            |entry: Entry, error| format!("{} was not undone: {error}", entry.undo.name_on(&entry.node));
+            |entry: Entry, error| format!("the undo failed ({}): {error}", entry.undo.name_on(&entry.node));
         undone.filter_map(|(entry, outcome)| Some(problem(entry, outcome.err()?))).collect()
     }
 }
@@ -323,7 +327,7 @@ pub struct StepContext {
 }
 
 impl StepContext {
-    /// Carries out an action that is part of a fault. Records it even if the caller stops waiting.
+    /// Runs an action that is part of a fault. Records the action even if the caller stops waiting.
     #[tracing::instrument(skip_all, fields(node = node, action = action.name()))]
     pub async fn inject(&self, node: &str, action: Action) -> Result<ActionReport, ClusterError> {
         let Context { cluster, recorder, in_flight, .. } = self.context.clone();

@@ -1,4 +1,4 @@
-//! Why a run or an experiment ends early.
+//! Errors that abort a run or an experiment.
 
 use std::{io, path::PathBuf};
 
@@ -7,7 +7,7 @@ use recoup_model::remedy::Remedy;
 
 use crate::{record::reader::ReadError, undo::undo_log::UndoLogError};
 
-/// Why a run ends early.
+/// An error that aborts a run.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
     /// There is no usable cluster.
@@ -22,7 +22,7 @@ pub enum EngineError {
     /// The run's directory or record at this path cannot be written.
     #[error("{0}: {1}")]
     Record(PathBuf, #[source] io::Error),
-    /// Ctrl-C.
+    /// The run was cancelled, for example with Ctrl-C.
     #[error("interrupted; every fault was undone")]
     Interrupted,
     /// Some faults could not be undone.
@@ -35,39 +35,39 @@ pub enum EngineError {
     },
 }
 
-/// Why an experiment was aborted. Never a verdict on the cluster.
+/// An error that aborts an experiment. It is never a verdict on the cluster.
 #[derive(Debug, thiserror::Error)]
 pub enum ExperimentError {
-    /// The whole run must end: Ctrl-C, or a record that cannot be written.
+    /// An error that also aborts the run: Ctrl-C, or a record that cannot be written.
     #[error(transparent)]
     Run(#[from] EngineError),
     #[error("{}", cause_first(.0))]
     Cluster(#[from] ClusterError),
-    #[error("nothing was injected, because the undo log cannot be written: {0}")]
+    #[error("recoup did not inject the fault, because it could not write the undo log: {0}")]
     UndoLog(#[from] UndoLogError),
-    #[error("nothing was injected, because its undo could not be noted on the cluster: {0}")]
+    #[error("recoup did not inject the fault, because it could not store the undo on the cluster: {0}")]
     UndoNotNoted(ClusterError),
     #[error("flags: {0}")]
     Flags(String),
-    #[error("set-up: {0}")]
+    #[error("setup: {0}")]
     Setup(String),
     #[error("canaries: {0}")]
     Canaries(String),
-    /// The cluster lacks something, so the experiment is skipped.
+    /// The cluster does not meet a requirement, so the experiment is skipped.
     #[error("{0}")]
     Unmet(String),
-    /// No node has the role that a step names.
+    /// No node or pod matches the step's target.
     #[error("no target: {0}")]
     NoTarget(String),
     /// The step with this number would destroy the user's data.
-    #[error("step {0} was refused: {1}")]
+    #[error("recoup did not run step {0}: {1}")]
     Refused(u32, String),
     #[error("recoup panicked: {0}")]
     Panicked(String),
 }
 
 impl ExperimentError {
-    /// Says that the error is the set-up's.
+    /// Converts the error into a setup error, unless it aborts the run.
     pub(crate) fn in_setup(self) -> ExperimentError {
         match self {
             ExperimentError::Run(_) => self,
@@ -77,7 +77,8 @@ impl ExperimentError {
     }
 }
 
-/// A summary has room only for the beginning of a reason, which a command line would fill.
+/// Formats a failed command with its output first. Summaries truncate reasons, so a long command line would
+/// hide the cause.
 fn cause_first(error: &ClusterError) -> String {
     match error {
         ClusterError::Command { command, status, output } if !output.trim().is_empty() => {

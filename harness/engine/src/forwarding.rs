@@ -1,22 +1,23 @@
-//! The way from the proxy of a local client to the API.
+//! Forwards requests from a local client's proxy to the API server.
 
 use recoup_clusters::cluster::kube::{self, client::Body};
 use recoup_proxy::{LocalProxy, Proxy, ProxyError};
 
-/// A client without retries and without a read timeout. It passes on whatever happens, so that its caller decides.
+/// Creates a client without retries or a read timeout, so that the proxied client sees every error and delay.
 ///
 /// # Errors
-/// If kube refuses the settings.
+/// If kube rejects the configuration.
 pub fn transparent_client(mut config: kube::Config) -> Result<kube::Client, kube::Error> {
     config.default_retry = false;
     config.read_timeout = None;
     kube::Client::try_from(config)
 }
 
-/// Starts a proxy on this machine that calls `on_request` for each request, and sends it through `api`.
+/// Starts a proxy on this host that calls `on_request` for each request, and forwards the request through
+/// `api`.
 ///
 /// # Errors
-/// If it cannot listen, or write its kubeconfig.
+/// If the proxy cannot listen on a port or write its kubeconfig.
 pub fn start_local_proxy(
     proxy: &Proxy,
     api: kube::Client,

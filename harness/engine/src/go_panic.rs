@@ -1,6 +1,7 @@
-//! Recognises the panics of Go's runtime in a log.
+//! Recognises Go runtime panics in a log.
 
-/// The panics of Go's runtime. A program may call `panic` itself as its way to exit, so others do not count.
+/// The messages of Go runtime panics. Other panics do not count, because a controller may call `panic` to
+/// exit on purpose.
 const PANICS: [&str; 9] = [
     "nil pointer dereference",
     "interface conversion",
@@ -13,7 +14,7 @@ const PANICS: [&str; 9] = [
     "concurrent map",
 ];
 
-/// The kind of panic that a line of a log reports.
+/// Returns the runtime panic that a log line reports, if any.
 pub(crate) fn panic_in(line: &str) -> Option<&'static str> {
     if !line.contains("panic") && !line.starts_with("fatal error") {
         return None;

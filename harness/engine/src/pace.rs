@@ -1,4 +1,4 @@
-//! How long the steps of a plan wait, and how often they look.
+//! The wait times and polling intervals of a plan's steps.
 
 use std::time::Duration;
 
@@ -7,22 +7,22 @@ use recoup_model::{
     plan::Plan,
 };
 
-/// Controllers pause for up to about this long in the middle of their work, without any sign in their objects.
+/// The longest pause that a controller is assumed to make during its work without changing any object.
 const PAUSE: Duration = Duration::from_secs(12);
 
-/// The waits of an ordinary experiment or of a screening.
+/// The wait times of an experiment. The first pass of a check's trial uses shorter ones.
 pub(crate) struct Pace {
     /// The time between two checks whether the recovery is complete.
     pub recovery_period: Duration,
-    /// Whether to free the Lease of a killed client, and to skip the kubelet's back-off.
+    /// Whether to release the Lease of a killed client, and to skip the kubelet's restart back-off.
     pub hastens_restart: bool,
-    /// How many times its timeout an action without `expect` may take, as long as its objects make progress.
+    /// The factor by which an action without `expect` may exceed its timeout while its objects make progress.
     pub max_timeouts: u32,
     /// The time between two readings of an exercise's objects.
     pub period: Duration,
-    /// An action is over when its objects have not changed for this long.
+    /// An action is complete when its objects have not changed for this long.
     quiet: Duration,
-    /// The same if they are as expected.
+    /// Replaces `quiet` once the objects match the action's `expect`.
     quiet_as_expected: Duration,
 }
 

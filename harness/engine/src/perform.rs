@@ -1,4 +1,4 @@
-//! Sends an [`Action`] to what it addresses: a node, the API or a driver.
+//! Sends an [`Action`] to a node, the API server or a driver.
 
 use std::{sync::Arc, time::Duration};
 
@@ -9,15 +9,17 @@ use recoup_model::{
 };
 use tokio::time::Instant;
 
-/// For how long a read before an injection, or a note, waits for an API that does not answer.
+/// How long to retry a read before an injection, or the write that stores an undo in the API.
 pub(crate) const BRIEFLY: Duration = Duration::from_secs(10);
-/// The same for an undo. The API may have been down until the undos on the nodes, and etcd's restart has a back-off.
+/// How long to retry an undo. The API may be down until the undos on the nodes have run, and the kubelet may
+/// delay etcd's restart with a back-off.
 pub(crate) const PATIENTLY: Duration = Duration::from_secs(90);
 const PERIOD: Duration = Duration::from_millis(500);
-/// An API server that has just started answers with 403 until it has read the role bindings.
+/// How long HTTP 403 is retried after an outage. An API server that has just started denies requests until it
+/// has loaded the RBAC bindings.
 const STARTING: Duration = Duration::from_secs(15);
 
-/// Carries out an action once. `node` is only for an action on a node.
+/// Runs an action once. `node` is used only for an [`Action::Node`].
 pub(crate) async fn perform(
     cluster: &Arc<dyn Cluster>,
     node: &str,
@@ -32,8 +34,8 @@ pub(crate) async fn perform(
     }
 }
 
-/// Carries out an action through the API, again and again for at most `limit`, until it succeeds or is refused. The
-/// action must be idempotent.
+/// Sends `action` to the API server and retries transient errors every 500 ms. Returns the last error if it
+/// is not retryable or `limit` has elapsed. The action must be idempotent.
 pub(crate) async fn request_with_retries(
     api: &dyn Objects,
     action: &ApiAction,
@@ -42,7 +44,8 @@ pub(crate) async fn request_with_retries(
     retry_since(api, action, limit, None).await
 }
 
-/// As [`request_with_retries`], if the API server may have started just now.
+/// Like [`request_with_retries`], but also retries an initial HTTP 403, because the API server may have just
+/// started.
 pub(crate) async fn retry_after_outage(
     api: &dyn Objects,
     action: &ApiAction,
@@ -68,7 +71,8 @@ async fn retry_since(
     answer.map_err(|failure| ClusterError::Api { doing: action.name(), failure })
 }
 
-/// True if the API has not answered, so that the next request would wait in vain as well.
+/// Returns true if an API request failed without a final rejection, so the next request would probably time
+/// out too.
 pub(crate) fn is_unanswered(error: &ClusterError) -> bool {
     matches!(error, ClusterError::Api { failure, .. } if !is_refusal(failure))
 }
@@ -79,7 +83,7 @@ mod tests {
 
     use super::*;
 
-    /// An API that is away for `down` seconds, and then refuses everything until the second `forbidden`.
+    /// An API server that responds with 503 until second `down`, and then with 403 until second `forbidden`.
     struct Starting {
         began: Instant,
         down: u64,
@@ -90,7 +94,7 @@ mod tests {
     impl Objects for Starting {
         async fn request(&self, _: &ApiAction) -> Result<ApiReport, Failure> {
             match self.began.elapsed().as_secs() {
-                second if second < self.down => Err(Failure::answered(503, "away")),
+                second if second < self.down => Err(Failure::answered(503, "unavailable")),
                 second if second < self.forbidden => Err(Failure::answered(403, "forbidden")),
                 _ => Ok(ApiReport::default()),
             }

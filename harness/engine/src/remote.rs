@@ -1,4 +1,4 @@
-//! Lets a program act while an experiment's faults are in effect, and end them before their time.
+//! Lets a library user run code while an experiment's faults are in effect, and end the faults early.
 
 use recoup_model::record::event::Event;
 use recoup_proxy::Proxy;
@@ -7,22 +7,25 @@ use tokio_util::sync::CancellationToken;
 
 use crate::record::recorder::Recorder;
 
-/// Controls one try of an experiment from outside. Clones share it.
+/// Controls one attempt of an experiment from outside the engine. Clones share the tokens.
 #[derive(Clone, Default)]
 pub struct RemoteControl {
-    /// The engine cancels it when every step has begun, unless a fault had no effect or a `waitFor` has expired.
+    /// The engine cancels this token once every step has begun, unless a fault had no effect or a `waitFor`
+    /// timed out.
     pub injected: CancellationToken,
-    /// Cancel it to undo the faults now. The recovery is observed and judged as usual.
+    /// Cancel this token to undo the faults now. The recovery is observed and judged as usual.
     pub undo: CancellationToken,
-    /// Cancel it to undo the faults and abort the experiment; the session can run further ones. It takes the place of
-    /// [`crate::Settings::cancel`] for the experiment, so make it a child of that.
+    /// Cancel this token to undo the faults and abort the experiment. The session can still run further
+    /// experiments. The token replaces [`crate::Settings::cancel`] for the experiment, so make it a child of
+    /// that token.
     pub abort: CancellationToken,
-    /// The proxy that the client `local` uses. The experiment puts its rules there.
+    /// The proxy that the client `local` uses. The experiment adds its rules to this proxy.
     pub proxy: Option<Proxy>,
 }
 
 impl RemoteControl {
-    /// Call this when every step has begun. Requests to undo are followed until the result is dropped.
+    /// Hands control to the caller once every step has begun. Reacts to `undo` until the returned task is
+    /// dropped.
     pub(crate) fn hand_over(&self, reached: CancellationToken, recorder: Recorder) -> JoinSet<()> {
         let undo = self.undo.clone();
         let mut task = JoinSet::new();
@@ -37,7 +40,7 @@ impl RemoteControl {
         self.injected.cancel();
         task.spawn(async move {
             undo.cancelled().await;
-            recorder.note("the faults end before their time, on request");
+            recorder.note("ending the faults early, on request");
             reached.cancel();
         });
         task

@@ -5,7 +5,7 @@ use std::io;
 use recoup_model::cluster::topology::ProviderKind;
 use tokio::runtime::{Builder, Runtime};
 
-/// The runtime for a provider's clusters, which can also receive signals.
+/// Builds a runtime that suits the provider's clusters and can receive signals.
 pub fn of(provider: ProviderKind) -> io::Result<Runtime> {
     if provider.simulated() {
         Builder::new_current_thread().enable_all().start_paused(true).build()
@@ -19,8 +19,8 @@ pub fn real_time() -> io::Result<Runtime> {
     Builder::new_multi_thread().worker_threads(2).enable_all().build()
 }
 
-/// For simulated clusters: the clock jumps to the next event. It cannot receive signals: it would ask the kernel for them at
-/// every jump.
+/// For simulated clusters: the clock jumps to the next event. This runtime cannot receive signals, because
+/// that would cost a system call at every jump.
 pub fn virtual_time() -> io::Result<Runtime> {
     Builder::new_current_thread().enable_time().start_paused(true).build()
 }

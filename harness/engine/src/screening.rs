@@ -1,6 +1,7 @@
 //! Runs the first pass of a check's trial on the session's proxy, watches and installation.
 //!
-//! A screening has the steps of an experiment, but no probes, snapshots, canaries or health checks of the cluster.
+//! A first pass runs the steps of an experiment, but without probes, snapshots, canaries or cluster health
+//! checks.
 
 use std::time::Duration;
 
@@ -37,11 +38,11 @@ use crate::{
     signals::unless_cancelled,
 };
 
-/// A client may exit by itself during a fault of this duration.
+/// During a fault of at least this duration, a client may exit by itself.
 const LONG_FAULT: Duration = Duration::from_secs(20);
 
-/// Runs and judges one screening. Every fault is undone before it returns.
-#[tracing::instrument(name = "screening", skip_all, fields(id = plan.id))]
+/// Runs and judges the first pass of a trial. Undoes every fault before returning.
+#[tracing::instrument(name = "first_pass", skip_all, fields(id = plan.id))]
 pub(crate) async fn run(
     context: &Context,
     plan: &Plan,
@@ -64,7 +65,7 @@ pub(crate) async fn run(
     }
     let result = judge(&plan, cluster.fingerprint(), &recorder.experiment());
     let mut logs = None;
-    // After a fault, the confirmation run keeps the logs.
+    // If a fault was injected, the confirmation run saves the logs.
     if result.faults.is_empty() && (outcome.is_err() || result.verdict >= Verdict::Inconclusive) {
         logs = cancel.run_until_cancelled(diagnostics::keep(context, &plan, &result)).await.flatten();
     }
@@ -122,14 +123,16 @@ async fn measure(context: &Context, plan: &ResolvedPlan, fixture: &Fixture) -> R
     unless_cancelled(cancel, panics::record(context, plan, began)).await?;
     unless_cancelled(cancel, objects::record_after(context, plan)).await??;
     if stops_component(plan) {
-        // The scheduler and the controller-manager exit without the API, and would wait for their back-off.
+        // kube-scheduler and kube-controller-manager exit during an API outage, and the restart back-off
+        // would delay their return.
         unless_cancelled(cancel, backoff::clear(cluster, &context.in_flight, Vec::new())).await?;
         unless_cancelled(cancel, check_health(context, Stage::After)).await?;
     }
     Ok(())
 }
 
-/// Whether the plan stops a control plane component. The cluster's health is then checked before and afterwards.
+/// Whether the plan stops a control plane component. The cluster's health is then checked before and
+/// afterwards.
 fn stops_component(plan: &Plan) -> bool {
     plan.steps.iter().any(|step| matches!(step, Step::StaticPod(_)))
 }

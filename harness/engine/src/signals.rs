@@ -1,4 +1,4 @@
-//! Signals that ask a run to stop: Ctrl-C, SIGTERM, and a terminal that is closed.
+//! Handles the signals that stop a run: SIGINT (Ctrl-C), SIGTERM and SIGHUP.
 
 use std::{
     future::pending,
@@ -23,7 +23,7 @@ use crate::{
     },
 };
 
-/// Waits for a future until the run is cancelled.
+/// Awaits a future, or returns [`EngineError::Interrupted`] if the run is cancelled first.
 pub(crate) async fn unless_cancelled<T>(
     cancel: &CancellationToken,
     wait: impl Future<Output = T>,
@@ -31,7 +31,8 @@ pub(crate) async fn unless_cancelled<T>(
     cancel.run_until_cancelled(wait).await.ok_or(EngineError::Interrupted)
 }
 
-/// A run's pending undos. Does not keep the undo log file locked: the reaper may need it before this process exits.
+/// A run's pending undos. Does not keep the undo log file locked: the reaper may need it before this process
+/// exits.
 #[derive(Clone)]
 pub struct PendingUndos {
     pub(crate) undo_log: Arc<Mutex<State>>,
@@ -58,8 +59,8 @@ pub struct Signals {
     undoing: Arc<Mutex<Vec<PendingUndos>>>,
 }
 
-/// Listens for signals. The first one cancels the run. Each further one only prints, through `say`, what is still being
-/// undone. `say` must not block. Call this within the run's runtime.
+/// Listens for signals. The first one cancels the run. Each further one only prints, through `say`, what is
+/// still being undone. `say` must not block. Call this within the run's runtime.
 pub fn listen(cancel: CancellationToken, say: impl Fn(&str) + Send + Sync + 'static) -> io::Result<Signals> {
     let signals = Signals::receive()?;
     let Signals { mut received, undoing } = signals.clone();
@@ -80,7 +81,8 @@ pub fn listen(cancel: CancellationToken, say: impl Fn(&str) + Send + Sync + 'sta
 }
 
 impl Signals {
-    /// Receives signals, which no longer end this process. Call this within a runtime.
+    /// Installs the signal handlers, so that the signals do not terminate this process. Call this within a
+    /// runtime.
     pub fn receive() -> io::Result<Signals> {
         let (count, received) = watch::channel(0);
         for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup()] {
@@ -95,7 +97,7 @@ impl Signals {
         Ok(Signals { received, undoing: Arc::default() })
     }
 
-    /// Adds a session whose pending undos are printed, and forgets those that have ended.
+    /// Adds a session whose pending undos are printed on a repeated signal, and forgets finished sessions.
     pub fn watch_undos(&self, undoing: PendingUndos) {
         let mut all = lock(&self.undoing);
         all.retain(|earlier| Arc::strong_count(&earlier.undo_log) > 1);
@@ -120,13 +122,14 @@ fn summary(since: Duration, left: usize) -> String {
     let faults = match left {
         0 => {
             return format!(
-                "{since}: nothing is left to undo; reports are written, and clusters deleted that are not to be kept"
+                "{since}: nothing is left to undo; recoup is writing the reports and deleting any \
+                 temporary clusters"
             );
         }
         1 => "1 fault is".to_owned(),
         _ => format!("{left} faults are"),
     };
-    format!("{since}: {faults} still being undone (`{}` can do it later)", Remedy::Heal(None))
+    format!("{since}: {faults} still being undone (`{}` can finish the cleanup later)", Remedy::Heal(None))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Locks, and work that blocks its thread.
+//! Helpers for mutexes and blocking work.
 
 use std::{
     future::pending,
@@ -13,8 +13,8 @@ pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs disk I/O on a separate thread, so that a slow disk delays neither probes nor the signal handler. Tokio's paused
-/// clock does not advance meanwhile.
+/// Runs disk I/O on a separate thread, so that a slow disk delays neither probes nor the signal handler.
+/// Tokio's paused clock does not advance meanwhile.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     join(spawn_blocking(work)).await
 }

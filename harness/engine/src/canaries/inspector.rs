@@ -1,4 +1,4 @@
-//! Records what the canaries' nodes really run.
+//! Records which canary containers actually run on each node, independently of the Kubernetes API.
 
 use std::time::Duration;
 
@@ -11,11 +11,13 @@ use tokio::{
 
 use crate::{context::Context, probing::history::record_entry};
 
-/// Each inspection starts a process on the node. The journal keeps what happens in between.
+/// The time between inspections, each of which starts a process on the node. The canaries' journal covers the
+/// time in between.
 const PERIOD: Duration = Duration::from_secs(6);
 const TIMEOUT: Duration = Duration::from_secs(8);
 
-/// Each node with the number of its journal entries that are recorded.
+/// Inspects the canaries' nodes. Holds each node's name and the number of its journal entries recorded so
+/// far.
 pub(crate) struct Inspector(Vec<(String, Mutex<usize>)>);
 
 impl Inspector {

@@ -1,4 +1,4 @@
-//! Installs the canaries. Their undos have the scope of the experiment.
+//! Installs the canaries. They are removed when the experiment finishes.
 
 use std::{sync::Arc, time::Duration};
 
@@ -33,10 +33,11 @@ use crate::{
     undo::undo_log::SETUP,
 };
 
-/// If recoup is killed, a node removes the canaries' files by itself this long after the planned end of the steps.
+/// If recoup is killed, a node removes the canaries' files by itself this long after the planned end of the
+/// steps.
 const NODE_DEADLINE: Duration = Duration::from_secs(1800);
 
-/// Records the history of the canaries until it is dropped.
+/// A guard that records the history of the canaries until it is dropped.
 pub(crate) struct Recording {
     cluster: Arc<dyn Cluster>,
     _subscription: Option<Subscription>,
@@ -51,7 +52,8 @@ impl Drop for Recording {
     }
 }
 
-/// Installs the plan's canaries, and waits until every rule holds for them. The nodes must be in the history already.
+/// Installs the plan's canaries, and waits until they satisfy every state rule. The history of the Node
+/// objects must already be recording.
 pub(crate) async fn install(
     context: &Context,
     plan: &ResolvedPlan,
@@ -76,7 +78,9 @@ pub(crate) async fn install(
     try_join_all(selected.iter().map(|canary| operations::run(context, plan, &canary.install))).await?;
     await_healthy(context, plan).await?;
     if let Some(node) = canaries.inspector.inspect(context).await.first() {
-        return Err(ExperimentError::Canaries(format!("the node agent cannot inspect them on {node}")));
+        return Err(ExperimentError::Canaries(format!(
+            "the node agent could not inspect the canaries on {node}"
+        )));
     }
     let context = context.clone();
     recording.inspections.spawn(async move {
@@ -87,7 +91,8 @@ pub(crate) async fn install(
     Ok(Some(recording))
 }
 
-/// Chooses nodes on which recoup's workload runs, because they are known to accept its pods.
+/// Chooses nodes for the canaries. Uses nodes that already run recoup's pods, because those nodes are known
+/// to accept them.
 async fn place(context: &Context, plan: &ResolvedPlan) -> Result<Placement, ExperimentError> {
     let nodes = match context.targets(&Target::WorkloadNode, 2).await {
         Ok(nodes) => nodes,
@@ -117,7 +122,8 @@ async fn prepare_node(context: &Context, plan: &ResolvedPlan, node: &str) -> Res
     Ok(())
 }
 
-/// Creates everything that needs an undo of its own, and returns the watches that the canaries need.
+/// Labels the node and creates the cluster-scoped objects, each with its own undo. Returns the watches that
+/// the canaries need.
 async fn create_cluster_objects(
     context: &Context,
     selected: &[&Canary],
@@ -168,8 +174,8 @@ async fn create_cluster_objects(
     Ok(targets)
 }
 
-/// Creates a namespace that outlasts the experiment if recoup created the cluster, because the deletion of a namespace
-/// takes up to 10 s. Returns whether the cluster has such a namespace.
+/// If recoup created the cluster, creates a namespace that later experiments reuse, because deleting a
+/// namespace takes up to 10 s. Returns whether the cluster has such a namespace.
 async fn provide_reusable_namespace(context: &Context) -> Result<bool, ExperimentError> {
     let cluster = &*context.cluster;
     let object = ObjectRef::global("Namespace", NAMESPACES[0]);
@@ -190,13 +196,14 @@ async fn provide_reusable_namespace(context: &Context) -> Result<bool, Experimen
 }
 
 fn namespace(name: &str) -> Value {
-    // The journal is a hostPath volume.
+    // The namespace must be privileged, because the journal is a hostPath volume.
     let labels =
         json!({"app.kubernetes.io/managed-by": "recoup", "pod-security.kubernetes.io/enforce": "privileged"});
     json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name, "labels": labels}})
 }
 
-/// Creates a cluster-scoped object. If somebody else's object has its name, the creation fails and the undo spares it.
+/// Creates a cluster-scoped object. If another object already has that name, the request fails and the undo
+/// does not delete the other object.
 async fn create_with_undo(context: &Context, mut manifest: Value) -> Result<(), ExperimentError> {
     let mark = context.undo_log.mark(SETUP);
     let object = ObjectRef::of_manifest(&manifest, None);
@@ -221,7 +228,7 @@ async fn await_healthy(context: &Context, plan: &ResolvedPlan) -> Result<(), Exp
     let mut following = Following::new(context, plan);
     let poll = Poll::new(Duration::from_millis(500), TIMEOUT);
     let mut problem = None;
-    // The first pause lets the watches deliver the last creation.
+    // The delay before the first poll lets the watches deliver the last created object.
     while poll.again().await {
         problem = following.judge().canary_problem(context.recorder.clock().now());
         if problem.is_none() {
@@ -229,7 +236,7 @@ async fn await_healthy(context: &Context, plan: &ResolvedPlan) -> Result<(), Exp
         }
     }
     Err(ExperimentError::Canaries(format!(
-        "they were not healthy after {}: {}",
+        "the canaries did not become healthy within {}: {}",
         Span(TIMEOUT),
         problem.unwrap_or_default()
     )))

@@ -1,4 +1,4 @@
-//! Carries out the operations that install and change canaries.
+//! Runs the operations that install and change canaries.
 
 use std::time::Duration;
 
@@ -51,18 +51,20 @@ pub(crate) async fn change(
     Ok(())
 }
 
-/// Carries out operations in their order.
+/// Runs the operations in order.
 pub(super) async fn run(
     context: &Context,
     plan: &ResolvedPlan,
     operations: &[Operation],
 ) -> Result<(), ExperimentError> {
-    let canaries =
-        context.canaries.get().ok_or_else(|| ExperimentError::Canaries("none are installed".to_owned()))?;
-    // Only the nodes of kind are known to read static pods from the directory that kubeadm uses.
+    let canaries = context
+        .canaries
+        .get()
+        .ok_or_else(|| ExperimentError::Canaries("no canaries are installed".to_owned()))?;
+    // Only kind nodes are known to read static pods from kubeadm's manifest directory.
     let has_static_pod = operations.iter().any(|operation| matches!(operation, Operation::StaticPod(_)));
     if has_static_pod && !context.cluster.fingerprint().provider.shares_machine() {
-        context.recorder.note("the canary static-pod is skipped, because it needs a kind cluster");
+        context.recorder.note("skipping the canary static-pod, because it needs a kind cluster");
         return Ok(());
     }
     let mut operator =
@@ -132,7 +134,8 @@ impl Operator<'_> {
     async fn request(&self, action: ApiAction) -> Result<ApiReport, ClusterError> {
         let attempt = || retry_after_outage(&*self.context.cluster, &action, TIMEOUT);
         match attempt().await {
-            // A creation waits for the API by itself. It may then reach a server that has not loaded the RBAC rules yet.
+            // `ApiAction::Create` has its own retry loop. After an outage, it may reach an API server that
+            // has not loaded the RBAC rules yet.
             Err(ClusterError::Api { failure, .. }) if failure.status == Some(403) => attempt().await,
             result => result,
         }
@@ -178,7 +181,8 @@ impl Operator<'_> {
         Ok(self.request(ApiAction::Get { object: self.object(name), part: Part::Whole }).await?.found.now)
     }
 
-    /// Replaces the variables. `${KIND/NAME#POINTER}` is a field of another object, and `${NOW}` differs every time.
+    /// Substitutes the variables in `template`. `${KIND/NAME#POINTER}` is a field of another object, and
+    /// `${NOW}` is the current time of the run.
     async fn render(&self, template: &Value) -> Result<Value, ExperimentError> {
         let now = self.context.recorder.clock().now().0.to_string();
         let mut json = self.placement.substitute(&template.to_string()).replace("${NOW}", &now);
@@ -187,7 +191,7 @@ impl Operator<'_> {
             let object = self.get(name).await?.unwrap_or_default();
             let value = object.pointer(pointer).and_then(Value::as_str);
             let value = value.ok_or_else(|| {
-                ExperimentError::Canaries(format!("{name} does not exist, or lacks {pointer}"))
+                ExperimentError::Canaries(format!("{name} does not exist or has no field {pointer}"))
             })?;
             json = json.replace(&format!("${{{variable}}}"), value);
         }
@@ -209,7 +213,7 @@ impl Operator<'_> {
         })
     }
 
-    /// The canary pods with a label `app`, as the history last saw them.
+    /// Returns the last recorded state of the canary pods whose `app` label has this value.
     fn pods<'s>(&'s mut self, app: &'s str) -> impl Iterator<Item = Object<'s, Pod>> {
         let pods = self.following.judge().history().pods(self.context.recorder.clock().now());
         pods.filter(move |pod| pod.is_canary() && pod.meta.labels.has("app", app))
@@ -258,7 +262,9 @@ impl Operator<'_> {
             )
             .await
             {
-                // A budget may refuse the eviction. If its status is stale, the request is retried until it times out.
+                // A PodDisruptionBudget may deny the eviction with HTTP 429. If the budget's status is stale,
+                // the request is retried until it times out. See
+                // <https://kubernetes.io/docs/concepts/scheduling-eviction/api-eviction/>.
                 Err(ClusterError::Api { failure, .. })
                     if failure.is(FailureCause::DisruptionBudget)
                         || matches!(failure.status, None | Some(429)) => {}
@@ -293,7 +299,7 @@ impl Operator<'_> {
             }
             if !poll.again().await {
                 return Err(ExperimentError::Canaries(format!(
-                    "the pod {app} has no running container to crash"
+                    "the pod {app} has no running container to kill"
                 )));
             }
         }

@@ -9,8 +9,8 @@ use recoup_model::{
 
 use crate::{context::Context, undo::undo_log::SETUP};
 
-/// Deletes the canaries, and the namespaces that belong to this experiment. Errors are ignored, because the undos repeat
-/// the deletion.
+/// Deletes the canaries, and the namespaces that belong to this experiment. Errors are ignored, because the
+/// undos repeat the deletion.
 pub(crate) async fn remove_early(context: &Context) {
     let Some(canaries) = context.canaries.get().filter(|_| !context.keeps_failed) else { return };
     let Context { cluster, in_flight, undo_log, .. } = context;

@@ -1,4 +1,4 @@
-//! Records what the instances of lease-holding components have written, from the API servers' audit logs.
+//! Reads the API servers' audit logs, and records the writes of each instance of a leader-elected component.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -16,12 +16,14 @@ use tokio::time::timeout;
 
 use crate::record::recorder::Recorder;
 
-/// client-go waits for a retry period times 1 to 2.2 between two attempts.
+/// client-go waits 1 to 2.2 retry periods between attempts to acquire a Lease. See `JitterFactor` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
 const RETRY_JITTER: f64 = 2.2;
-/// A command on each node reads the logs of a few minutes.
+/// The timeout for reading the audit logs. A command on each node reads a few minutes of entries.
 const LIMIT: Duration = Duration::from_secs(60);
 
-/// Records the writes since the last baseline began, or why they cannot be read. Many clusters have no such logs.
+/// Records the writes since the last baseline began, or the error if they cannot be read. Does nothing on a
+/// cluster without audit logs.
 pub async fn record(cluster: &dyn Cluster, configuration: &Configuration, recorder: &Recorder) {
     if !cluster.capabilities().contains(&Capability::AuditLog) {
         return;
@@ -32,7 +34,7 @@ pub async fn record(cluster: &dyn Cluster, configuration: &Configuration, record
         records.iter().rfind(|record| matches!(record.event, Event::PhaseStarted { phase: Phase::Baseline }));
     let from = baseline.or(records.first()).map(|record| record.at).unwrap_or_default();
     let answer = timeout(LIMIT, cluster.component_writes(now.since(from))).await.unwrap_or_else(|_| {
-        let message = format!("the API servers' logs were not read within {}", Span(LIMIT));
+        let message = format!("reading the API servers' audit logs timed out after {}", Span(LIMIT));
         Err(Failure::new(FailureClass::Observer, message))
     });
     let failure = answer.as_ref().err().cloned();
@@ -50,8 +52,9 @@ pub async fn record(cluster: &dyn Cluster, configuration: &Configuration, record
 
 /// How long the holder of each Lease may keep acting without renewing it.
 ///
-/// A holder notices a failed renewal at its renew deadline, counted from its last renewal. A frozen holder may count
-/// from when it resumes, and may be in the middle of an attempt then.
+/// A holder notices a failed renewal at its renew deadline, counted from its last renewal. A frozen holder
+/// may count from when it resumes, and may be in the middle of an attempt then. See `renew` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
 pub fn grace(configuration: &Configuration) -> BTreeMap<String, Span> {
     let each = configuration.elections.iter().map(|(lease, election)| {
         let retry = election.retry_period.value.0.mul_f64(RETRY_JITTER);

@@ -1,4 +1,4 @@
-//! The checks of a cluster before and after the faults.
+//! Checks the cluster before and after the faults.
 
 use std::time::Duration;
 
@@ -30,21 +30,23 @@ use crate::{
     probing::application::Tracker,
 };
 
-/// A lease holder that was frozen exits after it could not renew for its renew deadline (10 s by default), and may have
-/// been within an attempt with a timeout of its own.
+/// How long to wait for an old process to exit. A leader that was frozen exits once it has failed to renew
+/// its Lease for the renew deadline (10 s by default), and may first have to wait for a request to time out.
+/// See `RenewDeadline` in
+/// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
 const EXIT_LIMIT: Duration = Duration::from_secs(30);
-/// How often a healthy cluster is asked for its data, until it answers.
+/// The maximum number of attempts to read data back from a healthy cluster.
 const READS: u32 = 5;
 const READ_PERIOD: Duration = Duration::from_secs(1);
-/// After Ctrl-C, the last node snapshots, which take 0.1 s per node, get this long.
+/// The timeout for the final node snapshots after Ctrl-C. They take 0.1 s per node.
 const SNAPSHOT_LIMIT: Duration = Duration::from_secs(5);
-/// A member that was killed or restarted a moment ago accepts connections within this time, including its kubelet's
-/// restart back-off.
+/// How long an etcd member that was just killed or restarted may take to accept connections, including the
+/// kubelet's restart back-off.
 const MEMBERS_LIMIT: Duration = Duration::from_secs(90);
-/// A healthy cluster lists a few pods much faster.
+/// The timeout for listing the containers. A healthy cluster is much faster.
 const CONTAINERS_LIMIT: Duration = Duration::from_secs(15);
 
-/// Waits until the cluster is healthy, and records the problems that are left; true if there are none.
+/// Waits until the cluster is healthy, and records any remaining problems. Returns true if there are none.
 pub(crate) async fn check_health(context: &Context, stage: Stage) -> bool {
     let problems = context.wait_until_healthy().await;
     let healthy = problems.is_empty();
@@ -52,7 +54,7 @@ pub(crate) async fn check_health(context: &Context, stage: Stage) -> bool {
     healthy
 }
 
-/// Reads etcd's member list. Tries again while it cannot be read or the member of a node refuses connections.
+/// Reads etcd's member list. Retries while the request fails or a member on one of the nodes is unreachable.
 pub(super) async fn list_members(context: &Context) -> Membership {
     let cluster = &context.cluster;
     let poll = Poll::new(Duration::from_secs(1), MEMBERS_LIMIT);
@@ -69,18 +71,18 @@ pub(super) async fn list_members(context: &Context) -> Membership {
     }
 }
 
-/// Records the containers: a difference shows restarts that no fault has caused. If they cannot be listed, a note says so,
-/// because the verdict does not depend on them.
+/// Records the containers, so that the judge can find restarts that no fault caused. If listing them fails,
+/// only records a note, because the verdict does not depend on them.
 pub(super) async fn record_containers(context: &Context, stage: Stage) {
     let why = match timeout(CONTAINERS_LIMIT, context.cluster.containers()).await {
         Ok(Ok(containers)) => return context.recorder.record(Event::Containers { stage, containers }),
         Ok(Err(failure)) => failure.to_string(),
-        Err(_) => format!("no answer within {}", Span(CONTAINERS_LIMIT)),
+        Err(_) => format!("no response within {}", Span(CONTAINERS_LIMIT)),
     };
     context.recorder.note(format!("the containers could not be listed, so restarts may go unnoticed: {why}"));
 }
 
-/// The checks after everything was undone and probing has ended.
+/// Runs the final checks, after all faults were undone and probing has stopped.
 pub(super) async fn check_afterwards(
     context: &Context,
     plan: &Plan,
@@ -100,8 +102,8 @@ pub(super) async fn check_afterwards(
     Ok(())
 }
 
-/// Records which processes of the components that were hit are running now. If the plan requires that the old ones are
-/// gone, waits up to [`EXIT_LIMIT`] for them to exit.
+/// Records the current processes of the components that faults targeted. If the plan asserts that the old
+/// processes are gone, waits up to [`EXIT_LIMIT`] for them to exit.
 async fn record_processes(context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
     let awaited = plan.assertions.iter().any(|a| matches!(a, Assertion::OldProcessGone(_)));
     let deadline = Instant::now() + if awaited { EXIT_LIMIT } else { Duration::ZERO };

@@ -1,4 +1,4 @@
-//! Keeps the logs, events and statuses of an experiment that does not pass, in the run's directory.
+//! Saves the logs, events and statuses of an experiment that did not pass to the run's directory.
 
 use std::{collections::BTreeSet, fs, io, path::Path, time::Duration};
 
@@ -14,7 +14,7 @@ use tokio::time::timeout;
 
 use crate::{context::Context, sync::blocking};
 
-/// The API may not answer.
+/// The timeout for collecting diagnostics, in case the API server does not respond.
 const LIMIT: Duration = Duration::from_secs(90);
 const PROCESSES: [Process; 7] = [
     Process::Etcd,
@@ -25,10 +25,11 @@ const PROCESSES: [Process; 7] = [
     Process::Kubelet,
     Process::Containerd,
 ];
-/// A fault may hit a zone of hundreds of nodes.
+/// The maximum number of components whose logs are saved. A fault may affect a zone with hundreds of nodes.
 const MOST_COMPONENTS: usize = 24;
 
-/// Collects and writes them; none if there is nothing to keep. A failure here changes no verdict.
+/// Collects the diagnostics and writes them to disk. Returns `None` if there is nothing to save. A failure
+/// here does not change the verdict.
 pub(crate) async fn keep(
     context: &Context,
     plan: &ResolvedPlan,
@@ -37,7 +38,7 @@ pub(crate) async fn keep(
     let recorder = &context.recorder;
     let components = components(plan, result);
     let Ok(mut collected) = timeout(LIMIT, context.application.get()?.collect(&components)).await else {
-        recorder.note("no logs were kept, because the cluster did not answer in time");
+        recorder.note("no logs were saved, because the cluster did not respond in time");
         return None;
     };
     let now = recorder.clock().now();
@@ -67,7 +68,7 @@ pub(crate) async fn keep(
     Some(Diagnostics { folder, around, moment, excerpts, missing })
 }
 
-/// The components that the faults have hit, and those of unexpected bystanders.
+/// Returns the components that the faults targeted, and the components that showed unexpected side effects.
 fn components(plan: &ResolvedPlan, result: &ExperimentResult) -> Vec<Component> {
     let mut all: BTreeSet<(&str, &str)> = BTreeSet::new();
     for fault in &result.faults {

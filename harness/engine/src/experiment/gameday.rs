@@ -1,4 +1,4 @@
-//! Ends a game day when its team has mended the cluster.
+//! Ends a game day when the team has repaired the cluster.
 
 use std::time::Duration;
 
@@ -15,13 +15,13 @@ use tokio::time::sleep;
 
 use crate::{context::Context, perform::perform, sync::lock, undo::undo_log::Scope};
 
-/// Time between two readings of a counter. A kubelet sends something within it.
+/// The time between two readings of a packet counter. A kubelet sends at least one request in this time.
 const COUNTING: Duration = Duration::from_secs(10);
-/// Time between two looks at a fault that is still in place.
+/// The time between two checks whether a fault is still in place.
 const LOOK_PERIOD: Duration = Duration::from_secs(2);
 
-/// Undoes the faults if nothing is left to mend. Users who are served do not suffice: the faults must be gone, and
-/// the cluster healthy.
+/// Ends the faults if nothing is left to repair. It is not enough that user requests succeed: the faults must
+/// be gone, and the cluster must be healthy.
 pub async fn end_if_over(context: &Context, live: &LiveJudge) {
     let Context { cluster, recorder, reached, .. } = context;
     match live.users(recorder.clock().now()) {
@@ -35,7 +35,8 @@ pub async fn end_if_over(context: &Context, live: &LiveJudge) {
     }
 }
 
-/// True if a fault is still as it was injected. An outage may end all the same, as when pods move to another node.
+/// Returns true if any fault is still in place. An outage can end without a repair, for example when pods
+/// move to another node.
 async fn has_fault(context: &Context) -> bool {
     for entry in context.undo_log.pending_in(..=Scope::Step) {
         let (object, part, left) = match entry.undo {
@@ -52,7 +53,8 @@ async fn has_fault(context: &Context) -> bool {
     join_all(checks.iter().map(|check| still_shows(context, check))).await.contains(&Some(true))
 }
 
-/// True if each of these fields has that value. The team's repair need not be the value from before.
+/// Returns true if `object` contains all of `fields` with the same values. Callers compare with the faulty
+/// values, because a repair need not restore the original ones.
 fn has_fields(object: &Value, fields: &Value) -> bool {
     match fields.as_object() {
         Some(fields) => {
@@ -62,7 +64,8 @@ fn has_fields(object: &Value, fields: &Value) -> bool {
     }
 }
 
-/// None if it cannot be read, as when the team has removed the rules that count.
+/// Returns whether the check still detects its fault, or `None` if the reading fails, for example because the
+/// team removed the packet filter rules with their counters.
 async fn still_shows(context: &Context, check: &EvidenceCheck) -> Option<bool> {
     let read = || async {
         let Outcome { report, api } = perform(&context.cluster, &check.node, &check.read).await.ok()?;

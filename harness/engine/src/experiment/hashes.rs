@@ -1,4 +1,4 @@
-//! Asks every etcd member for the hash of its data at one revision.
+//! Requests a hash of the data from every etcd member, at the same revision.
 
 use std::time::Duration;
 
@@ -16,10 +16,11 @@ use tokio::time::sleep;
 
 use crate::context::Context;
 
-/// A member reads its whole database for a hash.
+/// The timeout is long because a member reads its entire database to compute the hash.
 const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(30) };
 
-/// Records the hashes. Members that disagree are asked again up to `tries` times: one may have been compacting.
+/// Records the hashes. If the members disagree, makes up to `tries` attempts (at least two), because a member
+/// may have been compacting.
 pub(crate) async fn record(context: &Context, tries: u32) {
     let mut nodes = context.nodes(NodeRole::ControlPlane);
     nodes.retain(|node| {
@@ -48,7 +49,7 @@ async fn ask(context: &Context, nodes: &[String], revision: i64) -> Hashes {
             context.cluster.observe(&Observation::EtcdHash { member: node.clone(), revision }, ATTEMPT).await;
         let hash = answer.and_then(|answer| match answer {
             Observed::Hashed(hash) => Ok(hash),
-            _ => Err(Failure::new(FailureClass::Observer, "the answer is no hash")),
+            _ => Err(Failure::new(FailureClass::Observer, "the response contains no hash")),
         });
         (node.clone(), hash)
     });

@@ -1,4 +1,5 @@
-//! Snapshots of the nodes before the baseline and after everything was undone. Differences are leftovers of faults.
+//! Snapshots of the nodes before the baseline and after everything was undone. Differences are leftovers of
+//! faults.
 
 use std::sync::Arc;
 
@@ -24,7 +25,7 @@ pub async fn take_snapshots(cluster: &Arc<dyn Cluster>) -> Snapshots {
     join_all(nodes).await
 }
 
-/// Records the snapshots. The judge notices a node that has only one of the two.
+/// Records the snapshots. The judge detects a node that lacks its first or its final snapshot.
 ///
 /// # Errors
 /// The error of the first node that could not be read. The other nodes are still recorded.
@@ -48,13 +49,14 @@ fn note_foreign_rules(recorder: &Recorder, node: &str, snapshot: &[String]) {
     for line in snapshot {
         let is_rule = line.starts_with("packet filter: ") || line.contains(" netem ");
         if is_rule && !line.contains("recoup") {
-            recorder
-                .note(format!("{node} delays or drops packets by a rule that recoup did not create: {line}"));
+            recorder.note(format!(
+                "{node} has a rule that delays or drops packets, and recoup did not create it: {line}"
+            ));
         }
     }
 }
 
-/// The snapshots of the last experiment, if they differ.
+/// Returns the snapshots from before and after the last experiment, if they differ.
 pub fn find_last_leftovers(recorder: &Recorder) -> Option<ByNode> {
     let snapshots = collect_snapshots(&recorder.experiment());
     (!find_leftovers(&snapshots, true).is_empty()).then_some(snapshots)

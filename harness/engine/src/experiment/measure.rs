@@ -40,11 +40,12 @@ use crate::{
     steps::{self, Next},
 };
 
-/// How long to wait for a steady state: an etcd whose leader was killed, or a machine with other work, may take minutes.
-/// Without a steady state nothing is broken, since no conclusion would be possible.
+/// How long to wait for a steady state. This can take minutes after etcd's leader was killed, or on a busy
+/// host. Without a steady state, no fault is injected, because the result would be inconclusive.
 const STEADY_LIMIT: Duration = Duration::from_secs(180);
 
-/// Everything from the first health check to the last. Sets `is_surveyed` once the nodes' first snapshots are recorded.
+/// Runs an experiment from the first health check to the last. Sets `is_surveyed` once the nodes' first
+/// snapshots are recorded.
 pub(super) async fn measure(
     context: &Context,
     plan: &ResolvedPlan,
@@ -110,7 +111,7 @@ pub(crate) enum Subject {
     Application,
 }
 
-/// Probes from the baseline until everything is undone.
+/// Runs the baseline, the steps and the recovery while probing the streams, then undoes all faults.
 pub(crate) async fn probe(
     context: &Context,
     plan: &ResolvedPlan,
@@ -124,7 +125,7 @@ pub(crate) async fn probe(
     let _background = context.stop_on_drop();
     let injected = tokio::select! {
         ended = inject_and_recover(context.clone(), plan.clone(), subject) => ended,
-        // As often as samples are written anyway: each check ends a block of the file.
+        // Check only as often as samples are flushed anyway, because each check closes a zstd block.
         error = recorder.wait_for_write_error(FLUSH_PERIOD, || ()) => Err(error.into()),
         () = cancel.cancelled() => Err(EngineError::Interrupted.into()),
     };
@@ -140,7 +141,8 @@ pub(crate) async fn probe(
     injected
 }
 
-/// Baseline, steps and recovery, in a task of their own: a panic is an error, and everything is still undone.
+/// Runs the baseline, the steps and the recovery in a separate task, so that a panic becomes an error and the
+/// caller still undoes all faults.
 async fn inject_and_recover(
     context: Context,
     plan: ResolvedPlan,
@@ -148,11 +150,11 @@ async fn inject_and_recover(
 ) -> Result<(), ExperimentError> {
     let mut task = JoinSet::new();
     let running = async move {
-        // Without a fault, the experiment is about the disturbances.
+        // An experiment without faults continues, because its purpose is to report the disturbances.
         if !reach_steady_state(&context, &plan, subject).await && plan.steps.iter().any(Step::is_fault) {
             return Ok(());
         }
-        // Another run may use the cluster by now, if this machine was asleep.
+        // If this host was suspended, another run may have locked the cluster.
         if let Some(lock) = &context.lock {
             lock.renew().await?;
         }
@@ -177,8 +179,11 @@ async fn inject_and_recover(
     ended.unwrap_or_else(|error| Err(ExperimentError::Panicked(error.to_string())))
 }
 
-/// Probes without faults until a whole baseline was undisturbed; false if none was within [`STEADY_LIMIT`]. After a
-/// disturbed one, baselines are twice as long: a cluster that is disturbed again and again has quiet moments, too.
+/// Repeats the baseline until one has no disturbances. Returns false if that does not happen within
+/// [`STEADY_LIMIT`].
+///
+/// Repeated baselines are twice as long as the first, so that a short quiet period of an unstable cluster
+/// does not pass as a steady state.
 async fn reach_steady_state(context: &Context, plan: &ResolvedPlan, subject: Subject) -> bool {
     let recorder = &context.recorder;
     let length = |round: u32| plan.baseline.0 * if round == 1 { 1 } else { 2 };
@@ -196,10 +201,12 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan, subject: Sub
             if round > 1 {
                 let before = before.join("; ");
                 recorder.note(format!(
-                    "baseline {round} was in a steady state, the previous one was not: {before}"
+                    "the cluster reached a steady state in baseline {round}; the previous baseline was \
+                     disturbed: {before}"
                 ));
             }
-            // What has restarted since the first list did so without the fault.
+            // List the containers again, so that restarts during the baseline are not attributed to the
+            // fault.
             if subject == Subject::Cluster {
                 record_containers(context, Stage::Before).await;
             }
@@ -208,16 +215,16 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan, subject: Sub
         if Instant::now() + length(round + 1) > deadline {
             break;
         }
-        recorder.progress(format!("the baseline begins again: {}", disturbances.join("; ")));
+        recorder.progress(format!("restarting the baseline: {}", disturbances.join("; ")));
         before = disturbances;
     }
     false
 }
 
-/// Waits for the last undo, which may come early, and then until every milestone is reached or `observe` is over.
-/// `observe` does not count while pods are terminating.
+/// Waits for the last undo, and then until every milestone is reached or `observe` has elapsed. Ends the
+/// faults early if their milestones are reached. The deadline is extended while pods are terminating.
 async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
-    // An observation is over with its last `wait`.
+    // An experiment without faults is complete after its last `wait`.
     if !plan.steps.iter().any(Step::is_fault) {
         return Ok(());
     }
@@ -241,7 +248,9 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
         }
         let live = following.judge();
         if !undone && !context.reached.is_cancelled() && live.reached(recorder.clock().now()) {
-            recorder.note("the faults end before their time, because every milestone until then was reached");
+            recorder.note(
+                "ending the faults early, because all milestones expected during the faults were reached",
+            );
             context.reached.cancel();
         }
         if context.is_game && !undone && !context.reached.is_cancelled() {

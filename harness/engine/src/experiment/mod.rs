@@ -1,4 +1,4 @@
-//! One try of an experiment, phase by phase.
+//! Runs one attempt of an experiment, phase by phase.
 
 pub(crate) mod audit;
 pub(crate) mod checks;

@@ -1,4 +1,5 @@
-//! What comes before an experiment's record: back-offs, the set-up, flags and the workload.
+//! Prepares an experiment before its record begins: clears restart back-offs, applies the setup, sets flags
+//! and starts the canary pods.
 
 use recoup_clusters::{
     Fixture, Provider,
@@ -26,15 +27,15 @@ use crate::{
     undo::heal::heal_from_api,
 };
 
-/// The outcome of everything that comes before an experiment's record.
+/// The result of preparing an experiment.
 pub(super) struct Prepared {
-    /// Restart back-offs that were found, and what was done about them.
+    /// Each restart back-off that was found, with the action that recoup took.
     pub(super) backoffs: Vec<(String, String)>,
     /// The cluster's settings during the experiment.
     pub(super) configuration: Configuration,
-    /// etcd's members, if they do not even allow a change of flags.
+    /// etcd's member list, if the flags were not changed because that could cost etcd its quorum.
     pub(super) refused: Option<Membership>,
-    /// The workload; and the nodes before flags were changed, if they were.
+    /// The canary pods. If flags were changed, also the node snapshots from before that change.
     pub(super) ready: Result<(Fixture, Option<Snapshots>), ExperimentError>,
 }
 
@@ -45,7 +46,7 @@ pub(super) async fn prepare(
     shared: &SharedSetup,
 ) -> Prepared {
     let Context { cluster, .. } = context;
-    // The kubelets first: their restart has settled by the time that the workload serves.
+    // Restart the kubelets first, so that they have settled by the time the canary pods are ready.
     let backoffs = backoff::clear(cluster, &context.in_flight, shared.take_restarted()).await;
     let mut prepared = Prepared {
         backoffs,
@@ -60,7 +61,7 @@ pub(super) async fn prepare(
 
     let mut snapshots = None;
     if !plan.flags.is_empty() || plan.kube_proxy_mode.is_some() {
-        // Changed flags restart etcd's members one after the other, which needs a majority.
+        // Changing flags restarts etcd's members one at a time, and the others must keep a quorum.
         let members = list_members(context).await;
         if !majority::fits(&members, plan, &cluster.fingerprint().nodes) {
             prepared.refused = Some(members);
@@ -81,8 +82,10 @@ pub(super) async fn prepare(
     prepared
 }
 
-/// Undoes what a killed run has noted in an API that did not answer before, reads the plan's manifests unless the caller
-/// has, and puts the set-up in place.
+/// Loads the plan's manifests, unless the caller already has, and applies the setup.
+///
+/// First runs any undos that a killed run stored in the API, because the API may have been down when the
+/// cluster was healed.
 pub(crate) async fn put_setup(
     context: &Context,
     plan: &mut Plan,
@@ -103,7 +106,7 @@ pub(crate) async fn put_setup(
     let application = cluster.application(plan.application());
     plan.spread_workload(context.nodes(NodeRole::Worker).len());
     if interception::prepare(context, plan).await? {
-        shared.discard("it has lost its connections with a relay");
+        shared.discard("it lost its API connections when a relay exited");
     }
     let provided = shared.provide(context, provider, plan, reuse).await;
     if let Some(application) = application {

@@ -8,13 +8,14 @@ use recoup_model::{
     streams::StreamSpec,
 };
 
-/// No nodes are added for an experiment that needs more than this many of a role: all run on one machine.
+/// recoup adds no nodes for an experiment that needs more than this many of one role, because all nodes run
+/// on one host.
 const MOST_NODES: usize = 9;
 
 /// The capabilities that the node agent provides on every node of an existing cluster.
 const AGENT: [Capability; 3] = [Capability::Signal, Capability::Systemd, Capability::PacketFilter];
 
-/// The profile with the nodes that these experiments need, if it is a user's kind configuration.
+/// Adds the nodes that `plans` need to a user's kind configuration. Returns a built-in profile unchanged.
 pub fn with_needed_nodes<'a>(profile: &Profile, plans: impl IntoIterator<Item = &'a Plan>) -> Profile {
     let mut control_planes = 0;
     let mut workers = 0;
@@ -27,7 +28,7 @@ pub fn with_needed_nodes<'a>(profile: &Profile, plans: impl IntoIterator<Item = 
     profile.with_nodes(control_planes, workers)
 }
 
-/// What an experiment needs that clusters of this profile do not have.
+/// Returns a message for each requirement of the experiment that clusters of this profile do not meet.
 pub fn profile_lacks(plan: &Plan, profile: &Profile) -> Vec<String> {
     let mut lacks = lacking_nodes(plan, profile);
     if let Some(last) = lacks.last_mut()
@@ -43,46 +44,58 @@ fn lacking_nodes(plan: &Plan, profile: &Profile) -> Vec<String> {
     requirements(plan).lacking(&nodes)
 }
 
-/// What an experiment needs that this cluster does not have.
+/// Returns a message for each requirement of the experiment that this cluster does not meet.
 pub fn cluster_lacks(plan: &Plan, cluster: &dyn Cluster) -> Vec<String> {
-    // Two members are the fewest that can lose their majority while one is left.
+    // Two is the smallest etcd cluster that can lose its quorum while a member is still running.
     let members = cluster.configuration().control_planes.max(2);
     let needs = requirements(&plan.for_control_planes(members as usize));
     let nodes = cluster.fingerprint().nodes.iter().map(|node| (node.role, node.zone.as_ref()));
     let mut lacks = needs.lacking(&nodes.collect::<Vec<_>>());
     let minor = cluster.configuration().minor;
     if minor < needs.minor {
-        lacks.push(format!("it needs Kubernetes 1.{} or later, and this is 1.{minor}", needs.minor));
+        lacks.push(format!(
+            "the experiment needs Kubernetes 1.{} or later, but the cluster runs 1.{minor}",
+            needs.minor
+        ));
     }
     if !plan.declared.is_empty() && cluster.fingerprint().provider.simulated() {
-        lacks.push("it needs a real cluster: the simulation does not have streams of your own".to_owned());
+        lacks.push(
+            "the experiment needs a real cluster: the simulation does not support custom streams".to_owned(),
+        );
     }
     let needs_probers = plan.declared.values().any(StreamSpec::is_from_workers);
     if (needs.workload || needs_probers) && !cluster.observes(&Observation::Pods) {
-        lacks
-            .push("it needs recoup's own pods, and no image is given for them (--workload-image)".to_owned());
+        lacks.push(
+            "the experiment needs recoup's own pods; pass their image with --workload-image".to_owned(),
+        );
     }
     if let Some(what) = needs.real
         && cluster.fingerprint().provider.simulated()
     {
-        lacks.push(format!("it needs a real cluster: the simulation does not have {what}"));
+        lacks.push(format!("the experiment needs a real cluster: the simulation does not have {what}"));
     }
     let missing = needs.capabilities.iter().filter(|needed| !cluster.capabilities().contains(needed));
-    lacks.extend(missing.map(|needed| match cluster.fingerprint().provider {
-        ProviderKind::Sim => format!("it needs {needed}, which the simulation does not have"),
-        ProviderKind::Kind => format!("it needs {needed}, which this cluster does not have"),
-        ProviderKind::Existing
-            if AGENT.contains(needed) && !cluster.capabilities().contains(&Capability::Signal) =>
-        {
-            "it needs recoup's privileged pods on the nodes (--node-agent)".to_owned()
+    lacks.extend(missing.map(|needed| {
+        match cluster.fingerprint().provider {
+            ProviderKind::Sim => format!("the experiment needs {needed}, which the simulation does not have"),
+            ProviderKind::Kind => format!("the experiment needs {needed}, which this cluster does not have"),
+            ProviderKind::Existing
+                if AGENT.contains(needed) && !cluster.capabilities().contains(&Capability::Signal) =>
+            {
+                "the experiment needs recoup's privileged pods on the nodes; allow them with --node-agent"
+                    .to_owned()
+            }
+            ProviderKind::Existing => {
+                format!("the experiment needs {needed}, which recoup does not have on this cluster")
+            }
         }
-        ProviderKind::Existing => format!("it needs {needed}, which recoup does not have on this cluster"),
     }));
     lacks.dedup();
     lacks
 }
 
-/// Why a declared stream cannot be sent from the workers, once the fixture is in place.
+/// Returns the reason if a declared stream cannot be sent from the workers. Call this once the fixture is
+/// ready.
 pub(crate) fn unobserved_stream(
     plan: &ResolvedPlan,
     cluster: &dyn Cluster,
@@ -96,7 +109,7 @@ pub(crate) fn unobserved_stream(
     };
     let name = plan.declared.keys().find(|name| !is_observed(name))?;
     let found = fixture.preconditions.iter().map(|(finding, _)| format!("; {finding}"));
-    Some(format!("its stream {name} needs recoup's pods on the workers{}", found.collect::<String>()))
+    Some(format!("the stream {name} needs recoup's pods on the workers{}", found.collect::<String>()))
 }
 
 #[cfg(test)]

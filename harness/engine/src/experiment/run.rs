@@ -32,7 +32,8 @@ use crate::{
     steps,
 };
 
-/// Runs and judges one experiment. However it ends, every fault is undone and every flag restored before it returns.
+/// Runs and judges one experiment. Undoes every fault and restores every flag before returning, even after an
+/// error.
 ///
 /// # Errors
 /// [`EngineError::Interrupted`], a record that cannot be written, or [`ClusterError::Blocked`].
@@ -45,7 +46,7 @@ pub async fn run(
     shared: &SharedSetup,
 ) -> Result<ExperimentResult, EngineError> {
     let Context { cluster, recorder, .. } = context;
-    recorder.progress(format!("{}: preparing the workload", plan.id));
+    recorder.progress(format!("{}: preparing the canary pods", plan.id));
     let _deadlines = flags::extend_deadlines(context);
     let mut plan = plan.clone();
     let Prepared { backoffs, configuration, refused, ready } =
@@ -83,13 +84,13 @@ pub async fn run(
     let diagnostics = examine(context, &plan, outcome.is_err()).await;
     let mut outcome = outcome.and(setup::remove(context).await);
     if is_surveyed {
-        // Last, when nothing changes any more.
+        // Take the snapshots last, after everything was removed.
         outcome = outcome.and(record_last_snapshots(context).await);
     }
     conclude(context, &plan, shared, outcome, diagnostics).await
 }
 
-/// Runs a preparation. If the run is cancelled meanwhile, removes what has been set up.
+/// Awaits `preparation`. If the run is cancelled first, removes the partial setup.
 pub(crate) async fn remove_if_cancelled<T>(
     context: &Context,
     preparation: impl Future<Output = T>,
@@ -103,7 +104,7 @@ pub(crate) async fn remove_if_cancelled<T>(
     prepared
 }
 
-/// Judges the record, and completes it with the result.
+/// Judges the experiment, and appends the result to the record.
 pub(crate) async fn conclude(
     context: &Context,
     plan: &ResolvedPlan,
@@ -136,7 +137,7 @@ pub(crate) async fn conclude(
     }
 }
 
-/// The plan with the streams and the predictions for this cluster.
+/// Adds the streams and the predictions for this cluster to the plan.
 fn resolve(
     mut plan: Plan,
     cluster: &dyn Cluster,
@@ -181,24 +182,24 @@ pub(crate) fn record_start(recorder: &Recorder, plan: &ResolvedPlan, configurati
         recorder.note(warning.clone());
     }
     for (milestone, why) in unpredicted(plan, configuration) {
-        recorder.note(format!("{milestone}: no interval is predicted: {why}"));
+        recorder.note(format!("{milestone}: recoup cannot predict the time: {why}"));
     }
     for (pod, args) in &plan.flags {
         let flags = flags::describe_flags(*pod, args);
-        recorder.note(format!("on every control plane during the experiment: {flags}"));
+        recorder.note(format!("flags on every control plane node during the experiment: {flags}"));
     }
     recorder.record(Event::PhaseStarted { phase: Phase::Setup });
 }
 
-/// Keeps the logs of an experiment that will not pass, before its set-up is removed; and the set-up too, if the user has
-/// asked for that. Otherwise, sees to it that the set-up can be removed.
+/// Saves the logs of an experiment that will not pass, before its setup is removed. With `--keep-failed`,
+/// also leaves the setup in place. Otherwise, makes sure that finalizers do not block its removal.
 async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Option<Diagnostics> {
     if context.is_game {
         return None;
     }
     let application = context.application.get()?;
     let mut records = context.recorder.experiment();
-    // The snapshots to compare them with are yet to be taken.
+    // Ignore the first snapshots, because the final ones have not been taken yet.
     records.retain(|record| !matches!(record.event, Event::SnapshotTaken { .. }));
     let result = judge(plan, context.cluster.fingerprint(), &records);
     let mut kept = None;
@@ -214,7 +215,7 @@ async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Op
     kept
 }
 
-/// Keeps finalizers from blocking the removal of the set-up, if a fault may have broken their controller.
+/// Keeps finalizers from blocking the removal of the setup, if a fault may have broken their controller.
 pub(crate) async fn unblock_removal(
     context: &Context,
     plan: &ResolvedPlan,
@@ -222,9 +223,9 @@ pub(crate) async fn unblock_removal(
     is_aborted: bool,
 ) {
     if is_aborted || result.verdict == Verdict::Fail || (result.spoiled() && !is_unharmed(result)) {
-        // If it fails, the removal says what is left.
+        // If this fails, the removal of the setup reports the remaining objects.
         let unblocked = setup::finalizers::unblock(context, plan).await;
-        tracing::debug!(?unblocked, "finalizers");
+        tracing::debug!(?unblocked, "tried to unblock finalizers");
     }
 }
 

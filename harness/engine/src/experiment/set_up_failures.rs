@@ -1,4 +1,5 @@
-//! Ends a run on a cluster on which every further experiment would wait, and then fail to be set up in the same way.
+//! Aborts a run after repeated setup failures, because every further experiment would wait and then fail in
+//! the same way.
 
 use recoup_clusters::ClusterError;
 use recoup_model::{
@@ -9,11 +10,14 @@ use recoup_model::{
 
 use crate::error::EngineError;
 
-/// Between two experiments, recoup connects again, and replaces a cluster of its own whose nodes are not ready.
+/// The number of consecutive failures that abort the run. One is not enough: between experiments, recoup
+/// reconnects, and replaces a cluster that it created if the nodes are not ready.
 const IN_A_ROW: u32 = 2;
 
-/// Whether an experiment needs only what all need, such as their application. One with an Ingress, a node port or other settings may fail to be set up
-/// for reasons of its own, which must not end the run.
+/// Returns whether an experiment needs only the setup that all experiments share, such as the application.
+///
+/// An experiment with an Ingress, a node port or changed flags can fail for reasons that affect no other
+/// experiment, so its failure must not abort the run.
 pub(crate) fn is_plain(plan: &Plan) -> bool {
     let is_exposed = plan.workload.ingress.is_some() || plan.workload.routing == Routing::External;
     !is_exposed
@@ -22,11 +26,11 @@ pub(crate) fn is_plain(plan: &Plan) -> bool {
         && plan.kube_proxy_mode.is_none()
 }
 
-/// The failures to set up experiments on one cluster.
+/// Counts the setup failures on one cluster.
 #[derive(Default)]
 pub(crate) struct SetUpFailures {
     in_a_row: u32,
-    /// What does not work, and why.
+    /// The problem that blocks further experiments, and its cause.
     blocked: Option<(String, String)>,
 }
 
@@ -36,18 +40,18 @@ impl SetUpFailures {
         self.blocked.clone().map_or(Ok(()), |(what, why)| Err(ClusterError::Blocked { what, why }))
     }
 
-    /// Remembers an error whose cause is final.
+    /// Remembers `error` if it permanently blocks the cluster.
     pub(crate) fn note_error(&mut self, error: &EngineError) {
         if let EngineError::Cluster(ClusterError::Blocked { what, why }) = error {
             self.blocked = Some((what.clone(), why.clone()));
         }
     }
 
-    /// Takes in the records of an experiment.
+    /// Updates the count from the records of a finished experiment.
     pub(crate) fn note_experiment(&mut self, plan: &Plan, records: &[Record]) {
         let is_set_up = |record: &Record| match &record.event {
             Event::Health { stage: Stage::Before, problems } => problems.is_empty(),
-            // A screening checks no health.
+            // The first pass of a trial has no health check.
             Event::PhaseStarted { phase } => *phase == Phase::Baseline,
             _ => false,
         };

@@ -1,4 +1,4 @@
-//! Decides whether a connection that a relay offers belongs to a client of the experiment.
+//! Decides whether a connection that a relay intercepted belongs to a client of the experiment.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,12 +17,12 @@ use crate::{
 pub(super) struct Clients {
     cluster: Arc<dyn Cluster>,
     pub wanted: BTreeSet<Client>,
-    /// By uid; none for a pod that no client selects.
+    /// The known pods by UID. The value is `None` for a pod that no client selects.
     pods: Mutex<BTreeMap<String, Option<Peer>>>,
 }
 
 impl Clients {
-    /// Lists the pods that the clients have now.
+    /// Lists the current pods of the clients.
     pub async fn find(cluster: Arc<dyn Cluster>, wanted: BTreeSet<Client>) -> Result<Clients, ClusterError> {
         let clients = Clients { cluster, wanted, pods: Mutex::default() };
         clients.list_pods().await?;
@@ -37,7 +37,7 @@ impl Clients {
         self.wanted.iter().any(|client| client.pods().is_some())
     }
 
-    /// The selected pods that are known, by uid.
+    /// Returns the known pods of the clients, by UID.
     pub fn pods(&self) -> BTreeMap<String, Instance> {
         lock(&self.pods)
             .iter()
@@ -52,7 +52,7 @@ impl Clients {
             let pods = match request_with_retries(&*self.cluster, &ApiAction::Pods { of: Some(of) }, BRIEFLY)
                 .await
             {
-                // The set-up has yet to create their Deployment.
+                // The setup has not created the client's Deployment yet.
                 Err(ClusterError::Api { failure, .. }) if failure.status == Some(404) => continue,
                 listed => listed?.pods,
             };
@@ -70,17 +70,18 @@ impl Clients {
         Ok(())
     }
 
-    /// A pod exists in the API before it runs, so a new list has every selected pod that can connect.
+    /// Classifies a connection from a pod, and lists the pods again if its UID is unknown. A pod exists in
+    /// the API before it runs, so a fresh list contains every selected pod that can connect.
     async fn admit_pod(&self, uid: String, node: &str) -> Admitted {
         let is_known = lock(&self.pods).contains_key(&uid);
         if !is_known && let Err(error) = self.list_pods().await {
-            tracing::debug!(%error, "a pod must connect again, because it may be a client");
+            tracing::debug!(%error, "resetting a connection, because its pod may be a client");
             return Admitted::Unknown;
         }
         let Some(mut peer) = lock(&self.pods).entry(uid).or_default().clone() else {
             return Admitted::Bystander;
         };
-        // It may have had no node when it was listed.
+        // The pod may not have been scheduled yet when it was listed.
         node.clone_into(&mut peer.instance.node);
         Admitted::Client(peer)
     }
@@ -98,7 +99,7 @@ impl Clients {
         Admitted::Client(Peer { instance, clients })
     }
 
-    /// Decides for the relay on this node.
+    /// Returns the callback that classifies the connections of the relay on this node.
     pub fn admission(self: &Arc<Self>, node: &str) -> Admission {
         let clients = Arc::clone(self);
         let node = node.to_owned();

@@ -1,7 +1,7 @@
-//! Puts the clients of a plan behind the proxy.
+//! Routes the API requests of a plan's clients through the proxy.
 //!
-//! A client that runs already loses its connections for that, which is a fault of its own. So the relays for the pods of a
-//! set-up start before it, and those for an application stay from one experiment to the next.
+//! Starting a relay closes the connections of running clients, which is a fault in itself. Relays therefore
+//! start before the setup creates its pods, and an application's relays keep running between experiments.
 
 mod clients;
 pub(crate) mod relays;
@@ -26,14 +26,14 @@ fn clients_in_cluster(plan: &Plan) -> BTreeSet<Client> {
     plan.proxied().into_iter().filter(|client| **client != Client::LOCAL).map(Client::all_replicas).collect()
 }
 
-/// Comes before the set-up. Stops the relays that the plan does not need, and starts those for its own pods. True if an
-/// application has lost a relay, and its connections with it.
+/// Stops the relays that the plan does not need, and starts relays for the pods of its setup. Call this
+/// before the setup. Returns true if a relay exited unexpectedly, which closed the application's connections.
 pub(crate) async fn prepare(context: &Context, plan: &Plan) -> Result<bool, ExperimentError> {
     let wanted = clients_in_cluster(plan);
     let has_own_pods = !wanted.is_empty()
         && wanted.iter().all(|client| matches!(client, Client::Pods(_)))
         && (plan.app.is_some() || !plan.setup.is_empty())
-        // The relay's rules depend on the mode.
+        // The relay's packet filter rules depend on the kube-proxy mode.
         && plan.kube_proxy_mode.is_none();
     let mut was_lost = false;
     if let Some(relays) = &*context.interception.0.lock().await {
@@ -51,14 +51,15 @@ pub(crate) async fn prepare(context: &Context, plan: &Plan) -> Result<bool, Expe
     Ok(was_lost)
 }
 
-/// Records the requests of the plan's clients until the result is dropped.
+/// Records the requests of the plan's clients until the returned guard is dropped.
 ///
 /// # Errors
-/// [`ExperimentError::Unmet`] if they cannot be intercepted on this cluster.
+/// [`ExperimentError::Unmet`] if the requests cannot be intercepted on this cluster.
 pub(crate) async fn observe(context: &Context, plan: &Plan) -> Result<Observing, ExperimentError> {
     let has_local_proxy = context.remote.as_ref().is_some_and(|remote| remote.proxy.is_some());
     if plan.proxied().contains(&Client::LOCAL) && !has_local_proxy && context.stand_ins.process().is_none() {
-        let why = "its client `local` exists only in a test with the library's `Cluster`, or with a `process` in the set-up";
+        let why = "the client `local` needs a `process` step in the setup, or a test that uses the library's \
+             `Cluster`";
         return Err(ExperimentError::Unmet(why.to_owned()));
     }
     let recorder = context.recorder.clone();
@@ -76,7 +77,9 @@ pub(crate) async fn observe(context: &Context, plan: &Plan) -> Result<Observing,
         none => none.insert(Relays::start(context, &plan.id, wanted).await?),
     };
     if relays.is_lost() {
-        return Err(ExperimentError::Setup("a relay of API connections has ended".to_owned()));
+        return Err(ExperimentError::Setup(
+            "the relay that intercepts API connections on a node exited unexpectedly".to_owned(),
+        ));
     }
     relays.prove().await?;
     let pods = std::mem::take(&mut relays.interrupted);
@@ -86,7 +89,8 @@ pub(crate) async fn observe(context: &Context, plan: &Plan) -> Result<Observing,
     Ok(observing)
 }
 
-/// Waits until the clients do what is to resume after the faults. A pod may be ready before it has won its election.
+/// Waits until the clients have sent each request that must resume after the faults. Readiness is not enough,
+/// because a pod may be ready before it wins the leader election.
 pub(crate) async fn await_clients(context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
     for settings in plan.resumptions().filter(|settings| !settings.on_demand) {
         let poll = Poll::new(PERIOD, settings.within.0);
@@ -104,12 +108,13 @@ pub(crate) async fn await_clients(context: &Context, plan: &Plan) -> Result<(), 
     Ok(())
 }
 
-/// Stops the relays, unless they have started before the set-up.
+/// Stops the relays, unless they were started before the setup.
 pub(crate) async fn stop_unless_kept(context: &Context) -> Result<(), ExperimentError> {
     if context.undo_log.pending_in(Scope::Relay..).is_empty() { stop(context).await } else { Ok(()) }
 }
 
-/// Stops the relays before their connections close, so that the clients' next ones are direct.
+/// Stops the relays. Removes the redirection before closing the connections, so that clients reconnect
+/// directly to the API server.
 pub(crate) async fn stop(context: &Context) -> Result<(), ExperimentError> {
     let Context { cluster, undo_log, in_flight, .. } = context;
     let mut relays = context.interception.0.lock().await.take();

@@ -1,4 +1,4 @@
-//! The relays on the nodes while they serve.
+//! The running relays, which redirect API connections from each node to the proxy.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -13,24 +13,24 @@ use tokio_util::sync::CancellationToken;
 use super::clients::Clients;
 use crate::error::ExperimentError;
 
-/// The most pods from which the interception is tried.
+/// The maximum number of pods from which recoup tests the interception.
 const MOST_PROOFS: usize = 8;
 
-/// The relays of a session, while it has some. Clones share them.
+/// The running relays of a session, if any. Clones share them.
 #[derive(Clone, Default)]
 pub struct Interception(pub(super) Arc<Mutex<Option<Relays>>>);
 
-/// If it is dropped, the relays end by themselves.
+/// One relay per node. The relays exit when this is dropped.
 pub(super) struct Relays {
     pub clients: Arc<Clients>,
-    /// By node.
+    /// The connector for each relay, by node name.
     pub doors: BTreeMap<String, Door>,
-    /// The pods whose connections were closed, until that is recorded.
+    /// The pods whose connections the relays closed. Emptied once they are recorded.
     pub interrupted: Vec<String>,
     pub is_proven: bool,
-    /// Cancelled when they are meant to end.
+    /// Cancelled when recoup is about to stop the relays.
     pub ending: CancellationToken,
-    /// Cancelled if one has ended before.
+    /// Cancelled if a relay exits unexpectedly.
     pub lost: CancellationToken,
     pub serving: JoinSet<()>,
     pub extending: JoinSet<()>,
@@ -45,13 +45,15 @@ impl Relays {
         self.lost.is_cancelled()
     }
 
-    /// Comes before their undo: a deadline that is set after it would never be cleared.
+    /// Stops extending the nodes' deadlines. Call this before stopping the relays, because a deadline that is
+    /// set after the undo would never be cleared.
     pub async fn expect_end(&mut self) {
         self.ending.cancel();
         while self.extending.join_next().await.is_some() {}
     }
 
-    /// Shows that connections from the clients' pods reach the relays. Without that, their silence would mean nothing.
+    /// Verifies that connections from the clients' pods reach the relays. Otherwise, a client that bypasses
+    /// the proxy would look like a client that sends no requests.
     pub async fn prove(&mut self) -> Result<(), ExperimentError> {
         if self.is_proven {
             return Ok(());
@@ -62,15 +64,16 @@ impl Relays {
         for (uid, pod) in self.clients.pods().into_iter().take(MOST_PROOFS) {
             let Some(door) = self.doors.get(&pod.node) else { continue };
             let proof = door.prove(&uid).await.unwrap_or_else(|error| Proof::Failed(error.to_string()));
-            let from = format!("recoup's own connection from {} to the Service `kubernetes`", pod.title());
+            let from = format!("recoup's test connection from {} to the Service `kubernetes`", pod.title());
             match proof {
                 Proof::Intercepted => is_proven = true,
                 Proof::Bypassed => {
-                    return Err(ExperimentError::Unmet(format!("{from} has passed the proxy")));
+                    return Err(ExperimentError::Unmet(format!("{from} bypassed the proxy")));
                 }
                 Proof::Failed(why) => {
                     failure = Some(format!(
-                        "{from} has failed ({why}); a NetworkPolicy must allow the ports 443 and 6443 of the nodes"
+                        "{from} failed ({why}); if the pod has a NetworkPolicy, allow egress to ports \
+                         443 and 6443 of the nodes"
                     ));
                 }
                 Proof::NotRunning => {}

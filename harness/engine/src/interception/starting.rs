@@ -37,11 +37,13 @@ impl Relays {
         id: &str,
         wanted: BTreeSet<Client>,
     ) -> Result<Relays, ExperimentError> {
-        // The tasks must not keep their owner alive.
+        // Avoid a reference cycle: `Interception` owns the tasks that hold this context.
         let mut context = context.clone();
         context.interception = Interception::default();
         let names: Vec<String> = wanted.iter().map(ToString::to_string).collect();
-        context.recorder.progress(format!("{id}: putting {} behind the proxy", names.join(", ")));
+        context
+            .recorder
+            .progress(format!("{id}: routing the API requests of {} through the proxy", names.join(", ")));
         let clients = Arc::new(Clients::find(Arc::clone(&context.cluster), wanted).await?);
         let service = if clients.has_pods() { Some(api_service(&context).await?) } else { None };
         let identities = Arc::new(identities(&context).await?);
@@ -72,7 +74,7 @@ impl Relays {
             serving: JoinSet::new(),
             extending: JoinSet::new(),
         };
-        // Each is served as soon as it is ready, because its clients are waiting.
+        // Serve each relay as soon as it is ready, because its clients are waiting.
         while let Some((undo, relay)) = starting.try_next().await? {
             relays.serve(context.clone(), undo.node.clone(), relay, Arc::clone(&identities));
             relays.extend_deadline(context.clone(), undo);
@@ -92,9 +94,9 @@ impl Relays {
             if !ending.is_cancelled() {
                 lost.cancel();
                 context.recorder.record(Event::RelayLost { node: node.clone() });
-                // One that was killed has left its rules. The undo log's entry stays in any case.
+                // A killed relay leaves its packet filter rules behind. The undo log entry stays in any case.
                 let stopped = context.cluster.act(&node, &NodeAction::RelayStop).await;
-                tracing::warn!(node, %error, ?stopped, "a relay has ended");
+                tracing::warn!(node, %error, ?stopped, "a relay exited unexpectedly");
             }
         });
     }
@@ -120,9 +122,9 @@ async fn start_relay(
     context.in_flight.act(&context.cluster, SETUP, node, NodeAction::RelayStart(settings)).await?;
     match Relay::connect(address, token).await {
         Ok(relay) => Ok((undo, relay)),
-        Err(why) => {
-            Err(ExperimentError::Unmet(format!("it needs a relay of API connections on {node}: {why}")))
-        }
+        Err(why) => Err(ExperimentError::Unmet(format!(
+            "the experiment needs a relay that intercepts API connections on {node}: {why}"
+        ))),
     }
 }
 
@@ -137,7 +139,9 @@ async fn api_service(context: &Context) -> Result<SocketAddr, ExperimentError> {
         let port = u16::try_from(service["spec"]["ports"][0]["port"].as_u64()?).ok()?;
         Some(SocketAddr::new(service["spec"]["clusterIP"].as_str()?.parse().ok()?, port))
     });
-    address.ok_or_else(|| ExperimentError::Setup("the Service default/kubernetes has no address".to_owned()))
+    address.ok_or_else(|| {
+        ExperimentError::Setup("the Service default/kubernetes has no cluster IP and port".to_owned())
+    })
 }
 
 async fn identities(context: &Context) -> Result<Identities, ExperimentError> {
@@ -149,16 +153,17 @@ async fn identities(context: &Context) -> Result<Identities, ExperimentError> {
     identities.await.map_err(|error| ExperimentError::Setup(error.to_string()))
 }
 
-/// Asks one control plane after the other: a fault may have taken some.
+/// Has a control plane node sign a certificate. Tries each node in turn, because a fault may have stopped
+/// some.
 async fn sign(context: Context, wanted: Reissue) -> Result<Reissued, ProxyError> {
     let action = NodeAction::CertificateReissue(wanted);
-    let mut why = "there is no control plane".to_owned();
+    let mut why = "the cluster has no control plane node".to_owned();
     for node in context.nodes(NodeRole::ControlPlane) {
         match context.cluster.act(&node, &action).await {
             Ok(report) => {
                 return report
                     .reissued
-                    .ok_or_else(|| ProxyError::Certificate(format!("{node} has signed nothing")));
+                    .ok_or_else(|| ProxyError::Certificate(format!("{node} returned no certificate")));
             }
             Err(error) => why = error.to_string(),
         }

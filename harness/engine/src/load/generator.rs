@@ -24,8 +24,8 @@ use tokio_util::sync::CancellationToken;
 use super::tally::Tally;
 use crate::record::recorder::Clock;
 
-/// The maximum number of requests in flight. Further requests are counted as unsent. This allows 1,000 requests a
-/// second if every answer takes 10 s.
+/// The maximum number of requests in flight. Further requests are counted as unsent. This allows 1,000
+/// requests a second if every response takes 10 s.
 const MOST_UNDER_WAY: usize = 10_000;
 
 /// The request totals of a load.
@@ -41,21 +41,22 @@ pub struct Totals {
 
 /// A load that is ready to begin.
 pub struct Generator {
-    /// Where requests go.
+    /// The target of the requests.
     pub target: Arc<dyn LoadTarget>,
-    /// When they are sent.
+    /// The times at which the requests are due.
     pub schedule: Schedule,
     /// The number of connections: request `n` uses connection `n` modulo this.
     pub connections: u32,
     /// The time after which a request fails, counted from when it is due.
     pub timeout: Duration,
-    /// The step, for the record.
+    /// The step's number, for the record.
     pub step: u32,
     /// The run's clock.
     pub clock: Clock,
-    /// Ends the load at once.
+    /// Stops the load immediately.
     pub cancel: CancellationToken,
-    /// Requests from this slice of the schedule onward are not sent. Only set it to a slice that has not begun.
+    /// Requests from this slice of the schedule onward are not sent. Only set it to a slice that has not
+    /// begun.
     pub end: Arc<AtomicUsize>,
 }
 
@@ -67,8 +68,8 @@ struct Running {
 }
 
 impl Generator {
-    /// Sends all requests, starting at `begin`, and waits until each has ended. Calls `record` with each slice once all
-    /// of its requests have ended. On cancellation, drops the requests that are in flight.
+    /// Sends all requests, starting at `begin`, and waits for them to complete. Calls `record` with each
+    /// slice once all of its requests have completed. On cancellation, drops the requests that are in flight.
     pub async fn run(
         self,
         begin: Instant,
@@ -102,7 +103,7 @@ impl Running {
         let mut next = self.load.schedule.due(number);
         let mut under_way = FuturesUnordered::new();
         loop {
-            // The load may have been ended meanwhile.
+            // `end` may have been lowered in the meantime.
             next = next.filter(|due| self.is_sent(due));
             while let Some(due) = next
                 && self.begin + due.at <= Instant::now()
@@ -133,7 +134,8 @@ impl Running {
     async fn send(&self, request: LoadRequest, due: Due) {
         let at = self.begin + due.at;
         let answer = timeout_at(at + self.load.timeout, self.load.target.send(request)).await;
-        let answer = answer.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no answer in time")));
+        let answer =
+            answer.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no response in time")));
         self.under_way.fetch_sub(1, Ordering::Relaxed);
         let ended = answer.map(|()| Instant::now() - at).map_err(|failure| failure.class);
         self.tally.ended(due.slice, due.verb, ended);
@@ -166,7 +168,7 @@ mod tests {
             tokio::time::sleep(self.takes).await;
             match request.number % 10 {
                 3 => Err(Failure::new(FailureClass::Throttled, "429")),
-                4 => Err(Failure::new(FailureClass::Observer, "it did not leave")),
+                4 => Err(Failure::new(FailureClass::Observer, "the request was not sent")),
                 _ => Ok(()),
             }
         }
@@ -236,16 +238,17 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn requests_beyond_the_maximum_are_counted_and_not_sent() {
         let (totals, slices) = run(5000, Duration::from_secs(60), NEVER).await;
-        // Nothing is answered for three seconds. Then requests fail, and others are sent.
+        // No response arrives for three seconds. Then requests time out, which lets further ones be sent.
         let unsent: u64 = slices.iter().map(|slice| slice.due - slice.sent).sum();
         assert_eq!(totals.due, 20_000);
         assert_eq!(totals.due - totals.sent, unsent);
-        // The runtime's timers have a resolution of 1 ms, in which 5 requests are due. They may be counted with the next slice.
+        // The runtime's timers have a resolution of 1 ms, in which 5 requests are due. They may be counted
+        // with the next slice.
         let early: u64 = slices[..2].iter().map(|slice| slice.sent).sum();
-        assert!((9_995..=10_000).contains(&early), "{early} are under way");
+        assert!((9_995..=10_000).contains(&early), "{early} are in flight");
         assert!(slices[2].sent <= 10, "{} were sent beyond the maximum", slices[2].sent);
         let failed: u64 = slices.iter().flat_map(|slice| slice.verbs.values()).map(VerbSlice::failures).sum();
-        assert_eq!(failed, totals.sent, "each ends, and none is retried");
+        assert_eq!(failed, totals.sent, "every request fails once and is not retried");
     }
 
     #[tokio::test(start_paused = true)]

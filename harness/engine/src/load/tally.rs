@@ -68,7 +68,7 @@ impl Tally {
         self.close(slice, |_| {});
     }
 
-    /// Counts a request that has ended, with the time since it was due or the reason for its failure.
+    /// Counts a completed request, with its latency since it was due or the class of its failure.
     pub(super) fn ended(&self, slice: usize, verb: LoadVerb, answer: Result<Duration, FailureClass>) {
         if answer == Err(FailureClass::Observer) {
             // The generator itself failed, so the request was never sent.
@@ -91,7 +91,7 @@ impl Tally {
         });
     }
 
-    /// Ends one request of a slice, and records the slice after its last one.
+    /// Marks one request of a slice as complete, and records the slice after its last request.
     fn close(&self, slice: usize, change: impl FnOnce(&mut Slice)) {
         let mut counts = lock(&self.counts);
         let Some(place) = counts.slices.get_mut(slice) else { return };

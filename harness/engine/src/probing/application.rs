@@ -1,4 +1,4 @@
-//! Records the state of the user's application during an experiment, and waits for it afterwards.
+//! Records the state of the user's application during an experiment, and waits for it to recover afterwards.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,15 +13,15 @@ use tokio::{sync::mpsc, task::JoinSet, time::sleep};
 
 use crate::{context::Context, record::recorder::Recorder};
 
-/// The time between two readings, for every [`PODS`] pods.
+/// The time between two readings. It grows by this amount for every [`PODS`] pods.
 const PERIOD: Duration = Duration::from_secs(1);
-/// The same while a screening waits for a pod.
+/// Replaces [`PERIOD`] while the first pass of a trial waits for a pod to become ready.
 const AWAITED_PERIOD: Duration = Duration::from_millis(400);
 const PODS: usize = 50;
-/// The least time between two savings of logs, each of which costs a node some CPU time.
+/// The minimum time between two downloads of logs, because each costs CPU time on a node.
 const SAVE_PERIOD: Duration = Duration::from_secs(4);
 
-/// Records each change of the application until it is dropped.
+/// A guard that records each change of the application's state until it is dropped.
 pub(crate) struct Tracker(JoinSet<((), ())>);
 
 struct Readings {
@@ -34,7 +34,7 @@ struct Readings {
 impl Readings {
     /// Reads the state, and records it if it is new. Returns the pods that may have changed.
     async fn next(&mut self) -> Vec<ApplicationPod> {
-        // The first state must include what the set-up has just done.
+        // The first reading bypasses the watch cache, because it must include the changes of the setup.
         let is_first = self.last.parts.is_empty();
         let state = if is_first { self.application.state() } else { self.application.watched_state() }.await;
         let was_unseen = std::mem::replace(&mut self.is_unseen, state.is_err());
@@ -72,7 +72,7 @@ impl Tracker {
         Tracker::start(context, false, AWAITED_PERIOD).await
     }
 
-    /// Records the first state. None if the experiment has no application.
+    /// Records the initial state and starts tracking. Returns `None` if the experiment has no application.
     async fn start(context: &Context, keeps_logs: bool, awaited_period: Duration) -> Option<Tracker> {
         // The players of a game day may change anything.
         let application = Arc::clone(context.application.get().filter(|_| !context.is_game)?);
@@ -111,7 +111,8 @@ impl Tracker {
         Some(Tracker(task))
     }
 
-    /// Waits until the application is healthy, or will not be. On a cluster that is not healthy, that is pointless.
+    /// Waits until the application has recovered or has definitely failed to. Does not wait if the cluster is
+    /// unhealthy (`is_healthy` is false).
     pub(crate) async fn finish(mut self, recorder: &Recorder, is_healthy: bool) {
         let since = recorder.clock().now();
         let mut history = History::default();

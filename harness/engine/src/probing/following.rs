@@ -1,15 +1,15 @@
-//! The judge of the experiment that is running.
+//! Judges an experiment while it runs.
 
 use recoup_judge::LiveJudge;
 use recoup_model::plan::ResolvedPlan;
 
 use crate::{context::Context, record::recorder::Recorder};
 
-/// A judge that follows the record.
+/// Feeds new records to a [`LiveJudge`].
 pub(crate) struct Following {
     recorder: Recorder,
     judge: LiveJudge,
-    /// The number of records that it has got.
+    /// The number of records passed to the judge so far.
     read: usize,
 }
 
@@ -19,7 +19,7 @@ impl Following {
         Following { recorder: context.recorder.clone(), judge, read: 0 }
     }
 
-    /// The judge, with everything that is recorded by now.
+    /// Passes all new records to the judge, and returns the judge.
     pub fn judge(&mut self) -> &LiveJudge {
         for record in self.recorder.experiment_from(self.read) {
             self.judge.push(&record);

@@ -25,7 +25,7 @@ pub(crate) fn record_entry(recorder: &Recorder, entry: HistoryEntry) {
     recorder.record(Event::History { entry: Box::new(entry) });
 }
 
-/// Records the history of the targets until the result is dropped. A simulated cluster has no history.
+/// Records the history of the targets until the subscription is dropped. A simulated cluster has no history.
 pub(crate) async fn record(
     observer: &dyn Observer,
     recorder: &Recorder,
@@ -33,7 +33,7 @@ pub(crate) async fn record(
 ) -> Option<Subscription> {
     let recorder = recorder.clone();
     let sink = move |entry: HistoryEntry| match &entry {
-        // Records are published in bundles, so they must not list the namespaces of other people.
+        // Records are published in bundles, so they must not list unrelated namespaces.
         HistoryEntry::Changed(object) | HistoryEntry::Removed(object)
             if object.resource == Resource::Namespace && !NAMESPACES.contains(&&*object.name) => {}
         _ => record_entry(&recorder, entry),
@@ -41,7 +41,7 @@ pub(crate) async fn record(
     Some(observer.watches()?.subscribe(targets, Arc::new(sink)).await)
 }
 
-/// Records the nodes, recoup's workload and the namespaces of the user's application.
+/// Records the history of the nodes, of the canary pods, and of the objects in the application's namespaces.
 pub(crate) async fn record_experiment(context: &Context) -> Option<Subscription> {
     // The players of a game day may change anything.
     if context.is_game {
@@ -61,7 +61,7 @@ pub(crate) async fn record_experiment(context: &Context) -> Option<Subscription>
     record(&*context.cluster, &context.recorder, &Vec::from_iter(targets)).await
 }
 
-/// Waits until every difference on which the verdict depends has converged or is overdue.
+/// Waits until every state rule that affects the verdict is satisfied or has exceeded its time limit.
 pub(crate) async fn await_convergence(context: &Context, plan: &ResolvedPlan) {
     if !plan.state.is_enforced() || context.cluster.watches().is_none() {
         return;

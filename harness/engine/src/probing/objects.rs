@@ -21,17 +21,20 @@ use serde_json::Value;
 use super::following::Following;
 use crate::{context::Context, error::ExperimentError, perform::retry_after_outage};
 
-/// An earlier step may have taken the API away, and an API server's restart has a back-off.
+/// How long to retry a list. An earlier step may have stopped the API servers, and the kubelet may delay
+/// their restart with a back-off.
 const API_LIMIT: Duration = Duration::from_secs(180);
 const PERIOD: Duration = Duration::from_millis(500);
 
-/// The key of the hashes that stand for texts. It ends with this process, so nobody can test a guess against a record.
+/// The key of the hashes that replace string values in a record. It exists only in this process' memory, so
+/// nobody can test a guessed value against a record.
 static KEY: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
 /// Where objects are read from.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Source {
-    /// A consistent list, which includes every earlier write.
+    /// A consistent list, which includes every earlier write. See
+    /// <https://kubernetes.io/docs/reference/using-api/api-concepts/#resource-versions>.
     List,
     /// The cache of a watch, or a list while the watch may be stale.
     Watch,
@@ -52,7 +55,8 @@ async fn read(
         .objects)
 }
 
-/// The objects as a record may have them. `pods` are the application's, and `actions` say what is expected.
+/// Lists the objects, redacted for the record. `pods` are the names of the application's pods, and `actions`
+/// provide the expected field values.
 pub(crate) async fn list(
     context: &Context,
     collections: &BTreeSet<Collection>,
@@ -84,7 +88,7 @@ async fn list_unchanged(context: &Context, plan: &ResolvedPlan) -> Result<Listin
     list(context, &collections, &pods, &[], Source::List).await
 }
 
-/// Records the objects that are to stay unchanged, if there are any.
+/// Records the objects that `unchanged` assertions cover, if the plan has any.
 pub(crate) async fn record_before(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
     if plan.unchanged().next().is_some() {
         let objects = list_unchanged(context, plan).await?;
@@ -93,7 +97,8 @@ pub(crate) async fn record_before(context: &Context, plan: &ResolvedPlan) -> Res
     Ok(())
 }
 
-/// Records them again, once they are as before or will not be.
+/// Records the objects of `unchanged` assertions again. First waits, up to the longest `within`, while a
+/// difference may be temporary.
 pub(crate) async fn record_after(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
     let Some(within) = plan.unchanged().map(|settings| settings.within).max() else { return Ok(()) };
     let before = context.recorder.experiment().into_iter().find_map(|record| match record.event {

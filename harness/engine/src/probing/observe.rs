@@ -1,4 +1,5 @@
-//! Observation without faults: the probes of an experiment, for any length of time, recorded and judged in the same way.
+//! Observes a cluster without injecting faults, for any length of time. Probes are recorded and judged like
+//! those of an experiment.
 
 use std::{
     path::{Path, PathBuf},
@@ -31,7 +32,8 @@ use crate::{
 /// How often events that are already in the file are dropped from memory.
 const KEPT: Duration = Duration::from_secs(10);
 
-/// Probes a cluster until the future `until` completes, then judges the record. `until` may add to the record.
+/// Probes a cluster until the future `until` completes, then judges the record. `until` may add to the
+/// record.
 ///
 /// # Errors
 /// If the record cannot be written or read.
@@ -55,7 +57,7 @@ pub async fn observe(
     let mut probes = probes::start(&plan.streams, &observer, &recorder, Latest::default());
     let ended = tokio::select! {
         () = until(&recorder) => Ok(()),
-        // Keeps memory flat.
+        // Drop written events regularly, so that memory use stays constant.
         error = recorder.wait_for_write_error(KEPT, || recorder.begin_experiment()) => Err(error),
     };
     probes.shutdown().await;

@@ -1,4 +1,4 @@
-//! Records the CPU time and memory of the harness, and the CPU use of the cluster's machine.
+//! Records the CPU time and memory of the harness, and the CPU use of the cluster's host.
 
 use std::{fmt::Display, sync::Arc, time::Duration};
 
@@ -19,7 +19,7 @@ const PERIOD: Duration = Duration::from_secs(5);
 pub struct Used {
     /// CPU time since its start, in milliseconds.
     pub cpu_ms: u64,
-    /// CPU time of its children that have ended, in milliseconds.
+    /// CPU time of child processes that have exited, in milliseconds.
     pub children_ms: u64,
     /// Resident memory, in KiB.
     pub rss_kib: u64,
@@ -38,7 +38,8 @@ pub(crate) fn watch(recorder: &Recorder) -> JoinSet<()> {
     tasks
 }
 
-/// Records the CPU use of the nodes' machine until the returned task is dropped. Does nothing if it is unavailable.
+/// Records the CPU use of the nodes' host until the returned task is dropped. Does nothing if the provider
+/// cannot measure it.
 pub(crate) fn watch_machine(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_check: bool) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let cluster = Arc::clone(cluster);
@@ -58,14 +59,14 @@ pub(crate) fn watch_machine(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_
                 }
                 Ok(None) => return,
                 // The next reading covers the time since the last one.
-                Err(error) => tracing::debug!(%error, "the machine's CPU use could not be read"),
+                Err(error) => tracing::debug!(%error, "the host's CPU use could not be read"),
             }
         }
     });
     tasks
 }
 
-/// What this process has used so far; none without /proc.
+/// Returns the resource usage of this process so far, or `None` without /proc.
 pub fn used() -> Option<Used> {
     used_by("self")
 }
@@ -76,8 +77,9 @@ pub fn used_by(process: impl Display) -> Option<Used> {
     let rss = status.lines().find_map(|line| line.strip_prefix("VmRSS:"))?;
     let rss_kib = rss.trim().trim_end_matches("kB").trim().parse().ok()?;
     let stat = std::fs::read_to_string(format!("/proc/{process}/stat")).ok()?;
-    // The fields after the program's name, which is in parentheses and may contain anything. Four of them are user and
-    // system time, then the same of the children.
+    // Read `utime`, `stime`, `cutime` and `cstime`. Count the fields from the end of the executable's name,
+    // which is in parentheses and may contain any character. See
+    // <https://github.com/torvalds/linux/blob/master/Documentation/filesystems/proc.rst>.
     let fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(4);
     let ticks: Vec<u64> = fields.map_while(|field| field.parse().ok()).collect();
     let [user, system, children_user, children_system] = ticks.try_into().ok()?;

@@ -20,7 +20,8 @@ use crate::{
 
 const PERIOD: Duration = Duration::from_millis(500);
 
-/// Records what each client has logged since a moment. If the pods cannot be read, the assertion has no evidence.
+/// Records whether each client logged a panic after `since`. If the pods cannot be read, the assertion has no
+/// evidence.
 pub(crate) async fn record(context: &Context, plan: &ResolvedPlan, since: Timestamp) {
     if !plan.assertions.contains(&Assertion::NoPanic(Nothing {})) {
         return;

@@ -1,4 +1,4 @@
-//! Runs every stream's probes on its schedule and records their answers.
+//! Runs every stream's probes on its schedule and records their responses.
 
 mod schedule;
 mod stalls;
@@ -33,18 +33,19 @@ use crate::{record::recorder::Recorder, sync::lock};
 /// An attempt that exceeds its timeout by this much is stopped.
 const GRACE: Duration = Duration::from_millis(250);
 
-/// The last good answer of each stream, by its name. Targets are chosen from them while the API is down.
+/// The last successful response of each stream, by stream name. Steps choose their targets from these
+/// responses while the API is down.
 #[derive(Clone, Default)]
 pub struct Latest(Arc<Mutex<HashMap<String, Observed>>>);
 
 impl Latest {
-    /// The last good answer of a stream.
+    /// Returns the last successful response of a stream.
     pub fn get(&self, stream: &str) -> Option<Observed> {
         lock(&self.0).get(stream).cloned()
     }
 
-    /// Remembers and records an answer, with its value only if that has changed. Both happen under one lock, because a
-    /// missing value in the record means the last one.
+    /// Stores a response and calls `record`, with the value only if it changed. Both happen under one lock,
+    /// because a missing value in the record stands for the previous value.
     fn update(&self, stream: &str, observed: Observed, record: impl FnOnce(Option<Observed>)) {
         let mut map = lock(&self.0);
         let new = map.get(stream) != Some(&observed);
@@ -55,8 +56,9 @@ impl Latest {
     }
 }
 
-/// Probes all streams until the returned tasks are shut down or dropped. Streams are staggered within their periods. At
-/// shutdown, overdue attempts are recorded as failures; the others are dropped, because their outcome is unknown.
+/// Probes all streams until the returned tasks are shut down or dropped. Streams are staggered within their
+/// periods. At shutdown, overdue attempts are recorded as failures; the others are dropped, because their
+/// outcome is unknown.
 #[must_use]
 pub fn start(
     streams: &[Stream],
@@ -66,7 +68,7 @@ pub fn start(
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let stalls = Arc::<StallWatch>::default();
-    // A simulated clock stops while this process does.
+    // Virtual time does not advance while this process is stalled.
     if !observer.fingerprint().provider.simulated() {
         tasks.spawn(Arc::clone(&stalls).run(recorder.clone()));
     }
@@ -94,13 +96,13 @@ struct Probe {
     latest: Latest,
     alarm: Alarm,
     stalls: Arc<StallWatch>,
-    /// The last attempt that has ended did not get as far as its target.
+    /// Whether the last completed attempt failed inside recoup, before reaching its target.
     is_blind: AtomicBool,
 }
 
 impl Probe {
-    /// Attempts start on time, even if earlier ones have not ended. Only a long operation on one object waits until the
-    /// last one has ended.
+    /// Starts each attempt on schedule, even if earlier attempts are still running. The exception is a
+    /// sequential stream (a long operation on one object), which waits for its previous attempt.
     async fn run(self: Arc<Self>, mut schedule: Schedule) {
         let mut under_way = JoinSet::new();
         for number in 0.. {
@@ -131,10 +133,12 @@ impl Probe {
         if was_resent {
             self.recorder.record(Event::Resent { stream: self.index });
         }
-        let answer = answer.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no answer in time")));
+        let answer =
+            answer.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no response in time")));
         let is_lost = answer.as_ref().is_err_and(|failure| failure.class == FailureClass::Observer);
         self.is_blind.store(is_lost, Relaxed);
-        // A lost attempt counts too: it must not be a large share of a slow stream's few.
+        // A failure of recoup itself also raises the rate. Otherwise, it would be a large share of a slow
+        // stream's few attempts.
         if (answer.is_err() || done.since(sent) > self.stream.rate.patience()) && !self.stream.reads_metrics()
         {
             self.alarm.raise();
@@ -152,7 +156,7 @@ impl Probe {
     }
 }
 
-/// Records an attempt that is dropped because probing ends, if it had already taken too long.
+/// Records an attempt as failed if it is already overdue when probing stops.
 struct CutOff<'a> {
     probe: Option<&'a Probe>,
     due: Offset,
@@ -167,10 +171,11 @@ impl Drop for CutOff<'_> {
         if done.since(self.sent) < rate.patience() {
             return;
         }
-        // It most likely hangs where the one before did. An operation has run for too long to tell.
+        // If the previous attempt failed inside recoup, this attempt most likely hangs there too. A
+        // sequential operation runs too long for that conclusion.
         let is_lost = probe.is_blind.load(Relaxed) && !probe.stream.observation.is_sequential();
         let class = if is_lost { FailureClass::Observer } else { FailureClass::Timeout };
-        let failure = Some(Failure::new(class, "no answer yet when observation ended"));
+        let failure = Some(Failure::new(class, "still no response when probing stopped"));
         let sample =
             Sample { stream: probe.index, due: self.due, sent: self.sent, done, observed: None, failure };
         probe.recorder.record(Event::Sample(sample));

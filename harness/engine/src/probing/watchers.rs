@@ -18,12 +18,12 @@ use tokio::{
 
 use crate::{record::recorder::Recorder, sync::lock};
 
-/// Time between the end of a watch and the next one: short compared with the restart of an API server, but long enough not
-/// to overload a server that refuses.
+/// The delay before a closed watch is reopened: short compared with an API server's restart, but long enough
+/// not to overload a server that rejects requests.
 const REOPEN: Duration = Duration::from_millis(250);
 /// Changes within this time are recorded together.
 const FLUSH: Duration = Duration::from_millis(250);
-/// A watcher may be this far behind when the last write is acknowledged.
+/// How long a watcher may take to see the last acknowledged write.
 const CATCH_UP: Duration = Duration::from_secs(10);
 const CATCH_UP_PERIOD: Duration = Duration::from_millis(100);
 
@@ -64,8 +64,8 @@ impl Watchers {
         Watchers { tasks, logs, recorder: recorder.clone(), streams: writes }
     }
 
-    /// Waits up to [`CATCH_UP`] until every watcher has seen every acknowledged write. Call this after writes have
-    /// stopped.
+    /// Waits up to [`CATCH_UP`] until every watcher has seen every acknowledged write. Call this after writes
+    /// have stopped.
     pub async fn catch_up(&self) {
         let written = self.recorder.experiment().into_iter().filter_map(|record| match record.event {
             Event::Sample(sample) if self.streams.contains(&sample.stream) => match sample.observed {
@@ -102,7 +102,7 @@ struct Log {
 struct State {
     /// Changes that are not recorded yet.
     pending: Vec<u64>,
-    /// The watcher knows everything up to this revision; none if it must list again.
+    /// The watcher has seen every change up to this revision. `None` if it must list again.
     known: Option<u64>,
     /// The watch is recorded as closed, and nothing has happened since.
     closed: bool,
@@ -120,7 +120,7 @@ impl Log {
             WatchEvent::Listed { revision } => state.known = Some(*revision),
             WatchEvent::Bookmark { revision } => state.known = state.known.max(Some(*revision)),
             WatchEvent::Expired => state.known = None,
-            // Repeated refusals of an API server are recorded once.
+            // Record consecutive failures to open the watch only once.
             WatchEvent::Closed { .. } if state.closed => return,
             WatchEvent::Opened { .. } | WatchEvent::Closed { .. } => {}
         }

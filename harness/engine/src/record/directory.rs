@@ -34,8 +34,8 @@ pub(crate) fn start_record(
     Ok((dir, recorder))
 }
 
-/// Creates the run's directory and returns the run's name with it. Runs that start in the same second with the same seed
-/// get a number.
+/// Creates the run's directory and returns the run's name with it. Runs that start in the same second with
+/// the same seed get a number.
 fn create_dir(runs: &Path, seed: u64, started: jiff::Timestamp) -> Result<(String, PathBuf), EngineError> {
     std::fs::create_dir_all(runs).map_err(|source| EngineError::Record(runs.to_owned(), source))?;
     let stem = format!("{}-{seed}", started.strftime("%Y%m%dT%H%M%SZ"));

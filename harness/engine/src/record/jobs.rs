@@ -1,11 +1,11 @@
-//! Where the further jobs of a run have their records.
+//! Locates the records of a run's additional workers (`--jobs`).
 
 use std::path::{Path, PathBuf};
 
-/// The folder in a run's directory that has the directories of its further jobs.
+/// The subdirectory of a run that contains one directory per additional worker.
 pub(crate) const JOBS: &str = "jobs";
 
-/// The directories of a run's further jobs. Links are not followed.
+/// Returns the directories of a run's additional workers. Does not follow symbolic links.
 pub(crate) fn job_dirs(run: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(run.join(JOBS)).into_iter().flatten().flatten();
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));

@@ -1,5 +1,5 @@
-//! The lines of a record. Every event is an object, except samples: there are thousands of them, so each is a short array.
-//! Records up to format 7 have objects only.
+//! The lines of a record. Every event is an object, except samples: there are thousands of them, so each is a
+//! short array. Records up to format 7 have objects only.
 
 use std::{borrow::Cow, collections::BTreeMap};
 
@@ -13,8 +13,9 @@ use serde::{Deserialize, Serialize};
 /// The record's file name in a run's directory.
 pub const EVENTS: &str = "events.jsonl.zst";
 
-/// A sample: `[stream, due, late, took, noted, answer]`. Times are deltas in microseconds: `due` since the stream's
-/// previous sample was due, `late` from then until it was sent, `took` until it ended, `noted` until it was recorded.
+/// A sample: `[stream, due, late, took, noted, response]`. Times are deltas in microseconds: `due` since the
+/// stream's previous sample was due, `late` from then until it was sent, `took` until it completed, `noted`
+/// until it was recorded.
 #[derive(Serialize, Deserialize)]
 struct Row<'a>(
     u32,
@@ -93,13 +94,13 @@ pub(crate) fn is_sample(line: &[u8]) -> bool {
     line.starts_with(b"[")
 }
 
-/// The time between two offsets. It may be negative: samples are recorded when they end, not in the order of their due
-/// times.
+/// The time between two offsets. It may be negative: samples are recorded when they end, not in the order of
+/// their due times.
 fn difference(from: Offset, to: Offset) -> i64 {
     to.0.wrapping_sub(from.0).cast_signed()
 }
 
-/// The offset at this difference from another one.
+/// The inverse of [`difference`].
 fn add(from: Offset, difference: i64) -> Offset {
     Offset(from.0.wrapping_add_signed(difference))
 }
@@ -112,7 +113,7 @@ mod tests {
 
     #[test]
     fn samples_are_read_as_they_were_written_in_any_order() {
-        let failure = Failure::new(FailureClass::Timeout, "no answer");
+        let failure = Failure::new(FailureClass::Timeout, "no response");
         let sample = |due, done, observed, failure| Record {
             at: Offset(done + 3),
             event: Event::Sample(Sample {
@@ -126,7 +127,7 @@ mod tests {
         };
         let records = [
             sample(2_000_000, 2_004_000, Some(Observed::Answered), None),
-            // It was due before the other one.
+            // This sample was due before the previous one.
             sample(1_900_000, 2_005_000, None, Some(failure)),
             sample(2_100_000, 2_104_000, None, None),
             Record { at: Offset(5), event: Event::Note { message: "[1,2]".into() } },
@@ -137,7 +138,7 @@ mod tests {
         assert_eq!(lines[2], b"[7,200000,900,3100,3]\n");
         for (line, record) in lines.iter().zip(&records) {
             assert_eq!(reading.read(line).unwrap(), *record);
-            // As in records up to format 7.
+            // Records up to format 7 store samples as objects.
             let object = record.to_json().unwrap();
             assert_eq!(reading.read(&object).unwrap(), *record);
         }

@@ -1,5 +1,5 @@
-//! Reads the record of a run, from this or any earlier version. A truncated record is accepted, since runs may be
-//! killed; a damaged one is an error.
+//! Reads the record of a run, from this or any earlier version. A truncated record is accepted, since runs
+//! may be killed; a damaged one is an error.
 
 use std::{
     fs::File,
@@ -28,14 +28,14 @@ const OLD_EVENTS: &str = "events.jsonl";
 /// Why the record at a path cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
-    /// The system's error.
+    /// An I/O error.
     #[error("{0}: {1}")]
     File(PathBuf, #[source] io::Error),
-    /// Another version wrote it, in this format.
-    #[error("{0}: its format is {1}, and this version of recoup reads formats 1 to {FORMAT}")]
+    /// The record has a format that this version does not support.
+    #[error("{0}: the record's format is {1}, but this version of recoup reads formats 1 to {FORMAT}")]
     Version(PathBuf, String),
-    /// It has no complete line.
-    #[error("{0}: has no complete line")]
+    /// The record has no complete line.
+    #[error("{0}: the record has no complete line")]
     Empty(PathBuf),
     /// A line cannot be parsed.
     #[error("{path}:{line}:{column}: invalid record line: {source}")]
@@ -46,16 +46,16 @@ pub enum ReadError {
         line: usize,
         /// The column, from 1.
         column: usize,
-        /// What is wrong with it.
+        /// The parse error.
         source: serde_json::Error,
     },
     /// The line with this number is longer than [`limits::RECORD_LINE_BYTES`].
     #[error("{0}:{1}: the line is longer than the limit of {limit}", limit = figure::bytes(limits::RECORD_LINE_BYTES))]
     LongLine(PathBuf, usize),
-    /// It has more than this number of bytes after decompression.
+    /// The decompressed record is larger than this number of bytes.
     #[error("{0}: the record is larger than the limit of {limit}", limit = figure::bytes(*.1))]
     Large(PathBuf, u64),
-    /// Its lines contradict each other.
+    /// The record's lines contradict each other.
     #[error("{0}: {1}")]
     Inconsistent(PathBuf, #[source] RecordError),
 }
@@ -83,7 +83,7 @@ struct Head {
 }
 
 impl Records {
-    /// Opens a record, or the one in a run's directory.
+    /// Opens a record. `run` is either the record file or the run's directory.
     pub fn open(run: &Path) -> Result<Records, ReadError> {
         let path = if !run.is_dir() {
             run.to_owned()
@@ -117,7 +117,7 @@ impl Records {
         })
     }
 
-    /// Reads the next line; empty at the end.
+    /// Reads the next line. Returns no bytes at the end of the file.
     fn read_line(&mut self) -> Result<Vec<u8>, ReadError> {
         let mut bytes = Vec::new();
         match self.file.by_ref().take(limits::RECORD_LINE_BYTES + 1).read_until(b'\n', &mut bytes) {
@@ -184,7 +184,7 @@ impl Records {
         match serde_json::from_slice(first) {
             Ok(Head { format: Some(found) }) if (1..=FORMAT).any(|known| found == known) => Ok(()),
             Ok(Head { format: Some(found) }) => Err(ReadError::Version(path, found.to_string())),
-            Ok(Head { format: None }) => Err(ReadError::Version(path, "not given in its first line".into())),
+            Ok(Head { format: None }) => Err(ReadError::Version(path, "missing from the first line".into())),
             Err(_) if !complete => Err(ReadError::Empty(path)),
             Err(source) => Err(self.damaged(source)),
         }
@@ -225,7 +225,8 @@ impl Reading {
             if self.unjudged.contains(&name_trial(&old.id, old.trial)) {
                 continue;
             }
-            // There may be several: an earlier attempt that gets a verdict now counts as a result of its own.
+            // Several results may match: an earlier attempt that now has a verdict counts as a separate
+            // result.
             let again =
                 self.judged.experiments.iter().filter(|new| new.id == old.id && new.trial == old.trial);
             let changed = again.filter(|new| new.verdict != old.verdict);
@@ -241,7 +242,8 @@ impl Reading {
     }
 }
 
-/// Reads a run's record, and in its directory also those of its further jobs. With `again`, judges every experiment again from its samples.
+/// Reads a run's record. If `run` is a directory, also reads the records of its additional workers. With
+/// `again`, judges every experiment again from its samples.
 ///
 /// # Errors
 /// If the record is unreadable. An incomplete last line is only a warning.
@@ -249,8 +251,8 @@ pub fn read_run(run: &Path, again: bool) -> Result<Reading, ReadError> {
     with_jobs(run, |dir| read(Records::open(dir)?, again))
 }
 
-/// Reads the results of a run that has ended. They are in its record, so samples are skipped, and this process
-/// wrote it, so it may have any size.
+/// Reads the results of a run that this process just finished. Skips the samples, because the record contains
+/// the results, and applies no size limit.
 pub(crate) fn read_results(run: &Path) -> Result<RunResult, ReadError> {
     let read_one =
         |dir: &Path| read(Records { skip_samples: true, most_bytes: u64::MAX, ..Records::open(dir)? }, false);
@@ -311,7 +313,7 @@ fn read(mut records: Records, again: bool) -> Result<Reading, ReadError> {
     Ok(Reading { recorded, judged, unjudged, warnings })
 }
 
-/// An experiment's id, with the number of its trial if it is not the first.
+/// Returns an experiment's id, followed by the number of the repetition unless it is the first.
 fn name_trial(id: &str, trial: u32) -> String {
     if trial == 1 { id.to_owned() } else { format!("{id}, repetition {trial}") }
 }

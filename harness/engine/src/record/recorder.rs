@@ -1,5 +1,6 @@
-//! The record of a run. Every event goes to the listener and to the thread that writes the file (see `writer`). Only
-//! the events of the current experiment stay in memory. Methods do not wait for the disk unless documented.
+//! The record of a run. Every event goes to the listener and to the thread that writes the file (see
+//! `writer`). Only the events of the current experiment stay in memory. Methods do not wait for the disk
+//! unless documented.
 
 use std::{
     fs::{File, OpenOptions},
@@ -22,7 +23,7 @@ use crate::{
     sync::{blocking, lock},
 };
 
-/// Gets every record when it is written. Must not block.
+/// A callback that receives every record when it is written. Must not block.
 pub type Listener = Arc<dyn Fn(&Record) + Send + Sync>;
 
 /// The run's monotonic clock. Under tokio's paused time it is the virtual one.
@@ -60,14 +61,15 @@ pub struct Recorder {
 
 #[derive(Default)]
 struct Inner {
-    /// The records since the last experiment began; without its samples once it is over.
+    /// The records since the last experiment began. Samples are dropped when the experiment finishes.
     kept: Vec<Record>,
-    /// Grows whenever an experiment begins or ends.
+    /// Incremented whenever an experiment begins or ends.
     number: u64,
     lines: Lines,
 }
 
-/// True for the events of which there are thousands. Only a sample or a gap in the history may have a URL.
+/// Returns true for event types that occur thousands of times. Of these, only samples and gaps in the history
+/// can contain a URL.
 fn is_frequent(event: &Event) -> bool {
     matches!(
         event,
@@ -80,7 +82,8 @@ fn is_frequent(event: &Event) -> bool {
     )
 }
 
-/// The event without the passwords and tokens of URLs, which the messages of clients and programs repeat.
+/// Redacts passwords and tokens from the URLs in an event. Error messages of clients and commands often
+/// repeat such URLs.
 fn without_credentials(mut event: Event) -> Event {
     match &mut event {
         Event::Sample(sample) => {
@@ -143,7 +146,8 @@ impl Recorder {
         self.record_if(|_| true, event);
     }
 
-    /// Records an event unless the experiment with this number (see [`Recorder::experiment_number`]) has ended.
+    /// Records an event unless the experiment with this number (see [`Recorder::experiment_number`]) has
+    /// ended.
     pub(crate) fn record_in(&self, experiment: u64, event: Event) {
         self.record_if(|current| current == experiment, event);
     }
@@ -153,17 +157,17 @@ impl Recorder {
         self.record(Event::Note { message: message.into() });
     }
 
-    /// Records what is being done at the moment. Reports leave it out.
+    /// Records a progress message, which reports omit.
     pub fn progress(&self, message: String) {
         self.record(Event::ClusterProgress { message });
     }
 
     fn record_if(&self, is_current: impl Fn(u64) -> bool, event: Event) {
         let event = without_credentials(event);
-        // Held until the line is handed over, so that the file has the order of the events.
+        // Hold the lock until the line is queued, so that the file has the events in order.
         let mut inner = lock(&self.inner);
         if !is_current(inner.number) {
-            tracing::debug!(?event, "came after the end of its experiment");
+            tracing::debug!(?event, "dropping an event that arrived after its experiment finished");
             return;
         }
         let record = Record { at: self.clock.now(), event };
@@ -216,7 +220,8 @@ impl Recorder {
         lock(&self.inner).number
     }
 
-    /// All records since the last experiment began; without samples once it is over.
+    /// Returns all records since the last experiment began. Once the experiment has finished, samples are
+    /// omitted.
     pub fn experiment(&self) -> Vec<Record> {
         self.experiment_from(0)
     }
@@ -265,7 +270,8 @@ mod tests {
         assert!(Recorder::create(&path, Clock::start(), Arc::new(|_| {})).is_err());
     }
 
-    /// A disk (especially a network disk) may hang or fail for a while. Neither blocks the harness or loses a line.
+    /// A disk (especially a network disk) may hang or fail for a while. Neither blocks the harness or loses a
+    /// line.
     #[test]
     fn a_file_that_accepts_nothing_for_a_while_gets_everything_later() {
         let check = |refuses| {

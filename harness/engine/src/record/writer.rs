@@ -1,5 +1,5 @@
-//! The thread that compresses a run's record and writes it to its file. Callers wait for neither compression nor the
-//! disk. If a write fails (for example on a full disk), the data is kept and retried.
+//! The thread that compresses a run's record and writes it to its file. Callers wait for neither compression
+//! nor the disk. If a write fails (for example on a full disk), the data is kept and retried.
 
 use std::{
     fs::File,
@@ -14,10 +14,10 @@ use zstd::Encoder;
 
 use crate::sync::lock;
 
-/// Samples and watch events are buffered for at most this long; everything else is written at once. Failed writes are
-/// retried after the same time. A shorter period produces more blocks, and a larger file.
+/// Samples and watch events are buffered for at most this long; everything else is written at once. Failed
+/// writes are retried after the same time. A shorter period produces more blocks, and a larger file.
 pub(crate) const FLUSH_PERIOD: Duration = Duration::from_secs(1);
-/// zstd's level: higher ones take more memory than they save on the disk.
+/// The zstd compression level. Higher levels cost much more memory and save little disk space.
 const LEVEL: i32 = 6;
 /// A write that makes no progress for this long counts as failed.
 const HUNG: Duration = Duration::from_secs(30);
@@ -28,7 +28,7 @@ const SYNC_LIMIT: Duration = Duration::from_secs(15);
 /// How long a dropped writer waits for the last lines.
 const END_LIMIT: Duration = Duration::from_secs(1);
 
-/// Passes lines to the writer thread, which ends when this is dropped.
+/// Passes lines to the writer thread, which exits when this is dropped.
 pub(crate) struct Writer(Arc<Shared>);
 
 #[derive(Default)]
@@ -42,7 +42,7 @@ struct Shared {
 struct Queue {
     /// Lines that the thread has not taken yet.
     waiting: Vec<u8>,
-    /// Some of them must not wait for [`FLUSH_PERIOD`].
+    /// Whether any waiting line must be written without waiting for [`FLUSH_PERIOD`].
     urgent: bool,
     /// The number of batches of lines that were queued, and the number that are in the file.
     handed: u64,
@@ -114,7 +114,8 @@ impl Writer {
         }
     }
 
-    /// Notifies the thread of a change and waits for it. Returns the file's state, and whether it took too long.
+    /// Wakes the writer thread and waits while `condition` holds. Returns any write error, and whether the
+    /// wait timed out.
     fn wait_while(
         &self,
         queue: MutexGuard<'_, Queue>,
@@ -137,11 +138,12 @@ impl Drop for Writer {
 }
 
 fn hung(waited: Duration) -> io::Error {
-    let text = format!("the disk has accepted nothing for {}", Span(waited));
+    let text = format!("writing to the disk made no progress for {}", Span(waited));
     io::Error::new(io::ErrorKind::TimedOut, text)
 }
 
-/// Appends compressed lines to `packed`, flushed so that a reader can decode them all. `ends` completes the zstd frame.
+/// Appends compressed lines to `packed`, flushed so that a reader can decode them all. `ends` completes the
+/// zstd frame.
 fn pack(
     lines: &[u8],
     frame: &mut Option<Encoder<'static, Vec<u8>>>,
@@ -208,7 +210,8 @@ impl Shared {
         waited.unwrap_or_else(PoisonError::into_inner).0
     }
 
-    /// Continues after a partial write with the first byte that is missing.
+    /// Writes `packed` to the file, and removes the written bytes from it, so that a retry resumes after a
+    /// partial write.
     fn write_out(&self, file: &mut File, packed: &mut Vec<u8>) -> io::Result<()> {
         while !packed.is_empty() {
             lock(&self.queue).stuck.get_or_insert_with(Instant::now);
@@ -232,7 +235,7 @@ mod tests {
 
     use super::*;
 
-    /// Regression: the check also waited for later samples, which are batched. That delayed every fault by a second.
+    /// Later samples are batched, so waiting for them would delay every fault by a second.
     #[test]
     fn a_check_waits_for_earlier_lines_only() {
         let writer = Arc::new(Writer::start(tempfile::tempfile().unwrap()).unwrap());

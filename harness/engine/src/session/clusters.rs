@@ -1,4 +1,4 @@
-//! How a session gets, locks and heals its clusters.
+//! Creates, adopts, locks and heals the clusters of a session.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
@@ -31,7 +31,8 @@ const LOCK_PERIOD: Duration = Duration::from_millis(500);
 const LIST_LIMIT: Duration = Duration::from_secs(5);
 
 impl Session {
-    /// The cluster of a profile, created or adopted on the first call. Faults left by dead runs are undone first.
+    /// The cluster of a profile, created or adopted on the first call. Faults left by dead runs are undone
+    /// first.
     pub async fn cluster(&mut self, profile: &str) -> Result<Arc<dyn Cluster>, EngineError> {
         let profile = &*self.settings.profile(profile);
         self.set_up_failures_of(profile).check()?;
@@ -111,7 +112,7 @@ impl Session {
         Ok(self.undo_log.write_within_limit(settle).await?)
     }
 
-    /// The profile that is used where a suite names this one.
+    /// Returns the effective profile for the profile name in a suite. Loads it on first use.
     pub(super) fn profile(&mut self, named: &str) -> Result<Profile, ClusterError> {
         let name = self.settings.profile(named);
         let profile = self.profiles.remove(&name).map_or_else(|| self.settings.load_profile(&name), Ok)?;
@@ -119,7 +120,8 @@ impl Session {
         Ok(profile)
     }
 
-    /// Ends the run if the user's pod network is missing: the workload would wait for Ready nodes in vain.
+    /// Fails if the user's kind configuration needs a CNI plugin and none is installed, because the nodes
+    /// would never become Ready.
     pub(super) async fn check_pod_network(
         &mut self,
         plan: &Plan,
@@ -134,7 +136,8 @@ impl Session {
                 let what = format!("cluster {} has no pod network", cluster.fingerprint().cluster);
                 let file = &plan.profile;
                 let why = format!(
-                    "{file} sets disableDefaultCNI, so apply a CNI plugin with `setup:` in the suite or with --setup FILE"
+                    "{file} sets disableDefaultCNI, so apply a CNI plugin with `setup:` in the suite \
+                     or with --setup FILE"
                 );
                 Err(ClusterError::Blocked { what, why })
             }
@@ -150,19 +153,20 @@ impl Session {
     async fn notice_changed_nodes(&mut self, profile: &str) {
         let Some(known) = self.clusters.get(profile).filter(|known| !known.reconnect) else { return };
         let (Some(before), Some(now)) = (&known.nodes, self.list_nodes(&known.handle).await) else { return };
-        let joined = now.difference(before).map(|node| format!("{node} has joined"));
+        let joined = now.difference(before).map(|node| format!("{node} joined"));
         let changes: Vec<String> =
-            joined.chain(before.difference(&now).map(|node| format!("{node} has left"))).collect();
+            joined.chain(before.difference(&now).map(|node| format!("{node} left"))).collect();
         if changes.is_empty() {
             return;
         }
-        self.recorder.note(format!("the cluster's nodes have changed: {}", changes.join(", ")));
+        self.recorder.note(format!("the cluster's nodes changed: {}", changes.join(", ")));
         if let Some(known) = self.clusters.get_mut(profile) {
             known.reconnect = true;
         }
     }
 
-    /// Lists the nodes of an adopted cluster through its API; `None` for other clusters or if the request fails.
+    /// Lists the nodes of an adopted cluster through its API; `None` for other clusters or if the request
+    /// fails.
     async fn list_nodes(&self, cluster: &Arc<dyn Cluster>) -> Option<BTreeSet<String>> {
         if !self.settings.adopt {
             return None;
@@ -186,13 +190,17 @@ impl Session {
     fn describe_remedy(&self, cluster: &Fingerprint) -> String {
         let heal = self.heal_command(cluster);
         if cluster.provider.needs_context() || cluster.profile.is_empty() {
-            format!("heal it (`{heal}`)")
+            format!("heal the cluster (`{heal}`)")
         } else {
-            format!("heal it (`{heal}`), or delete it (`{}`)", Remedy::cluster_down(&cluster.cluster))
+            format!(
+                "heal the cluster (`{heal}`), or delete it (`{}`)",
+                Remedy::cluster_down(&cluster.cluster)
+            )
         }
     }
 
-    /// Locks, heals and connects to the cluster of a profile, or creates it; true if it was created.
+    /// Locks, heals and connects to the cluster of a profile, or creates it. Also returns whether the cluster
+    /// was created.
     async fn obtain(&mut self, profile: &str) -> Result<(Arc<dyn Cluster>, bool), EngineError> {
         let profile = self.profile(profile)?;
         let mut wanted = self.settings.request(profile);
@@ -205,7 +213,9 @@ impl Session {
             let undo_log = undo_log.clone();
             let token = noted.clone();
             async move {
-                let path = format!("{cluster} is not created, because it could not be recorded");
+                let path = format!(
+                    "recoup did not create cluster {cluster}, because it could not write the undo log"
+                );
                 let creation =
                     move |undo_log: &UndoLog| undo_log.begin_creation(kind, &cluster, &token, delete);
                 let written = undo_log.write_within_limit(creation).await;
@@ -263,8 +273,8 @@ impl Session {
     }
 }
 
-/// Locks a cluster while it is being created, as soon as it has nodes, and again if it is created again. Ends only if
-/// another process holds the lock.
+/// Locks a cluster during its creation, as soon as it has nodes, and again if the provider recreates it.
+/// Returns only if another process holds the lock.
 async fn keep_locked(
     provider: &dyn Provider,
     cluster: &str,

@@ -1,4 +1,4 @@
-//! A run: its settings, its clusters, the tries of its experiments, and its end.
+//! A run: its settings, its clusters, the attempts of its experiments, and its teardown.
 
 pub(crate) mod clusters;
 pub(crate) mod settings;

@@ -12,20 +12,21 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{experiment::requirements::with_needed_nodes, setup::shared::SharedSetup};
 
-/// The default number of tries for an inconclusive experiment.
+/// The default number of attempts for an inconclusive experiment.
 pub const TRIES: u32 = 2;
 
 /// Builds the command that starts the reaper for a run's directory.
 pub type ReaperCommand = Arc<dyn Fn(&Path) -> Command + Send + Sync>;
 
-/// One of the sessions of a check or a search. They run at once, each on a cluster of its own, and have one result.
+/// The role of a session in a check or a search. The sessions run in parallel, each on its own cluster, and
+/// produce one combined result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Job {
-    /// Its directory is that of the run.
+    /// The first worker, which records to the run's directory.
     First,
-    /// Its directory is within that of the first.
+    /// An additional worker, which records to a subdirectory of the run's directory.
     Further {
-        /// The directory of the first.
+        /// The run's directory.
         run: PathBuf,
     },
 }
@@ -33,11 +34,11 @@ pub enum Job {
 /// The settings of a run.
 #[derive(Clone, Default)]
 pub struct Settings {
-    /// The directory of all runs. The run creates its own in it: `<started>-<seed>`.
+    /// The parent directory of all runs. The run creates the subdirectory `<started>-<seed>`.
     pub runs: PathBuf,
-    /// Its part, if the run uses several clusters at once.
+    /// This session's role, if the run uses several clusters in parallel.
     pub job: Option<Job>,
-    /// Whether this is `recoup check`, whose time limits allow for the CPU use of its other jobs.
+    /// Whether this is `recoup check`, whose time limits allow for the CPU use of its other workers.
     pub is_check: bool,
     /// The seed of all random choices.
     pub seed: u64,
@@ -45,7 +46,7 @@ pub struct Settings {
     pub name: Option<String>,
     /// A kind configuration that replaces the profile of every experiment.
     pub kind_config: Option<PathBuf>,
-    /// A user's kind configuration gets the nodes that these experiments need.
+    /// recoup adds the nodes that these experiments need to a user's kind configuration.
     pub nodes_for: Arc<[Plan]>,
     /// See [`ClusterRequest::field_manager`].
     pub field_manager: Option<&'static str>,
@@ -59,31 +60,32 @@ pub struct Settings {
     pub ingress_class: Option<String>,
     /// Delete the clusters that this run creates when it ends.
     pub delete: bool,
-    /// If an experiment does not pass, leave its set-up in place and skip the later ones.
+    /// If an experiment does not pass, leave its setup in place and skip the later ones.
     pub keep_failed: bool,
-    /// The maximum number of tries if recoup or its machine makes an experiment inconclusive; at least one.
+    /// The maximum number of attempts if recoup or its host makes an experiment inconclusive; at least one.
     pub tries: u32,
-    /// How to start the run's reaper, if any (see [`crate::reaper`]). Simulated runs never have one, because their
-    /// clusters end with the process.
+    /// How to start the run's reaper, if any (see [`crate::reaper`]). Simulated runs never have one, because
+    /// their clusters end with the process.
     pub reaper: Option<ReaperCommand>,
-    /// Lets an application stay installed from one session to the next. The caller heals the cluster after the last one.
+    /// Keeps an application installed from one session to the next. The caller must heal the cluster after
+    /// the last session.
     pub shared: Option<SharedSetup>,
     /// Cancelled on Ctrl-C: the current experiment is aborted, and its faults are undone.
     pub cancel: CancellationToken,
 }
 
-/// The profile that stands for the kind configuration at this path.
+/// Returns the profile name for the kind configuration at this path.
 pub fn profile_of_file(kind_config: &Path) -> String {
     suite::beside("", &kind_config.to_string_lossy())
 }
 
 impl Settings {
-    /// The cluster for the experiments of a profile.
+    /// Describes the cluster that the experiments of a profile need.
     pub fn wanted(&self, profile: &str) -> Result<ClusterRequest, ClusterError> {
         Ok(self.request(self.load_profile(profile)?))
     }
 
-    /// Loads the profile that is used where a suite names this one, with its added nodes.
+    /// Loads the effective profile for the profile name in a suite, and adds the nodes for `nodes_for`.
     pub fn load_profile(&self, named: &str) -> Result<Profile, ProfileError> {
         let profile = Profile::load(&self.profile(named))?;
         let plans =
@@ -91,7 +93,7 @@ impl Settings {
         Ok(with_needed_nodes(&profile, plans))
     }
 
-    /// The profile that is used where a suite names this one.
+    /// Returns the effective profile name: `kind_config` if it is set, and otherwise `named`.
     pub(super) fn profile(&self, named: &str) -> String {
         self.kind_config.as_deref().map_or_else(|| named.to_owned(), profile_of_file)
     }

@@ -50,18 +50,18 @@ pub struct Session {
     pub(super) dir: PathBuf,
     pub(super) recorder: Recorder,
     pub(super) undo_log: UndoLog,
-    /// As they were first read: a kind configuration may be edited during the run.
+    /// Each profile is read only once, because the user may edit a kind configuration during the run.
     pub(super) profiles: BTreeMap<String, Profile>,
-    /// By profile.
+    /// The clusters used so far, by profile name.
     pub(super) clusters: BTreeMap<String, KnownCluster>,
-    /// By profile.
+    /// The setup failures of each cluster, by profile name.
     pub(super) set_up_failures: BTreeMap<String, SetUpFailures>,
     pub(super) locks: Locks,
     /// The profile of the cluster that was recorded most recently.
     pub(super) current: Option<String>,
-    /// The experiment whose set-up stays in place, and the command that removes it.
+    /// The experiment whose setup stays in place, and the command that removes it.
     pub(super) kept: Option<(String, Remedy)>,
-    /// Set while a program controls the experiment.
+    /// Set while a library user controls the experiment.
     pub(super) remote: Option<RemoteControl>,
     pub(super) shared: SharedSetup,
     pub(super) proxy: Proxy,
@@ -75,11 +75,12 @@ pub struct Session {
 /// A cluster that this run has used.
 pub(super) struct KnownCluster {
     pub(super) handle: Arc<dyn Cluster>,
-    /// The last experiment was inconclusive, or nodes have joined or left, so the next one connects again.
+    /// Whether the next experiment must reconnect, because the last one was inconclusive or nodes joined or
+    /// left.
     pub(super) reconnect: bool,
     /// The cluster's nodes at the time of connecting; only for clusters that others may change.
     pub(super) nodes: Option<BTreeSet<String>>,
-    /// Node snapshots around an experiment that left something behind.
+    /// The node snapshots from before and after an experiment that left changes behind.
     pub(super) leftovers: Option<ByNode>,
 }
 
@@ -141,7 +142,8 @@ impl Session {
         self.recorder.clone()
     }
 
-    /// Has the next experiment install the shared application again, for this reason.
+    /// Makes the next experiment reinstall the shared application. `why` completes the message "reinstalling
+    /// APP, because …".
     pub fn reinstall(&self, why: &str) {
         self.shared.discard(why);
     }
@@ -185,13 +187,13 @@ impl Session {
         context
     }
 
-    /// A context on the cluster that was used last.
+    /// Returns a context for the most recently used cluster.
     fn last_context(&self) -> Option<Context> {
         let known = self.clusters.get(self.current.as_ref()?)?;
         Some(self.context(Arc::clone(&known.handle), 0))
     }
 
-    /// Stops the relays that were kept on the cluster that was used last.
+    /// Stops the relays that are still running on the most recently used cluster.
     pub(super) async fn stop_relays(&self) {
         if let Some(context) = self.last_context()
             && let Err(error) = interception::stop(&context).await
@@ -201,7 +203,7 @@ impl Session {
         }
     }
 
-    /// Removes the shared set-up from the cluster that was used last.
+    /// Removes the shared setup from the cluster that was used last.
     pub async fn remove_shared(&self) {
         if let Some(context) = self.last_context()
             && let Err(error) = self.shared.remove(&context).await
@@ -211,8 +213,8 @@ impl Session {
         }
     }
 
-    /// Retries the undos that failed during the experiment, with a fresh connection to the nodes: a node may be gone,
-    /// or Docker may have restarted.
+    /// Retries the undos that failed during the experiment, with a fresh connection to the nodes: a node may
+    /// be gone, or Docker may have restarted.
     pub(super) async fn undo_the_rest(&self) {
         let in_flight = &self.in_flight.0;
         in_flight.settle().await;
@@ -222,9 +224,9 @@ impl Session {
         let may_change = in_flight.may_change();
         for (entry, outcome) in undo_all(Some(&self.undo_log), &*self.provider, pending, may_change).await {
             let how = match outcome {
-                Ok(true) => "undone at the second try".to_owned(),
-                Ok(false) => "nothing is left to undo".to_owned(),
-                Err(error) => format!("the second try to undo it failed, too: {error}"),
+                Ok(true) => "undone on the second attempt".to_owned(),
+                Ok(false) => "nothing was left to undo".to_owned(),
+                Err(error) => format!("the second attempt to undo the fault also failed: {error}"),
             };
             self.recorder.note(format!("{entry}: {how}"));
         }
@@ -240,8 +242,8 @@ impl Session {
         }
     }
 
-    /// Ends the run, whatever its outcome: completes the record and reads the results from it. Cluster cleanup is left
-    /// to the [`Teardown`], so that reports can be written first.
+    /// Ends the run, whatever its outcome: completes the record and reads the results from it. Cluster
+    /// cleanup is left to the [`Teardown`], so that reports can be written first.
     ///
     /// The results are an error if the record cannot be written or read, or faults could not be undone.
     pub async fn finish(mut self) -> (Result<RunResult, EngineError>, Teardown) {
@@ -264,13 +266,14 @@ impl Session {
     }
 }
 
-/// Starts the reaper. Without one, the nodes' own deadlines and `recoup heal` still clean up after a killed run.
+/// Starts the reaper. Without one, the nodes' own deadlines and `recoup heal` still clean up after a killed
+/// run.
 fn start_reaper(command: Command, dir: &Path, recorder: &Recorder) -> Option<Reaper> {
     let started = Reaper::start(command, dir);
     if let Err(error) = &started {
         recorder.note(format!(
-            "the reaper could not be started ({error}): if this process is killed, the nodes undo its faults after \
-             their deadlines, and `{}` undoes the rest",
+            "recoup could not start its cleanup process, the reaper ({error}). If recoup is killed, the \
+             nodes undo the faults after a timeout, and `{}` undoes the rest",
             Remedy::heal_run(dir)
         ));
     }

@@ -1,4 +1,4 @@
-//! The end of a run: its clusters are deleted or kept, and its reaper is dismissed.
+//! Finishes a run: deletes or keeps its clusters, and stops its reaper.
 
 use std::{collections::BTreeMap, future::Future, sync::Arc};
 
@@ -13,7 +13,8 @@ use crate::{
 /// The locks that a run holds until its end, by cluster.
 pub(crate) type Locks = BTreeMap<String, Arc<dyn ClusterLock>>;
 
-/// The cleanup after [`crate::Session::finish`]. The reaper keeps watching until [`Teardown::tear_down`] succeeds.
+/// The cleanup after [`crate::Session::finish`]. The reaper keeps watching until [`Teardown::tear_down`]
+/// succeeds.
 pub struct Teardown {
     pub(crate) undo_log: UndoLog,
     pub(crate) provider: Arc<dyn Provider>,
@@ -23,7 +24,7 @@ pub struct Teardown {
     /// All clusters that the run has used.
     pub(crate) clusters: Vec<Arc<dyn Cluster>>,
     pub(crate) keeps_objects: bool,
-    /// The experiment whose set-up stays in place, and the command that removes it.
+    /// The experiment whose setup stays in place, and the command that removes it.
     pub(crate) kept: Option<(String, Remedy)>,
 }
 
@@ -34,19 +35,23 @@ impl Teardown {
         Teardown { keeps_objects: true, ..self }
     }
 
-    /// Removes the run's objects from clusters that recoup did not create, deletes its own clusters if they are
-    /// unfinished or not to be kept, and dismisses the reaper. If undos are pending, or once `called_off` completes,
-    /// the remaining work is left to the reaper. Returns what happened to each cluster that the run created, by name.
+    /// Removes the run's objects from clusters that recoup did not create, deletes the run's own clusters if
+    /// they are incomplete or marked for deletion, and stops the reaper. Returns what happened to each
+    /// cluster that the run created, by name.
+    ///
+    /// If undos are pending, or once `called_off` completes, the remaining work is left to the reaper.
     ///
     /// # Errors
-    /// If a cluster cannot be deleted; [`EngineError::Interrupted`] if the teardown was called off.
+    /// If a cluster cannot be deleted; [`EngineError::Interrupted`] if the teardown was cancelled.
     pub async fn tear_down(
         self,
         progress: Progress<'_>,
         called_off: impl Future<Output = ()> + Send,
     ) -> Result<Vec<(String, Discarded)>, EngineError> {
         if let Some((id, heal)) = &self.kept {
-            progress(format!("the set-up of {id} stays in place until the next run; to remove it: {heal}"));
+            progress(format!(
+                "the setup of {id} stays in place until the next run; to remove it, run: {heal}"
+            ));
         }
         if !self.undo_log.pending().is_empty() {
             return Ok(Vec::new());
@@ -58,12 +63,12 @@ impl Teardown {
             }
             for cluster in &self.clusters {
                 let name = &cluster.fingerprint().cluster;
-                // If another run has taken over the cluster, it needs its objects, which have the same names.
+                // If another run has taken over the cluster, that run uses objects with the same names.
                 if let Some(lock) = self.locks.get(name)
                     && let Err(error @ (ClusterError::InUse { .. } | ClusterError::Missing { .. })) =
                         lock.renew().await
                 {
-                    progress(format!("cluster {name}: recoup's objects stay: {error}"));
+                    progress(format!("cluster {name}: recoup did not remove its objects: {error}"));
                     continue;
                 }
                 for left in cluster.remove_own_objects().await {
@@ -98,8 +103,8 @@ impl Teardown {
                 discarded = discarding => discarded?,
                 () = &mut called_off => {
                     let down = Remedy::cluster_down(&name);
-                    let who = if self.reaper.is_some() { "the run's reaper" } else { "nobody" };
-                    progress(format!("cluster {name} is not deleted yet: {who} will do it, or run: {down}"));
+                    let who = if self.reaper.is_some() { "wait for the reaper, or" } else { "to delete it," };
+                    progress(format!("cluster {name} is not deleted yet; {who} run: {down}"));
                     return Err(EngineError::Interrupted);
                 }
             };
@@ -107,7 +112,7 @@ impl Teardown {
             self.undo_log.write_within_limit(move |undo_log| undo_log.settled(&name)).await?;
         }
         if let Some(Err(error)) = self.reaper.map(Reaper::dismiss) {
-            tracing::warn!(%error, "the reaper ended before the run did");
+            tracing::warn!(%error, "the reaper exited before the run finished");
         }
         drop(self.locks);
         Ok(settled)

@@ -1,4 +1,4 @@
-//! How a session runs an experiment: it skips it, or tries it until the result counts.
+//! Runs an experiment in a session: skips it, or retries it until the result is valid.
 
 use std::time::Duration;
 
@@ -24,24 +24,24 @@ use crate::{
     signals::unless_cancelled,
 };
 
-/// How long a controlled experiment waits for the cluster to recover from what came before it.
+/// How long a remote-controlled experiment waits for the cluster to recover from the previous experiment.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(150);
 const HEALTH_PERIOD: Duration = Duration::from_millis(500);
 
-/// What has become of an experiment that no error has ended.
+/// Whether an experiment ran or was skipped.
 #[derive(Debug)]
 pub enum Conducted {
-    /// It has this result.
+    /// The experiment ran, with this result.
     Ran(Box<ExperimentResult>),
-    /// It could not run.
+    /// The experiment could not run.
     Skipped {
-        /// What the cluster or the run lacks.
+        /// The requirement that the cluster or the run does not meet.
         why: String,
     },
 }
 
 impl Conducted {
-    /// Its verdict.
+    /// The experiment's verdict.
     pub fn verdict(&self) -> Verdict {
         match self {
             Conducted::Ran(result) => result.verdict,
@@ -51,14 +51,13 @@ impl Conducted {
 }
 
 impl Session {
-    /// Runs an experiment. If the cluster lacks something that it needs, skips it and returns what is missing.
+    /// Runs an experiment, or skips it if the cluster does not meet its requirements.
     ///
     /// # Errors
-    /// As [`Session::experiment`].
+    /// See [`Session::experiment`].
     pub async fn run_or_skip(&mut self, plan: &Plan) -> Result<Conducted, EngineError> {
         if let Some((id, _)) = &self.kept {
-            let reason =
-                format!("{LEFT_OUT}, which --keep-failed implies: the set-up of {id} stays in place");
+            let reason = format!("{LEFT_OUT}, which --keep-failed implies: the setup of {id} stays in place");
             self.skip(plan, &reason);
             return Ok(Conducted::Skipped { why: reason });
         }
@@ -70,7 +69,10 @@ impl Session {
             lacks.extend(self.provider.lacks(&profile));
         }
         if plan.lacks_release() {
-            lacks.push("it needs a release to upgrade to (--upgrade-to, or RECOUP_UPGRADE_TO)".to_owned());
+            lacks.push(
+                "the experiment needs a release to upgrade to; set --upgrade-to or RECOUP_UPGRADE_TO"
+                    .to_owned(),
+            );
         }
         if lacks.is_empty() {
             lacks = cluster_lacks(plan, self.cluster(&plan.profile).await?.as_ref());
@@ -91,11 +93,12 @@ impl Session {
         Ok(Conducted::Skipped { why: lacks })
     }
 
-    /// As [`Session::run_or_skip`], under remote control. [`crate::Settings::tries`] must be 1: a second try would inject
-    /// faults that the caller does not know of.
+    /// Like [`Session::run_or_skip`], under remote control. [`crate::Settings::tries`] must be 1, because a
+    /// second attempt would inject faults that the caller does not expect.
     ///
     /// # Errors
-    /// As [`Session::experiment`]; [`EngineError::Interrupted`] if it was aborted.
+    /// See [`Session::experiment`]. Returns [`EngineError::Interrupted`] if the caller aborted the
+    /// experiment.
     pub async fn run_controlled(
         &mut self,
         plan: &Plan,
@@ -108,7 +111,7 @@ impl Session {
                 tokio::time::sleep(HEALTH_PERIOD).await;
             }
         };
-        // If the cluster stays unhealthy, the experiment's own check says so.
+        // If the cluster stays unhealthy, the experiment's health check reports that.
         unless_cancelled(&remote.abort, tokio::time::timeout(RECOVERY_LIMIT, recovering)).await?.ok();
         self.remote = Some(remote);
         let ran = self.run_or_skip(plan).await;
@@ -116,8 +119,10 @@ impl Session {
         ran
     }
 
-    /// Runs and judges one experiment. Retries it if recoup or its machine made it inconclusive, and while it is
-    /// slower than its baseline and that is not confirmed. An error in the harness makes the result inconclusive.
+    /// Runs and judges one experiment. An error in recoup makes the result inconclusive.
+    ///
+    /// Retries the experiment if recoup or its host made it inconclusive, or to confirm a regression against
+    /// a baseline file.
     ///
     /// # Errors
     /// If the record cannot be written, the run was cancelled, or there is no usable cluster.
@@ -144,7 +149,7 @@ impl Session {
             match self.cluster(&plan.profile).await {
                 Ok(_) => {}
                 Err(EngineError::Cluster(error)) => {
-                    self.recorder.note(format!("{} is not retried: {error}", plan.id));
+                    self.recorder.note(format!("recoup cannot retry {}: {error}", plan.id));
                     return Ok(result);
                 }
                 Err(error) => return Err(error),
@@ -162,7 +167,7 @@ impl Session {
         // The lock is lost if a node restarts or its connection breaks.
         let cancel = self.settings.cancel.clone();
         unless_cancelled(&cancel, self.lock(&cluster.fingerprint().cluster)).await??;
-        // A try that confirms a suspect makes its own choices.
+        // An attempt that confirms a regression uses a different seed.
         let seed = trial_seed(self.settings.seed, &plan.id, plan.trial).wrapping_add(plan.suspects() as u64);
         let mut context = self.context(cluster, seed);
         if let Some(remote) = &self.remote {
@@ -203,7 +208,7 @@ impl Session {
             known.reconnect = true;
             known.leftovers = find_last_leftovers(&self.recorder);
         }
-        // The provider replaces a cluster that is still marked as in doubt.
+        // The provider replaces a cluster that is still marked as dirty.
         if plan.rebuilds().is_some()
             && let Some(known) = self.clusters.get_mut(&plan.profile)
         {
@@ -220,12 +225,12 @@ impl Session {
         self.recorder.record(Event::ExperimentSkipped { id, hypothesis, reason });
     }
 
-    /// Records the error that ended a try of an experiment. If that one has no result, it is inconclusive, and
-    /// so is every later one that the run does not carry out.
+    /// Records the error that aborted an attempt. If the experiment has no result, it is inconclusive, and so
+    /// is every later experiment that does not run.
     pub fn give_up(&mut self, plan: &Plan, error: &EngineError) {
-        // The last line of the record says so.
+        // `Event::RunFinished` already records an interruption.
         if !matches!(error, EngineError::Interrupted) {
-            // The error itself is reported in full, once.
+            // Record only the first line, because the caller reports the full error.
             let reason = error.to_string().lines().next().unwrap_or_default().to_owned();
             self.recorder.record(Event::ExperimentAborted { id: plan.id.clone(), reason });
         }

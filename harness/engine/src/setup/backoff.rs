@@ -1,5 +1,8 @@
-//! Clears the restart back-off that an earlier experiment has left in a kubelet, which would be measured as a slow
-//! recovery.
+//! Clears the restart back-off that an earlier experiment left in a kubelet, which would be measured as a
+//! slow recovery.
+//!
+//! The kubelet itself resets a back-off only after the container has run for 10 minutes:
+//! <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -14,13 +17,15 @@ use tokio::time::{Instant, sleep};
 
 use crate::undo::{in_flight::InFlight, undo_log::SETUP};
 
-/// A kubelet renews its node lease within two seconds of its start, and needs longer on a busy machine.
+/// The timeout for a kubelet to recover. It renews its node Lease within two seconds of starting, or later on
+/// a busy host.
 const LIMIT: Duration = Duration::from_secs(60);
 const PERIOD: Duration = Duration::from_millis(500);
 const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(5) };
 
-/// Restarts the kubelets that would delay the next start of a container, and waits until they work again. Returns each
-/// finding with what was done about it. `known` are more such nodes, each with the reason.
+/// Restarts the kubelets that would delay the next start of a container, and waits for them to recover.
+/// Returns a description of each back-off and of the action taken. `known` lists additional nodes with a
+/// back-off, each with the reason.
 pub(crate) async fn clear(
     cluster: &Arc<dyn Cluster>,
     in_flight: &InFlight,
@@ -29,10 +34,10 @@ pub(crate) async fn clear(
     // The cluster may still be recovering from the previous experiment.
     let delayed = match Poll::new(PERIOD, LIMIT).retry(|| cluster.in_backoff(), |_| false).await {
         Ok(delayed) => delayed,
-        // The health check comes next and says what is wrong.
+        // The health check runs next and reports the cause.
         Err(failure) => {
-            let finding = format!("it is not known whether a kubelet would delay restarts: {failure}");
-            return vec![(finding, "nothing was done about it".into())];
+            let finding = format!("recoup could not check the kubelets for restart back-offs: {failure}");
+            return vec![(finding, "no kubelet was restarted".into())];
         }
     };
     let can_restart = cluster.capabilities().contains(&Capability::Systemd);
@@ -50,7 +55,7 @@ async fn restart(cluster: &Arc<dyn Cluster>, in_flight: &InFlight, node: &str) -
         return format!("restarting the kubelet failed: {error}");
     }
     let began = Instant::now();
-    // The old process has ended, so the next renewal is the new one's.
+    // The old kubelet has exited, so the next renewal comes from the new kubelet.
     let mut before = read_renewal(cluster, node).await;
     while began.elapsed() < LIMIT {
         sleep(PERIOD).await;
@@ -58,12 +63,12 @@ async fn restart(cluster: &Arc<dyn Cluster>, in_flight: &InFlight, node: &str) -
         before = before.or(now);
         if now.is_some() && now != before && is_ready(cluster, node).await {
             return format!(
-                "the kubelet was restarted, and works again after {}",
+                "recoup restarted the kubelet, which recovered after {}",
                 figure::duration(began.elapsed())
             );
         }
     }
-    format!("the kubelet was restarted, and did not work again within {}", figure::duration(LIMIT))
+    format!("recoup restarted the kubelet, but it did not recover within {}", figure::duration(LIMIT))
 }
 
 /// The revision of the last renewal of the node's lease.

@@ -1,4 +1,4 @@
-//! Keeps finalizers from blocking the removal of a set-up whose controller an experiment has broken.
+//! Keeps finalizers from blocking the removal of a setup whose controller an experiment has broken.
 
 use std::time::Duration;
 
@@ -11,12 +11,14 @@ use crate::{
     undo::controllers::{remove_finalizers, restart_for_finalizers, with_finalizers},
 };
 
-/// A new pod may wait 15 s for its predecessor's Lease.
+/// How long to wait for a controller to remove a finalizer. Its new pod may first wait 15 s for the old pod's
+/// Lease to expire. See `defaultLeaseDuration` in
+/// <https://github.com/kubernetes-sigs/controller-runtime/blob/v0.22.4/pkg/manager/internal.go>.
 const FINALIZED: Duration = Duration::from_secs(40);
 const PERIOD: Duration = Duration::from_millis(500);
 
-/// Restarts the controllers that have objects to finalize. On recoup's own clusters, an exercise's object that stays
-/// nonetheless loses its finalizers.
+/// Restarts the controllers that have objects to finalize. On clusters that recoup created, also deletes the
+/// objects that an exercise created, and removes their finalizers if no controller does.
 pub(crate) async fn unblock(context: &Context, plan: &Plan) -> Result<(), ClusterError> {
     let blocked = restart_for_finalizers(&*context.cluster, &context.undo_log.pending(), BRIEFLY).await?;
     if !blocked.is_empty()
@@ -37,9 +39,9 @@ pub(crate) async fn unblock(context: &Context, plan: &Plan) -> Result<(), Cluste
         let poll = Poll::new(PERIOD, FINALIZED);
         while with_finalizers(&*context.cluster, object, BRIEFLY).await?.is_some() {
             if !poll.again().await {
-                context
-                    .recorder
-                    .progress(format!("set-up: nobody finalizes {object}, so its finalizers are removed"));
+                context.recorder.progress(format!(
+                    "setup: removing the finalizers of {object}, because no controller removed them"
+                ));
                 remove_finalizers(&*context.cluster, object).await?;
                 break;
             }

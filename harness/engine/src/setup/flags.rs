@@ -1,8 +1,8 @@
-//! Flags of static pods that an experiment changes on every control plane (`flags:`), and the mode of kube-proxy. They are
-//! set before the baseline, and restored at the end together with the rest of the set-up.
+//! Changes the flags of static pods on every control plane node (`flags:`), and the mode of kube-proxy. Both
+//! are set before the baseline, and restored together with the rest of the setup.
 //!
-//! etcd members and API servers restart one at a time, so that the API stays available. Instances that share a lease may
-//! restart together: only one of them works at any time, and its lease has to expire either way.
+//! etcd members and API servers restart one at a time, so that the API stays available. Instances that share
+//! a lease may restart together: only one of them works at any time, and its lease has to expire either way.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -31,11 +31,14 @@ use crate::{
     undo::undo_log::{Entry, SETUP, Scope},
 };
 
-/// A kubelet reads its manifests every 20 s, and an API server may drain for a minute before it exits.
+/// The timeout for a static pod to restart. An API server may drain for a minute before it exits, and the
+/// kubelet reads its manifests every 20 s. See `FileCheckFrequency` in
+/// <https://github.com/kubernetes/kubernetes/blob/master/pkg/kubelet/apis/config/v1beta1/defaults.go>.
 const RESTART_LIMIT: Duration = Duration::from_secs(150);
-/// The same after the run is cancelled, when the user waits for the prompt.
+/// Replaces [`RESTART_LIMIT`] after the run is cancelled, when the user is waiting for recoup to exit.
 const RESTART_LIMIT_CANCELLED: Duration = Duration::from_secs(30);
-/// A node restores its flags and stops its relay by itself if the harness has not extended the deadline for this long.
+/// A node restores its flags and stops its relay by itself if the harness has not extended the deadline for
+/// this long.
 pub const FLAGS_LIFE: Duration = Duration::from_secs(180);
 pub(crate) const EXTEND_PERIOD: Duration = Duration::from_secs(45);
 
@@ -48,7 +51,8 @@ pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
             sleep(EXTEND_PERIOD).await;
             let _held = context.flag_deadlines.lock().await;
             let entries = context.undo_log.pending_in(Scope::Experiment..).into_iter();
-            // Relays outlive experiments, and extend their own. The deadline of the canaries covers the whole experiment.
+            // Relays outlive experiments and extend their own deadlines. The canaries' deadline already
+            // covers the entire experiment.
             let entries = entries.filter(|entry| {
                 !matches!(entry.undo, Action::Node(NodeAction::RelayStop | NodeAction::CanariesRemove))
             });
@@ -61,15 +65,18 @@ pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
 pub(crate) async fn extend_deadline(context: &Context, entry: Entry) {
     let Some(Action::Node(set)) = entry.note(FLAGS_LIFE) else { return };
     if let Err(error) = context.in_flight.act(&context.cluster, SETUP, &entry.node, set).await {
-        context.recorder.note(format!("{} may undo its set-up too early: {error}", entry.node));
+        context.recorder.note(format!(
+            "{} may undo its setup too early, because recoup could not extend its deadline: {error}",
+            entry.node
+        ));
     }
 }
 
-/// Sets the plan's flags and mode of kube-proxy, and returns the settings that the cluster has then.
+/// Sets the plan's flags and kube-proxy mode, and returns the cluster's new configuration.
 ///
 /// # Errors
-/// If a node refuses, a process does not start with its flags, or the cluster does not become healthy. [`restore`]
-/// restores the flags that were already set.
+/// If a node rejects the change, a process does not start with its flags, or the cluster does not become
+/// healthy. [`restore`] restores the flags that were already set.
 pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration, ExperimentError> {
     require_health(context).await?;
     for (pod, args) in &plan.flags {
@@ -99,8 +106,8 @@ pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration,
     Ok(context.cluster.configuration_now().await?)
 }
 
-/// The groups of nodes whose flags change together. The first node always goes alone: if the component rejects the flags,
-/// the others keep working.
+/// Groups the nodes whose flags change together. The first batch is always a single node, so that the other
+/// instances keep working if the component rejects the flags.
 fn split_into_batches(pod: StaticPod, nodes: &[String]) -> impl Iterator<Item = &[String]> {
     let (first, rest) = nodes.split_at(nodes.len().min(1));
     let size = if lease_of(pod).is_some() { usize::MAX } else { 1 };
@@ -117,12 +124,13 @@ fn lease_of(pod: StaticPod) -> Option<&'static str> {
     LEASES.into_iter().find(|lease| *lease == pod.process().program())
 }
 
-/// The node whose instance of this pod holds the lease. It is not restarted first, so that the lease moves only once.
+/// The node whose instance of this pod holds the lease. It is not restarted first, so that the lease moves
+/// only once.
 async fn lease_holder(context: &Context, pod: StaticPod) -> Option<String> {
     context.targets(&Target::LeaseHolder(lease_of(pod)?.to_owned()), 1).await.ok()?.pop()
 }
 
-/// The process with its flags, as in `etcd --quota-backend-bytes=67108864`.
+/// Formats a process with its flags, for example `etcd --quota-backend-bytes=67108864`.
 pub fn describe_flags(pod: StaticPod, args: &BTreeMap<String, String>) -> String {
     let flags: Vec<String> = args.iter().map(|(flag, value)| format!("--{flag}={value}")).collect();
     format!("{} {}", pod.process(), flags.join(" "))
@@ -153,11 +161,12 @@ async fn set_on_node(
     let flags = describe_flags(pod, args);
     let limit = Span(RESTART_LIMIT);
     Err(ExperimentError::Flags(format!(
-        "{flags} did not start on {node} within {limit}: does it accept these flags?"
+        "{flags} did not start on {node} within {limit}; check that the component accepts these flags"
     )))
 }
 
-/// Refuses an etcd quota that the database has already used up: it would raise an alarm that outlasts the quota.
+/// Rejects an etcd quota that the database has already used up. etcd would raise an alarm that remains after
+/// the quota is restored. See <https://etcd.io/docs/v3.5/op-guide/maintenance/#space-quota>.
 async fn check_quota(
     context: &Context,
     node: &str,
@@ -169,21 +178,24 @@ async fn check_quota(
     let Some(space) = context.cluster.act(node, &NodeAction::ReadEtcdSpace).await?.space else {
         return Ok(());
     };
-    // The cluster itself writes some more before the experiment begins.
+    // Leave 25 % headroom for the cluster's own writes before the experiment begins.
     if space.size + space.size / 4 > quota {
         return Err(ExperimentError::Flags(format!(
-            "etcd's database on {node} takes {} bytes of a quota of {quota}: give it a larger quota, or defragment it",
+            "etcd's database on {node} already uses {} bytes, and the quota is {quota}; raise \
+             quota-backend-bytes, or defragment the database",
             space.size
         )));
     }
     Ok(())
 }
 
-/// Restores all flags, the last change first. Ctrl-C does not stop this, but shortens it: it waits at most
-/// [`RESTART_LIMIT_CANCELLED`] between two restarts, so that no quorum is lost, and does not wait after the last one.
+/// Restores all flags, the last change first.
+///
+/// Ctrl-C only shortens the waits: at most [`RESTART_LIMIT_CANCELLED`] between two restarts, so that etcd
+/// keeps its quorum, and no wait after the last restart.
 ///
 /// # Errors
-/// The first flags that could not be restored, after all others were. They stay in the undo log.
+/// The first error, after trying to restore all flags. Flags that were not restored stay in the undo log.
 pub(crate) async fn restore(context: &Context) -> Result<(), ExperimentError> {
     let mut entries = context.undo_log.pending_in(Scope::Experiment..);
     entries.retain(|entry| matches!(entry.undo, Action::Node(NodeAction::ManifestRestore { .. })));
@@ -191,7 +203,7 @@ pub(crate) async fn restore(context: &Context) -> Result<(), ExperimentError> {
         return Ok(());
     }
     if let Err(error) = require_health(context).await {
-        // The flags are restored all the same.
+        // Restore the flags anyway.
         context.recorder.note(error.to_string());
     }
     let batches: Vec<&[Entry]> = entries.chunk_by(|a, b| may_restore_together(&a.undo, &b.undo)).collect();
@@ -211,14 +223,16 @@ async fn restore_on_node(context: &Context, entry: &Entry, is_last: bool) -> Res
     let before = running(context, node, pod).await?;
     if !context.in_flight.undo(&context.cluster, &context.undo_log, entry, None).await? {
         let name = pod.process();
-        return Err(ExperimentError::Flags(format!("{name} on {node} had lost its changed flags")));
+        return Err(ExperimentError::Flags(format!(
+            "{name} on {node} lost its changed flags before recoup restored them"
+        )));
     }
     drop(held);
     let recovering = recover(context, node, pod, &before);
     if is_last { unless_cancelled(&context.cancel, recovering).await? } else { recovering.await }
 }
 
-/// Waits until the pod has restarted with its own flags, and the cluster is healthy.
+/// Waits until the pod has restarted with its original flags, and the cluster is healthy.
 async fn recover(
     context: &Context,
     node: &str,
@@ -238,13 +252,13 @@ async fn recover(
         let name = pod.process();
         let waited = Span(began.elapsed());
         return Err(ExperimentError::Flags(format!(
-            "{name} did not start on {node} with its own flags within {waited}"
+            "{name} did not start on {node} with its original flags within {waited}"
         )));
     }
     require_health(context).await
 }
 
-/// Waits for a process of the pod that is not among the known ones, until [`RESTART_LIMIT`] after `began`.
+/// Waits for a process of the pod that is not in `known`. Times out [`RESTART_LIMIT`] after `began`.
 async fn await_restart(
     context: &Context,
     node: &str,
@@ -261,7 +275,8 @@ async fn running(context: &Context, node: &str, pod: StaticPod) -> Result<Vec<Pr
     Ok(found.processes.into_iter().map(|process| process.id).collect())
 }
 
-/// Waits for a healthy cluster: if a member that was restarted is not back yet, the next restart costs the quorum.
+/// Waits for a healthy cluster. If a restarted etcd member is not back yet, the next restart would cost the
+/// quorum.
 async fn require_health(context: &Context) -> Result<(), ExperimentError> {
     let began = Instant::now();
     let problems = context.wait_until_healthy().await;
@@ -270,7 +285,7 @@ async fn require_health(context: &Context) -> Result<(), ExperimentError> {
     }
     let problems = problems.join("; ");
     let waited = Span(began.elapsed());
-    Err(ExperimentError::Flags(format!("the cluster was not healthy within {waited}: {problems}")))
+    Err(ExperimentError::Flags(format!("the cluster did not become healthy within {waited}: {problems}")))
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Carries out the steps `process` and `simulateOperands`.
+//! Runs the setup steps `process` and `simulateOperands`.
 
 use std::{sync::Arc, time::Duration};
 
@@ -13,7 +13,9 @@ use crate::{
     undo::controllers::sign_of_process,
 };
 
-/// An API server takes up a new admission policy within this time.
+/// The time until a new admission policy takes effect. An API server refreshes its policies every second. See
+/// `policyRefreshIntervalDefault` in
+/// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/admission/plugin/policy/generic/policy_source.go>.
 const POLICY_DELAY: Duration = Duration::from_millis(1500);
 
 pub(super) async fn start_process(
@@ -37,8 +39,8 @@ pub(super) async fn simulate_operands(
 ) -> Result<(), ExperimentError> {
     let api = client(context, provider, "simulateOperands").await?;
     let Some(operands) = Operands::of(&plan.setup) else {
-        let why =
-            "`simulateOperands` must know the pods of a chart, and Helm cannot render it without a cluster";
+        let why = "`simulateOperands` needs to know the chart's pods, but Helm cannot render the chart \
+             without a cluster";
         return Err(ExperimentError::Setup(why.to_owned()));
     };
     create(context, operands.policy()).await?;
@@ -53,7 +55,7 @@ async fn create(context: &Context, objects: Vec<Value>) -> Result<(), Experiment
     put_in_place(context, &Apply { objects, loaded: Some(Vec::new()), ..Apply::of_files(Vec::new()) }).await
 }
 
-/// An administrator's client that passes on whatever happens.
+/// Creates an administrator client without retries. Fails unless recoup created the cluster.
 async fn client(
     context: &Context,
     provider: &dyn Provider,
@@ -62,7 +64,7 @@ async fn client(
     let cluster = context.cluster.fingerprint();
     if cluster.profile.is_empty() {
         let why = format!(
-            "`{step}` would also act on the objects of others, so it needs a cluster that recoup has created"
+            "`{step}` needs a cluster that recoup created, because it would also act on other users' objects"
         );
         return Err(ExperimentError::Setup(why));
     }

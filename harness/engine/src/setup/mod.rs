@@ -1,4 +1,4 @@
-//! What is put in place before a baseline, and removed afterwards.
+//! The setup of an experiment: changes that are applied before the baseline and removed afterwards.
 
 pub(crate) mod backoff;
 pub(crate) mod finalizers;

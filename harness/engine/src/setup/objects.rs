@@ -1,4 +1,4 @@
-//! An experiment's set-up: the user's images and objects.
+//! An experiment's setup: the user's images and objects.
 
 use std::{pin::pin, time::Duration};
 
@@ -27,10 +27,11 @@ use crate::{
 };
 
 const ROLLOUT_LIMIT: Span = Span::seconds(150);
-/// The shortest time between two lines of progress.
+/// The minimum time between two progress messages.
 const PROGRESS_PERIOD: Duration = Duration::from_secs(3);
 
-/// Puts the set-up in place, step by step. It comes before everything that needs pods, which it may give their network.
+/// Applies the setup steps in order. Call this before starting any other pods, because the setup may install
+/// the CNI plugin.
 pub(crate) async fn put(
     context: &Context,
     provider: &dyn Provider,
@@ -39,11 +40,11 @@ pub(crate) async fn put(
     steps: &[SetupStep],
 ) -> Result<(), ExperimentError> {
     for step in steps {
-        context.recorder.progress(format!("{of}: set-up: {}", step.describe()));
+        context.recorder.progress(format!("{of}: setup: {}", step.describe()));
         let done = match step {
             SetupStep::LoadImage(image) => load_image(context, image, plan.nodes_for_image(image)).await,
             SetupStep::Apply(apply) | SetupStep::Prerequisite(apply) => install(context, apply).await,
-            // It was done when the manifests were read.
+            // The image was replaced when the manifests were loaded.
             SetupStep::ReplaceImage(_) => Ok(()),
             SetupStep::Process(process) => local::start_process(context, provider, process).await,
             SetupStep::SimulateOperands(_) => local::simulate_operands(context, provider, plan).await,
@@ -61,7 +62,7 @@ pub(crate) async fn keep_fields(context: &Context, plan: &Plan) -> Result<(), Ex
     Ok(())
 }
 
-/// Says every few seconds what the work is waiting for, if that has changed.
+/// Awaits `work`. Every few seconds, reports `activity` as a progress message if it changed.
 pub(crate) async fn with_progress<T>(
     context: &Context,
     activity: impl Fn() -> Option<String>,
@@ -74,7 +75,7 @@ pub(crate) async fn with_progress<T>(
             return done;
         }
         if let Some(now) = activity().filter(|now| Some(now) != said.as_ref()) {
-            context.recorder.progress(format!("set-up: {now}"));
+            context.recorder.progress(format!("setup: {now}"));
             said = Some(now);
         }
     }
@@ -83,21 +84,22 @@ pub(crate) async fn with_progress<T>(
 async fn install(context: &Context, apply: &Apply) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, undo_log, .. } = context;
     for hook in apply.left_out() {
-        recorder.progress(format!("set-up: {hook} is left out: it is a Helm hook that no installation runs"));
+        recorder.progress(format!("setup: skipping {hook}, a Helm hook that does not run on installation"));
     }
     with_progress(context, || cluster.activity(), put_in_place(context, apply)).await?;
     let Some(wanted) = apply.release() else { return Ok(()) };
     let uninstalls = |undo: &Action| matches!(undo, Action::Api(ApiAction::Uninstall { release, .. }) if *release == wanted);
     if !undo_log.pending().iter().any(|entry| uninstalls(&entry.undo)) {
         recorder.progress(format!(
-            "set-up: {wanted} was applied as manifests, not by Helm: some of its objects exist already, or need a CRD \
-             from its templates"
+            "setup: {wanted} was applied as manifests, not by Helm, because some of its objects already \
+             exist or need a CRD from its templates"
         ));
     }
     Ok(())
 }
 
-/// For an application that an earlier experiment has installed: this one may take its pods to further nodes.
+/// Loads the images of an already installed application into all nodes, if this experiment may move its pods
+/// to other nodes.
 pub(super) async fn spread_images(context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
     for step in plan.shared_setup() {
         if let SetupStep::LoadImage(image) = step
@@ -112,30 +114,32 @@ pub(super) async fn spread_images(context: &Context, plan: &Plan) -> Result<(), 
 async fn load_image(context: &Context, image: &str, nodes: ImageNodes) -> Result<(), ExperimentError> {
     let copying = || Some(format!("copying the image {image} into the nodes"));
     if !with_progress(context, copying, context.cluster.load_image(image, nodes)).await? {
-        context
-            .recorder
-            .progress(format!("recoup cannot copy {image} into these nodes: they must have it, or pull it"));
+        context.recorder.progress(format!(
+            "recoup cannot copy {image} into this cluster's nodes, so they must already have the \
+             image or be able to pull it"
+        ));
     }
     Ok(())
 }
 
-/// Undoes what has the scope of the experiment: relays, changed flags, and then objects.
+/// Undoes all changes with [`Scope::Experiment`]: relays, changed flags, and then objects.
 ///
 /// # Errors
-/// The first undo that failed, after all others were tried. It stays in the undo log.
+/// The first error, after trying all undos. Failed undos stay in the undo log.
 pub(crate) async fn remove(context: &Context) -> Result<(), ExperimentError> {
-    // Before the undo log is read: an undo that is being registered is not in it yet.
+    // Wait first: an undo that is still being registered is not in the undo log yet.
     context.in_flight.settle().await;
     let restored = interception::stop_unless_kept(context).await.and(flags::restore(context).await);
     let entries = context.undo_log.pending_in(Scope::Experiment..Scope::Session);
     let undone = in_order(entries, |entry, is_api_away| undo_change(context, entry, is_api_away)).await;
-    // Only now, because they may have objects to finalize.
+    // Stop the local controllers last, because they may have objects to finalize.
     context.stand_ins.end();
     let removed = undone.into_iter().try_for_each(|(_, outcome)| outcome.map(drop));
     restored.and(removed.map_err(|error| ExperimentError::from(error).in_setup()))
 }
 
-/// Undoes a change to an object, or removes the files of the canaries. Pods that are restarted for that are waited for, unless the run is cancelled.
+/// Undoes a change to an object, or removes the canaries' files. If the undo changes a pod template, waits
+/// for the rollout unless the run is cancelled.
 async fn undo_change(context: &Context, entry: Entry, is_api_away: bool) -> Result<bool, ClusterError> {
     let Context { cluster, undo_log, in_flight, cancel, .. } = context;
     if entry.undo == Action::Node(NodeAction::CanariesRemove) {
@@ -156,7 +160,8 @@ async fn undo_change(context: &Context, entry: Entry, is_api_away: bool) -> Resu
     Ok(changed)
 }
 
-/// Takes the removal of the set-up out of the undo log. Its notes stay on the cluster, for `recoup heal` or the next run.
+/// Keeps the setup by marking its removals as done in the undo log. The undos stay stored on the cluster, for
+/// `recoup heal` or the next run.
 pub(crate) async fn leave_in_place(context: &Context) {
     context.in_flight.settle().await;
     for entry in context.undo_log.pending_in(Scope::Experiment..) {
@@ -165,7 +170,7 @@ pub(crate) async fn leave_in_place(context: &Context) {
         if is_removal {
             context.has_kept.get_or_init(|| ());
             if let Err(error) = context.undo_log.write_within_limit(move |log| log.done(entry.id)).await {
-                context.recorder.note(format!("the set-up may not stay in place: {error}"));
+                context.recorder.note(format!("the setup may not stay in place: {error}"));
             }
         }
     }

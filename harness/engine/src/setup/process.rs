@@ -1,4 +1,4 @@
-//! The `process` of a set-up: a controller on this machine, which is started again whenever it ends.
+//! The setup step `process`: runs a controller on this host, and restarts it whenever it exits.
 
 use std::{
     env,
@@ -21,15 +21,16 @@ use tokio_util::sync::CancellationToken;
 use super::process_log::ProcessLog;
 use crate::{error::ExperimentError, forwarding::start_local_proxy, sync::lock};
 
-/// `go run` may have to compile it first.
+/// The timeout for the process' first API request. `go run` may have to compile it first.
 const START_LIMIT: Span = Span::seconds(300);
-/// One that lacks a port or a certificate ends within this time after its first request.
+/// How long the process must keep running after its first request. A process that lacks a port or a
+/// certificate exits within this time.
 const SETTLED: Duration = Duration::from_secs(2);
-/// The pause before one that has ended by itself is started again.
+/// The delay before restarting a process that exited by itself.
 const BACK_OFF: Duration = Duration::from_secs(2);
-/// The time in which the ports of a killed one are free.
+/// The time until the ports of a killed process are free.
 const KILLED: Duration = Duration::from_millis(300);
-/// The lines that an error shows.
+/// The number of log lines that an error message includes.
 const LAST_LINES: usize = 12;
 
 /// A process under supervision. Dropping this kills it.
@@ -44,14 +45,14 @@ struct Supervisor {
     api: kube::Client,
     log: Mutex<ProcessLog>,
     restart: Notify,
-    /// Cancelled at its first request.
+    /// Cancelled when the process sends its first request.
     has_connected: CancellationToken,
-    /// Cancelled when it first ends by itself.
+    /// Cancelled when the process first exits by itself.
     has_ended: CancellationToken,
 }
 
 impl Supervised {
-    /// Starts it, and waits for its first request.
+    /// Starts the process, and waits for its first API request.
     pub async fn start(
         settings: &LocalProcess,
         proxy: &Proxy,
@@ -75,25 +76,25 @@ impl Supervised {
         };
         let problem = tokio::select! {
             () = settling => return Ok(supervised),
-            () = supervisor.has_ended.cancelled() => "has ended".to_owned(),
-            () = sleep(START_LIMIT.0) => format!("has sent no request with the kubeconfig in KUBECONFIG within {START_LIMIT}"),
+            () = supervisor.has_ended.cancelled() => "exited during startup".to_owned(),
+            () = sleep(START_LIMIT.0) => format!("sent no API request within {START_LIMIT} (it must use $KUBECONFIG)"),
         };
         let log = supervised.log_since(Timestamp::MIN);
         let last: Vec<&str> =
             log[log.len().saturating_sub(LAST_LINES)..].iter().map(|(_, line)| line.as_str()).collect();
         Err(ExperimentError::Setup(format!(
-            "`{}` {problem}; its last lines:\n{}",
+            "`{}` {problem}; last lines of its output:\n{}",
             settings.line_without_secrets(),
             last.join("\n")
         )))
     }
 
-    /// Its output since a moment, without what looks like a secret.
+    /// Returns the process' output after `since`, with secrets redacted.
     pub fn log_since(&self, since: Timestamp) -> Vec<(Timestamp, String)> {
         lock(&self.supervisor.log).since(since)
     }
 
-    /// A panic of Go's runtime that it has logged since a moment.
+    /// Returns the last Go runtime panic that the process logged after `since`.
     pub fn panic_since(&self, since: Timestamp) -> Option<&'static str> {
         lock(&self.supervisor.log).panic_since(since)
     }
@@ -107,7 +108,7 @@ impl Supervisor {
     async fn keep_running(self: Arc<Self>) {
         loop {
             if let Err(error) = self.run_once().await {
-                self.end(&format!("it cannot be started: {error}")).await;
+                self.end(&format!("failed to start the process: {error}")).await;
             }
             sleep(KILLED).await;
         }
@@ -141,7 +142,8 @@ impl Supervisor {
         let mut command =
             if program.contains('/') { Command::new(dir.join(program)) } else { Command::new(program) };
         command.args(arguments).current_dir(dir).envs(&self.settings.env);
-        // If recoup runs in a pod, the process must not find that pod's cluster.
+        // If recoup runs in a pod, the process must not use that pod's in-cluster configuration. See
+        // `InClusterConfig` in <https://github.com/kubernetes/client-go/blob/v0.35.0/rest/config.go>.
         command.env("KUBECONFIG", kubeconfig).env_remove("KUBERNETES_SERVICE_HOST");
         Ok(command)
     }
@@ -151,7 +153,7 @@ impl Supervisor {
     }
 }
 
-/// The values of its variables that are named like passwords.
+/// Collects the values of the process' environment variables whose names suggest a secret.
 fn secrets_of(settings: &LocalProcess) -> Secrets {
     let inherited = env::vars_os()
         .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)));

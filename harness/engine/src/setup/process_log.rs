@@ -1,4 +1,4 @@
-//! The output of a `process`, within a limit of memory.
+//! A bounded buffer for the output of a `process`.
 
 use std::collections::VecDeque;
 
@@ -14,7 +14,7 @@ const LONGEST_LINE: usize = 2_000;
 pub(super) struct ProcessLog {
     secrets: Secrets,
     lines: VecDeque<(Timestamp, String)>,
-    /// It outlasts its line, which a busy process soon pushes out.
+    /// Stored separately, because a busy process soon pushes the panic's line out of the buffer.
     last_panic: Option<(Timestamp, &'static str)>,
 }
 
@@ -31,7 +31,7 @@ impl ProcessLog {
             self.lines.pop_front();
         }
         let kept = if line.len() > LONGEST_LINE {
-            // A secret that is cut in two would not be recognised.
+            // Redact before truncating, because a truncated secret would not be recognised.
             self.secrets.hide(line).chars().take(LONGEST_LINE).collect()
         } else {
             line.to_owned()
@@ -39,7 +39,7 @@ impl ProcessLog {
         self.lines.push_back((at, kept));
     }
 
-    /// The lines since a moment, without what looks like a secret.
+    /// Returns the lines after `since`, with secrets redacted.
     pub fn since(&self, since: Timestamp) -> Vec<(Timestamp, String)> {
         let lines = self.lines.iter().filter(|(at, _)| *at >= since);
         lines.map(|(at, line)| (*at, self.secrets.hide(line))).collect()

@@ -1,4 +1,5 @@
-//! The set-up of an application that experiments share. It is installed once, and again only if it is broken.
+//! The setup of an application that experiments share. The application is installed once, and reinstalled
+//! only if it is broken.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,7 +29,8 @@ use crate::{
     undo::undo_log::{Entry, Scope, UndoLog},
 };
 
-/// Pods with a readiness probe are not ready for one of its periods after their kubelet's restart.
+/// How long to wait for the application to become healthy. After a kubelet restarts, a pod with a readiness
+/// probe is unready for one probe period.
 const WHOLE_LIMIT: Duration = Duration::from_secs(45);
 const PERIOD: Duration = Duration::from_secs(1);
 const SHARED: Range<Scope> = Scope::Session..Scope::Relay;
@@ -51,30 +53,31 @@ struct Installation {
     name: String,
     cluster: String,
     steps: Vec<SetupStep>,
-    /// What removes it, latest first.
+    /// The undos that remove the application, latest first.
     entries: Vec<Entry>,
-    /// No undo log has the entries, only the notes on the cluster.
+    /// Whether the undos are stored only on the cluster, and in no undo log.
     is_handed_over: bool,
-    /// With its state after the installation.
+    /// The application, and its healthy state right after the installation.
     whole: Option<(Arc<dyn Application>, ApplicationState)>,
     aimed_at: BTreeSet<ObjectRef>,
-    /// What the last experiment has left broken.
+    /// The reason why the application must be reinstalled, if any.
     damage: Option<String>,
-    /// The nodes of its pods that have restarted since their kubelets did, by pod.
+    /// Maps pod names to nodes, for the pods that have restarted since their kubelet last did.
     restarted: BTreeMap<String, String>,
-    /// The same parts for all screenings, which follow each other while the pods of an exercise are still ending.
+    /// The view of the application that all first passes share. A new view could include the pods of the
+    /// previous exercise, which may still be terminating.
     screened: Option<Arc<dyn Application>>,
 }
 
 impl SharedSetup {
-    /// The undos that remove it.
+    /// Returns the undos that remove the application.
     pub fn entries(&self) -> Vec<Entry> {
         lock(&self.0).iter().flat_map(|installed| installed.entries.clone()).collect()
     }
 
-    /// Has the next experiment install it again, for this reason.
+    /// Makes the next experiment reinstall the application. `why` is shown to the user.
     pub(crate) fn discard(&self, why: &str) {
-        // One that recoup did not install is used as it is.
+        // recoup cannot reinstall an application that it did not install.
         if let Some(installed) = lock(&self.0).as_mut().filter(|installed| !installed.entries.is_empty()) {
             installed.damage = Some(why.to_owned());
             installed.restarted.clear();
@@ -86,13 +89,15 @@ impl SharedSetup {
         *lock(&self.0) = None;
     }
 
-    /// The nodes whose kubelets would delay its next restart, each with the reason. The caller must restart them.
+    /// Returns the nodes whose kubelets would delay the application's next restart, each with the reason. The
+    /// caller must restart these kubelets.
     pub(crate) fn take_restarted(&self) -> Vec<(String, String)> {
         let restarted = lock(&self.0).as_mut().map(|installed| std::mem::take(&mut installed.restarted));
-        restarted.into_iter().flatten().map(|(pod, node)| (node, format!("{pod} has restarted"))).collect()
+        restarted.into_iter().flatten().map(|(pod, node)| (node, format!("{pod} restarted"))).collect()
     }
 
-    /// The application as the first screening of this installation has found it.
+    /// Returns the view of the application that all first passes on this installation share. The first call
+    /// stores `new` as that view.
     pub(crate) fn screened(&self, new: Arc<dyn Application>) -> Arc<dyn Application> {
         match &mut *lock(&self.0) {
             Some(installed) => Arc::clone(installed.screened.get_or_insert(new)),
@@ -100,12 +105,13 @@ impl SharedSetup {
         }
     }
 
-    /// The application that the screenings observe, if it is installed.
+    /// Returns the application that first passes observe, if it is installed.
     pub(crate) fn application(&self) -> Option<Arc<dyn Application>> {
         lock(&self.0).as_ref()?.screened.clone()
     }
 
-    /// Makes sure that the cluster has the plan's application, whole, and no other.
+    /// Ensures that the plan's application is installed and healthy, and removes any other shared
+    /// application.
     pub(crate) async fn provide(
         &self,
         context: &Context,
@@ -127,18 +133,18 @@ impl SharedSetup {
             };
             if installed.entries.is_empty() {
                 return Err(ExperimentError::Setup(format!(
-                    "{} is broken, and recoup did not install it: {why}",
+                    "{} is broken, and recoup did not install it, so it cannot reinstall it: {why}",
                     app.name
                 )));
             }
             if reuse == Reuse::Continuous && installed.damage.is_none() {
                 return Err(ExperimentError::Setup(format!("{BEFORE_ANY_FAULT}, {why}")));
             }
-            context.recorder.progress(format!("{} is installed again, because {why}", app.name));
+            context.recorder.progress(format!("reinstalling {}, because {why}", app.name));
         }
         self.remove(context).await?;
         context.proxy.forget_requests();
-        // Until it is complete, it has the scope of the experiment, which removes it after an error.
+        // Until the setup is complete, it has `Scope::Experiment`, so that it is removed after an error.
         objects::put(context, provider, plan, &app.name, plan.shared_setup()).await?;
         let whole = read(context, plan.app_scope()).await;
         let clients = read(context, plan.app_clients()).await.map(|(_, state)| state).unwrap_or_default();
@@ -160,10 +166,11 @@ impl SharedSetup {
         Ok(())
     }
 
-    /// Takes in what an experiment has done to it.
+    /// Remembers whether an experiment broke the application, and which of its pods restarted.
     pub(crate) fn note(&self, plan: &Plan, result: &ExperimentResult) {
         let (Some(installed), Some(app)) = (&mut *lock(&self.0), &plan.app) else { return };
-        // Pods may be ready and do nothing. Without a fault, any outage is the application's own.
+        // Check the streams, because ready pods may still not work. Without a fault, any outage counts as
+        // damage.
         let is_down = |stream: &&StreamResult| {
             app.declares(&stream.name)
                 && stream.outages.iter().any(|outage| outage.to.is_none() || result.faults.is_empty())
@@ -172,10 +179,10 @@ impl SharedSetup {
             .streams
             .iter()
             .find(is_down)
-            .map(|stream| format!("its stream {} still failed", stream.name));
+            .map(|stream| format!("its stream {} was still failing", stream.name));
         let unwhole = result.application.as_ref().filter(|own| own.whole.verdict == Verdict::Fail);
         let damage = down.or(unwhole.map(|_| "it was not healthy".to_owned()));
-        // What recoup cannot install again may have recovered by the next baseline.
+        // If recoup cannot reinstall the application, give it until the next baseline to recover.
         let damage = damage.filter(|_| !installed.entries.is_empty());
         installed.damage =
             installed.damage.take().or(damage.map(|what| format!("{what} at the end of {}", plan.id)));
@@ -188,11 +195,11 @@ impl SharedSetup {
         }
     }
 
-    /// Removes it from the cluster, if this session's undo log has it.
+    /// Removes the application from the cluster, if its undos are in this session's undo log.
     pub(crate) async fn remove(&self, context: &Context) -> Result<(), ExperimentError> {
         let Some(Installation { name, steps, entries, .. }) = lock(&self.0).take() else { return Ok(()) };
         if !context.undo_log.pending_in(SHARED).is_empty() {
-            context.recorder.progress(format!("{name}: removing the set-up"));
+            context.recorder.progress(format!("{name}: removing the setup"));
         }
         context.undo_log.set_scope(Scope::Experiment);
         context.stand_ins.set_scope(Scope::Experiment);
@@ -203,15 +210,15 @@ impl SharedSetup {
         Ok(())
     }
 
-    /// Takes it out of the undo log of a session that ends; false if that failed. Its notes stay on the cluster, so
-    /// `recoup heal` or another run removes it.
+    /// Removes the application's undos from the undo log of a finishing session. Returns false if that
+    /// failed. The undos stay stored on the cluster, so `recoup heal` or another run removes the application.
     pub(crate) async fn hand_over(&self, undo_log: &UndoLog) -> bool {
         lock(&self.0).iter_mut().for_each(|installed| installed.is_handed_over = true);
         let write = |log: &UndoLog| log.pending_in(SHARED).iter().try_for_each(|entry| log.done(entry.id));
         undo_log.write_within_limit(write).await.is_ok()
     }
 
-    /// Puts what an earlier session has handed over into this one's undo log.
+    /// Adds the undos that an earlier session handed over to this session's undo log.
     async fn take_over(&self, context: &Context) -> Result<(), ExperimentError> {
         let handed = lock(&self.0).take_if(|installed| installed.is_handed_over);
         let Some(installed) = handed.filter(|one| one.cluster == context.cluster.fingerprint().cluster)
@@ -228,7 +235,7 @@ impl SharedSetup {
 }
 
 impl Installation {
-    /// Why the next experiment cannot use it.
+    /// Returns the reason why the next experiment cannot use this installation, if any.
     async fn problem(&self, context: &Context) -> Result<Option<String>, ExperimentError> {
         if self.damage.is_some() {
             return Ok(self.damage.clone());
@@ -236,14 +243,14 @@ impl Installation {
         let notes = request_with_retries(&*context.cluster, &ApiAction::Notes, PATIENTLY).await?.notes;
         let is_noted = |entry: &Entry| notes.iter().any(|(id, _)| entry.deadline.as_ref() == Some(id));
         if !self.entries.iter().all(is_noted) {
-            return Ok(Some("it was removed, or its cluster was replaced".to_owned()));
+            return Ok(Some("the application was removed, or its cluster was replaced".to_owned()));
         }
         let Some((application, whole)) = &self.whole else { return Ok(None) };
         let poll = Poll::new(PERIOD, WHOLE_LIMIT);
         loop {
             let problem = match application.state().await {
                 Ok(now) => now.less_than(whole),
-                Err(failure) => Some(format!("its pods cannot be read: {failure}")),
+                Err(failure) => Some(format!("the application's pods could not be read: {failure}")),
             };
             if problem.is_none() || !poll.again().await {
                 return Ok(problem);
@@ -252,7 +259,8 @@ impl Installation {
     }
 }
 
-/// False if the application's pods were there before its set-up, and so still need their state.
+/// Returns whether removing the setup also removes the controller. A controller that ran before the setup
+/// still needs its state.
 fn has_removed_controller(entries: &[Entry], steps: &[SetupStep]) -> bool {
     let removes_pods = |entry: &Entry| match &entry.undo {
         Action::Api(ApiAction::Remove { object, .. }) => object.kind.ends_with(".apps"),
@@ -262,7 +270,8 @@ fn has_removed_controller(entries: &[Entry], steps: &[SetupStep]) -> bool {
     steps.iter().any(|step| step.process().is_some()) || entries.iter().any(removes_pods)
 }
 
-/// None if the pods cannot be read, which the experiment reports.
+/// Reads the application's state. Returns `None` if the pods cannot be read, which the experiment reports
+/// later.
 async fn read(
     context: &Context,
     scope: application::Scope,

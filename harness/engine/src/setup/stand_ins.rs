@@ -1,4 +1,4 @@
-//! The parts of a set-up that run on this machine in the place of pods.
+//! The parts of a setup that run on this host instead of in pods.
 
 use std::sync::{Arc, Mutex};
 
@@ -7,13 +7,13 @@ use tokio::task::JoinSet;
 use super::process::Supervised;
 use crate::{sync::lock, undo::undo_log::Scope};
 
-/// It runs until it is dropped.
+/// A local controller process or the simulation of operands. It runs until it is dropped.
 pub(crate) enum StandIn {
     Process(Arc<Supervised>),
     Operands { _task: JoinSet<()> },
 }
 
-/// Those of a session, each with the scope of its set-up. Clones share them.
+/// The stand-ins of a session, each with the scope of its setup. Clones share them.
 #[derive(Clone, Default)]
 pub struct StandIns(Arc<Mutex<Vec<(Scope, StandIn)>>>);
 
@@ -39,7 +39,7 @@ impl StandIns {
         }
     }
 
-    /// Ends those with the scope of the experiment.
+    /// Stops the stand-ins that have [`Scope::Experiment`].
     pub(crate) fn end(&self) {
         lock(&self.0).retain(|(scope, _)| *scope != Scope::Experiment);
     }

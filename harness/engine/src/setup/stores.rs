@@ -1,4 +1,4 @@
-//! Deletes the state that an application leaves behind, so that its next installation is like the first.
+//! Deletes the state that an application leaves behind, so that its next installation starts clean.
 
 use std::collections::BTreeSet;
 
@@ -14,8 +14,11 @@ use crate::{
     perform::{BRIEFLY, request_with_retries},
 };
 
-/// Deletes what it has created without an owner in the namespaces of its set-up. That is for a check alone, whose only
-/// client is the application, and only on recoup's own clusters.
+/// Deletes the Secrets, ConfigMaps and Leases without an owner that the application created in the namespaces
+/// of its setup.
+///
+/// Applies only to `recoup check`, where the application is the proxy's only client, and only on clusters
+/// that recoup created.
 pub(super) async fn delete(context: &Context, setup: &[SetupStep]) -> Result<(), ClusterError> {
     let created = context.proxy.take_created();
     if !context.is_check || context.cluster.fingerprint().profile.is_empty() {

@@ -1,4 +1,5 @@
-//! Carries out the actions of an exercise. What existed before it is changed only with an undo.
+//! Runs the actions of an exercise. Registers an undo before changing any object that existed before the
+//! exercise.
 
 use recoup_model::{
     actions::{ApiAction, Change, MARK, Part},
@@ -11,14 +12,14 @@ use serde_json::Value;
 use super::put_in_place;
 use crate::{context::Context, error::ExperimentError, perform::request_with_retries};
 
-/// The user of the application during one exercise.
+/// Acts as the application's user during one exercise.
 pub(super) struct Actor<'a> {
     context: &'a Context,
-    /// For how long the API or a webhook may fail.
+    /// How long to retry while the API server or a webhook fails.
     within: Span,
-    /// The objects of others that it has patched, as they were before.
+    /// The original state of each pre-existing object that the exercise patched.
     originals: Vec<(ObjectRef, Value)>,
-    /// The object of the set-up that it has deleted last.
+    /// The setup object that the exercise deleted most recently.
     deleted: Value,
 }
 
@@ -27,7 +28,8 @@ impl<'a> Actor<'a> {
         Actor { context, within, originals: Vec::new(), deleted: Value::Null }
     }
 
-    /// `first` has the objects at the beginning of the exercise, and `before` those before this action.
+    /// Runs one action. `first` lists the objects at the start of the exercise, and `before` lists them just
+    /// before this action.
     pub async fn carry_out(
         &mut self,
         action: &ExerciseAction,
@@ -36,7 +38,7 @@ impl<'a> Actor<'a> {
     ) -> Result<(), ExperimentError> {
         let Some(object) = action.object() else { return Ok(()) };
         let within = self.within;
-        // A child that the application has created again during the exercise is a new object.
+        // A dependent that the application recreated during the exercise counts as a new object.
         let is_replaced = before
             .get(&object)
             .zip(first.get(&object))
@@ -52,7 +54,7 @@ impl<'a> Actor<'a> {
                 let uid = before.get(&object).map(|digest| digest.uid.clone()).unwrap_or_default();
                 ApiAction::Delete { object, uid }
             }
-            // It keeps the mark of the set-up, which removes it.
+            // The recreated object keeps the setup's label, so the setup's undo removes it.
             ExerciseAction { copy: Some(copy), .. } if is_older && action.brought_back().is_some() => {
                 ApiAction::Create { object, manifest: copy.manifest(&self.deleted), within }
             }
@@ -62,7 +64,8 @@ impl<'a> Actor<'a> {
         Ok(())
     }
 
-    /// Its finalizer may delete data, so it must be recoup's own.
+    /// Deletes a pre-existing object. Fails unless recoup created the object, because its finalizer may
+    /// delete data.
     async fn delete_with_undo(&mut self, object: ObjectRef) -> Result<(), ExperimentError> {
         let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
         self.deleted = request_with_retries(&*self.context.cluster, &read, self.within.0)
@@ -72,20 +75,21 @@ impl<'a> Actor<'a> {
             .unwrap_or_default();
         if self.deleted["metadata"]["labels"][MARK].is_null() {
             return Err(ExperimentError::Setup(format!(
-                "recoup did not create {object}, so an exercise does not delete it"
+                "the exercise may not delete {object}, because recoup did not create it"
             )));
         }
         let deletion = Delete { object, duration: None, may_destroy_data: false, effects: Vec::new() };
         put_in_place(self.context, &deletion).await
     }
 
-    /// A patch that only takes earlier ones back needs no undo.
+    /// Patches a pre-existing object. Registers an undo, unless the patch only reverts earlier patches.
     async fn patch_with_undo(&mut self, patch: &PatchObject) -> Result<(), ExperimentError> {
         let api = &*self.context.cluster;
         let tried = request_with_retries(api, &patch.request(true), self.within.0).await?.found;
         let after = tried.after.unwrap_or_default();
         let original = self.originals.iter().find(|(object, _)| *object == patch.object);
-        // Controllers keep notes in the metadata, which the patch may not be about.
+        // Compare only the top-level fields that the patch sets, because controllers also write to the
+        // metadata.
         let is_restored = |original: &Value| {
             let change = Change::between(original, &after).after;
             patch.with.as_object().is_some_and(|fields| fields.keys().all(|key| change.get(key).is_none()))

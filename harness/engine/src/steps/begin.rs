@@ -24,7 +24,8 @@ use crate::{
     signals::unless_cancelled,
 };
 
-/// A static pod's restart back-off grows to five minutes.
+/// The timeout for a component to restart. The kubelet's restart back-off grows to five minutes:
+/// <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>.
 const RESTART_LIMIT: Duration = Duration::from_secs(330);
 
 /// What comes after a step.
@@ -32,7 +33,7 @@ const RESTART_LIMIT: Duration = Duration::from_secs(330);
 pub enum Next {
     /// The next step, if there is one.
     Step,
-    /// No further step: the cluster is not in the state that they are meant for.
+    /// Skip the remaining steps, because the cluster is not in the state that they assume.
     Recovery,
 }
 
@@ -117,7 +118,7 @@ async fn record_restart(step: &StepContext, component: Process, hit: &Hit) -> Re
 }
 
 impl Context {
-    /// The workload's pods, as the probes have last seen them.
+    /// Returns the canary pods, as last seen by the probes.
     pub(super) fn pods(&self) -> Vec<PodState> {
         match self.latest.get(&Observation::Pods.stream()) {
             Some(Observed::Pods(pods)) => pods,

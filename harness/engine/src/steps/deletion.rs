@@ -1,5 +1,5 @@
-//! The parts of an injection that go on beside the next steps: a deletion of pods that the API may refuse, and the waits
-//! for their end and their replacement.
+//! The parts of a fault that run in parallel with the next steps: retrying a pod deletion or eviction that
+//! the API server denies, and waiting for the pods to terminate and be replaced.
 
 use std::time::Duration;
 
@@ -67,14 +67,16 @@ async fn repeat(
     Ok(())
 }
 
-/// Records between which two readings the pods were replaced. They were ended at `since`.
+/// Records the two readings between which the pods were replaced. `since` is when the old pods were
+/// terminated.
 pub(super) fn await_replacement(step: &StepContext, check: EvidenceCheck, since: Offset) {
     record_when(step, check, since, |step, times| {
         times.map(|(missing, seen)| Event::PodsReplaced { step, missing, seen })
     });
 }
 
-/// The event for a step, given the two readings between which a check came true, if it did.
+/// Builds a step's event from the times of the two readings between which a check first succeeded, or from
+/// `None` if it never did.
 type Outcome = fn(u32, Option<(Offset, Offset)>) -> Option<Event>;
 
 fn record_when(step: &StepContext, check: EvidenceCheck, since: Offset, outcome: Outcome) {

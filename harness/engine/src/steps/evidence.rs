@@ -16,13 +16,13 @@ use tokio::time::{Instant, sleep};
 
 use crate::{context::StepContext, perform::perform, sync::lock, undo::undo_log::SETUP};
 
-/// Time between the first two readings; it doubles up to [`LONGEST_PERIOD`]. Each reading starts a process on the node, and
-/// many of them would disturb the measurement. (For processes that start or end, the node itself waits.)
+/// The time between the first two readings. It doubles up to [`LONGEST_PERIOD`], because each reading starts
+/// a process on the node, and many readings would disturb the measurement.
 const FIRST_PERIOD: Duration = Duration::from_millis(150);
 /// See [`FIRST_PERIOD`].
 const LONGEST_PERIOD: Duration = Duration::from_secs(1);
 
-/// A sign that a fault has taken effect, with the earlier reading that it is compared with, if there is one.
+/// A check that a fault took effect, and the earlier reading that the check compares with, if any.
 #[derive(Clone)]
 pub(super) struct Expected {
     pub sign: EvidenceCheck,
@@ -49,7 +49,8 @@ impl StepContext {
         Ok(expected)
     }
 
-    /// Takes one reading. If it is about a process that starts or ends, the node waits for that.
+    /// Takes one reading. If the check is about a process starting or exiting, the node waits up to `within`
+    /// for that.
     pub(super) async fn read(&self, sign: &EvidenceCheck, within: Duration) -> Result<Reading, ClusterError> {
         let EvidenceCheck { node, read, .. } = sign;
         let Outcome { report, api } = match read {
@@ -64,8 +65,8 @@ impl StepContext {
         Ok(Reading { at: self.context.recorder.clock().now(), report, api })
     }
 
-    /// Takes readings until the check succeeds or times out, and records the outcome. `how` names the mechanism that
-    /// injected the fault, if there are several. True if it succeeded.
+    /// Takes readings until the check succeeds or times out, and records the outcome. Returns true if the
+    /// check succeeded. `how` is the mechanism that injected the fault, if there are several.
     pub(super) async fn gather(
         &self,
         expected: &Expected,
@@ -78,7 +79,8 @@ impl StepContext {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             let reading = match self.read(sign, left).await {
-                // The fault itself may have taken the API away, and a component that is restarted does not answer.
+                // Keep polling: the fault itself may have stopped the API, and a restarting component does
+                // not respond.
                 Err(error) if self.step == SETUP || matches!(sign.read, Action::Api(_)) => {
                     Err(error.to_string())
                 }
@@ -108,7 +110,8 @@ impl StepContext {
         }
     }
 
-    /// Records the outcome of a check. The set-up is not judged, so a check of it that fails is an error.
+    /// Records the outcome of a check. During the setup, which is not judged, a failed check is an error
+    /// instead.
     fn conclude(
         &self,
         sign: &EvidenceCheck,
@@ -124,8 +127,12 @@ impl StepContext {
                     .record(Event::OutcomeMissed { step: self.step, check: sign.check.clone() });
             }
         } else if !shown {
-            let last = if seen.is_empty() { "it is not so".to_owned() } else { seen };
-            return Err(ClusterError::TimedOut { waited, what: format!("this: {}", sign.check), last });
+            let last = if seen.is_empty() { "the condition was not met".to_owned() } else { seen };
+            return Err(ClusterError::TimedOut {
+                waited,
+                what: format!("the condition \"{}\"", sign.check),
+                last,
+            });
         }
         Ok(())
     }
@@ -149,7 +156,7 @@ fn describe(read: &Action, report: &ActionReport) -> String {
     }
     if let Some(slowed) = &report.slowed {
         parts.push(format!(
-            "{} packets delayed and {} lost, the median by at most {}, the 99th percentile by {}",
+            "{} packets delayed and {} lost, median delay at most {}, 99th percentile {}",
             slowed.packets, slowed.lost, slowed.p50, slowed.p99
         ));
         if slowed.overflowed > 0 {
@@ -165,7 +172,7 @@ fn describe(read: &Action, report: &ActionReport) -> String {
             .map(|expired| format!("the certificate has {}expired", if expired { "" } else { "not " })),
     );
     parts.extend(report.paused.then(|| "node paused".to_owned()));
-    parts.extend(report.stopped.then(|| "node switched off".to_owned()));
+    parts.extend(report.stopped.then(|| "node powered off".to_owned()));
     let counts_packets = report.packets > 0 || matches!(read, NodeAction::DropCount { .. });
     parts.extend(counts_packets.then(|| format!("{} packets dropped", report.packets)));
     if parts.is_empty() && matches!(read, NodeAction::Inspect { .. } | NodeAction::AwaitProcess(_)) {

@@ -1,4 +1,5 @@
-//! `exercise:` acts on objects as the application's users do, and waits for what follows.
+//! `exercise:` changes objects as the application's users would, and waits for the application to reconcile
+//! them.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -29,13 +30,14 @@ use crate::{
     },
 };
 
-/// Objects that change all the time never come to rest.
+/// The longest wait for objects that are as expected to become idle. Some objects never stop changing.
 const RESTLESS: Duration = Duration::from_secs(20);
-/// The longest time that does not count because the application cannot work.
+/// The maximum extension of an action's timeout for the time in which a fault keeps the application from
+/// working.
 const HINDERED: Duration = Duration::from_secs(120);
-/// The request that a rule waits for may come after the objects are as expected.
+/// How long to wait for a rule to match a request, which may arrive after the objects are as expected.
 const LATE_REQUEST: Duration = Duration::from_secs(3);
-/// The longest wait for a controller that goes on with requests after its objects have come to rest.
+/// The longest wait for a controller that keeps sending requests after its objects have stopped changing.
 const FURTHER_WORK: Duration = Duration::from_secs(6);
 
 struct Running<'a> {
@@ -45,7 +47,7 @@ struct Running<'a> {
     collections: BTreeSet<Collection>,
     pace: Pace,
     following: Following,
-    /// When the current action began, if a rule began with it.
+    /// When the current action began, if it activated a proxy rule.
     rule_began: Option<Offset>,
     steps: &'a [Step],
 }
@@ -72,7 +74,7 @@ pub(super) async fn run(
     ended
 }
 
-/// The API server's words if it has failed an action because a webhook did not answer.
+/// Returns the API server's message if an action failed because a webhook did not respond.
 fn webhook_failure(error: &ExperimentError) -> Option<String> {
     let ExperimentError::Cluster(ClusterError::Api { failure, .. }) = error else { return None };
     (failure.status >= Some(500) && failure.message.contains("webhook")).then(|| failure.message.clone())
@@ -88,7 +90,8 @@ fn has_progressed(before: &Listing, now: &Listing) -> bool {
             .any(|(old, new)| !old.fields.iter().filter(is_spec).eq(new.fields.iter().filter(is_spec)))
 }
 
-/// Whether the workloads of a copy ask for fewer replicas than those of its original. Some operators add members one by one.
+/// Whether the workloads of a copy have fewer desired replicas than those of its original. Some operators add
+/// members one by one.
 fn lacks_replicas(action: &ExerciseAction, listings: Listings<'_>) -> bool {
     let replicas = |owner: &ObjectRef, objects: &Listing| -> Option<u64> {
         let uid = &objects.get(owner)?.uid;
@@ -97,7 +100,7 @@ fn lacks_replicas(action: &ExerciseAction, listings: Listings<'_>) -> bool {
     };
     action.copy.as_ref().zip(action.created()).is_some_and(|(source, copy)| {
         let found = replicas(&copy, listings.now);
-        // A copy without any workload may collide with its original, and then never gets one.
+        // Do not wait for a copy that has no workload: it may conflict with its original and never get one.
         (found.is_some() || copy == source.of) && found < replicas(&source.of, listings.first)
     })
 }
@@ -107,7 +110,7 @@ impl Running<'_> {
         self.context.recorder.clock().now()
     }
 
-    /// Carries out the actions, up to the first whose expectation is not met.
+    /// Runs the actions in order. Stops after the first action whose expectation is not met.
     async fn act(&mut self) -> Result<(), ExperimentError> {
         let first = self.list(Source::List).await?;
         self.record(self.now(), &Listing::new(), &first);
@@ -117,7 +120,7 @@ impl Running<'_> {
         for (number, action) in (1..).zip(&actions) {
             let began = self.now();
             self.rule_began = self.context.proxy.begin_action(number).then_some(began);
-            // The view of a change is the former state, and that of a creation or a deletion its first moment.
+            // The stale view shows the state just before a patch, or just after a create or a delete.
             if action.patch.is_some() {
                 self.note_view(number).await?;
             }
@@ -152,7 +155,8 @@ impl Running<'_> {
         self.context.recorder.record(Event::Exercised { step: self.step, began, changed, gone });
     }
 
-    /// Tells the proxy the revision of this moment, if a rule with an older view has begun with the action.
+    /// Passes the current resourceVersion to the proxy, if this action activates a rule that serves stale
+    /// lists.
     async fn note_view(&mut self, action: u32) -> Result<(), ExperimentError> {
         let needs_view = |step: &Step| matches!(step, Step::Requests(rule) if rule.view.is_some() && rule.matching.from_action == Some(action));
         if self.steps.iter().any(needs_view) {
@@ -164,7 +168,7 @@ impl Running<'_> {
         Ok(())
     }
 
-    /// Watches the objects until they are idle and as expected, or the time is over.
+    /// Watches the objects until they are idle and as expected, or the action times out.
     async fn await_consequences(
         &mut self,
         action: &ExerciseAction,
@@ -182,7 +186,7 @@ impl Running<'_> {
         let mut excused = Duration::ZERO;
         let mut source = Source::Watch;
         loop {
-            // The longer nothing happens, the less a moment matters.
+            // Poll less often the longer nothing changes.
             if source == Source::Watch {
                 sleep((last_look.since(last_change) / 8).clamp(self.pace.period, Duration::from_millis(500)))
                     .await;
@@ -215,7 +219,8 @@ impl Running<'_> {
                 last_unfit = now;
             }
             let quiet = self.pace.quiet_after(action, listings);
-            // Otherwise the next action would fall into a reconciliation at one time, and not at another.
+            // Wait for the controller to finish. Otherwise, the next action would overlap a reconciliation in
+            // some runs only.
             let is_at_work = judge.is_at_work(now) && now.since(last_change) < quiet + FURTHER_WORK;
             let is_calm = now.since(last_change) >= quiet && !is_at_work;
             let is_done = now.since(last_unfit) >= quiet && (is_calm || now.since(last_unfit) >= RESTLESS);
@@ -224,7 +229,8 @@ impl Running<'_> {
             let is_late = now.since(last_progress).max(now.since(began) / self.pace.max_timeouts)
                 >= within.0 + excused
                 && !(may_be_lateness && judge.excuses_wait(began, now, within));
-            // Every difference is reported as a harm, so the others get their time.
+            // Stop early only if all differences are permanent, because every remaining difference is
+            // reported as a symptom.
             let is_final = !differences.is_empty() && differences.iter().all(Difference::is_final);
             let is_over = is_late || is_final || (is_at_rest && is_done);
             if is_over && source == Source::List {

@@ -1,4 +1,4 @@
-//! Injects a fault: at each of its nodes, or once if it has none.
+//! Injects a fault on each of its target nodes, or once if it targets no node.
 
 use std::time::Duration;
 
@@ -18,10 +18,10 @@ use crate::{
     undo::undo_log::SETUP,
 };
 
-/// What a fault hit on one node.
+/// The processes that a fault affected on one node.
 pub(super) struct Hit {
     pub node: String,
-    /// Just before the injection.
+    /// The time just before the injection.
     pub since: Offset,
     pub processes: Vec<ProcessId>,
 }
@@ -29,19 +29,21 @@ pub(super) struct Hit {
 /// An injection that is ready for one node.
 struct Prepared {
     node: String,
-    /// The fault's processes that were running before.
+    /// The processes of the targeted component that were running before the injection.
     processes: Vec<ProcessId>,
     injection: Injection,
     checks: Vec<Expected>,
     final_checks: Vec<Expected>,
 }
 
-/// Makes a change of the set-up. It is not recorded, and its undo waits for the end of the experiment.
+/// Applies a change as part of the setup. The change is not recorded, and is undone when the experiment
+/// finishes.
 pub async fn put_in_place(context: &Context, change: &dyn Fault) -> Result<(), ExperimentError> {
     inject(&StepContext { context: context.clone(), step: SETUP }, change, &[], |_| ()).await.map(drop)
 }
 
-/// Lists the pods that later steps signal. A signal needs no API, and an earlier step may take that away.
+/// Lists the pods that later steps will signal. Sending a signal does not need the API, but listing does, and
+/// an earlier step may stop the API servers.
 pub async fn read_ahead(context: &Context, steps: &[Step]) {
     let signals =
         steps.iter().skip(1).filter(|step| matches!(step, Step::KillPods(KillPods { signal: Some(_), .. })));
@@ -52,8 +54,8 @@ pub async fn read_ahead(context: &Context, steps: &[Step]) {
     }
 }
 
-/// Injects a fault phase by phase, each into all of its nodes at once, and gathers the evidence. `announce` gets the
-/// pods that the fault has chosen, before anything is changed.
+/// Injects a fault phase by phase, on all of its nodes in parallel, and gathers the evidence. Before changing
+/// anything, calls `announce` with the pods that the fault chose.
 pub(super) async fn inject(
     step: &StepContext,
     fault: &dyn Fault,
@@ -103,7 +105,8 @@ pub(super) async fn inject(
     Ok(hits)
 }
 
-/// Registers the undos of an injection one after the other, because their order is that of the undo log.
+/// Registers the undos of an injection sequentially, because the undo log's order determines the order in
+/// which they run.
 async fn register(
     step: &StepContext,
     on: &Prepared,
@@ -116,7 +119,7 @@ async fn register(
     Ok(pending)
 }
 
-/// Carries out the actions of an injection. Also returns the mechanism that the node has used.
+/// Runs the actions of an injection. Also returns the mechanism that the node used.
 async fn act(
     step: &StepContext,
     on: &Prepared,
@@ -126,11 +129,11 @@ async fn act(
     let mut how = None;
     for action in &on.injection.actions {
         let report = match action {
-            // Nothing has to wait for its answer, so Ctrl-C ends it.
+            // `InFlight` does not track a read, so that Ctrl-C cancels it.
             Action::Api(read) if read.only_reads() => {
                 perform(&step.context.cluster, &on.node, action).await?.report
             }
-            // Ctrl-C kills Helm, which may wait for a hook for minutes.
+            // Not tracked either, so that Ctrl-C kills Helm, which may wait for a hook for minutes.
             Action::Api(ApiAction::Install { .. }) if step.step == SETUP => {
                 perform(&step.context.cluster, &on.node, action).await?.report
             }
@@ -147,7 +150,7 @@ async fn act(
     Ok((Hit { node: on.node.clone(), since, processes }, how))
 }
 
-/// Decides what to do at a site, and takes the readings that its evidence is compared with.
+/// Builds the injections for one node, and takes the readings that their evidence checks compare with.
 async fn prepare(
     step: &StepContext,
     fault: &dyn Fault,
@@ -198,7 +201,7 @@ async fn prepare(
     {
         if let Some((hazard, application)) = injection.hazard.as_ref().zip(context.application.get()) {
             let loss = application.endangered(hazard).await.unwrap_or_else(|failure| {
-                Some(format!("recoup cannot tell whether it would destroy data: {}", failure.message))
+                Some(format!("could not determine whether the step would destroy data: {}", failure.message))
             });
             loss.map_or(Ok(()), |why| Err(ExperimentError::Refused(step.step, why)))?;
         }

@@ -1,4 +1,4 @@
-//! `load:` sends requests to the API servers on schedule, without waiting for earlier answers.
+//! `load:` sends requests to the API servers on schedule, without waiting for earlier responses.
 
 use std::{
     sync::{
@@ -30,9 +30,11 @@ use crate::{
     signals::unless_cancelled,
 };
 
-/// Time between two evaluations of a ramp that searches for the limit. More frequent ones would cost too much CPU.
+/// Time between two evaluations of a ramp that searches for the limit. More frequent ones would cost too much
+/// CPU.
 const JUDGE_PERIOD: Duration = Duration::from_secs(5);
-/// A load can only be cut at a slice that begins at least this far ahead, so that none of its requests was sent yet.
+/// A load can stop only at a slice that begins at least this far ahead, so that none of the slice's requests
+/// was sent yet.
 const NOTICE: Duration = Duration::from_millis(100);
 
 /// Registers the removal of a load's objects, then creates the objects that it needs.
@@ -59,12 +61,12 @@ pub(super) async fn prepare(
     Ok((pending, preparing.await?))
 }
 
-/// Removes the objects of a load. `began` is when the load started to end.
+/// Removes the objects of a load. `began` is when the load stopped sending requests.
 pub(super) async fn remove(step: &StepContext, pending: PendingUndo, began: Offset, seconds: Option<usize>) {
     let recorder = &step.context.recorder;
     if let Err(error) = pending.undo().await {
-        // The removal needs a responsive API server. If there is none, that counts against the cluster, not the
-        // harness. The entry stays in the undo log and is retried at the end.
+        // The removal needs a responsive API server. If there is none, that counts against the cluster, not
+        // the harness. The entry stays in the undo log and is retried at the end.
         recorder.note(format!("the load's objects could not be removed yet: {error}"));
     }
     recorder.record(Event::LoadEnded { step: step.step, began, ended: recorder.clock().now(), seconds });
@@ -94,14 +96,14 @@ pub(super) async fn run(context: &Context, number: u32, load: &LoadStep) -> Resu
     context.spawn(async move {
         let context = &step.context;
         let recorder = context.recorder.clone();
-        // Dropped with the load.
+        // Dropping the set stops the task when the load finishes.
         let mut judging = JoinSet::new();
         if finds_limit {
             judging.spawn(end_at_limit(context.clone(), number, schedule.clone(), began, Arc::clone(&end)));
         }
         let totals = generator.run(begin, move |slice| recorder.record(Event::LoadSlice(slice))).await;
         let totals = totals.map_err(|error| ExperimentError::Panicked(error.to_string()))?;
-        let check = "requests of the load were answered";
+        let check = "some requests of the load succeeded";
         let seen =
             format!("{} of {} requests were sent, {} succeeded", totals.sent, totals.due, totals.answered);
         step.record_evidence("the API servers", check, totals.answered > 0, seen);
@@ -135,7 +137,7 @@ async fn end_at_limit(context: Context, step: u32, schedule: Schedule, began: Of
         let Some(limit) = limit else { continue };
         let begun = schedule.slices().partition_point(|(_, slice)| began.plus(slice.from) < now.plus(NOTICE));
         end.store(begun, Ordering::Relaxed);
-        recorder.progress(format!("the load ends: at {} {}", limit.rate, limit.because));
+        recorder.progress(format!("stopping the load: at {} {}", limit.rate, limit.because));
         return;
     }
 }

@@ -1,5 +1,6 @@
-//! Carries out the steps of an experiment. Each fault's injection, evidence and undo are defined as data in
-//! `recoup_model::faults`. The order is always the same: register the undo, inject the fault, gather the evidence.
+//! Runs the steps of an experiment. Each fault's injection, evidence and undo are defined as data in
+//! `recoup_model::faults`. The order is always the same: register the undo, inject the fault, gather the
+//! evidence.
 
 mod acting;
 mod begin;

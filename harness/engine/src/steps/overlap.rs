@@ -1,7 +1,7 @@
 //! Undoes faults that overlap on one object.
 //!
-//! The undo of the later fault brings back what the earlier one made of the object. So an earlier fault that ends first
-//! takes back what it can, stays in the undo log, and is undone once more after the later one.
+//! The undo of the later fault restores the state that the earlier fault produced. If the earlier fault ends
+//! first, it therefore reverts what it can, stays in the undo log, and is undone again after the later fault.
 
 use recoup_clusters::ClusterError;
 use recoup_model::{
@@ -27,7 +27,8 @@ fn subject(entry: &Entry) -> Option<(&ObjectRef, Option<&str>)> {
     }
 }
 
-/// A kind has many spellings, so it does not count. One undo too many does no harm.
+/// Compares namespace and name, but not the kind, which has many spellings. A false match only causes a
+/// redundant undo.
 fn may_be_same(one: &ObjectRef, other: &ObjectRef) -> bool {
     one.namespace == other.namespace && one.name == other.name
 }
@@ -40,7 +41,7 @@ fn is_covered(entry: &Entry, pending: &[Entry]) -> bool {
     })
 }
 
-/// The undo, for an object that another step may give a new uid.
+/// Removes the UID precondition from an undo if another step deletes and recreates its object.
 pub(super) fn outliving_deletion(context: &Context, mut undo: Action) -> Action {
     if let Action::Api(ApiAction::Restore { object, uid, .. }) = &mut undo
         && context.recreated.iter().any(|other| may_be_same(object, other))
@@ -50,7 +51,8 @@ pub(super) fn outliving_deletion(context: &Context, mut undo: Action) -> Action 
     undo
 }
 
-/// Carries out an undo whose time has come, and those that have waited for it. False if the fault had ended by itself.
+/// Runs an undo that is due, and then the undos that were waiting for it. Returns false if the fault had
+/// already ended by itself.
 pub(super) async fn undo(context: &Context, entry: &Entry) -> Result<bool, ClusterError> {
     let Context { cluster, recorder, undo_log, .. } = context;
     let Action::Api(action) = &entry.undo else { return context.undo(entry).await };

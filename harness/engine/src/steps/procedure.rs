@@ -1,4 +1,4 @@
-//! Carries out a maintenance procedure, phase by phase.
+//! Runs a maintenance procedure, phase by phase.
 
 use futures::future::{join_all, try_join_all};
 use recoup_model::{
@@ -15,7 +15,8 @@ use crate::{
     undo::undo_log::SETUP,
 };
 
-/// Carries out the phases until one lacks its evidence. What was begun is then undone, and later steps are left out.
+/// Runs the phases in order. If a phase's evidence check fails, undoes all changes and skips the remaining
+/// steps.
 pub(super) async fn run(
     step: &StepContext,
     fault: &dyn Fault,
@@ -36,7 +37,7 @@ pub(super) async fn run(
         let done =
             join_all(injections.iter().map(|(node, injection)| carry_out(step, node, injection))).await;
         if done.into_iter().collect::<Result<Vec<bool>, _>>()?.contains(&false) {
-            recorder.note(format!("the procedure was given up after this phase: {what}"));
+            recorder.note(format!("recoup aborted the procedure after this phase: {what}"));
             step.context.undo_all().await.into_iter().for_each(|problem| recorder.note(problem));
             return Ok(Next::Recovery);
         }
@@ -46,11 +47,12 @@ pub(super) async fn run(
     Ok(Next::Step)
 }
 
-/// True if the actions and the checks show what they should. What an action itself has found is evidence, too.
+/// Runs an injection on one node. Returns true if all evidence checks pass, including any condition that an
+/// action itself reports.
 async fn carry_out(step: &StepContext, node: &str, injection: &Injection) -> Result<bool, ExperimentError> {
     for action in &injection.actions {
         if let Some(found) = step.inject(node, action.clone()).await?.condition {
-            step.record_evidence(node, &format!("{} has worked", action.name()), found.holds, found.seen);
+            step.record_evidence(node, &format!("{} succeeded", action.name()), found.holds, found.seen);
             if !found.holds {
                 return Ok(false);
             }
@@ -64,11 +66,13 @@ async fn carry_out(step: &StepContext, node: &str, injection: &Injection) -> Res
     Ok(true)
 }
 
-/// Removes the mark of a cluster in doubt. Where that fails, the next run replaces the cluster.
+/// Removes the cluster's dirty mark. If that fails, the next run replaces the cluster.
 pub async fn trust(context: &Context) {
     let nodes = context.nodes(NodeRole::ControlPlane);
     let trusting = nodes.iter().map(|node| context.in_flight.act(&context.cluster, SETUP, node, Task::Trust));
     if let Err(error) = try_join_all(trusting).await {
-        context.recorder.progress(format!("the cluster stays marked as in doubt: {error}"));
+        context.recorder.progress(format!(
+            "the cluster is still marked as dirty, so the next run will replace it: {error}"
+        ));
     }
 }

@@ -1,4 +1,4 @@
-//! `requests:` puts a rule into the proxy, and records what it has hit.
+//! `requests:` adds a rule to the proxy, and records which requests the rule affected.
 
 use recoup_judge::analysis::requests::describe_kinds;
 use recoup_model::{
@@ -54,21 +54,22 @@ pub(super) async fn run(
             0 => describe_miss(&rule, &records, began, recorder.clock().now()),
             _ => describe_hits(&rule, &records, hits),
         };
-        let check = format!("the rule hit a {} of {}", settings.noun(), settings.of);
+        let check = format!("the rule matched a {} of {}", settings.noun(), settings.of);
         for node in rule.nodes.iter().map(String::as_str).chain(rule.nodes.is_empty().then_some("")) {
             step.record_evidence(node, &check, hits > 0, seen.clone());
         }
         if hastens_restart && let Some(hit) = first_hit(&rule, &records) {
-            // Without it, the screening only takes longer.
+            // A failure here only makes the first pass slower.
             let hastened = hasten_restart(&step.context, &settings.of, &hit.by).await;
-            tracing::debug!(?hastened, "shortcuts");
+            tracing::debug!(?hastened, "tried to speed up the restart");
         }
         Ok(())
     });
     Ok(())
 }
 
-/// The pod that holds the lock, if the client is named that way: its last writer, or else the one that a Lease names.
+/// Returns the leader's pod if the client is selected with `holderOf`. That is the pod that last wrote the
+/// lock through the proxy, or else the holder of the Lease.
 async fn holder(context: &Context, client: &Client) -> Result<Option<String>, ExperimentError> {
     let Client::Pods(of) = client else { return Ok(None) };
     let Some(lock) = of.holder_of.as_deref().and_then(Lock::parse) else { return Ok(None) };
@@ -91,8 +92,8 @@ fn first_hit<'r>(rule: &Rule, records: &'r [Record]) -> Option<&'r RuleHit> {
 
 fn describe_hits(rule: &Rule, records: &[Record], hits: u32) -> String {
     let first = first_hit(rule, records).map(|hit| match &hit.request {
-        Some(request) => format!("`{request}` of {}", hit.by.title()),
-        None => format!("that of {}", hit.by.title()),
+        Some(request) => format!("`{request}` from {}", hit.by.title()),
+        None => format!("a connection from {}", hit.by.title()),
     });
     let wanted = rule.settings.times.filter(|times| *times > hits).map(|times| format!(" of {times}"));
     let which = if hits == 1 { ": " } else { ", first " };
@@ -104,7 +105,7 @@ fn describe_hits(rule: &Rule, records: &[Record], hits: u32) -> String {
     )
 }
 
-/// Says what the clients have sent instead.
+/// Explains why a rule matched nothing, by listing the requests that the clients did send.
 fn describe_miss(rule: &Rule, records: &[Record], began: Offset, now: Offset) -> String {
     let all = records.iter().filter_map(|record| match &record.event {
         Event::Requested(one) if rule.nodes.is_empty() || rule.nodes.contains(&one.by.node) => Some(&**one),
@@ -112,11 +113,14 @@ fn describe_miss(rule: &Rule, records: &[Record], began: Offset, now: Offset) ->
     });
     let (during, before): (Vec<&Exchange>, Vec<&Exchange>) = all.partition(|one| one.sent >= began);
     let sent = match (during.is_empty(), before.is_empty()) {
-        (true, true) => "no request came through the proxy at all: check `of`".to_owned(),
+        (true, true) => "the proxy received no requests at all, so check the step's `of` field".to_owned(),
         (true, false) => {
-            format!("no request came; before it, there were {}", describe_kinds(before.into_iter()))
+            format!(
+                "the proxy received no requests in that time; earlier requests were {}",
+                describe_kinds(before.into_iter())
+            )
         }
-        (false, _) => format!("the requests were {}", describe_kinds(during.into_iter())),
+        (false, _) => format!("the requests in that time were {}", describe_kinds(during.into_iter())),
     };
-    format!("none in {}, and in that time {sent}", Span(now.since(began)))
+    format!("no match in {}; {sent}", Span(now.since(began)))
 }

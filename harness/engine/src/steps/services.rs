@@ -21,9 +21,11 @@ use crate::{
     error::ExperimentError,
 };
 
-/// Enough for a median whose 95 % confidence interval leaves out the shortest and the longest.
+/// Enough measurements for the median's 95 % confidence interval to exclude the shortest and the longest
+/// time.
 const MEASUREMENTS: u32 = 9;
-/// A Service that has answered before should answer at once. This allows many retries, even on a busy machine.
+/// A Service that responded before counts as lost after this long. This allows many retries, even on a busy
+/// host.
 const LOST_AFTER: Duration = Duration::from_secs(10);
 
 pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) -> Result<(), ExperimentError> {
@@ -52,8 +54,11 @@ pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) ->
             recorder.progress("deleting the Services".to_owned());
             recorder.progress(match timeout_at(limit, services.remove(0..all)).await {
                 Ok(Ok(())) => format!("deleting the Services took {}", Span(deleting.elapsed())),
-                Ok(Err(error)) => format!("the other Services are deleted with their namespace: {error}"),
-                Err(_) => "the time is over: the other Services are deleted with their namespace".to_owned(),
+                Ok(Err(error)) => {
+                    format!("the remaining Services will be deleted with their namespace: {error}")
+                }
+                Err(_) => "the step timed out; the remaining Services will be deleted with their namespace"
+                    .to_owned(),
             });
         }
         load::remove(&step, pending, ended, None).await;
@@ -71,21 +76,23 @@ fn describe_timeout(
 ) -> String {
     match measured_with {
         Some(services) => format!(
-            "after the time limit of {duration}, new Services had been measured next to {services} of {count}"
+            "the step timed out after {duration}; the last measurement was taken with {services} of \
+             {count} Services"
         ),
-        None => format!("after the time limit of {duration}, the first measurements had not ended"),
+        None => format!("the step timed out after {duration}, before the first measurements finished"),
     }
 }
 
-/// Creates all Services. `measured_with` tracks how many existed at the last measurement. Ends early if two measured
-/// Services in a row do not answer the same node.
+/// Creates all Services. `measured_with` tracks how many existed at the last measurement. Stops early if two
+/// consecutive measured Services are unreachable from the same node.
 async fn create(
     step: &StepContext,
     wanted: ServicesStep,
     target: &dyn LoadTarget,
     measured_with: &mut Option<u32>,
 ) -> Result<String, ExperimentError> {
-    let no_pod = || ExperimentError::NoTarget("there is no pod of the workload for new Services".to_owned());
+    let no_pod =
+        || ExperimentError::NoTarget("no canary pod is available as a backend for new Services".to_owned());
     let target = target.services().ok_or_else(no_pod)?;
     let mut count = 0;
     let mut took = Span::default();
@@ -108,7 +115,7 @@ async fn create(
             ));
         }
         count = count.max(services);
-        recorder.progress(format!("measuring {MEASUREMENTS} new Services next to {services} others"));
+        recorder.progress(format!("measuring {MEASUREMENTS} new Services while {services} others exist"));
         target.prepare(count..count + MEASUREMENTS).await?;
         let mut stuck = false;
         for _ in 0..MEASUREMENTS {
@@ -131,10 +138,10 @@ async fn create(
         }
         find_lost(step, services, &measured, target).await?;
     }
-    Ok(format!("{count} Services; creating them, without the measured ones, took {took}"))
+    Ok(format!("{count} Services; creating them took {took}, excluding the measured Services"))
 }
 
-/// Requests the measured Services again, to find one that no longer answers a node that it answered before. They are
+/// Probes the measured Services again, to find one that has become unreachable from a node. The Services are
 /// unchanged, but kube-proxy has since written rules for other Services.
 async fn find_lost(
     step: &StepContext,
@@ -156,12 +163,14 @@ async fn find_lost(
     Ok(())
 }
 
-/// Records what each kube-proxy has done so far. A frozen one reports nothing.
+/// Records the status of each kube-proxy. A frozen kube-proxy reports nothing.
 async fn read_proxies(step: &StepContext, services: u32) {
     let cluster = &step.context.cluster;
     let read = cluster.fingerprint().nodes.iter().map(|node| async move {
         let report = cluster.act(&node.name, &NodeAction::ReadProxyStatus).await;
-        let report = report.inspect_err(|error| tracing::debug!(%error, "kube-proxy's metrics")).ok()?;
+        let report = report
+            .inspect_err(|error| tracing::debug!(%error, "could not read kube-proxy's metrics"))
+            .ok()?;
         Some((node.name.clone(), report.proxy?))
     });
     let proxies = join_all(read).await.into_iter().flatten().collect();

@@ -1,4 +1,5 @@
-//! Spares a screening the waits that follow a crash. No finding rests on such a run.
+//! Shortens the waits after a crash during the first pass of a trial. No finding is based on a run with these
+//! shortcuts.
 
 use std::time::Duration;
 
@@ -16,15 +17,16 @@ use crate::{
     perform::{BRIEFLY, request_with_retries},
 };
 
-/// The relay has killed a container within this time.
+/// The time that the relay needs to kill a container.
 const KILLED: Duration = Duration::from_millis(200);
 const PROBE_PERIOD: Duration = Duration::from_millis(400);
-/// A pod that takes longer to become ready is left to its kubelet.
+/// How long to keep triggering readiness probes. After that, the kubelet's normal probe period applies.
 const START: Duration = Duration::from_secs(15);
 const TOUCHED: &str = "recoup.dev/touched";
 
-/// Frees the Leases of a killed instance. A kubelet restarts a container at once only the first time, so a pod that has
-/// restarted before is replaced.
+/// Releases the Leases of a killed instance. Also deletes its pod if the pod restarted before, because the
+/// kubelet restarts a container immediately only the first time:
+/// <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#container-restarts>.
 pub(super) async fn hasten_restart(
     context: &Context,
     client: &Client,
@@ -57,7 +59,9 @@ async fn free_leases(context: &Context, killed: &Instance) -> Result<(), Cluster
     Ok(())
 }
 
-/// A kubelet probes an unready container whenever its pod changes, and otherwise only once in each period.
+/// Annotates unready pods to trigger their readiness probes. The kubelet probes an unready container whenever
+/// its pod changes, and otherwise only once per period. See `UpdatePodStatus` in
+/// <https://github.com/kubernetes/kubernetes/blob/master/pkg/kubelet/prober/prober_manager.go>.
 async fn hasten_readiness(context: &Context, client: &Client, killed: &Instance) -> Result<(), ClusterError> {
     let api = &*context.cluster;
     let poll = Poll::new(PROBE_PERIOD, START);

@@ -1,4 +1,5 @@
-//! `slowRequests:` sends requests that take the workload longer than the ingress controller's timeout.
+//! `slowRequests:` sends requests that take the canary pods longer to serve than the ingress controller's
+//! timeout.
 
 use recoup_model::{
     faults::{Fault as _, SlowRequestsStep},
@@ -25,9 +26,14 @@ pub(super) async fn run(
                 (requests.given_up == requests.sent, format!("{} of {}", requests.given_up, requests.sent))
             }
             Ok(Err(failure)) => (false, failure.to_string()),
-            Err(_) => (false, format!("not all were answered within {}", wanted.duration)),
+            Err(_) => (false, format!("some requests received no response within {}", wanted.duration)),
         };
-        step.record_evidence("the ingress controller", "it gave up on the requests", effective, seen);
+        step.record_evidence(
+            "the ingress controller",
+            "the ingress controller timed out the requests",
+            effective,
+            seen,
+        );
         let now = recorder.clock().now();
         recorder.record(Event::LoadEnded { step: number, began: now, ended: now, seconds: None });
         Ok(())

@@ -1,4 +1,4 @@
-//! Finds the nodes that have a role at the moment when a step begins.
+//! Resolves a step's target, such as the etcd leader, to nodes when the step begins.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -20,11 +20,11 @@ use crate::{
     perform::{BRIEFLY, request_with_retries},
 };
 
-/// The timeout of a query. While the API is down, the probes' last answer is used.
+/// The timeout of a query. While the API is down, the probes' last response is used.
 const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(2) };
 
 impl Context {
-    /// Finds `count` nodes with a role.
+    /// Finds `count` nodes that match `target`.
     pub async fn targets(&self, target: &Target, count: u32) -> Result<Vec<String>, ExperimentError> {
         let mut found = match target {
             Target::RaftLeader => self.etcd_members(true).await?,
@@ -62,7 +62,9 @@ impl Context {
         if found.len() < wanted || found.is_empty() {
             let wanted = wanted.max(1);
             let found = found.len();
-            return Err(ExperimentError::NoTarget(format!("{wanted} of '{target}' wanted, {found} found")));
+            return Err(ExperimentError::NoTarget(format!(
+                "the step needs {wanted} of '{target}', but recoup found {found}"
+            )));
         }
         found.truncate(wanted);
         Ok(found)
@@ -74,18 +76,19 @@ impl Context {
         nodes
     }
 
-    /// Queries the cluster, and falls back to the probes' last answer.
+    /// Queries the cluster, and falls back to the probes' last response.
     async fn ask(&self, observation: &Observation) -> Option<Observed> {
         match self.cluster.observe(observation, ATTEMPT).await {
             Ok(answer) => Some(answer),
             Err(failure) => {
-                tracing::debug!(%failure, stream = observation.stream(), "using the last answer");
+                tracing::debug!(%failure, stream = observation.stream(), "using the last response");
                 self.latest.get(&observation.stream())
             }
         }
     }
 
-    /// The node of the raft leader, or those of its followers, as most members see it.
+    /// Returns the node of the Raft leader if `leader` is true, and otherwise the followers' nodes. A
+    /// majority of the members must agree on the leader.
     async fn etcd_members(&self, leader: bool) -> Result<Vec<String>, ExperimentError> {
         let mut members = Vec::new();
         for member in self.shuffled_nodes(NodeRole::ControlPlane) {
@@ -97,7 +100,9 @@ impl Context {
         }
         let votes = |id: &String| members.iter().filter(|(_, _, l)| l.as_ref() == Some(id)).count();
         let Some((name, ..)) = members.iter().find(|(_, id, _)| votes(id) * 2 > members.len()) else {
-            return Err(ExperimentError::NoTarget("no etcd member is followed by most of the others".into()));
+            return Err(ExperimentError::NoTarget(
+                "no majority of the etcd members agrees on a leader".into(),
+            ));
         };
         Ok(members.iter().map(|(m, ..)| m.clone()).filter(|m| (m == name) == leader).collect())
     }
@@ -106,23 +111,26 @@ impl Context {
         let Some(Observed::Lease { holder, .. }) =
             self.ask(&Observation::Lease { name: lease.to_owned() }).await
         else {
-            return Err(ExperimentError::NoTarget(format!("the holder of the lease {lease} is not known")));
+            return Err(ExperimentError::NoTarget(format!(
+                "recoup could not read the holder of the Lease {lease}"
+            )));
         };
         let node = holder_node(&holder);
         if self.cluster.fingerprint().nodes.iter().any(|known| known.name == node) {
             return Ok(node.to_owned());
         }
         Err(ExperimentError::NoTarget(format!(
-            "the holder {holder:?} of the lease {lease} is not on a known node"
+            "the holder {holder:?} of the Lease {lease} is not on a known node"
         )))
     }
 
-    /// Workers with a ready pod of the workload, and of the application if that runs on workers.
+    /// Returns the workers that run a ready canary pod. If the application runs on workers, they must
+    /// also run one of its ready pods.
     async fn workload_nodes(&self) -> Result<Vec<String>, ExperimentError> {
         let Some(Observed::Pods(pods)) = self.ask(&Observation::Pods).await else { return Ok(Vec::new()) };
         let mut nodes = self.nodes_of(pods.into_iter());
         let Some(parts) = self.aimed_at.get() else { return Ok(nodes) };
-        // The API may be down by now.
+        // Use the last recorded state, because the API may be down by now.
         let pods = self.recorder.experiment().into_iter().rev().find_map(|record| match record.event {
             Event::ApplicationSeen { state } => Some(state.pods),
             _ => None,
@@ -135,21 +143,23 @@ impl Context {
         let theirs: BTreeSet<String> =
             pods.map(|pod| pod.node).filter(|node| workers.contains(node) || nodes.contains(node)).collect();
         if theirs.is_empty() {
-            self.recorder
-                .note("no ready pod of the application was seen on a worker, so the fault may hit none");
+            self.recorder.note(
+                "no worker runs a ready pod of the application, so the fault may not affect the application",
+            );
             return Ok(nodes);
         }
         nodes.retain(|node| theirs.contains(node));
         if nodes.is_empty() {
             let theirs = Vec::from_iter(theirs).join(", ");
             return Err(ExperimentError::NoTarget(format!(
-                "recoup's workload runs on none of the application's nodes ({theirs}): use `nodeOf` in a suite of your own"
+                "the canary pods run on none of the application's nodes ({theirs}); write a suite that \
+                 selects the node with `nodeOf`"
             )));
         }
         Ok(nodes)
     }
 
-    /// The nodes of those pods that are ready, in an order that the seed gives.
+    /// Returns the nodes of the ready pods, shuffled with the step's seed.
     fn nodes_of(&self, pods: impl Iterator<Item = PodState>) -> Vec<String> {
         let ready = pods.filter(|pod| pod.serves());
         let mut nodes: Vec<String> = ready.filter_map(|pod| pod.node).collect();
@@ -159,7 +169,8 @@ impl Context {
         nodes
     }
 
-    /// All nodes in the zone of one of the workload's nodes; none if that has no zone.
+    /// Returns all nodes in the zone of a node that runs the canary pods. Returns no nodes if no such node
+    /// has a zone.
     async fn workload_zone(&self) -> Result<Vec<String>, ExperimentError> {
         let nodes = &self.cluster.fingerprint().nodes;
         let find_zone = |name: &String| nodes.iter().find(|node| node.name == *name)?.zone.clone();

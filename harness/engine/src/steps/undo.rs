@@ -21,7 +21,7 @@ const LAST_READINGS: Duration = Duration::from_millis(500);
 /// The time limit for an undo to take effect.
 const OVER_LIMIT: Duration = Duration::from_secs(5);
 
-/// An undo in the undo log. The holder must carry it out; otherwise it is left to the cleanup that reads the undo log.
+/// A registered undo. If its owner does not run it, the final cleanup finds it in the undo log.
 #[must_use = "a fault with a registered undo must be undone"]
 pub struct PendingUndo {
     step: StepContext,
@@ -33,20 +33,20 @@ impl PendingUndo {
         matches!(self.entry.undo, Action::Api(_))
     }
 
-    /// Carries out the undo. If nothing was left to undo, records that the fault ended too early.
+    /// Runs the undo. If nothing was left to undo, records that the fault ended too early.
     pub async fn undo(self) -> Result<(), ClusterError> {
         let PendingUndo { step, entry } = self;
         let effective = overlap::undo(&step.context, &entry).await?;
         if step.context.is_game {
             return Ok(());
         }
-        let seen = if effective { "there was something to undo" } else { "nothing was left to undo" };
+        let seen = if effective { "the fault was still in place" } else { "nothing was left to undo" };
         step.record_evidence(&entry.node, "the fault lasted until it was undone", effective, seen.to_owned());
         Ok(())
     }
 
-    /// Takes the undo of a fault without a duration out of the undo log: nothing is left to undo. One through the API stays
-    /// until the end of the experiment.
+    /// Marks the undo of a fault without a duration as done, because nothing is left to undo. An undo through
+    /// the API stays pending until the experiment finishes.
     pub(super) async fn settle(self) -> Result<(), ExperimentError> {
         let is_of_object = self.is_of_object();
         let PendingUndo { step: StepContext { context, .. }, entry } = self;
@@ -61,7 +61,8 @@ impl PendingUndo {
 }
 
 impl StepContext {
-    /// Registers the undo of a fault that lasts for `duration` (see [`crate::context::Context::register_undo`]).
+    /// Registers the undo of a fault that lasts for `duration` (see
+    /// [`crate::context::Context::register_undo`]).
     pub async fn register_undo(
         &self,
         node: &str,
@@ -73,8 +74,8 @@ impl StepContext {
         Ok(PendingUndo { step: self.clone(), entry })
     }
 
-    /// Undoes a fault in the background, after `duration` or once its milestones are reached. Checks that the fault is
-    /// still in effect just before the undo, and that it is gone afterwards.
+    /// Undoes a fault in the background, after `duration` or once its milestones are reached. Checks that the
+    /// fault is still in effect just before the undo, and that it is gone afterwards.
     pub(super) fn undo_after(
         &self,
         duration: Duration,
@@ -104,7 +105,8 @@ impl StepContext {
         self.context.spawn(async move {
             let last_readings = deadline - LAST_READINGS.min(duration / 4);
             let reached = timeout_at(last_readings, step.context.reached.cancelled()).await.is_ok();
-            // If the fault ends early, a counter may need more time to grow past its reading at the middle of the fault.
+            // If the fault ends early, a counter may need more time to grow past its reading at the middle of
+            // the fault.
             let left = last_readings.saturating_duration_since(Instant::now());
             let (grown, lasted) =
                 join(step.gather_all(&counters, left), step.gather_all(&states, Duration::ZERO)).await;

@@ -1,4 +1,4 @@
-//! `waitFor:` waits until the record so far shows a milestone.
+//! `waitFor:` waits until a milestone is reached.
 
 use std::time::Duration;
 

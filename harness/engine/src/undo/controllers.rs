@@ -1,4 +1,5 @@
-//! Restarts the controllers of a set-up before its removal. A fault may have left them without a watch, or in a back-off.
+//! Restarts the controllers of a setup before removing it, so that they process finalizers. A fault may have
+//! left them without a watch, or in a back-off.
 
 use std::time::Duration;
 
@@ -15,7 +16,7 @@ use crate::perform::{BRIEFLY, request_with_retries, retry_after_outage};
 /// An object that an undo removes.
 struct Removed<'e> {
     object: &'e ObjectRef,
-    /// The label by which recoup knows it. The objects of a release have none.
+    /// The label value that marks the object as recoup's. The objects of a Helm release have no such label.
     mark: Option<&'e str>,
 }
 
@@ -31,8 +32,8 @@ fn removed_by(entry: &Entry) -> Vec<Removed<'_>> {
     }
 }
 
-/// If these undos remove custom resources with finalizers, replaces the pods of the Deployments that they remove too.
-/// Returns these custom resources. `patience` is the time in which the API must answer.
+/// If `entries` remove custom resources that have finalizers, restarts the pods of the Deployments that
+/// `entries` also remove. Returns these custom resources. `patience` is how long to retry reading each one.
 pub(crate) async fn restart_for_finalizers(
     api: &dyn Objects,
     entries: &[Entry],
@@ -40,7 +41,7 @@ pub(crate) async fn restart_for_finalizers(
 ) -> Result<Vec<(ObjectRef, Value)>, ClusterError> {
     let own: Vec<Removed<'_>> = entries.iter().flat_map(removed_by).collect();
     let mut blocked = Vec::new();
-    // A custom resource's group has a dot, as those of some built-in kinds have.
+    // Select kinds whose API group contains a dot. That covers all custom resources, and some built-in kinds.
     for removed in own.iter().filter(|removed| removed.object.kind.matches('.').count() > 1) {
         let found = with_finalizers(api, removed.object, patience).await?;
         blocked.extend(found.map(|found| (removed.object.clone(), found)));
@@ -53,13 +54,14 @@ pub(crate) async fn restart_for_finalizers(
     Ok(blocked)
 }
 
-/// The object that a set-up has for as long as its controller is a process of the run.
+/// The ConfigMap that marks a setup whose controller is a local process of the run.
 pub(crate) fn sign_of_process() -> ObjectRef {
     ObjectRef::namespaced("kube-public", "ConfigMap", "recoup-process")
 }
 
-/// As [`restart_for_finalizers`], after a run has ended. If its controller has ended with it, the custom resources lose
-/// their finalizers. Only recoup's own clusters have such a controller.
+/// Like [`restart_for_finalizers`], for a run that has exited. If the controller was a local process of that
+/// run, removes the finalizers of the custom resources. Only clusters that recoup created can have such a
+/// controller.
 pub(super) async fn prepare_removal(
     api: &dyn Objects,
     entries: &[Entry],

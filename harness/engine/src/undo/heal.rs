@@ -1,5 +1,5 @@
-//! Undoes the faults of dead runs, as listed in their undo logs and on the clusters. What is on nodes
-//! is undone first, and without the Kubernetes API.
+//! Undoes the faults of dead runs, as listed in their undo logs and on the clusters. Faults on nodes are
+//! undone first, without the Kubernetes API.
 
 use std::{collections::BTreeSet, fmt, path::Path, sync::Arc, time::Duration};
 
@@ -23,23 +23,25 @@ use crate::{
     perform::{PATIENTLY, request_with_retries},
 };
 
-/// If an undo log is unchanged for this long, its run has no commands in flight: Docker commands time out after 30 s.
+/// If an undo log is unchanged for this long, its run has no commands in flight: Docker commands time out
+/// after 30 s.
 const STALE: Duration = Duration::from_secs(60);
 /// How long to wait for a lock whose holder is only cleaning up after a killed run, which takes at most 15 s.
 const BRIEF_LIMIT: Duration = Duration::from_secs(30);
-/// How long to wait for any other lock: a dead process may hold it until the kernel has closed its connections.
+/// How long to wait for any other lock: a dead process may hold it until the kernel has closed its
+/// connections.
 const DEATH_LIMIT: Duration = Duration::from_secs(2);
 /// Providers time out after a minute when deleting a cluster. This limit is for a provider that hangs.
 const DISCARD_LIMIT: Duration = Duration::from_secs(90);
 
-/// One undo or deletion that a killed run left to do.
+/// The result of an undo or a cluster deletion that a killed run left pending.
 #[derive(Debug)]
 pub struct Healed {
-    /// The run that left it.
+    /// The name of that run.
     pub run: String,
     /// A description of the work, with its node or cluster.
     pub what: String,
-    /// True if something was changed, false if nothing was left to do, or why it failed.
+    /// `Ok(true)` if something was changed, and `Ok(false)` if nothing was left to do.
     pub outcome: Result<bool, ClusterError>,
 }
 
@@ -53,23 +55,24 @@ impl fmt::Display for Healed {
     }
 }
 
-/// What [`heal`] did and what it left alone.
+/// The work that [`heal`] did or skipped.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// Everything that was left to do.
+    /// The result of each pending undo or deletion.
     pub healed: Vec<Healed>,
     /// For each cluster that was skipped, a message about the process that uses it.
     pub in_use: Vec<String>,
-    /// For each cluster whose API did not say what is noted in it, a message.
+    /// A message for each cluster whose stored undos could not be read from the API.
     pub unchecked: Vec<String>,
     /// Undo logs that this version cannot read.
     pub unreadable: Vec<Unreadable>,
 }
 
-/// Takes a cluster's lock; `None` if there is no such cluster. Waits if the holder is only undoing faults or is dying.
+/// Takes a cluster's lock. Returns `None` if there is no such cluster. Waits if the current holder is only
+/// undoing faults or is exiting.
 ///
 /// # Errors
-/// [`ClusterError::InUse`], or if the cluster's nodes do not answer.
+/// [`ClusterError::InUse`], or if the cluster's nodes do not respond.
 pub async fn lock(
     provider: &dyn Provider,
     cluster: &str,
@@ -90,11 +93,13 @@ pub async fn lock(
     }
 }
 
-/// Undoes what dead runs left on all clusters of this provider, whichever directory they ran from, and deletes clusters
-/// that they left unfinished. Clusters that are in use are left alone, and so are those without a trace of recoup.
+/// Undoes the faults that dead runs left on any cluster of this provider, whichever directory they ran from,
+/// and deletes clusters that they left incomplete. Skips clusters that are in use or that show no trace of
+/// recoup.
 ///
 /// # Errors
-/// If an undo log cannot be read, or the provider does not answer. An unreachable node is reported in the result.
+/// If an undo log cannot be read, or the provider does not respond. An unreachable node is reported in the
+/// result.
 pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, EngineError> {
     let found = undo_log::find(runs)?;
     let holder = Holder::this_process(Role::Heal, runs);
@@ -119,7 +124,8 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
                 in_use.push(error.to_string());
                 continue;
             }
-            // This lock needs the API, which may be down until the undo logs' undos are done. Nothing else is touched.
+            // This lock needs the API, which may be down until the faults are undone. Without the lock, run
+            // only the undos from the undo logs.
             Err(error) if is_existing && !matches!(error, ClusterError::Missing { .. }) => {
                 healed.push(unknown_run(&cluster, error));
                 None
@@ -134,7 +140,8 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
         let done =
             heal_locked(&found.unhealed, provider, &cluster, held.as_deref(), false, &[], &mut unchecked)
                 .await?;
-        // recoup's objects include the lock of a run that may be active, and the agents and notes that the next try needs.
+        // recoup's objects include the lock of a run that may be active, and the agents and stored undos that
+        // the next attempt needs.
         let needs_objects = (is_existing && held.is_none()) || done.iter().any(|one| one.outcome.is_err());
         healed.extend(done);
         if !needs_objects {
@@ -149,9 +156,11 @@ pub async fn heal(runs: &Path, provider: &dyn Provider) -> Result<Report, Engine
     Ok(Report { healed, in_use, unchecked, unreadable: found.unreadable })
 }
 
-/// Like [`heal`] for one cluster, called by the run that holds its lock. An `adopted` cluster is never deleted, even if
-/// an earlier run planned to delete it. Returns a message for each undo and for each ignored undo log. The notes
-/// of the `own` entries stay.
+/// Like [`heal`] for one cluster, called by the run that holds its lock. Returns a message for each undo and
+/// for each ignored undo log.
+///
+/// Never deletes an `adopted` cluster, even if an earlier run planned to. Does not run the caller's `own`
+/// undos.
 ///
 /// # Errors
 /// If an undo fails, or an undo log that may list this cluster cannot be read. Do not use the cluster then.
@@ -167,7 +176,10 @@ pub async fn heal_cluster(
     let mut sentences = Vec::new();
     for unreadable in &found.unreadable {
         unreadable.check(provider.kind(), cluster)?;
-        sentences.push(format!("ignored, because it lists nothing to undo on {cluster}: {}", unreadable.why));
+        sentences.push(format!(
+            "ignoring an unreadable undo log, because it lists nothing to undo on {cluster}: {}",
+            unreadable.why
+        ));
     }
     for healed in heal_locked(&found.unhealed, provider, cluster, held, adopted, own, &mut Vec::new()).await?
     {
@@ -177,7 +189,7 @@ pub async fn heal_cluster(
     Ok(sentences)
 }
 
-/// Carries out all pending work that is listed in the undo logs and on the cluster's nodes.
+/// Runs all pending work that is listed in the undo logs and on the cluster's nodes.
 async fn heal_locked(
     undo_logs: &[(std::path::PathBuf, UndoLog)],
     provider: &dyn Provider,
@@ -198,7 +210,7 @@ async fn heal_locked(
         }
         healed.extend(heal_from_undo_log(undo_log, provider, cluster, in_flight, &log).await);
     }
-    // Commands of a process that has just died may still arrive, and add to what the nodes list.
+    // Commands from a process that just died may still arrive, and store further undos on the nodes.
     if let Some(free) = held.and_then(ClusterLock::free_since) {
         sleep_until(free + IN_FLIGHT).await;
     }
@@ -207,7 +219,8 @@ async fn heal_locked(
         return Ok(healed);
     }
     healed.extend(heal_from_nodes(provider, cluster, own).await);
-    // The API may need some time after an undo on a node. If it stays away, the next experiment looks again.
+    // The API may need time to recover after an undo on a node. If it stays down, the next experiment checks
+    // again.
     let patience =
         if healed.iter().any(|one| matches!(one.outcome, Ok(true))) { PATIENTLY } else { Duration::ZERO };
     let noted = async {
@@ -218,7 +231,8 @@ async fn heal_locked(
     match noted.await {
         Ok(undone) => healed.extend(undone),
         Err(ClusterError::NoSuchCluster(_)) => {}
-        Err(error) => unchecked.push(format!("{cluster}: objects may be left to restore or remove: {error}")),
+        Err(error) => unchecked
+            .push(format!("{cluster}: recoup could not check for objects to restore or remove: {error}")),
     }
     if adopted {
         return Ok(healed);
@@ -230,7 +244,8 @@ async fn heal_locked(
     Ok(healed)
 }
 
-/// Does what a killed run's undo log lists for one cluster: deletes it, or undoes the faults on it.
+/// Runs the pending work in a killed run's undo log for one cluster: deletes the cluster, or undoes its
+/// faults.
 pub(crate) async fn heal_from_undo_log(
     undo_log: &UndoLog,
     provider: &dyn Provider,
@@ -250,18 +265,19 @@ pub(crate) async fn heal_from_undo_log(
             Err(ClusterError::TimedOut {
                 waited: DISCARD_LIMIT,
                 what: format!("the deletion of cluster {cluster}"),
-                last: "the provider did not answer".to_owned(),
+                last: "the provider did not respond".to_owned(),
             })
         });
         let gone = match &outcome {
             Ok(Discarded::Deleted | Discarded::Nothing) => true,
-            // Another cluster of that name never had the faults. Without a token it may be the same one.
+            // A different cluster with the same name never had the faults. Without a token, it may be the
+            // same cluster.
             Ok(Discarded::Foreign) => !made.token.is_empty(),
             Ok(Discarded::Complete) | Err(_) => false,
         };
         let done = if gone { std::mem::take(&mut entries) } else { Vec::new() };
         settle(undo_log, done, outcome.is_ok().then_some(cluster)).await;
-        let what = if made.whole { "cluster that was to be deleted" } else { "incomplete cluster" };
+        let what = if made.whole { "temporary cluster" } else { "incomplete cluster" };
         healed.push(discarded(run.clone(), format!("{what} {cluster}"), outcome));
     }
     for (entry, outcome) in undo_all(Some(undo_log), provider, entries, in_flight).await {
@@ -285,8 +301,8 @@ async fn settle(undo_log: &UndoLog, done: Vec<Entry>, cluster: Option<&str>) {
 
 fn discarded(run: String, what: String, outcome: Result<Discarded, ClusterError>) -> Healed {
     let why = match &outcome {
-        Ok(Discarded::Complete) => " (it is complete, and is kept)",
-        Ok(Discarded::Foreign) => " (the cluster of that name was not created by that run, and is kept)",
+        Ok(Discarded::Complete) => " (kept, because its creation had finished)",
+        Ok(Discarded::Foreign) => " (kept, because that run did not create the cluster that has this name)",
         _ => "",
     };
     let outcome = outcome.map(|what| what == Discarded::Deleted);
@@ -300,16 +316,16 @@ fn unknown_run(cluster: &str, error: ClusterError) -> Healed {
     Healed { run, what, outcome: Err(error) }
 }
 
-/// An undo that is noted on a cluster, for runs whose undo log is gone or in another directory.
+/// An undo that is stored on a cluster, for runs whose undo log is gone or in another directory.
 struct Noted {
     id: String,
-    /// Empty for a note in the API.
+    /// The node that stores the undo. Empty if it is stored in the API.
     node: String,
-    /// With its step; none if this version cannot read it.
+    /// The step number and the action. `None` if this version cannot read them.
     undo: Option<(u32, Action)>,
 }
 
-/// Undoes what a cluster's nodes list, except the entries of the caller.
+/// Runs the undos that are stored on a cluster's nodes, except the caller's `own`.
 async fn heal_from_nodes(provider: &dyn Provider, cluster: &str, own: &[Entry]) -> Vec<Healed> {
     let noted = |NotedUndo { node, id, note }| Noted {
         id,
@@ -326,7 +342,8 @@ async fn heal_from_nodes(provider: &dyn Provider, cluster: &str, own: &[Entry]) 
     }
 }
 
-/// Undoes what is noted in a cluster's API, except the entries of the caller, who holds the cluster's lock.
+/// Runs the undos that are stored in a cluster's API, except the caller's `own`. The caller must hold the
+/// cluster's lock.
 pub(crate) async fn heal_from_api(
     provider: &dyn Provider,
     cluster: &str,
@@ -342,7 +359,7 @@ pub(crate) async fn heal_from_api(
 }
 
 async fn undo_noted(provider: &dyn Provider, cluster: &str, mut notes: Vec<Noted>) -> Vec<Healed> {
-    // The run, and the number of its entry.
+    // An id consists of the run's name and the entry's number.
     let split = |id: &str| {
         let (run, number) = id.rsplit_once('-').unwrap_or((id, ""));
         (run.to_owned(), number.parse::<u64>().ok())
@@ -354,8 +371,9 @@ async fn undo_noted(provider: &dyn Provider, cluster: &str, mut notes: Vec<Noted
         let Some((step, undo)) = undo else {
             let place = if node.is_empty() { "in".to_owned() } else { format!("on {node} of") };
             let what = format!("undo {name} {place} {cluster}");
-            let missing =
-                format!("the {what} was written by another version of recoup, which must carry it out");
+            let missing = format!(
+                "the {what} was written by another version of recoup, and this version cannot read it"
+            );
             let remedy = "heal the cluster with that version".to_owned();
             healed.push(Healed {
                 run: split(&name).0,
@@ -376,15 +394,15 @@ async fn undo_noted(provider: &dyn Provider, cluster: &str, mut notes: Vec<Noted
     healed
 }
 
-/// Removes the objects that a killed run left in a cluster that recoup did not create. Only for [`heal`]: a run needs
-/// these objects, and removes them when it ends.
+/// Removes the objects that a killed run left in a cluster that recoup did not create. Only for [`heal`]: a
+/// run needs these objects, and removes them when it ends.
 async fn remove_objects(provider: &dyn Provider, cluster: &str) -> Option<Healed> {
     let outcome = match provider.remove_leftover_objects(cluster).await {
         Ok(None) | Err(ClusterError::NoSuchCluster(_)) => return None,
         Ok(Some(left)) if left.is_empty() => Ok(true),
         Ok(Some(left)) => Err(ClusterError::Command {
             command: format!("removing recoup's objects from {cluster}"),
-            status: "not all are gone".to_owned(),
+            status: "some objects remain".to_owned(),
             output: left.join("; "),
         }),
         Err(error) => Err(error),

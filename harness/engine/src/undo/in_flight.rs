@@ -1,8 +1,8 @@
-//! Actions that were sent to a node and are not answered yet.
+//! Tracks actions that were sent to a node and have not completed yet.
 //!
-//! Docker cannot cancel a command: it is carried out even if nobody waits for it any more. So every action that changes
-//! a node runs in a task of its own, which continues when the future that waits for it is dropped (on Ctrl-C, or when
-//! another fault failed), and an undo is sent only when no change of its step is in flight on its node.
+//! Docker cannot cancel a command, so the command runs even if nobody waits for it. Every action that changes
+//! a node therefore runs in its own task, which continues when the waiting future is dropped (on Ctrl-C, or
+//! when another fault failed). An undo is sent only when no change of its step is in flight on its node.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -32,17 +32,18 @@ use crate::{
     sync::{join, lock},
 };
 
-/// How long to wait for an answer: a command on a kind node times out after 30 s.
+/// How long to wait for a response: a command on a kind node times out after 30 s.
 pub(crate) const ANSWER_LIMIT: Duration = Duration::from_secs(35);
 
-/// The same for an undo, which first waits for changes of its step and then clears the node's deadline.
+/// How long to wait for an undo, which first waits for the changes of its step and then clears the node's
+/// deadline.
 const UNDO_LIMIT: Duration = Duration::from_secs(200);
 
-/// The actions of a run that are in flight, and those whose answer was lost. Clones share the list.
+/// The actions of a run that are in flight, and those whose response was lost. Clones share the list.
 #[derive(Clone, Default)]
 pub(crate) struct InFlight {
     state: Arc<Mutex<State>>,
-    /// Notified of every answer.
+    /// Notified of every response.
     answered: watch::Sender<()>,
 }
 
@@ -50,7 +51,7 @@ pub(crate) struct InFlight {
 struct State {
     last_id: u64,
     sent: BTreeMap<u64, Sent>,
-    /// Node and step of changes whose answer was lost: they may still be carried out.
+    /// The node and step of each change whose response was lost. Such a change may still be applied.
     lost: BTreeSet<(String, u32)>,
 }
 
@@ -60,7 +61,7 @@ struct Sent {
     /// The id of the undo log entry that this action undoes; `None` if the action is a change.
     undoes: Option<u64>,
     at: Instant,
-    /// When to stop waiting for the answer.
+    /// When to stop waiting for the response.
     until: Instant,
     task: Option<AbortHandle>,
 }
@@ -81,7 +82,8 @@ impl Drop for RemoveOnDrop {
     }
 }
 
-/// Ends the tasks of a session that is dropped, as if its process had died. Nodes still carry out what was sent.
+/// Aborts the tasks of a dropped session, as if its process had died. Nodes still run the commands that were
+/// already sent.
 pub(crate) struct AbortOnDrop(pub(crate) InFlight);
 
 impl Drop for AbortOnDrop {
@@ -93,7 +95,7 @@ impl Drop for AbortOnDrop {
 }
 
 impl InFlight {
-    /// Sends an action that changes a node. If its answer is lost, the undo of the step is repeated (see
+    /// Sends an action that changes a node. If its response is lost, the undo of the step is repeated (see
     /// [`InFlight::undo`]).
     pub async fn act(
         &self,
@@ -114,7 +116,7 @@ impl InFlight {
         .await
     }
 
-    /// Runs `work`, which changes a node, to its end even if the returned future is dropped.
+    /// Runs `work`, which changes a node, to completion even if the returned future is dropped.
     pub async fn change<T: Send + 'static>(
         &self,
         node: &str,
@@ -125,14 +127,14 @@ impl InFlight {
         self.run(node, step, None, limit, work).await
     }
 
-    /// Marks a change as lost if its answer does not show whether it was carried out.
+    /// Marks a change as lost if its response does not show whether it was applied.
     pub fn note_answer<T>(&self, node: &str, step: u32, answer: &Result<T, ClusterError>) {
         if answer.as_ref().is_err_and(is_lost) {
             self.mark_lost(node, step);
         }
     }
 
-    /// Remembers that a change of this step may still be carried out on this node.
+    /// Remembers that a change of this step may still be applied on this node.
     pub fn mark_lost(&self, node: &str, step: u32) {
         lock(&self.state).lost.insert((node.to_owned(), step));
     }
@@ -183,11 +185,12 @@ impl InFlight {
         }
     }
 
-    /// Carries out an undo once no change of its step is in flight on its node, clears the node's deadline for it, and
-    /// notes it in the undo log and, with `recorder`, in the record. Returns false if nothing was left to undo.
+    /// Runs an undo once no change of its step is in flight on its node. Then clears the node's deadline, and
+    /// marks the undo as done in the undo log. With `recorder`, also records it. Returns false if nothing was
+    /// left to undo.
     ///
-    /// If the answer to a change was lost, the undo is repeated until it finds nothing left to undo. Until then the
-    /// deadline and the undo log entry stay.
+    /// If the response to a change was lost, the undo is repeated until it finds nothing left to undo. Until
+    /// then the deadline and the undo log entry stay.
     pub async fn undo(
         &self,
         cluster: &Arc<dyn Cluster>,
@@ -205,23 +208,23 @@ impl InFlight {
         self.run(&entry.node, entry.step, Some(entry.id), UNDO_LIMIT, undo.carry_out()).await
     }
 
-    /// True while the answer to a change of this step on this node is awaited.
+    /// Returns true while a change of this step is in flight on this node.
     pub fn is_changing(&self, node: &str, step: u32) -> bool {
         lock(&self.state).sent.values().any(|sent| sent.is_change(node, step))
     }
 
-    /// True if a change is in flight or its answer was lost, so that it may still be carried out.
+    /// True if a change is in flight or its response was lost, so that it may still be applied.
     pub fn may_change(&self) -> bool {
         let state = lock(&self.state);
         !state.lost.is_empty() || state.sent.values().any(|sent| sent.undoes.is_none())
     }
 
-    /// Forgets lost answers. Call this once everything is undone.
+    /// Forgets lost responses. Call this once everything is undone.
     pub fn forget_lost(&self) {
         lock(&self.state).lost.clear();
     }
 
-    /// How long ago the undo of an undo log entry was sent; none if it is not in flight.
+    /// Returns how long ago the undo of an undo log entry was sent, or `None` if it is not in flight.
     pub fn undo_sent(&self, entry: u64) -> Option<Duration> {
         let state = lock(&self.state);
         state.sent.values().find(|sent| sent.undoes == Some(entry)).map(|sent| sent.at.elapsed())
@@ -233,7 +236,7 @@ struct Undo {
     cluster: Arc<dyn Cluster>,
     undo_log: UndoLog,
     entry: Entry,
-    /// With the number of the experiment that the undo belongs to.
+    /// The recorder, and the number of the experiment that the undo belongs to.
     recorder: Option<(Recorder, u64)>,
 }
 
@@ -263,7 +266,7 @@ impl Undo {
         }
         let id = entry.id;
         if let Err(error) = undo_log.write_within_limit(move |undo_log| undo_log.done(id)).await {
-            tracing::warn!(%error, "an undo was carried out but could not be recorded");
+            tracing::warn!(%error, "an undo succeeded, but the undo log could not be updated");
         }
         Ok(changed)
     }
@@ -295,7 +298,7 @@ impl Undo {
     }
 }
 
-/// How long to wait for the answer to an action.
+/// How long to wait for the response to an action.
 pub(crate) fn answer_limit(action: &Action) -> Duration {
     match action {
         Action::Node(action) => {
@@ -310,7 +313,7 @@ pub(crate) fn answer_limit(action: &Action) -> Duration {
     }
 }
 
-/// True for errors after which it is unknown whether the action was or will be carried out.
+/// True for errors after which it is unknown whether the action was or will be applied.
 fn is_lost(error: &ClusterError) -> bool {
     is_unanswered(error)
         || matches!(
@@ -341,7 +344,7 @@ mod tests {
         let began = Instant::now();
         in_flight.settle().await;
         assert_eq!(began.elapsed(), ANSWER_LIMIT);
-        assert!(in_flight.may_change(), "it may still be carried out");
+        assert!(in_flight.may_change(), "the change may still be applied");
         drop(AbortOnDrop(in_flight.clone()));
         tokio::task::yield_now().await;
         assert!(!in_flight.may_change(), "a session that is gone has nothing in flight");

@@ -1,4 +1,4 @@
-//! The undo log, and everything that carries out its undos: a live run, its reaper and `recoup heal`.
+//! The undo log, and everything that runs its undos: a live run, its reaper and `recoup heal`.
 
 pub(crate) mod controllers;
 pub mod heal;

@@ -1,4 +1,4 @@
-//! The order of undos, and their repetition for runs that are dead or have lost contact with a node.
+//! Orders undos, and repeats them for runs that died or lost contact with a node.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,15 +23,17 @@ use super::{
 };
 use crate::perform::{PATIENTLY, is_unanswered, request_with_retries};
 
-/// A command that a dead harness has sent may still be on its way to the node, so undos are repeated after this long.
-/// A `docker exec` takes 0.1 s, and seconds on a busy machine.
+/// A command that a dead harness has sent may still be on its way to the node, so undos are repeated after
+/// this long. A `docker exec` takes 0.1 s, and seconds on a busy host.
 pub(crate) const IN_FLIGHT: Duration = Duration::from_secs(3);
-/// The maximum number of passes, each of which undoes what has arrived since the one before.
+/// The maximum number of passes. Each pass undoes the changes that arrived since the previous pass.
 pub(crate) const PASSES: u32 = 4;
 
-/// Carries out undos and notes them in the undo log: those of steps first, on all nodes at once and latest first on each.
-/// Flags are restored after them, because that restarts static pods that the undo of a step may need. Returns for each
-/// undo whether it changed something, or why it failed.
+/// Runs undos and marks them as done in the undo log. Returns for each undo whether it changed something, or
+/// why it failed.
+///
+/// The undos of steps run first: nodes in parallel, and the latest undo first on each node. The setup is
+/// undone afterwards, because restoring flags restarts static pods that the undo of a step may need.
 ///
 /// If `in_flight` is set, commands may still arrive, so undos are repeated until a pass changes nothing.
 pub(crate) async fn undo_all(
@@ -57,7 +59,7 @@ pub(crate) async fn undo_all(
             passes += 1;
             let changed = again.iter().filter(|(_, outcome)| matches!(outcome, Ok(true)));
             still_changing = changed.map(|(id, _)| *id).collect();
-            // A node that was reached only in the last pass gets another one.
+            // Add a pass if a node became reachable only in the last pass.
             if passes == limit && still_changing.iter().any(|id| matches!(outcomes.get(id), Some(Err(_)))) {
                 limit += 1;
             }
@@ -79,7 +81,7 @@ pub(crate) async fn undo_all(
                 && let Some(undo_log) = undo_log
                 && let Err(error) = undo_log.write_within_limit(move |undo_log| undo_log.done(entry.id)).await
             {
-                tracing::warn!(%error, "an undo was carried out but could not be recorded");
+                tracing::warn!(%error, "an undo succeeded, but the undo log could not be updated");
             }
             finished.push((entry, outcome));
         }
@@ -87,7 +89,8 @@ pub(crate) async fn undo_all(
     finished
 }
 
-/// If this fails, the removals say what is left.
+/// Restarts the controllers of the setups that `entries` remove. If this fails, the removals report the
+/// remaining objects.
 async fn restart_controllers(provider: &dyn Provider, entries: &[Entry]) {
     let removals: Vec<Entry> =
         entries.iter().filter(|entry| entry.step == SETUP && is_removal(entry)).cloned().collect();
@@ -104,8 +107,9 @@ fn is_removal(entry: &Entry) -> bool {
     matches!(entry.undo, Action::Api(ApiAction::Remove { .. } | ApiAction::Uninstall { .. }))
 }
 
-/// True if a removal has deleted its object, and a finalizer keeps it. No late command changes that, and each further
-/// pass would wait as long again while the cluster is locked.
+/// Returns true if a removal deleted its object, but a finalizer keeps it terminating. Such a removal is not
+/// repeated: no delayed command can change it, and each pass would time out again while the cluster is
+/// locked.
 fn is_left_to_finalizer(entry: &Entry, outcome: Option<&Result<bool, ClusterError>>) -> bool {
     is_removal(entry)
         && matches!(outcome, Some(Err(ClusterError::Api { failure, .. })) if failure.is(FailureCause::Terminating))
@@ -116,12 +120,13 @@ pub(crate) fn unsettled(undo: &Action, node: &str) -> ClusterError {
     ClusterError::TimedOut {
         waited: IN_FLIGHT * (PASSES - 1),
         what: format!("{} to find nothing left to undo", undo.name_on(node)),
-        last: "the last attempt still undid something, so commands sent before may still arrive".to_owned(),
+        last: "the last attempt still found a fault to undo, so delayed commands may still arrive".to_owned(),
     }
 }
 
-/// Carries out each undo once. `is_final` decides, given whether the undo changed something, if it was the last one
-/// needed. Only then is the node's deadline cleared: until then it is the safety net in case this process dies too.
+/// Runs each undo once. `is_final` receives whether the undo changed something, and returns true if no
+/// further pass is needed. Only then is the node's deadline cleared, so that the node still undoes the fault
+/// if this process dies too.
 async fn undo_once(
     provider: &dyn Provider,
     entries: &[Entry],
@@ -144,8 +149,9 @@ async fn undo_once(
     in_order(entries.to_vec(), undo).await.into_iter().map(|(entry, outcome)| (entry.id, outcome)).collect()
 }
 
-/// Carries out undos, which are listed latest first: those of each node, of the API and of a driver one after the other,
-/// and these lanes at once. `undo` is told whether the API has left an earlier one unanswered.
+/// Calls `undo` for each of `entries`, which must be sorted latest first. Entries of one [`Entry::lane`] run
+/// sequentially, and lanes run in parallel. The second argument of `undo` is true if the API did not respond
+/// to an earlier undo of the lane.
 pub(crate) async fn in_order<F: Future<Output = Result<bool, ClusterError>>>(
     entries: Vec<Entry>,
     undo: impl Fn(Entry, bool) -> F,
@@ -169,8 +175,8 @@ pub(crate) async fn in_order<F: Future<Output = Result<bool, ClusterError>>>(
     join_all(lanes).await.into_iter().flatten().collect()
 }
 
-/// Moves RBAC to the end of each series of a set-up's removals. A controller needs its permissions to finalize custom
-/// resources, even if they were applied after these.
+/// Moves RBAC objects to the end of each series of setup removals. A controller needs its permissions to
+/// finalize custom resources, even if the RBAC objects were applied after those resources.
 fn keep_rbac_for_last(entries: &mut [Entry]) {
     let removes_setup = |entry: &Entry| entry.step == SETUP && is_removal(entry);
     for removals in entries.chunk_by_mut(|one, next| removes_setup(one) && removes_setup(next)) {
@@ -181,7 +187,7 @@ fn keep_rbac_for_last(entries: &mut [Entry]) {
     }
 }
 
-/// The ways into a cluster, each opened when an undo first needs it.
+/// The connections to a cluster's nodes and API. Each is opened when an undo first needs it.
 struct Access<'a> {
     provider: &'a dyn Provider,
     cluster: &'a str,
@@ -196,7 +202,7 @@ impl Access<'_> {
         patience: Duration,
         is_final: impl Fn(bool) -> bool,
     ) -> Result<bool, ClusterError> {
-        // Somebody else's file must not use an undo's rights for anything else.
+        // The undo log may come from somebody else, and must not make recoup run anything but undos.
         let (is_undo, former) = match &entry.undo {
             Action::Node(undo) => (true, ApiAction::in_place_of(undo)),
             Action::Api(undo) => (undo.is_undo(), None),
@@ -204,7 +210,7 @@ impl Access<'_> {
         };
         if !is_undo {
             let missing = format!("{entry} is listed as an undo, but would start or query an operation");
-            let remedy = "recoup writes no such entry; remove it".to_owned();
+            let remedy = "recoup never writes such an entry, so remove it from the undo log".to_owned();
             return Err(ClusterError::Missing { missing, remedy });
         }
         let mut changed = false;

@@ -1,4 +1,5 @@
-//! Checks that the objects which `recoup heal` restores become ready. An old field may not bring the old pods back.
+//! Checks that the objects that `recoup heal` restores become ready. Restoring a field does not always bring
+//! the pods back.
 
 use std::{collections::BTreeSet, path::PathBuf};
 
@@ -13,7 +14,8 @@ use super::undo_log::{SETUP, UndoLog};
 
 const READY_LIMIT: Span = Span::seconds(120);
 
-/// The objects that steps have changed or deleted, by the undo logs and by the notes in the cluster's API.
+/// Returns the objects that steps changed or deleted, according to the undo logs or else the undos stored in
+/// the API.
 pub(crate) async fn pending(
     undo_logs: &[(PathBuf, UndoLog)],
     provider: &dyn Provider,
@@ -22,7 +24,8 @@ pub(crate) async fn pending(
     let entries =
         undo_logs.iter().flat_map(|(_, log)| log.pending()).filter(|entry| entry.cluster == cluster);
     let mut undos: Vec<(u32, Action)> = entries.map(|entry| (entry.step, entry.undo)).collect();
-    // With an undo log, nothing may delay the undos: the API may be down until then.
+    // Query the API only if there is no undo log. It may be down until the undos have run, and must not delay
+    // them.
     if undos.is_empty()
         && let Ok(api) = provider.objects(cluster).await
     {
@@ -41,7 +44,8 @@ pub(crate) async fn pending(
     undos.into_iter().filter_map(object).collect()
 }
 
-/// Those that still exist and do not become ready, each with the reason and a command.
+/// Returns the objects that still exist but do not become ready. Each error includes a kubectl command to
+/// investigate.
 pub(crate) async fn unready(
     provider: &dyn Provider,
     cluster: &str,
@@ -56,7 +60,13 @@ pub(crate) async fn unready(
             && let Err(mut failure) = api.request(&wait).await
         {
             failure.message += &format!("; see `{}`", object.kubectl("describe"));
-            found.push((object, ClusterError::Api { doing: "its fields are restored".to_owned(), failure }));
+            found.push((
+                object,
+                ClusterError::Api {
+                    doing: "recoup restored the object, but it did not become ready".to_owned(),
+                    failure,
+                },
+            ));
         }
     }
     found

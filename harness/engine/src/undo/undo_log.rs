@@ -1,11 +1,12 @@
 //! The undo log: everything that must be undone, written to disk before the change is made.
 //!
-//! `ledger.jsonl` has one line for each registered undo and one for each completed undo, and lists the clusters that
-//! the run creates. The file is locked while its run is alive, which is how `recoup heal` detects dead runs. Each undo
-//! is also noted on its node (`NodeAction::DeadlineSet`) or in the API (`ApiAction::Note`), in case this file is lost.
+//! `ledger.jsonl` has one line for each registered undo and one for each completed undo, and lists the
+//! clusters that the run creates. The file is locked while its run is alive, which is how `recoup heal`
+//! detects dead runs. Each undo is also stored on its node (`NodeAction::DeadlineSet`) or in the API
+//! (`ApiAction::Note`), in case this file is lost.
 //!
-//! The first line names the format. An undo log of another version is ignored, unless it may list an undo for the cluster
-//! that is about to be used.
+//! The first line names the format. An undo log of another version is ignored, unless it may list an undo for
+//! the cluster that is about to be used.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,17 +40,17 @@ pub const FILE: &str = "ledger.jsonl";
 /// The step number for changes that are made before the first step and restored after the last one.
 pub const SETUP: u32 = 0;
 
-/// For how long a change stays. Narrower scopes are undone first.
+/// The lifetime of a change. Narrower scopes are undone first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Scope {
     /// A fault.
     Step,
-    /// A set-up, or changed flags.
+    /// A setup, or changed flags.
     Experiment,
-    /// A set-up that experiments share. It is older than all other changes, so after a run's death the order of the
-    /// entries is enough, and the file does not tell it from an experiment's.
+    /// A setup that experiments share. The file does not distinguish it from an experiment's setup: it is
+    /// older than all other changes, so the order of the entries is enough to clean up after a killed run.
     Session,
-    /// A relay that has started before a set-up, and outlasts it.
+    /// A relay that starts before a setup and stops after it.
     Relay,
 }
 
@@ -57,19 +58,19 @@ pub enum Scope {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Entry {
-    /// Its number in this undo log.
+    /// The entry's number in this undo log.
     pub id: u64,
     /// The cluster's provider.
     pub provider: ProviderKind,
     /// The cluster.
     pub cluster: String,
-    /// The node that it is carried out on, or that it is about; empty if there is none.
+    /// The node that the undo runs on or refers to. Empty if there is none.
     pub node: String,
-    /// The step that it undoes, from 1; or [`SETUP`].
+    /// The number of the step to undo, from 1; or [`SETUP`].
     pub step: u32,
-    /// The action that undoes it.
+    /// The action that undoes the change.
     pub undo: Action,
-    /// The name of its note on the cluster (see `NodeAction::DeadlineSet`).
+    /// The id under which the undo is stored on the cluster (see `NodeAction::DeadlineSet`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deadline: Option<String>,
 }
@@ -82,8 +83,11 @@ impl fmt::Display for Entry {
 }
 
 impl Entry {
-    /// The action that notes this undo on the cluster. A node carries it out by itself after the delay; nothing in the API
-    /// can. A driver's undo is noted nowhere: a cluster must not name a program on this machine.
+    /// Returns the action that stores this undo on the cluster.
+    ///
+    /// A node runs a stored undo by itself once `after` has elapsed. An undo in the API waits for recoup. A
+    /// driver's undo is not stored, because data from a cluster must never choose a command to run on this
+    /// host.
     pub(crate) fn note(&self, after: Duration) -> Option<Action> {
         let id = self.deadline.clone()?;
         let step = self.step;
@@ -96,7 +100,8 @@ impl Entry {
         }
     }
 
-    /// The action that removes that note. A node's deadline would otherwise interfere with a later fault.
+    /// Returns the action that removes the stored undo. A node's deadline would otherwise interfere with a
+    /// later fault.
     pub(crate) fn clearing(&self) -> Option<Action> {
         let id = self.deadline.clone()?;
         match self.undo {
@@ -106,7 +111,8 @@ impl Entry {
         }
     }
 
-    /// Undos of the same lane are carried out one after the other: those of each node, those of the API, and a driver's.
+    /// Returns the entry's lane. Undos in one lane run sequentially. Each node has a lane, and so do the API
+    /// and the drivers.
     pub(crate) fn lane(&self) -> (u8, String) {
         match self.undo {
             Action::Node(_) => (0, self.node.clone()),
@@ -120,13 +126,14 @@ impl Entry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CreatedCluster {
-    /// Its provider.
+    /// The cluster's provider.
     pub provider: ProviderKind,
-    /// Its name.
+    /// The cluster's name.
     pub cluster: String,
     /// Whether the run deletes the cluster when it ends.
     pub delete: bool,
-    /// Marks the cluster as this run's (see [`recoup_clusters::ClusterCreation`]). Empty in undo logs of older versions.
+    /// Marks the cluster as this run's (see [`recoup_clusters::ClusterCreation`]). Empty in undo logs of
+    /// older versions.
     #[serde(default)]
     pub token: String,
     /// Whether creation has finished. An unfinished cluster is deleted.
@@ -137,8 +144,8 @@ pub struct CreatedCluster {
 /// The time limit for a write. A disk that takes longer is treated as failed.
 pub(crate) const DISK_LIMIT: Duration = Duration::from_secs(30);
 
-/// The format that this version writes. Format 1 has no format line, format 2 no undos through the API, format 3
-/// no Helm releases and no relays, and format 4 no canaries.
+/// The format that this version writes. Format 1 has no format line, format 2 no undos through the API,
+/// format 3 no Helm releases and no relays, and format 4 no canaries.
 const FORMAT: u32 = 5;
 
 #[derive(Clone, Serialize, Deserialize)]
@@ -160,7 +167,7 @@ enum Line {
 /// Why the undo log cannot be read or written. Nothing is injected then.
 #[derive(Debug, thiserror::Error)]
 pub enum UndoLogError {
-    /// The file at this path, and the system's error.
+    /// An I/O error on the file at this path.
     #[error("{0}: {1}")]
     File(PathBuf, #[source] io::Error),
     /// A line that this version cannot read.
@@ -170,7 +177,7 @@ pub enum UndoLogError {
         path: PathBuf,
         /// The line's number, from 1.
         line: usize,
-        /// What is wrong with it.
+        /// The reason why the line cannot be read.
         why: String,
     },
     /// An unreadable undo log may list undos for the cluster that is about to be used.
@@ -184,11 +191,11 @@ pub enum UndoLogError {
         path: PathBuf,
         /// The cluster.
         cluster: String,
-        /// Why it cannot be read.
+        /// The reason why the undo log cannot be read.
         why: String,
     },
     /// The run of the undo log at this path is still alive.
-    #[error("{0}: its run is still active; stop it first with Ctrl-C, which undoes its faults")]
+    #[error("{0}: the run is still active; stop it first with Ctrl-C, which undoes its faults")]
     Busy(PathBuf),
 }
 
@@ -206,7 +213,8 @@ struct UndoLogFile {
     file: File,
     /// Nothing was written yet, not even the format.
     new: bool,
-    /// The last line is incomplete, because its writer died or the disk was full. The next one starts on a new line.
+    /// The last line is incomplete, because its writer died or the disk was full. The next one starts on a
+    /// new line.
     cut: bool,
 }
 
@@ -248,7 +256,7 @@ impl State {
         }
     }
 
-    /// Reads an undo log's text; true if its last line is incomplete.
+    /// Parses an undo log. Also returns whether its last line is incomplete.
     fn read(path: &Path, text: &str) -> Result<(State, bool), UndoLogError> {
         let mut state = State::default();
         let complete = text.ends_with('\n') || text.is_empty();
@@ -285,7 +293,7 @@ impl UndoLog {
     pub fn open(dir: &Path) -> Result<UndoLog, UndoLogError> {
         let path = dir.join(FILE);
         let failed = |source| UndoLogError::File(path.clone(), source);
-        // It may contain a Secret that a step has deleted.
+        // Only the owner may read the file, because it may contain a Secret that a step deleted.
         let file = OpenOptions::new()
             .create(true)
             .read(true)
@@ -298,7 +306,7 @@ impl UndoLog {
             Err(TryLockError::WouldBlock) => return Err(UndoLogError::Busy(path)),
             Err(TryLockError::Error(source)) => return Err(failed(source)),
         }
-        // Wrapped at once, so that an error below unlocks it as well.
+        // Wrap the file immediately, so that an error below also unlocks it.
         let mut file = UndoLogFile { file, new: false, cut: false };
         let mut text = String::new();
         file.file.read_to_string(&mut text).map_err(failed)?;
@@ -322,13 +330,13 @@ impl UndoLog {
     ) -> Result<T, UndoLogError> {
         let undo_log = self.clone();
         timeout(DISK_LIMIT, blocking(move || write(&undo_log))).await.unwrap_or_else(|_| {
-            let why = format!("the disk has not answered for {}", Span(DISK_LIMIT));
+            let why = format!("writing to the disk timed out after {}", Span(DISK_LIMIT));
             Err(UndoLogError::File(self.path.to_path_buf(), io::Error::new(io::ErrorKind::TimedOut, why)))
         })
     }
 
-    /// Writes and syncs an undo, before the change that it undoes is made. The entry names the deadline that the node
-    /// must then be given.
+    /// Writes and syncs an undo. Call this before making the change. The returned entry contains the id of
+    /// the deadline that the caller must then set on the node.
     ///
     /// # Errors
     /// If the undo is not safely on disk. Do not inject the fault then.
@@ -349,13 +357,14 @@ impl UndoLog {
         Ok(entry)
     }
 
-    /// A deadline's name: no two runs use the same one on a node.
+    /// Returns a deadline id that is unique among the runs that use a node.
     fn deadline(&self, id: u64) -> String {
         let run = self.run().replace(|c: char| !c.is_ascii_alphanumeric(), "-");
         format!("{run}-{id}")
     }
 
-    /// A label's value that no other step of any run has: a hash of the run's folder, the step and its first undo.
+    /// Returns a label value that is unique to this step of this run: a hash of the undo log's path, the PID,
+    /// the step and the last entry's id.
     pub(crate) fn mark(&self, step: u32) -> String {
         use std::hash::{DefaultHasher, Hash, Hasher};
         let mut hasher = DefaultHasher::new();
@@ -368,7 +377,8 @@ impl UndoLog {
         self.path.parent().and_then(Path::file_name).unwrap_or_default().to_string_lossy().into_owned()
     }
 
-    /// Notes that an undo was carried out, and erases the content of its object: a run's directory gets published.
+    /// Marks an undo as done, and erases the object's content from the file, because a run's directory may be
+    /// published.
     pub fn done(&self, id: u64) -> Result<(), UndoLogError> {
         let entry = lock(&self.state).pending.get(&id).cloned();
         self.note(Line::Done(id))?;
@@ -394,12 +404,12 @@ impl UndoLog {
         self.append(&mut lock(&self.file), Line::CreationBegun(creation))
     }
 
-    /// Notes that a cluster is complete.
+    /// Records that a cluster's creation finished.
     pub fn made(&self, cluster: &str) -> Result<(), UndoLogError> {
         self.note(Line::Made(cluster.into()))
     }
 
-    /// Notes that a cluster was deleted or is kept.
+    /// Records that a cluster was deleted or is kept.
     pub fn settled(&self, cluster: &str) -> Result<(), UndoLogError> {
         self.note(Line::Settled(cluster.into()))
     }
@@ -409,7 +419,7 @@ impl UndoLog {
         lock(&self.state).pending()
     }
 
-    /// Those of these scopes.
+    /// Returns the pending undos in these scopes, latest first.
     pub(crate) fn pending_in(&self, scopes: impl RangeBounds<Scope>) -> Vec<Entry> {
         let state = lock(&self.state);
         let scope = |entry: &Entry| match entry.step {
@@ -427,25 +437,25 @@ impl UndoLog {
         state.pending().into_iter().filter(|entry| scopes.contains(&scope(entry))).collect()
     }
 
-    /// Gives the set-up so far the scope of the session, or that of the experiment again.
+    /// Moves all setup undos registered so far to [`Scope::Session`], or back to [`Scope::Experiment`].
     pub(crate) fn set_scope(&self, scope: Scope) {
         let mut state = lock(&self.state);
         state.last_shared = if scope == Scope::Session { state.last_id } else { 0 };
     }
 
-    /// Gives the relays their own scope, or that of the experiment again.
+    /// Moves the relays' undos to [`Scope::Relay`], or back to [`Scope::Experiment`].
     pub(crate) fn keep_relays(&self, keeps: bool) {
         lock(&self.state).keeps_relays = keeps;
     }
 
-    /// Takes over an undo of another run, with its note on the cluster.
+    /// Takes over an undo from another run. The undo keeps the id under which it is stored on the cluster.
     pub(crate) fn adopt(&self, entry: Entry) -> Result<(), UndoLogError> {
         let mut file = lock(&self.file);
         let id = lock(&self.state).last_id + 1;
         self.append(&mut file, Line::UndoPending(Box::new(Entry { id, ..entry })))
     }
 
-    /// The clusters that the run has created and not settled yet.
+    /// Returns the clusters that the run created and has not yet deleted or marked as kept.
     pub fn clusters(&self) -> Vec<CreatedCluster> {
         lock(&self.state).clusters.values().cloned().collect()
     }
@@ -511,7 +521,8 @@ fn erase(path: &Path, entry: Entry) -> io::Result<()> {
 /// The undo logs in a directory of runs that are of interest for healing.
 #[derive(Default)]
 pub struct FoundUndoLogs {
-    /// The undo logs of dead runs with pending work (see [`UndoLog::has_pending_work`]), with their directories.
+    /// The undo logs of dead runs with pending work (see [`UndoLog::has_pending_work`]), with their
+    /// directories.
     pub unhealed: Vec<(PathBuf, UndoLog)>,
     /// The undo logs that this version cannot read.
     pub unreadable: Vec<Unreadable>,
@@ -522,9 +533,10 @@ pub struct FoundUndoLogs {
 pub struct Unreadable {
     /// The file.
     pub path: PathBuf,
-    /// Why, with the line.
+    /// The error message, including the line number.
     pub why: String,
-    /// Clusters for which the undo log may list an undo, judging by its parsable lines, with their provider if known.
+    /// Clusters for which the undo log may list an undo, judging by its parsable lines, with their provider
+    /// if known.
     pub affected_clusters: Vec<(Option<ProviderKind>, String)>,
 }
 

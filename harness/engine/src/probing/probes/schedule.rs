@@ -1,4 +1,4 @@
-//! When the attempts of a stream are due. A slow stream has its full rate while what it asks is failing.
+//! Schedules the attempts of a stream. A slow stream switches to its full rate while its target is failing.
 
 use std::{
     collections::HashMap,
@@ -14,11 +14,14 @@ use tokio::{
 
 use crate::sync::lock;
 
-/// The full rate lasts this long after a failure, so that a relapse is timed as exactly, and metrics are read again.
+/// How long the full rate lasts after a failure, so that a second outage is timed just as precisely and
+/// metrics are read again.
 const WATCHFUL: Duration = Duration::from_secs(6);
 
-/// The last failure of the streams with one [`Stream::subject`].
-/// A `watch` channel would wake the streams in a random order, and a simulated run must follow from its seed.
+/// The time of the last failure among the streams that share a [`Stream::subject`].
+///
+/// This is not a `watch` channel, which would wake the streams in random order. A simulated run must be
+/// reproducible from its seed.
 #[derive(Clone, Default)]
 pub(super) struct Alarm {
     last: Arc<Mutex<Option<Instant>>>,
@@ -31,7 +34,7 @@ impl Alarm {
         self.raised.notify_waiters();
     }
 
-    /// Waits for a failure that is still recent at this moment, and returns its time.
+    /// Waits for a failure that is less than [`WATCHFUL`] old at `moment`, and returns its time.
     async fn recent_at(&self, moment: Instant) -> Instant {
         loop {
             let raised = self.raised.notified();
@@ -48,14 +51,14 @@ pub(super) struct Schedule {
     pub alarm: Alarm,
     period: Duration,
     shortest: Duration,
-    /// When the next attempt is due without an alarm, and with one.
+    /// When the next attempt is due. After an alarm, it may start as soon as `earliest`.
     due: Instant,
     earliest: Instant,
 }
 
 impl Schedule {
-    /// The schedules from now on. Multiples of the golden ratio, modulo 1, spread any number of streams evenly over their
-    /// periods.
+    /// Creates a schedule for each stream, starting now. The start offsets are multiples of the golden ratio
+    /// modulo 1, which spreads any number of streams evenly over their periods.
     pub fn of_all(streams: &[Stream]) -> Vec<Schedule> {
         let now = Instant::now();
         let mut alarms = HashMap::<String, Alarm>::new();
@@ -63,7 +66,8 @@ impl Schedule {
             let period = stream.rate.period.0;
             let shortest = stream.shortest_period().0;
             let phase = (f64::from(index) * 0.618_033_988_75).fract();
-            // The period of metrics may be longer than the baseline, which needs a reading.
+            // Read metrics early: their period may be longer than the baseline, which needs at least one
+            // reading.
             let first = if stream.reads_metrics() { shortest } else { period };
             let due = now + first.mul_f64(phase);
             let earliest = now + shortest.mul_f64(phase);
@@ -92,7 +96,7 @@ impl Schedule {
         due
     }
 
-    /// Leaves out the attempts that are overdue, except for one.
+    /// Skips all overdue attempts but one.
     pub fn skip_missed(&mut self) {
         let now = Instant::now();
         (self.due, self.earliest) = (self.due.max(now), self.earliest.max(now));

@@ -1,5 +1,7 @@
-//! Records when this process was not running, so that answers could not be read. That matters only during attempts, and
-//! waking up between them would cost more than the attempts do.
+//! Records stalls: periods in which this process was not scheduled and could not read responses.
+//!
+//! Stalls matter only during attempts. Checking between attempts would cost more CPU time than the attempts
+//! do.
 
 use std::{
     sync::{Arc, Mutex},
@@ -14,11 +16,11 @@ use tokio::{
 
 use crate::{record::recorder::Recorder, sync::lock};
 
-/// Time between two checks that this process itself is running, and the delay that counts as a stall: half of the shortest
-/// useful period of a probe.
+/// Time between two checks that this process itself is running, and the delay that counts as a stall: half of
+/// the shortest useful period of a probe.
 const BEAT: Duration = Duration::from_millis(5);
 
-/// Checks for stalls while attempts are under way.
+/// Checks for stalls while attempts are in flight.
 #[derive(Default)]
 pub(super) struct StallWatch {
     state: Mutex<State>,
@@ -31,7 +33,7 @@ struct State {
     next_check: Option<Instant>,
 }
 
-/// An attempt that is under way until this is dropped.
+/// A guard that exists while an attempt is in flight.
 pub(super) struct Watched<'a>(&'a StallWatch);
 
 impl Drop for Watched<'_> {

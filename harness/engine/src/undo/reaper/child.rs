@@ -1,4 +1,4 @@
-//! The harness' side: starts the reaper, and dismisses it at an orderly end.
+//! Starts the reaper as a child process, and stops it when the run finishes normally.
 
 use std::{
     fs::OpenOptions,
@@ -12,16 +12,16 @@ use std::{
 
 use super::{END, LOG, WATCHING};
 
-/// The reaper is ready within about 20 ms; a busy machine needs longer.
+/// The reaper is ready within about 20 ms; a busy host needs longer.
 const START_LIMIT: Duration = Duration::from_secs(10);
-/// A dismissed reaper ends within milliseconds.
+/// A dismissed reaper exits within milliseconds.
 const END_LIMIT: Duration = Duration::from_secs(2);
 
-/// A running reaper. It cleans up when this process ends without [`Reaper::dismiss`].
+/// A running reaper. It cleans up when this process exits without [`Reaper::dismiss`].
 #[derive(Debug)]
 pub struct Reaper {
     child: Child,
-    // The standard library closes it on exec, so that no child of the harness holds it open.
+    // The standard library closes the pipe on exec, so that no child of the harness holds it open.
     pipe: ChildStdin,
 }
 
@@ -29,29 +29,34 @@ impl Reaper {
     /// Starts a process that calls [`super::watch`] for the run in `dir`, and waits until it is ready.
     ///
     /// # Errors
-    /// If it cannot be started. Only the nodes' own deadlines and `recoup heal` then clean up after a killed run.
+    /// If the reaper cannot be started. Only the nodes' own deadlines and `recoup heal` then clean up after a
+    /// killed run.
     pub fn start(mut process: Command, dir: &Path) -> io::Result<Reaper> {
         let log = OpenOptions::new().create(true).append(true).open(dir.join(LOG))?;
         process.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
-        // A separate process group, so that the reaper survives Ctrl-C and any other signal to the harness' group.
+        // A separate process group, so that the reaper survives Ctrl-C and any other signal to the harness'
+        // group.
         process.process_group(0);
         let mut child = process.spawn()?;
-        let gone = || io::Error::other("it ended at once");
+        let gone = || io::Error::other("the process exited immediately");
         let pipe = child.stdin.take().ok_or_else(gone)?;
         let stdout = child.stdout.take().map(BufReader::new).ok_or_else(gone)?;
         match read_line(stdout, START_LIMIT) {
             Some(line) if line == WATCHING => Ok(Reaper { child, pipe }),
             other => {
                 drop(pipe);
-                // It has nothing to undo yet.
+                // Killing the reaper is safe, because it has nothing to undo yet.
                 child.kill().and_then(|()| child.wait()).map(drop).unwrap_or_default();
                 let said = other.filter(|line| !line.is_empty()).unwrap_or_else(|| "nothing".into());
-                Err(io::Error::other(format!("it did not become ready (it printed {:?})", said.trim())))
+                Err(io::Error::other(format!(
+                    "the process did not become ready (it printed {:?})",
+                    said.trim()
+                )))
             }
         }
     }
 
-    /// Ends the reaper after an orderly end of the run.
+    /// Tells the reaper that the run finished normally, and waits for it to exit.
     pub fn dismiss(mut self) -> io::Result<()> {
         let written = self.pipe.write_all(END.as_bytes());
         drop(self.pipe);
@@ -64,7 +69,7 @@ impl Reaper {
     }
 }
 
-/// Reads the first line; none if it does not come within the limit.
+/// Reads the first line. Returns `None` if it does not arrive within `limit`.
 fn read_line(mut from: impl BufRead + Send + 'static, limit: Duration) -> Option<String> {
     let (tell, lines) = mpsc::channel();
     std::thread::spawn(move || {

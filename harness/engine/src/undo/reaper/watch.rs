@@ -1,4 +1,4 @@
-//! The reaper's own side: waits for the end of the run, and cleans up if the run was killed.
+//! The reaper process: waits for the run to exit, and cleans up if the run was killed.
 
 use std::{
     fs::OpenOptions,
@@ -25,16 +25,17 @@ use crate::undo::{
 /// The reaper's log in the run's directory.
 pub const LOG: &str = "reaper.log";
 
-/// The kernel closes a dead process' files one by one, so the undo log may still be locked after the pipe has closed.
+/// The kernel closes a dead process' files one by one, so the undo log may still be locked after the pipe has
+/// closed.
 const UNDO_LOG_LIMIT: Duration = Duration::from_secs(5);
-/// A cluster whose nodes do not answer for this long is healed without its lock.
+/// A cluster whose nodes do not respond for this long is healed without its lock.
 const LOCK_LIMIT: Duration = Duration::from_secs(40);
-/// While Docker does not answer (it may be restarting), the reaper tries again. No attempt begins after this long.
+/// How long the reaper keeps retrying, for example while Docker restarts.
 const RETRY_LIMIT: Duration = Duration::from_secs(300);
 const RETRY_PERIOD: Duration = Duration::from_secs(2);
 
-/// Watches a run: reports readiness to `out`, reads `from` to its end, and cleans up if the run was killed. Returns the
-/// number of cleanup tasks left for `recoup heal`. Ignores SIGINT, SIGTERM, SIGHUP and SIGQUIT.
+/// Watches a run: reports readiness to `out`, reads `from` to its end, and cleans up if the run was killed.
+/// Returns the number of cleanup tasks left for `recoup heal`. Ignores SIGINT, SIGTERM, SIGHUP and SIGQUIT.
 pub async fn watch(
     dir: &Path,
     mut from: impl Read + Send + 'static,
@@ -61,7 +62,7 @@ pub async fn watch(
         log("the run ended normally");
         return Ok(0);
     }
-    log("the run ended without undoing its faults");
+    log("the run exited without undoing its faults");
     let ended = reap(dir, provider, &|message| log(&message)).await;
     match &ended {
         Ok(left) => log(&format!("done; {left} left")),
@@ -70,7 +71,7 @@ pub async fn watch(
     ended
 }
 
-/// Carries out the pending work in a killed run's undo log. Returns the number of tasks that could not be done.
+/// Runs the pending work in a killed run's undo log. Returns the number of tasks that could not be done.
 pub async fn reap(
     dir: &Path,
     provider: impl Fn(ProviderKind) -> Arc<dyn Provider>,
@@ -99,12 +100,12 @@ pub async fn reap(
         if left == 0 || Instant::now() >= deadline {
             return Ok(left);
         }
-        tell(format!("{left} left; next attempt in {}", Span(RETRY_PERIOD)));
+        tell(format!("{left} cleanup tasks left; next attempt in {}", Span(RETRY_PERIOD)));
         sleep(RETRY_PERIOD).await;
     }
 }
 
-/// Returns the number of tasks that could not be done.
+/// Locks and cleans up one cluster. Returns the number of tasks that could not be done.
 async fn reap_cluster(
     undo_log: &UndoLog,
     provider: &dyn Provider,
@@ -124,7 +125,7 @@ async fn reap_cluster(
             None
         }
         Err(_) => {
-            tell(format!("{cluster} could not be locked: no answer"));
+            tell(format!("{cluster} could not be locked: no response"));
             None
         }
     };
@@ -133,7 +134,8 @@ async fn reap_cluster(
     healed.iter().filter(|healed| healed.outcome.is_err()).count()
 }
 
-/// A signal to the whole process group of the harness must not end the reaper as well. SIGKILL still does.
+/// Ignores termination signals, so that a signal meant for recoup does not also terminate the reaper. SIGKILL
+/// still does.
 fn ignore_signals() {
     for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()] {
         // Once tokio handles a signal, its default action stays disabled for the life of the process.

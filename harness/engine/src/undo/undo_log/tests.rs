@@ -73,7 +73,7 @@ fn an_undo_log_of_another_version_blocks_only_clusters_that_it_may_have_undos_fo
     std::fs::create_dir(&dir).unwrap();
     register_undo(&UndoLog::open(&dir).unwrap(), "a");
     let found = find(runs.path()).unwrap();
-    assert_eq!(found.unhealed.len(), 1, "the readable one is found all the same");
+    assert_eq!(found.unhealed.len(), 1, "the readable undo log is still found");
     let [later, undone] = &found.unreadable[..] else { panic!("{:?}", found.unreadable) };
     assert!(later.path.ends_with("later/ledger.jsonl"));
     assert!(later.why.contains("format 9, written by recoup 9.1.0"), "{}", later.why);
@@ -105,9 +105,12 @@ fn an_undo_log_stays_usable_after_a_full_disk() {
     let full = OpenOptions::new().write(true).open("/dev/full").unwrap();
     let file = std::mem::replace(&mut lock(&undo_log.file).file, full);
     let refused = undo_log.register_undo(ProviderKind::Kind, "c", "b", 1, NodeAction::Unpause);
-    assert!(matches!(refused, Err(UndoLogError::File { .. })), "what is not on disk must not be injected");
+    assert!(
+        matches!(refused, Err(UndoLogError::File { .. })),
+        "a fault must not be injected unless its undo is on disk"
+    );
     assert!(undo_log.done(first).is_err());
-    assert!(undo_log.pending().is_empty(), "what was undone is undone, on disk or not");
+    assert!(undo_log.pending().is_empty(), "a completed undo counts as done even if the write failed");
     lock(&undo_log.file).file = file;
     register_undo(&undo_log, "b");
     drop(undo_log);
@@ -139,7 +142,7 @@ async fn a_hanging_disk_is_an_error_and_does_not_block_readers() {
     }
     tokio::time::advance(DISK_LIMIT).await;
     let error = done.await.unwrap().unwrap_err().to_string();
-    assert!(error.contains("the disk has not answered for 30 s"), "{error}");
+    assert!(error.contains("writing to the disk timed out after 30 s"), "{error}");
     drop(disk);
 }
 
@@ -153,7 +156,7 @@ fn deadlines_are_named_after_run_and_entry_in_letters_digits_and_dashes() {
     assert_eq!(entry.deadline.as_deref(), Some("20250102T030405Z-1-x-1"));
 }
 
-/// Regression: a run that had ended looked active while any child process was between `fork` and `exec`.
+/// Otherwise, a finished run would look active while any child process is between `fork` and `exec`.
 #[test]
 fn a_dropped_undo_log_is_unlocked_even_if_a_child_process_has_inherited_its_file() {
     let dir = tempfile::tempdir().unwrap();
