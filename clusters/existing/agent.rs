@@ -239,7 +239,7 @@ impl Hosts for AgentHosts {
             NodeSettings {
                 name: node.name.clone(),
                 control_plane: node.role == NodeRole::ControlPlane,
-                settings: settings.map_err(|error| error.to_string()),
+                settings,
             }
         });
         Ok(merge(&join_all(read).await, self.minor))

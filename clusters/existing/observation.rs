@@ -201,7 +201,9 @@ impl Observed {
         let cluster = &self.cluster;
         let mut left = cluster.observer.declared.restore().await;
         if let Some(namespace) = cluster.observer.guest_of.as_ref().filter(|_| !self.is_read_only) {
-            left.extend(remove_guest_objects(&cluster.api.lb, namespace).await.err());
+            left.extend(
+                remove_guest_objects(&cluster.api.lb, namespace).await.err().map(|error| error.to_string()),
+            );
         }
         if self.lock.is_some() {
             left.extend(cluster.delete_own_objects().await);

@@ -43,7 +43,7 @@ pub async fn read(docker: &Docker, lb: &Server, containers: &[Container], kubern
         NodeSettings {
             name: node.name.clone(),
             control_plane: node.role == Some(NodeRole::ControlPlane),
-            settings: settings.map_err(|error| error.to_string()),
+            settings,
         }
     }));
     let read_balancer = async {

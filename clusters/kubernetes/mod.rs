@@ -2,6 +2,7 @@
 //! access to the nodes' hosts, see [`host::Hosts`].
 
 mod application;
+mod cleanup;
 pub(crate) mod client;
 mod cluster;
 pub(crate) mod etcd;
@@ -18,6 +19,7 @@ pub(crate) mod state;
 mod watches;
 pub(crate) mod workload;
 
+pub use cleanup::CleanupError;
 pub use client::{
     resend::noting_resends,
     target::{HttpLoad, HttpTarget},

@@ -11,7 +11,7 @@ use recoup_model::{
 use serde_json::{Value, json};
 
 use super::{
-    logs::{self, LOG_BYTES, Lines, NodeLogs},
+    logs::{self, LOG_BYTES, Lines, LogError, NodeLogs},
     owners::{Reader, reference, unless_forbidden},
     secrets::secrets_of,
     state::all_containers,
@@ -32,7 +32,7 @@ const UNITS: [&str; 2] = ["kubelet", "containerd"];
 #[derive(Default)]
 pub struct Archive {
     logs: BTreeMap<String, Lines>,
-    missing: BTreeMap<String, String>,
+    missing: BTreeMap<String, LogError>,
 }
 
 /// The clients through which logs are read.
@@ -49,7 +49,7 @@ fn bytes(lines: &Lines) -> usize {
 }
 
 impl Archive {
-    fn add(&mut self, title: String, read: Result<Lines, String>) {
+    fn add(&mut self, title: String, read: Result<Lines, LogError>) {
         match read {
             Ok(lines) if lines.is_empty() => {}
             Ok(lines) => {
@@ -70,14 +70,14 @@ impl Archive {
             let title = format!("{namespace}/{}/{}", name(&pod.metadata), container.name);
             let read = match nodes {
                 _ if self.logs.len() >= MOST_LOGS && !self.logs.contains_key(&title) => {
-                    Err(format!("recoup collects at most {MOST_LOGS} logs"))
+                    Err(LogError::TooMany { limit: MOST_LOGS })
                 }
                 Some(nodes) => {
                     nodes.container(node, pod.metadata.uid.as_deref(), &container.name, since).await
                 }
                 None => logs::through_api(api, pod, &container.name, container.restart_count > 0, since)
                     .await
-                    .map_err(|failure| failure.message),
+                    .map_err(LogError::Api),
             };
             self.add(title, read);
         }
@@ -92,9 +92,7 @@ impl Archive {
         ) {
             (Some(nodes), Some(unit), _) => nodes.unit(node, unit, sources.since).await,
             (Some(nodes), None, _) => nodes.container(node, None, name, sources.since).await,
-            (None, Some(_), _) => {
-                Err("recoup can read a node's systemd journal only on kind clusters".to_owned())
-            }
+            (None, Some(_), _) => Err(LogError::NoJournal),
             (None, None, Some(pod)) => return self.add_pod(sources, pod).await,
             (None, None, None) => return,
         };
@@ -197,10 +195,7 @@ pub async fn collect(
     }
     for (mut archive, objects, is_application) in [(archive, parts, true), (of_cluster, hit, false)] {
         let title = if is_application { "events of the application" } else { "events of the components" };
-        archive.add(
-            title.to_owned(),
-            events(&reader, &objects, sources.since).await.map_err(|failure| failure.message),
-        );
+        archive.add(title.to_owned(), events(&reader, &objects, sources.since).await.map_err(LogError::Api));
         archive.hand_over(is_application, &secrets, &mut collected);
     }
     if !statuses.is_empty() {

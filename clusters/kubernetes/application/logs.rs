@@ -13,10 +13,13 @@ use kube::{Api, api::LogParams};
 use recoup_model::cluster::{objects::is_name, observation::Failure};
 use tokio::time::timeout;
 
-use crate::kubernetes::{
-    client::api::REQUEST_TIMEOUT,
-    host::Hosts,
-    objects::{api::ObjectApi, states::name},
+use crate::{
+    ClusterError,
+    kubernetes::{
+        client::api::REQUEST_TIMEOUT,
+        host::Hosts,
+        objects::{api::ObjectApi, states::name},
+    },
 };
 
 /// The maximum size of one collected log in bytes, counted from the start of the experiment.
@@ -33,6 +36,23 @@ const LINKS: &str = "/var/log/recoup-pods";
 
 /// The lines of a log. The set removes duplicates if a line is read twice.
 pub type Lines = BTreeSet<(Timestamp, String)>;
+
+/// The reason why a log could not be collected.
+#[derive(Debug, thiserror::Error)]
+pub enum LogError {
+    #[error("recoup collects at most {limit} logs")]
+    TooMany { limit: usize },
+    #[error("recoup can read a node's systemd journal only on kind clusters")]
+    NoJournal,
+    #[error("{0:?} is not a valid container name")]
+    InvalidName(String),
+    #[error("the node {node} did not respond")]
+    NodeTimeout { node: String },
+    #[error(transparent)]
+    Node(ClusterError),
+    #[error("{}", .0.message)]
+    Api(#[source] Failure),
+}
 
 /// Parses lines that consist of a timestamp, `skip` words that are ignored, and the message.
 pub fn parse(text: &str, skip: usize) -> Lines {
@@ -125,20 +145,20 @@ fn linking() -> String {
 }
 
 impl NodeLogs {
-    async fn run(&self, node: &str, script: &str) -> Result<String, String> {
+    async fn run(&self, node: &str, script: &str) -> Result<String, LogError> {
         let answer = timeout(NODE_LIMIT, self.hosts.shell(node, script)).await;
-        answer.map_err(|_| format!("the node {node} did not respond"))?.map_err(|error| error.to_string())
+        answer.map_err(|_| LogError::NodeTimeout { node: node.to_owned() })?.map_err(LogError::Node)
     }
 
     /// Runs `script` on each of `nodes`. Errors are only logged, because they merely make the collected logs
     /// incomplete.
     async fn run_on(&self, nodes: &[String], script: &str) {
-        for why in join_all(nodes.iter().map(|node| self.run(node, script)))
+        for error in join_all(nodes.iter().map(|node| self.run(node, script)))
             .await
             .into_iter()
             .filter_map(Result::err)
         {
-            tracing::debug!(why, "could not update the hard links to the container logs");
+            tracing::debug!(%error, "could not update the hard links to the container logs");
         }
     }
 
@@ -164,9 +184,9 @@ impl NodeLogs {
         uid: Option<&str>,
         container: &str,
         since: Timestamp,
-    ) -> Result<Lines, String> {
+    ) -> Result<Lines, LogError> {
         if !is_name(container) || !uid.is_none_or(is_name) {
-            return Err(format!("{container:?} is not a valid container name"));
+            return Err(LogError::InvalidName(container.to_owned()));
         }
         let pod = uid.map_or("kube-system_*".to_owned(), |uid| format!("*_{uid}"));
         let since = since.strftime("%Y-%m-%dT%H:%M:%S");
@@ -178,7 +198,7 @@ impl NodeLogs {
     }
 
     /// Reads the journal of a systemd unit after `since`.
-    pub async fn unit(&self, node: &str, unit: &'static str, since: Timestamp) -> Result<Lines, String> {
+    pub async fn unit(&self, node: &str, unit: &'static str, since: Timestamp) -> Result<Lines, LogError> {
         let script = format!(
             "journalctl -q -u {unit} -o short-iso-precise --since @{} | head -c {LOG_BYTES}",
             since.as_second()

@@ -12,13 +12,31 @@ use rustls::{
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
     crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature},
-    pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime, pem::PemObject},
+    pki_types::{
+        CertificateDer, PrivateKeyDer, ServerName, UnixTime,
+        pem::{self, PemObject},
+    },
     sign::{CertifiedKey, SingleCertAndKey},
 };
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::ClusterError;
+
+/// The reason why a client certificate and its key cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum IdentityError {
+    #[error("the client certificate is not valid PEM: {0}")]
+    CertificatePem(#[source] pem::Error),
+    #[error("the client key is not valid PEM: {0}")]
+    KeyPem(#[source] pem::Error),
+    #[error("the client key is not supported: {0}")]
+    UnsupportedKey(#[source] Error),
+    #[error("the client certificate cannot be read")]
+    InvalidCertificate,
+    #[error("the client key does not belong to the client certificate")]
+    KeyMismatch,
+}
 
 /// Parses a kubeconfig that kind wrote, which has one cluster, one user and embedded certificates. Returns
 /// the URL of the API server or load balancer, and the TLS configuration of the cluster's administrator.
@@ -53,15 +71,15 @@ pub fn client_tls(authority: &[u8], certificate: &[u8], key: &[u8]) -> Result<Cl
 
 /// Loads a PEM-encoded client certificate and its key, and checks that they match. The check in rustls cannot
 /// be used, because it rejects X.509 version 1 certificates, which MicroK8s issues and API servers accept.
-pub fn identity(certificate: &[u8], key: &[u8]) -> Result<Arc<SingleCertAndKey>, String> {
+pub fn identity(certificate: &[u8], key: &[u8]) -> Result<Arc<SingleCertAndKey>, IdentityError> {
     let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<Vec<_>, _>>();
-    let chain = chain.map_err(|error| format!("the client certificate: {error}"))?;
-    let key = PrivateKeyDer::from_pem_slice(key).map_err(|error| format!("the client key: {error}"))?;
-    let key = ring::sign::any_supported_type(&key).map_err(|error| format!("the client key: {error}"))?;
+    let chain = chain.map_err(IdentityError::CertificatePem)?;
+    let key = PrivateKeyDer::from_pem_slice(key).map_err(IdentityError::KeyPem)?;
+    let key = ring::sign::any_supported_type(&key).map_err(IdentityError::UnsupportedKey)?;
     let first = chain.first().and_then(|der| x509_parser::parse_x509_certificate(der).ok());
-    let (_, first) = first.ok_or("the client certificate cannot be read")?;
+    let (_, first) = first.ok_or(IdentityError::InvalidCertificate)?;
     if key.public_key().is_some_and(|public| public.as_ref() != first.public_key().raw) {
-        return Err("the client key does not belong to the client certificate".to_owned());
+        return Err(IdentityError::KeyMismatch);
     }
     Ok(Arc::new(CertifiedKey::new(chain, key).into()))
 }

@@ -9,7 +9,8 @@ use super::{api::ObjectApi, namespace, waiting::wait_for_answer};
 use crate::{
     cluster::LOAD_NAMESPACE,
     kubernetes::{
-        client::api::REQUEST_TIMEOUT, host::Hosts, state::KubernetesCluster, workload::manifests::NAMESPACE,
+        CleanupError, client::api::REQUEST_TIMEOUT, host::Hosts, state::KubernetesCluster,
+        workload::manifests::NAMESPACE,
     },
 };
 
@@ -66,7 +67,8 @@ impl KubernetesCluster {
             removed.err().map(|error| format!("the namespace {name} could not be deleted: {error}"))
         }));
         let (namespaces, keys) = tokio::join!(namespaces, self.remove_keys());
-        let mut left: Vec<String> = namespaces.into_iter().flatten().chain(keys.err()).collect();
+        let mut left: Vec<String> = namespaces.into_iter().flatten().collect();
+        left.extend(keys.err().map(|error| error.to_string()));
         // Remove the image only after the namespaces, when no pod uses it.
         if left.is_empty() && timeout_at(deadline, self.remove_image()).await.is_err() {
             left.push("the image of the canary pods may still be on the nodes".to_owned());
@@ -81,7 +83,7 @@ impl KubernetesCluster {
     }
 
     /// Deletes recoup's etcd keys through the first member that responds.
-    pub async fn remove_keys(&self) -> Result<(), String> {
+    pub async fn remove_keys(&self) -> Result<(), CleanupError> {
         let mut last = Ok(());
         for member in &self.members {
             last = member.clear(REQUEST_TIMEOUT).await;
@@ -89,7 +91,7 @@ impl KubernetesCluster {
                 break;
             }
         }
-        last.map_err(|failure| format!("keys of recoup are still in etcd: {failure}"))
+        last.map_err(CleanupError::EtcdKeys)
     }
 
     /// Removes the image of the canary pods from the nodes, if this process loaded it.

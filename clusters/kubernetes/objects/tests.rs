@@ -3,7 +3,10 @@
 
 use recoup_model::{
     actions::{ApiAction, Change, MARK, Part, Release},
-    cluster::objects::{ObjectRef, PodSelector},
+    cluster::{
+        objects::{ObjectRef, PodSelector},
+        observation::Failure,
+    },
     time::Span,
 };
 use serde_json::{Value, json};
@@ -34,7 +37,7 @@ fn map(mark: &str) -> Value {
 /// Executes an action. Returns whether the action changed anything, and the write requests that it sent.
 async fn request(
     action: impl FnOnce(ObjectRef) -> ApiAction,
-) -> (Result<bool, String>, Vec<(String, Value)>) {
+) -> (Result<bool, Failure>, Vec<(String, Value)>) {
     let mock = MockServer::start().await;
     let maps = json!({
         "resource": "configmaps", "responseKind": { "kind": "ConfigMap" }, "scope": "Namespaced", "shortNames": ["cm"],
@@ -51,14 +54,14 @@ async fn request(
         ObjectApi::new(&server(&mock.uri())).request(&action(ObjectRef::namespaced("shop", "cm", "a"))).await;
     let sent = mock.received_requests().await.unwrap().into_iter().filter(|one| one.method != "GET");
     let sent = sent.map(|one| (one.method.to_string(), one.body_json().unwrap_or_default())).collect();
-    (done.map(|report| report.changed).map_err(|failure| failure.message), sent)
+    (done.map(|report| report.changed), sent)
 }
 
 #[tokio::test]
 async fn an_object_with_another_mark_is_neither_overwritten_nor_removed() {
     let create = |object| ApiAction::Create { object, manifest: map("ours"), within: Span::seconds(1) };
     let (created, sent) = request(create).await;
-    assert_eq!((created, sent.len(), &*sent[0].0), (Err("409 it exists".into()), 1, "POST"));
+    assert_eq!((&*created.unwrap_err().message, sent.len(), &*sent[0].0), ("409 it exists", 1, "POST"));
     let remove = |object| ApiAction::Remove { object, mark: Some("ours".into()), with_dependents: false };
     assert_eq!(request(remove).await, (Ok(false), Vec::new()));
     assert_eq!(
@@ -111,8 +114,8 @@ async fn a_wrong_kind_or_a_missing_namespace_is_explained() {
     let get = async |text: &str| {
         request(|_| ApiAction::Get { object: text.parse().unwrap(), part: Part::Whole }).await.0
     };
-    assert!(get("shop/confmap/a").await.unwrap_err().contains("has no kind confmap"));
-    assert!(get("configmaps/a").await.unwrap_err().contains("NAMESPACE/configmaps/a"));
+    assert!(get("shop/confmap/a").await.unwrap_err().message.contains("has no kind confmap"));
+    assert!(get("configmaps/a").await.unwrap_err().message.contains("NAMESPACE/configmaps/a"));
 }
 
 #[tokio::test]

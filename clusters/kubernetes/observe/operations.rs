@@ -21,6 +21,15 @@ use crate::{
     },
 };
 
+/// The reason why an attempt is still waiting.
+#[derive(Debug, thiserror::Error)]
+enum Pending {
+    #[error("the Deployment has not finished scaling")]
+    Scaling,
+    #[error("the pod is not scheduled yet")]
+    Scheduling,
+}
+
 impl KubernetesCluster {
     /// Scales a Deployment up in even attempts and down in odd ones, and waits until its status agrees.
     pub(super) async fn converge(&self, attempt: Attempt) -> Result<Observed, Failure> {
@@ -31,7 +40,7 @@ impl KubernetesCluster {
         let changed: Option<Deployment> = wait.change(Call::patch(&path, MERGE, body), None).await?;
         let generation = changed.and_then(|deployment| deployment.metadata.generation).unwrap_or_default();
         let settled = |deployment: &Deployment| {
-            is_settled(deployment, generation, replicas).then_some(()).ok_or_else(not_yet)
+            is_settled(deployment, generation, replicas).then_some(()).ok_or(Pending::Scaling)
         };
         wait.until(&path, settled).await?;
         Ok(Observed::Answered)
@@ -47,16 +56,12 @@ impl KubernetesCluster {
         let scheduled = async {
             // A conflict means that an earlier attempt succeeded and its response was lost.
             wait.change::<Value>(Call::post(core("pods"), &pod), Some(409)).await?;
-            wait.until(&path, |pod: &Pod| node_of(pod).map(str::to_owned).ok_or_else(not_yet)).await
+            wait.until(&path, |pod: &Pod| node_of(pod).map(str::to_owned).ok_or(Pending::Scheduling)).await
         };
         let scheduled = scheduled.await;
         tokio::spawn(remove_pod(Arc::clone(&self.api), name));
         scheduled.map(|node| Observed::Scheduled { node })
     }
-}
-
-fn not_yet() -> String {
-    "not yet".to_owned()
 }
 
 /// Deletes a pod in up to five attempts. The next fixture removes any leftover pod.

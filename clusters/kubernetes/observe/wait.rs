@@ -1,6 +1,6 @@
 //! Attempts that change an object and wait for the result.
 
-use std::time::Duration;
+use std::{error::Error, time::Duration};
 
 use recoup_model::cluster::observation::{Conn, Failure};
 use serde::de::DeserializeOwned;
@@ -81,10 +81,10 @@ impl<'a> Wait<'a> {
 
     /// Polls an object through the API servers in turn until `find` returns `Ok`. The last error becomes part
     /// of the timeout failure.
-    pub async fn until<T: DeserializeOwned, R>(
+    pub async fn until<T: DeserializeOwned, R, E: Error>(
         &self,
         path: &str,
-        find: impl Fn(&T) -> Result<R, String> + Send,
+        find: impl Fn(&T) -> Result<R, E> + Send,
     ) -> Result<R, Failure> {
         let mut turn = self.attempt.number;
         loop {
@@ -92,7 +92,7 @@ impl<'a> Wait<'a> {
             let last = match self.api.in_turn(turn).read::<T>(path, limit).await {
                 Ok(object) => match find(&object) {
                     Ok(result) => return Ok(result),
-                    Err(seen) => seen,
+                    Err(error) => error.to_string(),
                 },
                 Err(failure) => failure.to_string(),
             };

@@ -21,6 +21,7 @@ use serde_json::json;
 use crate::{
     Attempt, ReadBack,
     kubernetes::{
+        CleanupError,
         client::{
             api::{Api, Server},
             http::{APPLY, Call, MERGE, METADATA_LIST, METADATA_ONLY, parse},
@@ -121,12 +122,10 @@ pub(super) async fn send(
 ///
 /// # Errors
 /// If the delete request fails.
-pub async fn remove_guest_objects(server: &Server, namespace: &str) -> Result<(), String> {
+pub async fn remove_guest_objects(server: &Server, namespace: &str) -> Result<(), CleanupError> {
     let call = Call::delete(guest_collection(namespace)).accept(METADATA_LIST);
     let deleted = server.call(Conn::Reused, call, Duration::from_secs(10)).await;
-    deleted
-        .map(drop)
-        .map_err(|failure| format!("the ConfigMaps with the label {GUEST_LABEL} are still there: {failure}"))
+    deleted.map(drop).map_err(|source| CleanupError::ConfigMaps { label: GUEST_LABEL, source })
 }
 
 impl KubernetesCluster {

@@ -13,14 +13,15 @@ use serde_json::Value;
 
 use super::{
     certificates,
-    node::{Flags, kubelet_flags, parse_duration, pod_flags, read_file, unit_restart},
+    node::{Flags, SettingsError, kubelet_flags, parse_duration, pod_flags, read_file, unit_restart},
 };
+use crate::ClusterError;
 
 /// A node with its settings, or why they could not be read.
 pub struct NodeSettings {
     pub name: String,
     pub control_plane: bool,
-    pub settings: Result<Settings, String>,
+    pub settings: Result<Settings, ClusterError>,
 }
 
 /// A static pod on one control plane node.
@@ -164,7 +165,7 @@ fn merge_elections(
     let mut releases = Vec::new();
     for Instance { node, flags, settings } in instances {
         let file = match read_file(settings, "scheduler config").filter(|_| lease == "kube-scheduler") {
-            None if flags.get("config").is_some() => Err("it is missing".to_owned()),
+            None if flags.get("config").is_some() => Err(SettingsError::NoConfigFile),
             file => file.unwrap_or(Ok(Value::Null)),
         };
         let file = file.unwrap_or_else(|why| {
@@ -224,7 +225,7 @@ fn read_kubelet(
     warnings: &mut Vec<String>,
 ) -> Vec<(&'static str, Setting)> {
     let file = read_file(settings, "kubelet config");
-    let file = file.unwrap_or_else(|| Err("there is no /var/lib/kubelet/config.yaml".to_owned()));
+    let file = file.unwrap_or(Err(SettingsError::NoKubeletConfig));
     let file = file.unwrap_or_else(|why| {
         warnings.push(format!("the kubelet's configuration file on {node} could not be read: {why}"));
         Value::Null
@@ -323,7 +324,8 @@ mod tests {
 
     #[test]
     fn an_unreadable_setting_is_reported_and_gets_the_documented_default() {
-        let dead = NodeSettings { settings: Err("no response".into()), ..node("b", "") };
+        let error = ClusterError::Kubernetes { doing: "read".into(), source: "no response".into() };
+        let dead = NodeSettings { settings: Err(error), ..node("b", "") };
         let config = merge(&[node("a", NODE), dead], 20);
         assert_eq!(config.warnings.len(), 1, "{:?}", config.warnings);
         assert!(config.warnings[0].contains("settings of b") && config.warnings[0].contains("no response"));

@@ -2,9 +2,29 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use recoup_model::{suite::yaml, time::Span};
+use recoup_model::{
+    suite::yaml::{self, SuiteError},
+    time::Span,
+};
 use recoup_node::Settings;
 use serde_json::Value;
+
+/// The reason why the flags or the configuration file of a component could not be read.
+#[derive(Debug, thiserror::Error)]
+pub enum SettingsError {
+    #[error("there is no manifest {pod}.yaml")]
+    NoManifest { pod: String },
+    #[error("{pod}.yaml has no flags")]
+    NoFlags { pod: String },
+    #[error("{file} overrides the flags (--config-file)")]
+    OverriddenByFile { file: String },
+    #[error("the file that --config refers to is missing")]
+    NoConfigFile,
+    #[error("/var/lib/kubelet/config.yaml does not exist")]
+    NoKubeletConfig,
+    #[error(transparent)]
+    Yaml(SuiteError),
+}
 
 /// Returns the flags of a running control plane process, or the flags in its static pod manifest if the
 /// process is not running. `ETCD_*` environment variables count as flags, as they do for etcd. The manifest
@@ -13,12 +33,12 @@ use serde_json::Value;
 /// # Errors
 /// If there is neither a process nor a manifest, the manifest is invalid or has no flags, or etcd's
 /// `--config-file` overrides the flags.
-pub fn pod_flags(settings: &Settings, pod: &str) -> Result<Flags, String> {
+pub fn pod_flags(settings: &Settings, pod: &str) -> Result<Flags, SettingsError> {
     let running = settings.get(&format!("{pod} flags"));
     let manifest = match read_file(settings, &format!("manifest {pod}")) {
         Some(manifest) => manifest?,
         None if running.is_some() => Value::Null,
-        None => return Err(format!("there is no manifest {pod}.yaml")),
+        None => return Err(SettingsError::NoManifest { pod: pod.to_owned() }),
     };
     let container = &manifest["spec"]["containers"][0];
     let list = |key: &str| container[key].as_array().into_iter().flatten();
@@ -34,9 +54,9 @@ pub fn pod_flags(settings: &Settings, pod: &str) -> Result<Flags, String> {
     });
     // Only etcd has this flag, which makes it ignore all other flags.
     if let Some(file) = flags.get("config-file") {
-        return Err(format!("{file} replaces them"));
+        return Err(SettingsError::OverriddenByFile { file: file.to_owned() });
     }
-    if flags.0.is_empty() { Err(format!("{pod}.yaml has no flags")) } else { Ok(flags) }
+    if flags.0.is_empty() { Err(SettingsError::NoFlags { pod: pod.to_owned() }) } else { Ok(flags) }
 }
 
 /// The running kubelet's flags, which have precedence over its configuration file.
@@ -45,9 +65,9 @@ pub fn kubelet_flags(settings: &Settings) -> Flags {
 }
 
 /// Parses a configuration file. Returns `None` if the node does not have the file.
-pub fn read_file(settings: &Settings, name: &str) -> Option<Result<Value, String>> {
+pub fn read_file(settings: &Settings, name: &str) -> Option<Result<Value, SettingsError>> {
     let text = settings.get(name)?;
-    Some(yaml::parse(name, text).map_err(|error| error.to_string()))
+    Some(yaml::parse(name, text).map_err(SettingsError::Yaml))
 }
 
 /// The `Restart` policy and the restart delay of a systemd unit.
@@ -127,12 +147,17 @@ mod tests {
         let flags = pod_flags(&settings, "etcd").expect("a manifest");
         assert_eq!(flags.get("election-timeout"), Some("3000"), "the flag of the running process wins");
         assert_eq!(flags.get("heartbeat-interval"), Some("250"));
-        assert!(pod_flags(&settings, "kube-apiserver").is_err_and(|why| why.contains("kube-apiserver.yaml")));
+        assert!(
+            pod_flags(&settings, "kube-apiserver")
+                .is_err_and(|why| why.to_string().contains("kube-apiserver.yaml"))
+        );
         settings.remove("manifest etcd");
         let flags = pod_flags(&settings, "etcd").expect("a process");
         assert_eq!(flags.get("election-timeout"), Some("3000"), "the manifest is stored elsewhere");
         settings.insert("etcd flags".to_owned(), "etcd\n--config-file=/db/etcd/config".to_owned());
-        assert!(pod_flags(&settings, "etcd").is_err_and(|why| why.starts_with("/db/etcd/config")));
+        assert!(
+            pod_flags(&settings, "etcd").is_err_and(|why| why.to_string().starts_with("/db/etcd/config"))
+        );
         let gates = Flags::read(["--feature-gates=IPv6DualStack=true,Other=false"].into_iter());
         assert_eq!(gates.gate(&["IPv6"]), Some(("IPv6DualStack", true)));
         assert_eq!(gates.gate(&["Release", "LeaderElection"]), None);

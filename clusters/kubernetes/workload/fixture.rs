@@ -53,6 +53,21 @@ const REACH_LIMIT: Duration = Duration::from_secs(15);
 /// The maximum number of pod deletions with which recoup spreads the canary pods over the workers.
 const REBALANCES: u32 = 4;
 
+/// The reason why the objects of the fixture are not ready yet.
+#[derive(Debug, thiserror::Error)]
+enum NotReady {
+    #[error("pods are still being deleted: {}", .0.join(", "))]
+    Terminating(Vec<String>),
+    #[error("{ready} of {nodes} probers are ready")]
+    Probers { ready: i32, nodes: usize },
+    #[error("{ready} of {replicas} canary pods are ready")]
+    CanaryPods { ready: i32, replicas: u32 },
+    #[error("Deployment {deployment} still has {pods} pods")]
+    ScalingDown { deployment: &'static str, pods: i32 },
+    #[error(transparent)]
+    Request(#[from] Failure),
+}
+
 impl KubernetesCluster {
     pub async fn place_workload(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         let deadline = Instant::now() + LIMIT;
@@ -292,7 +307,7 @@ impl KubernetesCluster {
 
     /// Returns the canary pods if all objects are ready. Force-deletes terminating pods whose containers have
     /// stopped or, with `force`, all terminating pods.
-    async fn check_workload(&self, replicas: u32, force: bool) -> Result<Vec<PodState>, String> {
+    async fn check_workload(&self, replicas: u32, force: bool) -> Result<Vec<PodState>, NotReady> {
         let lb = &self.api.lb;
         // There are no probers if the cluster denies `hostNetwork` pods.
         let probers = async {
@@ -306,8 +321,7 @@ impl KubernetesCluster {
             lb.read::<Deployment>(apps("deployments", WORKLOAD), REQUEST_TIMEOUT),
             lb.read::<Deployment>(apps("deployments", CONVERGE), REQUEST_TIMEOUT),
             lb.list::<Pod>(core("pods"), REQUEST_TIMEOUT),
-        )
-        .map_err(|failure| failure.to_string())?;
+        )?;
         let leaving: Vec<&Pod> = pods.iter().filter(|pod| deleting(&pod.metadata)).collect();
         if !leaving.is_empty() {
             // Older kubelets take another ten seconds to delete the Pod object after its containers have
@@ -315,21 +329,21 @@ impl KubernetesCluster {
             let ended = leaving.iter().filter(|pod| force || idle(pod));
             let removals: Vec<_> = ended.map(|pod| self.remove_pod(name(&pod.metadata), 0)).collect();
             join_all(removals).await;
-            let names: Vec<&str> = leaving.iter().map(|pod| name(&pod.metadata)).collect();
-            return Err(format!("pods are still being deleted: {}", names.join(", ")));
+            let names: Vec<String> = leaving.iter().map(|pod| name(&pod.metadata).to_owned()).collect();
+            return Err(NotReady::Terminating(names));
         }
         let nodes = self.fingerprint.nodes.len();
         if let Some(probers) = probers.filter(|probers| !is_on_all_nodes(probers, nodes)) {
             let ready = probers.status.map(|status| status.number_ready).unwrap_or_default();
-            return Err(format!("{ready} of {nodes} probers are ready"));
+            return Err(NotReady::Probers { ready, nodes });
         }
         if !is_settled(&deployment, 0, replicas) {
             let ready = deployment.status.and_then(|status| status.ready_replicas).unwrap_or_default();
-            return Err(format!("{ready} of {replicas} pods of the workload are ready"));
+            return Err(NotReady::CanaryPods { ready, replicas });
         }
         if !is_settled(&converge, 0, 0) {
             let left = converge.status.and_then(|status| status.replicas).unwrap_or_default();
-            return Err(format!("Deployment {CONVERGE} still has {left} pods"));
+            return Err(NotReady::ScalingDown { deployment: CONVERGE, pods: left });
         }
         let pods = pods.iter().filter(|pod| label(&pod.metadata, "app") == Some(WORKLOAD));
         Ok(pods.map(pod_state).collect())

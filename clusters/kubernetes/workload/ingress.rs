@@ -1,6 +1,6 @@
 //! Exposes the canary pods through an ingress controller.
 
-use std::{net::SocketAddr, sync::PoisonError, time::Duration};
+use std::{io, net::SocketAddr, sync::PoisonError, time::Duration};
 
 use futures::future::join_all;
 use k8s_openapi::api::{
@@ -48,6 +48,23 @@ const APPLICATION: &str = "app.kubernetes.io/name";
 /// The HTTP port of ingress controllers.
 const HTTP: u16 = 80;
 
+/// The reason why requests do not reach the canary pods through their Ingress.
+#[derive(Debug, thiserror::Error)]
+enum IngressError {
+    #[error("the Ingress has the host name {host}, which this host cannot resolve: {source}")]
+    Resolve { host: String, source: io::Error },
+    #[error("the pod of recoup's stand-in ingress controller is not ready")]
+    StandInNotReady,
+    #[error("the ingress controller has no address")]
+    NoAddress,
+    #[error("the request to {address} reached {pod}, which is not a canary pod")]
+    WrongPod { address: SocketAddr, pod: String },
+    #[error("the request to {address} failed: {source}")]
+    Unreachable { address: SocketAddr, source: Failure },
+    #[error(transparent)]
+    Request(#[from] Failure),
+}
+
 /// An Ingress that routes requests for `host` to the Service `name`.
 pub fn manifest(namespace: &str, name: &str, class: &str, host: &str) -> Manifest {
     let backend = json!({ "service": { "name": name, "port": { "number": PORT } } });
@@ -78,11 +95,11 @@ fn path(namespace: &str, name: &str) -> String {
 
 /// Resolves the host name of a load balancer on the local host. Loopback addresses are dropped: some
 /// controllers publish `localhost`, which means a different host on each node.
-async fn resolve(host: &str) -> Result<Vec<SocketAddr>, String> {
+async fn resolve(host: &str) -> Result<Vec<SocketAddr>, IngressError> {
     let found = timeout(REQUEST_TIMEOUT, lookup_host((host.to_owned(), HTTP))).await;
-    let found = found.unwrap_or_else(|elapsed| Err(elapsed.into())).map_err(|error| {
-        format!("the Ingress has the host name {host}, which this host cannot resolve: {error}")
-    })?;
+    let found = found
+        .unwrap_or_else(|elapsed| Err(elapsed.into()))
+        .map_err(|source| IngressError::Resolve { host: host.to_owned(), source })?;
     Ok(found.filter(|address| !address.ip().is_loopback()).collect())
 }
 
@@ -112,7 +129,7 @@ impl KubernetesCluster {
         }
         manifest(NAMESPACE, WORKLOAD, controller.class(), HOST).apply(&self.api.lb, deadline).await?;
         let address = wait_for("the canary pods to respond through their Ingress", deadline, || async {
-            let mut last = "the ingress controller has no address".to_owned();
+            let mut last = IngressError::NoAddress;
             let addresses = match controller {
                 IngressController::StandIn(_) => {
                     self.check_stand_in(SocketAddr::new(node.address, INGRESS_PORT)).await?
@@ -123,8 +140,8 @@ impl KubernetesCluster {
                 match self.prober.identify_host(node.address, address, HOST, Conn::New, REQUEST_TIMEOUT).await
                 {
                     Ok(identity) if identity.app == WORKLOAD => return Ok(address),
-                    Ok(identity) => last = format!("{address} leads to {}", identity.pod),
-                    Err(failure) => last = format!("{address}: {failure}"),
+                    Ok(identity) => last = IngressError::WrongPod { address, pod: identity.pod },
+                    Err(source) => last = IngressError::Unreachable { address, source },
                 }
             }
             Err(last)
@@ -187,25 +204,22 @@ impl KubernetesCluster {
     }
 
     /// Returns the address of the stand-in controller if its pod is updated and ready.
-    async fn check_stand_in(&self, address: SocketAddr) -> Result<Vec<SocketAddr>, String> {
-        let read = self.api.lb.read::<DaemonSet>(apps("daemonsets", INGRESS), REQUEST_TIMEOUT).await;
-        let controller = read.map_err(|failure| failure.to_string())?;
+    async fn check_stand_in(&self, address: SocketAddr) -> Result<Vec<SocketAddr>, IngressError> {
+        let controller = self.api.lb.read::<DaemonSet>(apps("daemonsets", INGRESS), REQUEST_TIMEOUT).await?;
         let is_ready = is_on_all_nodes(&controller, 1);
-        is_ready.then(|| vec![address]).ok_or_else(|| "the stand-in's pod is not ready".to_owned())
+        is_ready.then(|| vec![address]).ok_or(IngressError::StandInNotReady)
     }
 
     /// Returns the candidate addresses of the controller of `class`: the cluster IPs of the Services that
     /// have the same label as the IngressClass, and the addresses in the status of the Ingress.
-    async fn find_addresses(&self, class: &str) -> Result<Vec<SocketAddr>, String> {
+    async fn find_addresses(&self, class: &str) -> Result<Vec<SocketAddr>, IngressError> {
         let lb = &self.api.lb;
-        let failed = |failure: Failure| failure.to_string();
-        let class =
-            lb.read::<IngressClass>(format!("{CLASSES}/{class}"), REQUEST_TIMEOUT).await.map_err(failed)?;
+        let class = lb.read::<IngressClass>(format!("{CLASSES}/{class}"), REQUEST_TIMEOUT).await?;
         let mut texts = Vec::new();
         if let Some(application) = label(&class.metadata, APPLICATION) {
             let selector = format!("{}%3D{application}", APPLICATION.replace('/', "%2F"));
             let path = format!("/api/v1/services?labelSelector={selector}");
-            let services = lb.list::<Service>(path, REQUEST_TIMEOUT).await.map_err(failed)?;
+            let services = lb.list::<Service>(path, REQUEST_TIMEOUT).await?;
             let specs = services.into_iter().filter_map(|service| service.spec);
             let listens = |ports: &[ServicePort]| ports.iter().any(|port| port.port == i32::from(HTTP));
             texts.extend(
@@ -214,7 +228,7 @@ impl KubernetesCluster {
                     .filter_map(|spec| spec.cluster_ip),
             );
         }
-        let ingress = lb.read::<Ingress>(path(NAMESPACE, WORKLOAD), REQUEST_TIMEOUT).await.map_err(failed)?;
+        let ingress = lb.read::<Ingress>(path(NAMESPACE, WORKLOAD), REQUEST_TIMEOUT).await?;
         let points = ingress.status.and_then(|status| status.load_balancer?.ingress).unwrap_or_default();
         texts.extend(points.iter().filter_map(|point| point.ip.clone()));
         let addresses = texts.iter().filter_map(|text| Some(SocketAddr::new(text.parse().ok()?, HTTP)));
@@ -284,9 +298,9 @@ mod tests {
             answer(&api, &path(NAMESPACE, WORKLOAD), json!({ "metadata": {}, "status": status })).await;
             cluster(&api.uri(), false).find_addresses("alb").await
         };
-        assert_eq!(find("192.0.2.7").await, Ok(vec![SocketAddr::from(([192, 0, 2, 7], HTTP))]));
-        assert_eq!(find("localhost").await, Ok(Vec::new()));
-        let why = find("no\0name").await.unwrap_err();
+        assert_eq!(find("192.0.2.7").await.unwrap(), [SocketAddr::from(([192, 0, 2, 7], HTTP))]);
+        assert!(find("localhost").await.unwrap().is_empty());
+        let why = find("no\0name").await.unwrap_err().to_string();
         assert!(why.contains("which this host cannot resolve"), "{why}");
     }
 }

@@ -13,7 +13,7 @@ use std::{
 };
 
 use k8s_openapi::api::core::v1::Pod;
-use recoup_model::cluster::observation::PodState;
+use recoup_model::cluster::observation::{Failure, PodState};
 use tokio::time::Instant;
 
 use super::manifests::{self, OTHER, PORT, core, workload_pods};
@@ -29,6 +29,19 @@ use crate::{
         state::KubernetesCluster,
     },
 };
+
+/// The reason why the IP address cannot be reassigned or checked yet.
+#[derive(Debug, thiserror::Error)]
+enum Pending {
+    #[error("the old pod is still running")]
+    Termination,
+    #[error("the replacement pod has no IP address yet")]
+    Replacement,
+    #[error("the pod has no IP address yet")]
+    Address,
+    #[error(transparent)]
+    Request(#[from] Failure),
+}
 
 /// Returns a shell script that makes the plugin assign the address after `last` to the next pod.
 fn continue_after(last: IpAddr) -> String {
@@ -66,14 +79,13 @@ impl KubernetesCluster {
         };
         // Wait for the replacement pod first, so that it does not take the address.
         wait_for(format!("{} to be replaced", pod.name), deadline, || async {
-            let pods = lb.list::<Pod>(workload_pods(), REQUEST_TIMEOUT).await;
-            let pods = pods.map_err(|failure| failure.to_string())?;
+            let pods = lb.list::<Pod>(workload_pods(), REQUEST_TIMEOUT).await?;
             if pods.iter().any(|one| name(&one.metadata) == pod.name && !idle(one)) {
-                return Err("the old pod is still running".to_owned());
+                return Err(Pending::Termination);
             }
             let mut others = pods.iter().filter(|one| !deleting(&one.metadata));
             let placed = others.all(|one| pod_state(one).ip.is_some());
-            if placed { Ok(()) } else { Err("the replacement pod has no IP address yet".to_owned()) }
+            if placed { Ok(()) } else { Err(Pending::Replacement) }
         })
         .await?;
         let [service, other] = manifests::other_service(self.schedule_pod(), node);
@@ -83,9 +95,8 @@ impl KubernetesCluster {
             hosts.shell(node, &continue_after(before(ip))).await?;
             other.apply(lb, deadline).await?;
             let got = wait_for("the IP address of another Service's pod", deadline, || async {
-                let read = lb.read::<Pod>(&other.path, REQUEST_TIMEOUT).await;
-                let read = read.map_err(|failure| failure.to_string())?;
-                pod_state(&read).ip.ok_or_else(|| "the pod has no IP address yet".to_owned())
+                let read = lb.read::<Pod>(&other.path, REQUEST_TIMEOUT).await?;
+                pod_state(&read).ip.ok_or(Pending::Address)
             });
             let got = got.await?;
             if got.parse::<IpAddr>() == Ok(ip) {

@@ -48,6 +48,19 @@ const ROUND: Duration = Duration::from_secs(5);
 /// because they show a sync only after it has finished.
 const BUSY: Duration = Duration::from_millis(100);
 
+/// The reason why a Service does not route to exactly the canary pods.
+#[derive(Debug, thiserror::Error)]
+enum RouteError {
+    #[error("the ready endpoints are {ready:?}, but should be {expected:?}")]
+    WrongEndpoints { ready: BTreeSet<String>, expected: BTreeSet<String> },
+    #[error("a request reached {0}, which is not one of the current canary pods")]
+    WrongPod(String),
+    #[error("no request reached {}", .0.join(", "))]
+    MissedPods(Vec<String>),
+    #[error(transparent)]
+    Request(#[from] Failure),
+}
+
 /// A problem with the Service routes of one node.
 struct Finding {
     finding: String,
@@ -233,8 +246,7 @@ impl KubernetesCluster {
         let path = format!("{slices}/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3D{RENEWED}");
         let what = format!("the Service {RENEWED} to have the canary pods as endpoints");
         wait_for(what, deadline, || async {
-            let slices = lb.list::<EndpointSlice>(&path, REQUEST_TIMEOUT).await;
-            let slices = slices.map_err(|failure| failure.to_string())?;
+            let slices = lb.list::<EndpointSlice>(&path, REQUEST_TIMEOUT).await?;
             let ready = slices.into_iter().flat_map(|slice| slice.endpoints).filter(|endpoint| {
                 endpoint.conditions.as_ref().is_some_and(|conditions| conditions.ready == Some(true))
             });
@@ -242,7 +254,7 @@ impl KubernetesCluster {
             if known == *pods {
                 Ok(())
             } else {
-                Err(format!("the ready endpoints are {known:?}, but should be {pods:?}"))
+                Err(RouteError::WrongEndpoints { ready: known, expected: pods.clone() })
             }
         })
         .await?;
@@ -326,19 +338,19 @@ impl KubernetesCluster {
         node: &Node,
         service: SocketAddr,
         pods: &BTreeSet<String>,
-    ) -> Result<(), String> {
+    ) -> Result<(), RouteError> {
         let ask = |_| self.prober.identify(node.address, service, Duration::from_secs(1));
         let asked: Vec<_> = (0..REQUESTS * pods.len().max(1)).map(ask).collect();
         let mut seen = BTreeSet::new();
         for answer in join_all(asked).await {
-            let pod = answer.map_err(|failure| failure.to_string())?.pod;
+            let pod = answer?.pod;
             if !pods.contains(&pod) {
-                return Err(format!("it leads to {pod}, which does not belong to the workload"));
+                return Err(RouteError::WrongPod(pod));
             }
             seen.insert(pod);
         }
-        let missing: Vec<&str> = pods.difference(&seen).map(String::as_str).collect();
-        if missing.is_empty() { Ok(()) } else { Err(format!("it never leads to {}", missing.join(", "))) }
+        let missing: Vec<String> = pods.difference(&seen).cloned().collect();
+        if missing.is_empty() { Ok(()) } else { Err(RouteError::MissedPods(missing)) }
     }
 
     /// Deletes the node's kube-proxy pod once, and waits until it is gone.

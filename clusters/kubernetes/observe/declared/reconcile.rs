@@ -14,6 +14,7 @@ use super::stream::DeclaredStream;
 use crate::{
     Attempt, Poll,
     kubernetes::{
+        CleanupError,
         client::{
             api::{Api, REQUEST_TIMEOUT},
             failure::unfit,
@@ -26,6 +27,15 @@ use crate::{
 
 /// How long recoup retries restoring the field while the API is unavailable.
 const RESTORE_LIMIT: Duration = Duration::from_secs(15);
+
+/// The reason why an attempt is still waiting.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+enum ReconcileError {
+    #[error("the stream's two `values` are the same")]
+    SameValues,
+    #[error("{field} is {actual}, not {expected}")]
+    NotReconciled { field: String, actual: String, expected: String },
+}
 
 pub(super) struct RoundTrip {
     api: Arc<Api>,
@@ -92,15 +102,26 @@ impl RoundTrip {
 
     /// Checks whether the controller has reconciled the change to `value`, which produced `generation`. The
     /// error contains the current status.
-    fn has_followed(&self, object: &Value, value: &Value, generation: Option<i64>) -> Result<(), String> {
+    fn has_followed(
+        &self,
+        object: &Value,
+        value: &Value,
+        generation: Option<i64>,
+    ) -> Result<(), ReconcileError> {
         let until = &self.settings.until;
         let status = object.pointer(until.pointer());
         let (has, wanted) = match generation.filter(|_| self.counts_generations()) {
             Some(generation) => (status.and_then(Value::as_i64) >= Some(generation), &json!(generation)),
             None => (text(status) == text(Some(value)), value),
         };
-        let shown = || status.map_or_else(|| "missing".to_owned(), Value::to_string);
-        if has { Ok(()) } else { Err(format!("{until} is {}, not {wanted}", shown())) }
+        if has {
+            return Ok(());
+        }
+        Err(ReconcileError::NotReconciled {
+            field: until.to_string(),
+            actual: status.map_or_else(|| "missing".to_owned(), Value::to_string),
+            expected: wanted.to_string(),
+        })
     }
 }
 
@@ -108,8 +129,7 @@ impl RoundTrip {
 impl DeclaredStream for RoundTrip {
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let wait = Wait::new(&self.api, attempt);
-        let choose =
-            |object: &Value| self.next_value(object).ok_or_else(|| "its two values are the same".to_owned());
+        let choose = |object: &Value| self.next_value(object).ok_or(ReconcileError::SameValues);
         let value = wait.until(&self.path, choose).await?;
         let changed: Option<Value> = wait.change(self.set(value), None).await?;
         let generation = changed.and_then(|object| object["metadata"]["generation"].as_i64());
@@ -117,16 +137,19 @@ impl DeclaredStream for RoundTrip {
         Ok(Observed::Answered)
     }
 
-    async fn restore(&self) -> Result<(), String> {
+    async fn restore(&self) -> Result<(), CleanupError> {
         let (Reconcile { object, change, .. }, original) = (&self.settings, &self.original);
         let field =
             Change { before: original.clone(), after: Value::Null, field: Some(change.pointer().to_owned()) };
         let objects = ObjectApi::new(&self.api.lb);
         let restore = || objects.restore(object, Part::Whole, None, &field);
         let restored = Poll::new(self.api.lb.period, RESTORE_LIMIT).retry(restore, |_| false).await;
-        restored
-            .map(drop)
-            .map_err(|failure| format!("{change} of {object} was not set back to {original}: {failure}"))
+        restored.map(drop).map_err(|source| CleanupError::Field {
+            object: object.to_string(),
+            field: change.to_string(),
+            original: original.to_string(),
+            source,
+        })
     }
 }
 

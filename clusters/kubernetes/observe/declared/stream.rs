@@ -9,7 +9,10 @@ use std::{
 use async_trait::async_trait;
 use recoup_model::cluster::observation::{Failure, Observed};
 
-use crate::{Attempt, kubernetes::client::failure::observer};
+use crate::{
+    Attempt,
+    kubernetes::{CleanupError, client::failure::observer},
+};
 
 /// An open stream. It has already read what it needs from the API, so it also works while the API is down.
 #[async_trait]
@@ -25,7 +28,7 @@ pub trait DeclaredStream: Send + Sync {
     ///
     /// # Errors
     /// If a change could not be reverted.
-    async fn restore(&self) -> Result<(), String> {
+    async fn restore(&self) -> Result<(), CleanupError> {
         Ok(())
     }
 }
@@ -50,7 +53,7 @@ impl DeclaredStreams {
         let all: Vec<_> = self.0.read().unwrap_or_else(PoisonError::into_inner).values().cloned().collect();
         let mut left = Vec::new();
         for stream in all {
-            left.extend(stream.restore().await.err());
+            left.extend(stream.restore().await.err().map(|error| error.to_string()));
         }
         left
     }
