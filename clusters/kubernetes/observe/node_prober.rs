@@ -177,7 +177,7 @@ impl NodeProber {
         let report = match head.split(' ').nth(1) {
             Some("200") => parse(body.as_bytes()),
             Some("404") => {
-                Err(observer("this prober does not support tunnels: use the image of this recoup version"))
+                Err(observer("this prober does not support tunnels: use the image of this version of recoup"))
             }
             _ => Err(observer(format!("could not open a tunnel: {body}"))),
         };

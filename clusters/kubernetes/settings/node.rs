@@ -16,9 +16,9 @@ pub enum SettingsError {
     NoManifest { pod: String },
     #[error("{pod}.yaml has no flags")]
     NoFlags { pod: String },
-    #[error("{file} overrides the flags (--config-file)")]
+    #[error("{file} overrides the flags")]
     OverriddenByFile { file: String },
-    #[error("the file that --config refers to is missing")]
+    #[error("the file does not exist")]
     NoConfigFile,
     #[error("/var/lib/kubelet/config.yaml does not exist")]
     NoKubeletConfig,
