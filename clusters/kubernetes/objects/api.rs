@@ -162,7 +162,7 @@ impl ObjectApi {
             let version = version.map(|version| format!(" in version {version}")).unwrap_or_default();
             let why = format!(
                 "the cluster has no kind {kind}{version}; run `kubectl api-resources` to list the \
-                     available kinds"
+                 available kinds"
             );
             refusal(404, why)
         })

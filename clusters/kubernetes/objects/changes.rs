@@ -260,8 +260,8 @@ impl ObjectApi {
                 // recoup created the object, and its namespace or CRD is already deleted.
                 Some(404) if is_marked(manifest) => return Ok(false),
                 Some(404) => {
-                    failure.message += "; recoup keeps its saved copy of the object, and can restore it once the \
-                         namespace and the kind exist";
+                    failure.message += "; recoup keeps its saved copy of the object, and can restore it \
+                                        once the namespace and the kind exist";
                     return Err(failure);
                 }
                 _ => return Err(failure),
