@@ -15,8 +15,9 @@ use serde_json::{Value, json};
 use crate::Knowledge;
 
 const PROPOSED: &str = "  \
-# recoup has not run this exercise. A copy names the same databases and other resources as its original, and its
-  # finalizer may delete them. If so, replace `copy` by a `create` of a harmless object before you check this file.
+# recoup has not run this exercise. A copy references the same databases and other external resources as
+  # its original, and the copy's finalizer may delete them. If that can happen, replace `copy` with a `create`
+  # of a disposable object before you check this file.
 ";
 
 fn header(kind: &str, name: &str) -> String {

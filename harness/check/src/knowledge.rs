@@ -338,12 +338,15 @@ impl Knowledge {
         let mut all: Vec<String> = Vec::new();
         if let Some(why) = &self.unseen {
             all.push(format!(
-                "request faults are skipped, because recoup cannot observe the application's requests: \
-    {why}"
+                "request faults are skipped, because recoup cannot observe the application's \
+                 requests: {why}"
             ));
         } else if !self.seeks_panics {
-            all.push("panics are not checked, because the application's logs are unreadable or show a panic without \
-    any fault".to_owned());
+            all.push(
+                "panics are not checked, because the application's logs are unreadable or show a panic \
+                 without any fault"
+                    .to_owned(),
+            );
         }
         if self.exercise.is_empty() {
             all.push("reconciliation is not tested, because there is no exercise".to_owned());

@@ -220,8 +220,8 @@ fn next_step(run: &RunResult, check: &CheckResult) -> Option<NextStep> {
         return check.next.clone();
     }
     let purpose = if run.verdict() == Verdict::Fail {
-        "Reproduce each finding with its command, and fix it. To accept a finding instead, list its names under \
- `spec.accepted` in the Application file, and check that file."
+        "Reproduce each finding with its command, and fix it. To accept a finding instead, list its \
+         names under `spec.accepted` in the Application file, and check that file."
     } else if !is_partial(run, check) {
         return None;
     } else if check.missing().any(|trial| trial.detail.is_empty()) {

@@ -89,7 +89,7 @@ impl Case<'_> {
         }
         let mut case = TestCase::new(format!("{}{trial}", self.name), status);
         case.set_classname(self.experiment.id.as_str());
-        let (time, figures) = match self.measure {
+        let (time, measurements) = match self.measure {
             Some(Measure::Measured { value, low, high }) => {
                 (value.0, vec![("seconds", value.0), ("seconds.low", low.0), ("seconds.high", high.0)])
             }
@@ -101,9 +101,10 @@ impl Case<'_> {
         };
         case.set_time(time);
         let detail = (!self.detail.is_empty()).then(|| format!("detail: {}\n", self.detail));
-        let figures = figures.into_iter().chain(self.limits);
-        let figures = figures.map(|(name, length)| format!("{name}: {:.3}\n", length.as_secs_f64()));
-        let output: String = detail.into_iter().chain(figures).chain(self.observed).collect();
+        let measurements = measurements.into_iter().chain(self.limits);
+        let measurements =
+            measurements.map(|(name, length)| format!("{name}: {:.3}\n", length.as_secs_f64()));
+        let output: String = detail.into_iter().chain(measurements).chain(self.observed).collect();
         if !output.is_empty() {
             case.set_system_out(output);
         }

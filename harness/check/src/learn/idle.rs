@@ -22,8 +22,9 @@ impl Knowledge {
             return;
         };
         self.doubt(format!(
-            "the workload {} has the permissions of a controller but watches nothing, so nothing shows that it \
-             works; verify that it can reach the API server and DNS, or set `spec.exercise` in the Application file",
+            "the workload {} has the permissions of a controller but watches nothing, so nothing shows \
+             that it works; verify that it can reach the API server and DNS, or set `spec.exercise` in the \
+             Application file",
             workload.name
         ));
     }
@@ -110,7 +111,7 @@ spec:
 
     fn is_doubted(mut known: Knowledge) -> bool {
         known.doubt_idleness();
-        known.doubts.iter().any(|doubt| doubt.contains("operator has the permissions"))
+        known.doubts.iter().any(|reason| reason.contains("operator has the permissions"))
     }
 
     #[test]

@@ -187,7 +187,7 @@ impl Board {
 
     /// Merges a job's advice and its reasons for an inconclusive verdict into the shared model.
     pub fn add_remarks(&mut self, of_job: &Knowledge) {
-        of_job.doubts.iter().for_each(|doubt| self.known.doubt(doubt.clone()));
+        of_job.doubts.iter().for_each(|reason| self.known.doubt(reason.clone()));
         for advice in &of_job.advice {
             if !self.known.advice.contains(advice) {
                 self.known.advice.push(advice.clone());

@@ -154,7 +154,7 @@ fn over_time(load: &LoadResult) -> Markup {
                 }
             }
             (curve("offered", &step, "offered"))
-            (curve("answered", &answered, "served"))
+            (curve("served", &answered, "served"))
             (text("heading", LEFT, 148.0, "response time: p99, and p50 (thin)"))
             (grid(&up))
             (times(&up, &verbs(load), of, false))

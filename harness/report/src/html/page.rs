@@ -309,7 +309,7 @@ fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Na
                 (chip(experiment.verdict)) " " (experiment.id) (trial)
                 @if experiment.simulated { " " span.chip.sim { "SIMULATED" } }
             }
-            p.answer { (prose(&names.shorten(&figures::summarize(experiment)))) }
+            p.synopsis { (prose(&names.shorten(&figures::summarize(experiment)))) }
             p.hypothesis { span.quiet { "Hypothesis: " } (prose(&figures::sentence(&experiment.hypothesis))) }
             @if !reasons.is_empty() {
                 ul.reasons { @for reason in reasons { li { (prose(&reason.text)) } } }

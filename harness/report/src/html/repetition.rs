@@ -38,11 +38,11 @@ pub(super) fn trials(run: &RunResult, group: &Group, found: &Repetition) -> Mark
                 (chip(verdict)) " " (found.id) ", " (found.trials) " repetitions"
                 @if found.simulated { " " span.chip.sim { "SIMULATED" } }
             }
-            p.answer { (figures::sentence(&found.verdicts.to_string())) }
+            p.synopsis { (figures::sentence(&found.verdicts.to_string())) }
             @for line in [repetition::elsewhere(found), repetition::left_out(found)].iter().flatten() { p.warning { (line) } }
             @if found.times().next().is_some() {
                 h3 { "Milestones and outages in all repetitions" }
-                (figures(found))
+                (statistics(found))
                 @if !found.milestones.is_empty() {
                     div.dots {
                         @for milestone in found.milestones.iter().filter(|m| m.n > 0) { (drawing(group, milestone)) }
@@ -64,7 +64,7 @@ pub(super) fn trials(run: &RunResult, group: &Group, found: &Repetition) -> Mark
     }
 }
 
-fn figures(found: &Repetition) -> Markup {
+fn statistics(found: &Repetition) -> Markup {
     let rows = html! {
         @for milestone in found.times() {
             @let drift = repetition::drift(milestone.drift.as_ref(), milestone.n);
