@@ -82,7 +82,7 @@ async fn prepare(
 ) -> Result<Fixture, ExperimentError> {
     let restarted = if ignores_backoff(plan) { Vec::new() } else { shared.take_restarted() };
     if stops_component(plan) || !restarted.is_empty() {
-        backoff::clear(&context.cluster, &context.in_flight, restarted).await;
+        backoff::clear(&context.cluster, context.changes.in_flight(), restarted).await;
     }
     put_setup(context, plan, provider, shared, Reuse::Continuous).await?;
     // Only streams need recoup's own pods.
@@ -114,7 +114,7 @@ async fn measure(context: &Context, plan: &ResolvedPlan, fixture: &Fixture) -> R
     unless_cancelled(cancel, cluster.declare(&plan.declared, &plan.streams)).await??;
     let _observing = unless_cancelled(cancel, interception::observe(context, plan)).await??;
     unless_cancelled(cancel, interception::await_clients(context, plan)).await??;
-    let tracker = unless_cancelled(cancel, Tracker::fast(context)).await?;
+    let tracker = unless_cancelled(cancel, Tracker::fast(context, plan)).await?;
     let began = Timestamp::now();
     probe(context, plan, Subject::Application).await?;
     if let Some(tracker) = tracker {
@@ -125,7 +125,7 @@ async fn measure(context: &Context, plan: &ResolvedPlan, fixture: &Fixture) -> R
     if stops_component(plan) {
         // kube-scheduler and kube-controller-manager exit during an API outage, and the restart back-off
         // would delay their return.
-        unless_cancelled(cancel, backoff::clear(cluster, &context.in_flight, Vec::new())).await?;
+        unless_cancelled(cancel, backoff::clear(cluster, context.changes.in_flight(), Vec::new())).await?;
         unless_cancelled(cancel, check_health(context, Stage::After)).await?;
     }
     Ok(())

@@ -67,7 +67,7 @@ pub(crate) async fn install(
     let mut nodes = vec![placement.node.clone(), placement.other_node.clone()];
     nodes.dedup();
     nodes.retain(|_| placement.has_journal);
-    let canaries = context.canaries.get_or_init(|| Canaries { placement, inspector: Inspector::new(&nodes) });
+    let canaries = context.setup.init_canaries(|| Canaries { placement, inspector: Inspector::new(&nodes) });
     try_join_all(nodes.iter().map(|node| prepare_node(context, plan, node))).await?;
     let targets = create_cluster_objects(context, &selected, &canaries.placement.node).await?;
     let mut recording = Recording {
@@ -84,7 +84,7 @@ pub(crate) async fn install(
     }
     let context = context.clone();
     recording.inspections.spawn(async move {
-        if let Some(canaries) = context.canaries.get() {
+        if let Some(canaries) = context.setup.canaries() {
             canaries.inspector.run(&context).await;
         }
     });
@@ -118,7 +118,7 @@ async fn prepare_node(context: &Context, plan: &ResolvedPlan, node: &str) -> Res
         .map(|step| step.longest().0 + step.fault().delays_next().0 + step.fault().set_up().0);
     let deadline = steps.sum::<Duration>() + plan.baseline.0 + plan.observed().0 + NODE_DEADLINE;
     context.register_undo(SETUP, node, NodeAction::CanariesRemove, deadline).await?;
-    context.in_flight.act(&context.cluster, SETUP, node, NodeAction::CanariesPrepare).await?;
+    context.changes.apply_setup(node, NodeAction::CanariesPrepare).await?;
     Ok(())
 }
 
@@ -205,14 +205,14 @@ fn namespace(name: &str) -> Value {
 /// Creates a cluster-scoped object. If another object already has that name, the request fails and the undo
 /// does not delete the other object.
 async fn create_with_undo(context: &Context, mut manifest: Value) -> Result<(), ExperimentError> {
-    let mark = context.undo_log.mark(SETUP);
+    let mark = context.changes.undo_log().mark(SETUP);
     let object = ObjectRef::of_manifest(&manifest, None);
     manifest["metadata"]["labels"][MARK] = json!(mark);
     let is_definition = manifest["kind"] == "CustomResourceDefinition";
     let undo = ApiAction::Remove { object: object.clone(), mark: Some(mark), with_dependents: false };
     context.register_undo(SETUP, "", undo, Duration::ZERO).await?;
     let creation = ApiAction::Create { object: object.clone(), manifest, within: Span(BRIEFLY) };
-    crate::context::StepContext { context: context.clone(), step: SETUP }.inject("", creation.into()).await?;
+    context.changes.inject(SETUP, "", creation.into()).await?;
     if is_definition {
         request_with_retries(
             &*context.cluster,

@@ -30,7 +30,6 @@ use crate::{
     error::ExperimentError,
     perform::{request_with_retries, retry_after_outage},
     probing::{following::Following, history::record_entry},
-    undo::undo_log::SETUP,
 };
 
 /// The timeout of an operation, which may have to outlast an API outage.
@@ -58,8 +57,8 @@ pub(super) async fn run(
     operations: &[Operation],
 ) -> Result<(), ExperimentError> {
     let canaries = context
-        .canaries
-        .get()
+        .setup
+        .canaries()
         .ok_or_else(|| ExperimentError::Canaries("no canaries are installed".to_owned()))?;
     // Only kind nodes are known to read static pods from kubeadm's manifest directory.
     let has_static_pod = operations.iter().any(|operation| matches!(operation, Operation::StaticPod(_)));
@@ -83,7 +82,7 @@ struct Operator<'a> {
 
 impl Operator<'_> {
     async fn carry_out(&mut self, operation: &Operation) -> Result<(), ExperimentError> {
-        let Context { cluster, in_flight, .. } = self.context;
+        let Context { cluster, changes, .. } = self.context;
         match operation {
             Operation::Create(manifest) => drop(self.request(self.creation(manifest).await?).await?),
             Operation::TryCreate(manifest) => {
@@ -117,9 +116,7 @@ impl Operator<'_> {
                     Some(manifest) => Some(self.complete(manifest).await?.to_string()),
                     None => None,
                 };
-                in_flight
-                    .act(cluster, SETUP, &self.placement.node, NodeAction::CanaryStaticPod { manifest })
-                    .await?;
+                changes.apply_setup(&self.placement.node, NodeAction::CanaryStaticPod { manifest }).await?;
             }
             Operation::AwaitPod(app) => {
                 let is_up =

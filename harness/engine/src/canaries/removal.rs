@@ -7,23 +7,25 @@ use recoup_model::{
     state::canaries::NAMESPACES,
 };
 
-use crate::{context::Context, undo::undo_log::SETUP};
+use crate::context::Context;
 
 /// Deletes the canaries, and the namespaces that belong to this experiment. Errors are ignored, because the
 /// undos repeat the deletion.
 pub(crate) async fn remove_early(context: &Context) {
-    let Some(canaries) = context.canaries.get().filter(|_| !context.keeps_failed) else { return };
-    let Context { cluster, in_flight, undo_log, .. } = context;
+    let Some(canaries) = context.setup.canaries().filter(|_| !context.setup.cleanup().keeps_failed) else {
+        return;
+    };
+    let Context { cluster, changes, .. } = context;
     if cluster.fingerprint().provider.shares_machine() {
         let removal = NodeAction::CanaryStaticPod { manifest: None };
-        let _ = in_flight.act(cluster, SETUP, &canaries.placement.node, removal).await;
+        let _ = changes.apply_setup(&canaries.placement.node, removal).await;
     }
     for object in NAMESPACES.map(|name| ObjectRef::global("Namespace", name)) {
         let found = cluster.request(&ApiAction::Get { object: object.clone(), part: Part::Whole }).await;
         let namespace = found.ok().and_then(|report| report.found.now).unwrap_or_default();
         let (mark, uid) = (&namespace["metadata"]["labels"][MARK], text(&namespace["metadata"]["uid"]));
         let is_its_undo = |undo: &Action| matches!(undo, Action::Api(ApiAction::Remove { mark: Some(own), .. }) if mark == own);
-        if undo_log.pending().iter().any(|entry| is_its_undo(&entry.undo)) {
+        if changes.undo_log().pending().iter().any(|entry| is_its_undo(&entry.undo)) {
             let _ = cluster.request(&ApiAction::Delete { object, uid: uid.to_owned() }).await;
         }
     }

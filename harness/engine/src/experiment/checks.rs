@@ -141,7 +141,7 @@ async fn record_processes(context: &Context, plan: &Plan) -> Result<(), Experime
             _ => None,
         });
         let hit: Vec<ProcessId> = hit.flatten().map(|process| process.id).collect();
-        for node in context.hit(number) {
+        for node in context.targeting.targets_of(number) {
             let limit = deadline.saturating_duration_since(Instant::now());
             let gone = ProcessChange::Gone(hit.clone());
             let processes = context.await_process(&node, process, gone, limit).await?.report.processes;

@@ -37,13 +37,13 @@ pub(crate) async fn keep(
 ) -> Option<Diagnostics> {
     let recorder = &context.recorder;
     let components = components(plan, result);
-    let Ok(mut collected) = timeout(LIMIT, context.application.get()?.collect(&components)).await else {
+    let Ok(mut collected) = timeout(LIMIT, context.setup.application()?.collect(&components)).await else {
         recorder.note("no logs were saved, because the cluster did not respond in time");
         return None;
     };
     let now = recorder.clock().now();
     let wall = Timestamp::now();
-    if let Some(process) = context.stand_ins.process() {
+    if let Some(process) = context.setup.stand_ins().process() {
         let lines = process.log_since(wall - now.since(result.started));
         collected.logs.insert(0, Log { of: Client::LOCAL.to_string(), is_application: true, lines });
     }

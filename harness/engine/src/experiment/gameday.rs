@@ -13,7 +13,11 @@ use recoup_model::{
 use serde_json::Value;
 use tokio::time::sleep;
 
-use crate::{context::Context, perform::perform, sync::lock, undo::undo_log::Scope};
+use crate::{
+    context::{Context, ManualRepair},
+    perform::perform,
+    undo::undo_log::Scope,
+};
 
 /// The time between two readings of a packet counter. A kubelet sends at least one request in this time.
 const COUNTING: Duration = Duration::from_secs(10);
@@ -22,23 +26,24 @@ const LOOK_PERIOD: Duration = Duration::from_secs(2);
 
 /// Ends the faults if nothing is left to repair. It is not enough that user requests succeed: the faults must
 /// be gone, and the cluster must be healthy.
-pub async fn end_if_over(context: &Context, live: &LiveJudge) {
-    let Context { cluster, recorder, reached, .. } = context;
+pub async fn end_if_over(context: &Context, repair: &ManualRepair, live: &LiveJudge) {
+    let Context { cluster, recorder, faults, .. } = context;
+    let early_end = faults.early_end();
     match live.users(recorder.clock().now()) {
-        Users::Served if has_fault(context).await => sleep(LOOK_PERIOD).await,
-        Users::Served if cluster.health().await.is_empty() && !reached.is_cancelled() => {
+        Users::Served if has_fault(context, repair).await => sleep(LOOK_PERIOD).await,
+        Users::Served if cluster.health().await.is_empty() && !early_end.is_cancelled() => {
             recorder.record(Event::Remarked { kind: RemarkKind::Mended, text: String::new() });
-            reached.cancel();
+            early_end.cancel();
         }
-        Users::Unaffected => reached.cancel(),
+        Users::Unaffected => early_end.cancel(),
         Users::Served | Users::Affected => {}
     }
 }
 
 /// Returns true if any fault is still in place. An outage can end without a repair, for example when pods
 /// move to another node.
-async fn has_fault(context: &Context) -> bool {
-    for entry in context.undo_log.pending_in(..=Scope::Step) {
+async fn has_fault(context: &Context, repair: &ManualRepair) -> bool {
+    for entry in context.changes.undo_log().pending_in(..=Scope::Step) {
         let (object, part, left) = match entry.undo {
             Action::Api(ApiAction::Restore { object, part, change, .. }) => (object, part, change.after),
             Action::Api(ApiAction::Recreate { object, .. }) => (object, Part::Whole, Value::Null),
@@ -49,7 +54,7 @@ async fn has_fault(context: &Context) -> bool {
             return true;
         }
     }
-    let checks = lock(&context.unmended).clone();
+    let checks = repair.checks();
     join_all(checks.iter().map(|check| still_shows(context, check))).await.contains(&Some(true))
 }
 

@@ -30,10 +30,7 @@ use crate::{
     error::{EngineError, ExperimentError},
     interception,
     pace::Pace,
-    probing::{
-        application::Tracker, following::Following, history, objects, overhead, panics, probes,
-        watchers::Watchers,
-    },
+    probing::{application::Tracker, following::Following, history, objects, panics, watchers::Watchers},
     record::writer::FLUSH_PERIOD,
     setup,
     signals::unless_cancelled,
@@ -86,12 +83,12 @@ pub(super) async fn measure(
     };
     leftovers::record(recorder, Stage::Before, snapshots)?;
     *is_surveyed = true;
-    let history = unless_cancelled(cancel, history::record_experiment(context)).await?;
+    let history = unless_cancelled(cancel, history::record_experiment(context, plan)).await?;
     let canaries = unless_cancelled(cancel, canaries::install(context, plan)).await??;
     let _observing = unless_cancelled(cancel, interception::observe(context, plan)).await??;
     unless_cancelled(cancel, interception::await_clients(context, plan)).await??;
     unless_cancelled(cancel, record_containers(context, Stage::Before)).await?;
-    let tracker = unless_cancelled(cancel, Tracker::with_logs(context)).await?;
+    let tracker = unless_cancelled(cancel, Tracker::with_logs(context, plan)).await?;
     let began = Timestamp::now();
     probe(context, plan, Subject::Cluster).await?;
     drop((history, canaries));
@@ -120,17 +117,17 @@ pub(crate) async fn probe(
     let Context { cluster, recorder, cancel, .. } = context;
     let watchers = Watchers::start(&plan.streams, cluster, recorder);
     let observer: Arc<dyn Observer> = cluster.clone();
-    let mut probes = probes::start(&plan.streams, &observer, recorder, context.latest.clone());
-    let _processors = overhead::watch_machine(cluster, recorder, context.is_check);
-    let _background = context.stop_on_drop();
+    let mut probes = context.monitoring.start_probes(&plan.streams, &observer, recorder);
+    let _processors = context.monitoring.watch_cpu(cluster, recorder);
+    let _background = context.faults.stop_on_drop();
     let injected = tokio::select! {
         ended = inject_and_recover(context.clone(), plan.clone(), subject) => ended,
         // Check only as often as samples are flushed anyway, because each check closes a zstd block.
         error = recorder.wait_for_write_error(FLUSH_PERIOD, || ()) => Err(error.into()),
         () = cancel.cancelled() => Err(EngineError::Interrupted.into()),
     };
-    context.stop_background().await;
-    let problems = context.undo_all().await;
+    context.faults.stop_background().await;
+    let problems = context.changes.undo_all().await;
     probes.shutdown().await;
     problems.into_iter().for_each(|problem| recorder.note(problem));
     recorder.record(Event::PhaseStarted { phase: Phase::Cleanup });
@@ -155,9 +152,7 @@ async fn inject_and_recover(
             return Ok(());
         }
         // If this host was suspended, another run may have locked the cluster.
-        if let Some(lock) = &context.lock {
-            lock.renew().await?;
-        }
+        context.changes.renew_lock().await?;
         objects::record_before(&context, &plan).await?;
         steps::read_ahead(&context, &plan.steps).await;
         context.recorder.record(Event::PhaseStarted { phase: Phase::Fault });
@@ -166,10 +161,7 @@ async fn inject_and_recover(
                 break;
             }
         }
-        let _remote = context
-            .remote
-            .as_ref()
-            .map(|remote| remote.hand_over(context.reached.clone(), context.recorder.clone()));
+        let _remote = context.faults.hand_over(&context.recorder);
         recover(&context, &plan).await?;
         history::await_convergence(&context, &plan).await;
         Ok(())
@@ -230,7 +222,7 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
     }
     let recorder = &context.recorder;
     let longest = plan.steps.iter().map(Step::longest).max().unwrap_or_default();
-    let mut background = std::pin::pin!(context.join_background());
+    let mut background = std::pin::pin!(context.faults.join_background());
     let mut deadline = Instant::now() + longest.0 + plan.observed().0;
     let mut following = Following::new(context, plan);
     let latest = deadline + LONGEST_GRACE;
@@ -247,14 +239,17 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
             () = sleep(period) => {}
         }
         let live = following.judge();
-        if !undone && !context.reached.is_cancelled() && live.reached(recorder.clock().now()) {
+        if !undone && !context.faults.early_end().is_cancelled() && live.reached(recorder.clock().now()) {
             recorder.note(
                 "ending the faults early, because all milestones expected during the faults were reached",
             );
-            context.reached.cancel();
+            context.faults.early_end().cancel();
         }
-        if context.is_game && !undone && !context.reached.is_cancelled() {
-            gameday::end_if_over(context, live).await;
+        if let Some(repair) = context.faults.manual_repair()
+            && !undone
+            && !context.faults.early_end().is_cancelled()
+        {
+            gameday::end_if_over(context, repair, live).await;
         }
         if live.has_terminating_pods() {
             deadline = deadline.max(latest.min(Instant::now() + plan.observed().0));

@@ -47,7 +47,7 @@ pub(super) async fn prepare(
 ) -> Prepared {
     let Context { cluster, .. } = context;
     // Restart the kubelets first, so that they have settled by the time the canary pods are ready.
-    let backoffs = backoff::clear(cluster, &context.in_flight, shared.take_restarted()).await;
+    let backoffs = backoff::clear(cluster, context.changes.in_flight(), shared.take_restarted()).await;
     let mut prepared = Prepared {
         backoffs,
         configuration: cluster.configuration().clone(),
@@ -93,9 +93,9 @@ pub(crate) async fn put_setup(
     shared: &SharedSetup,
     reuse: Reuse,
 ) -> Result<(), ExperimentError> {
-    let Context { cluster, undo_log, recorder, .. } = context;
+    let Context { cluster, changes, recorder, .. } = context;
     let notes = cluster.request(&ApiAction::Notes).await.unwrap_or_default().notes;
-    let own = [undo_log.pending(), shared.entries()].concat();
+    let own = [changes.undo_log().pending(), shared.entries()].concat();
     for healed in heal_from_api(provider, &cluster.fingerprint().cluster, notes, &own).await {
         recorder.note(format!("left by run {}: {healed}", healed.run));
         healed.outcome?;
@@ -110,7 +110,7 @@ pub(crate) async fn put_setup(
     }
     let provided = shared.provide(context, provider, plan, reuse).await;
     if let Some(application) = application {
-        context.application.get_or_init(|| {
+        context.setup.init_application(|| {
             if reuse == Reuse::Continuous { shared.screened(application) } else { application }
         });
     }

@@ -194,10 +194,10 @@ pub(crate) fn record_start(recorder: &Recorder, plan: &ResolvedPlan, configurati
 /// Saves the logs of an experiment that will not pass, before its setup is removed. With `--keep-failed`,
 /// also leaves the setup in place. Otherwise, makes sure that finalizers do not block its removal.
 async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Option<Diagnostics> {
-    if context.is_game {
+    if plan.gameday.is_some() {
         return None;
     }
-    let application = context.application.get()?;
+    let application = context.setup.application()?;
     let mut records = context.recorder.experiment();
     // Ignore the first snapshots, because the final ones have not been taken yet.
     records.retain(|record| !matches!(record.event, Event::SnapshotTaken { .. }));
@@ -205,7 +205,8 @@ async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Op
     let mut kept = None;
     if is_aborted || result.verdict >= Verdict::Inconclusive {
         kept = context.cancel.run_until_cancelled(diagnostics::keep(context, plan, &result)).await.flatten();
-        if context.keeps_failed && result.suspect.is_none() && !context.cancel.is_cancelled() {
+        if context.setup.cleanup().keeps_failed && result.suspect.is_none() && !context.cancel.is_cancelled()
+        {
             setup::leave_in_place(context).await;
         } else {
             unblock_removal(context, plan, &result, is_aborted).await;

@@ -46,7 +46,7 @@ pub(crate) async fn prepare(context: &Context, plan: &Plan) -> Result<bool, Expe
     if has_own_pods {
         let relays = Relays::start(context, &plan.id, wanted).await?;
         *context.interception.0.lock().await = Some(relays);
-        context.undo_log.keep_relays(true);
+        context.changes.undo_log().keep_relays(true);
     }
     Ok(was_lost)
 }
@@ -56,8 +56,11 @@ pub(crate) async fn prepare(context: &Context, plan: &Plan) -> Result<bool, Expe
 /// # Errors
 /// [`ExperimentError::Unmet`] if the requests cannot be intercepted on this cluster.
 pub(crate) async fn observe(context: &Context, plan: &Plan) -> Result<Observing, ExperimentError> {
-    let has_local_proxy = context.remote.as_ref().is_some_and(|remote| remote.proxy.is_some());
-    if plan.proxied().contains(&Client::LOCAL) && !has_local_proxy && context.stand_ins.process().is_none() {
+    let has_local_proxy = context.faults.has_local_proxy();
+    if plan.proxied().contains(&Client::LOCAL)
+        && !has_local_proxy
+        && context.setup.stand_ins().process().is_none()
+    {
         let why = "the client `local` needs a `process` step in the setup, or a test that uses the library's \
              `Cluster`";
         return Err(ExperimentError::Unmet(why.to_owned()));
@@ -110,13 +113,17 @@ pub(crate) async fn await_clients(context: &Context, plan: &Plan) -> Result<(), 
 
 /// Stops the relays, unless they were started before the setup.
 pub(crate) async fn stop_unless_kept(context: &Context) -> Result<(), ExperimentError> {
-    if context.undo_log.pending_in(Scope::Relay..).is_empty() { stop(context).await } else { Ok(()) }
+    if context.changes.undo_log().pending_in(Scope::Relay..).is_empty() {
+        stop(context).await
+    } else {
+        Ok(())
+    }
 }
 
 /// Stops the relays. Removes the redirection before closing the connections, so that clients reconnect
 /// directly to the API server.
 pub(crate) async fn stop(context: &Context) -> Result<(), ExperimentError> {
-    let Context { cluster, undo_log, in_flight, .. } = context;
+    let undo_log = context.changes.undo_log();
     let mut relays = context.interception.0.lock().await.take();
     if let Some(relays) = &mut relays {
         relays.expect_end().await;
@@ -124,7 +131,7 @@ pub(crate) async fn stop(context: &Context) -> Result<(), ExperimentError> {
     undo_log.keep_relays(false);
     let mut entries = undo_log.pending();
     entries.retain(|entry| entry.undo == Action::Node(NodeAction::RelayStop));
-    let stopped = join_all(entries.iter().map(|entry| in_flight.undo(cluster, undo_log, entry, None))).await;
+    let stopped = join_all(entries.iter().map(|entry| context.changes.undo_unrecorded(entry))).await;
     context.proxy.forget_requests();
     Ok(stopped.into_iter().try_for_each(|stopped| stopped.map(drop))?)
 }

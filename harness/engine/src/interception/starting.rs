@@ -119,7 +119,7 @@ async fn start_relay(
 ) -> Result<(Entry, Relay), ExperimentError> {
     let address = settings.address;
     let undo = context.register_undo(SETUP, node, NodeAction::RelayStop, FLAGS_LIFE).await?;
-    context.in_flight.act(&context.cluster, SETUP, node, NodeAction::RelayStart(settings)).await?;
+    context.changes.apply_setup(node, NodeAction::RelayStart(settings)).await?;
     match Relay::connect(address, token).await {
         Ok(relay) => Ok((undo, relay)),
         Err(why) => Err(ExperimentError::Unmet(format!(

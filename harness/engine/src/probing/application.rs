@@ -7,6 +7,7 @@ use recoup_clusters::{application::Application, kubernetes::is_refusal};
 use recoup_judge::analysis::application::History;
 use recoup_model::{
     cluster::application::{ApplicationPod, ApplicationState, PodStatus},
+    plan::ResolvedPlan,
     record::event::Event,
 };
 use tokio::{sync::mpsc, task::JoinSet, time::sleep};
@@ -63,19 +64,24 @@ impl Readings {
 
 impl Tracker {
     /// Starts a tracker that also saves the logs of pods that change.
-    pub(crate) async fn with_logs(context: &Context) -> Option<Tracker> {
-        Tracker::start(context, true, PERIOD).await
+    pub(crate) async fn with_logs(context: &Context, plan: &ResolvedPlan) -> Option<Tracker> {
+        Tracker::start(context, plan, true, PERIOD).await
     }
 
     /// Starts a tracker that notices sooner when a pod becomes ready.
-    pub(crate) async fn fast(context: &Context) -> Option<Tracker> {
-        Tracker::start(context, false, AWAITED_PERIOD).await
+    pub(crate) async fn fast(context: &Context, plan: &ResolvedPlan) -> Option<Tracker> {
+        Tracker::start(context, plan, false, AWAITED_PERIOD).await
     }
 
     /// Records the initial state and starts tracking. Returns `None` if the experiment has no application.
-    async fn start(context: &Context, keeps_logs: bool, awaited_period: Duration) -> Option<Tracker> {
+    async fn start(
+        context: &Context,
+        plan: &ResolvedPlan,
+        keeps_logs: bool,
+        awaited_period: Duration,
+    ) -> Option<Tracker> {
         // The players of a game day may change anything.
-        let application = Arc::clone(context.application.get().filter(|_| !context.is_game)?);
+        let application = Arc::clone(context.setup.application().filter(|_| plan.gameday.is_none())?);
 
         if keeps_logs {
             application.hold_logs().await;

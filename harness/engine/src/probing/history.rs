@@ -42,14 +42,14 @@ pub(crate) async fn record(
 }
 
 /// Records the history of the nodes, of the canary pods, and of the objects in the application's namespaces.
-pub(crate) async fn record_experiment(context: &Context) -> Option<Subscription> {
+pub(crate) async fn record_experiment(context: &Context, plan: &ResolvedPlan) -> Option<Subscription> {
     // The players of a game day may change anything.
-    if context.is_game {
+    if plan.gameday.is_some() {
         return None;
     }
     let mut targets: BTreeSet<WatchTarget> =
         [Resource::Node.in_cluster(), Resource::Pod.in_namespace(WORKLOAD_NAMESPACE)].into();
-    if let Some(application) = context.application.get() {
+    if let Some(application) = context.setup.application() {
         for namespace in application.namespaces().await {
             if namespace != "kube-system" && !NAMESPACES.contains(&&*namespace) {
                 targets.extend(
@@ -72,7 +72,7 @@ pub(crate) async fn await_convergence(context: &Context, plan: &ResolvedPlan) {
     let mut next_report = PROGRESS_PERIOD;
     loop {
         let mut reason = awaited();
-        if let (None, Some(canaries)) = (&reason, context.canaries.get()) {
+        if let (None, Some(canaries)) = (&reason, context.setup.canaries()) {
             canaries.inspector.inspect(context).await;
             reason = awaited();
         }

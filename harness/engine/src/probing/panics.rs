@@ -26,12 +26,12 @@ pub(crate) async fn record(context: &Context, plan: &ResolvedPlan, since: Timest
     if !plan.assertions.contains(&Assertion::NoPanic(Nothing {})) {
         return;
     }
-    if let Some(process) = context.stand_ins.process() {
+    if let Some(process) = context.setup.stand_ins().process() {
         let panic = process.panic_since(since);
         let log = ClientLog { pod: Client::LOCAL.to_string(), panic: panic.map(str::to_owned), unread: None };
         context.recorder.record(Event::ClientLogRead(Box::new(log)));
     }
-    let Some(application) = context.application.get() else { return };
+    let Some(application) = context.setup.application() else { return };
     let mut clients = BTreeSet::new();
     for selector in plan.proxied().into_iter().filter_map(|client| client.all_replicas().pods()) {
         let Ok(listed) =

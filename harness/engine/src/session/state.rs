@@ -11,7 +11,8 @@ use std::{
 use recoup_clusters::{Cluster, Profile, Provider, application::Log};
 use recoup_judge::analysis::leftovers::ByNode;
 use recoup_model::{
-    cluster::client::Client, plan::Plan, record::event::Event, remedy::Remedy, result::RunResult,
+    cluster::client::Client, faults::Step, plan::Plan, record::event::Event, remedy::Remedy,
+    result::RunResult,
 };
 use recoup_proxy::Proxy;
 use tokio::{task::JoinSet, time::timeout};
@@ -21,7 +22,7 @@ use super::{
     teardown::{Locks, Teardown},
 };
 use crate::{
-    context::Context,
+    context::{ActiveFaults, Changes, CleanupPolicy, Context, Monitoring, SetupState, Targeting},
     error::EngineError,
     experiment::set_up_failures::SetUpFailures,
     interception::{self, relays::Interception},
@@ -169,28 +170,39 @@ impl Session {
         &self.dir
     }
 
-    pub(super) fn context(&self, cluster: Arc<dyn Cluster>, seed: u64) -> Context {
+    /// Creates the context for an experiment with these `steps`.
+    pub(super) fn context(&self, cluster: Arc<dyn Cluster>, steps: &[Step], seed: u64) -> Context {
         let lock = self.locks.get(&cluster.fingerprint().cluster).cloned();
-        let mut context = Context::new(
-            cluster,
+        let changes = Changes::new(
+            Arc::clone(&cluster),
             lock,
             self.recorder.clone(),
             self.undo_log.clone(),
-            self.settings.cancel.clone(),
             self.in_flight.0.clone(),
-            seed,
+            steps,
         );
-        context.is_check = self.settings.is_check;
-        context.proxy = self.proxy.clone();
-        context.interception = self.interception.clone();
-        context.stand_ins = self.stand_ins.clone();
-        context
+        let cleanup = CleanupPolicy {
+            keeps_failed: self.settings.keep_failed,
+            deletes_application_state: self.settings.is_check,
+        };
+        Context {
+            cluster,
+            recorder: self.recorder.clone(),
+            cancel: self.settings.cancel.clone(),
+            changes,
+            faults: ActiveFaults::default(),
+            targeting: Targeting::new(seed),
+            setup: SetupState::new(self.stand_ins.clone(), cleanup),
+            monitoring: Monitoring::new(self.settings.is_check),
+            proxy: self.proxy.clone(),
+            interception: self.interception.clone(),
+        }
     }
 
     /// Returns a context for the most recently used cluster.
     fn last_context(&self) -> Option<Context> {
         let known = self.clusters.get(self.current.as_ref()?)?;
-        Some(self.context(Arc::clone(&known.handle), 0))
+        Some(self.context(Arc::clone(&known.handle), &[], 0))
     }
 
     /// Stops the relays that are still running on the most recently used cluster.

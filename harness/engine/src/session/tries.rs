@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use recoup_model::{
     acceptance::LEFT_OUT,
-    faults::Step,
     plan::{EarlierTry, Plan},
     record::event::{Event, Stage},
     result::{ExperimentResult, Verdict},
@@ -13,6 +12,7 @@ use recoup_model::{
 
 use super::state::Session;
 use crate::{
+    context::ActiveFaults,
     error::EngineError,
     experiment::{
         self,
@@ -169,19 +169,12 @@ impl Session {
         unless_cancelled(&cancel, self.lock(&cluster.fingerprint().cluster)).await??;
         // An attempt that confirms a regression uses a different seed.
         let seed = trial_seed(self.settings.seed, &plan.id, plan.trial).wrapping_add(plan.suspects() as u64);
-        let mut context = self.context(cluster, seed);
+        let mut context = self.context(cluster, &plan.steps, seed);
+        context.faults = ActiveFaults::new(plan, self.remote.clone());
         if let Some(remote) = &self.remote {
             self.stop_relays().await;
             context.cancel = remote.abort.clone();
-            context.remote = Some(remote.clone());
             context.proxy = remote.proxy.clone().unwrap_or_default();
-        }
-        context.is_game = plan.gameday.is_some();
-        context.keeps_failed = self.settings.keep_failed;
-        for step in &plan.steps {
-            if let Step::Delete(delete) = step {
-                context.recreated.push(delete.object.clone());
-            }
         }
         let is_screening = plan.screening.is_some();
         let result = if is_screening {
@@ -189,7 +182,7 @@ impl Session {
         } else {
             experiment::run(&context, plan, earlier, &*self.provider, &self.shared).await
         };
-        if context.has_kept.get().is_some() {
+        if context.setup.is_left_in_place() {
             self.kept = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
         }
         if plan.app.is_none() || self.remote.is_some() {

@@ -20,9 +20,10 @@ const PERIOD: Duration = Duration::from_millis(500);
 /// Restarts the controllers that have objects to finalize. On clusters that recoup created, also deletes the
 /// objects that an exercise created, and removes their finalizers if no controller does.
 pub(crate) async fn unblock(context: &Context, plan: &Plan) -> Result<(), ClusterError> {
-    let blocked = restart_for_finalizers(&*context.cluster, &context.undo_log.pending(), BRIEFLY).await?;
+    let blocked =
+        restart_for_finalizers(&*context.cluster, &context.changes.undo_log().pending(), BRIEFLY).await?;
     if !blocked.is_empty()
-        && let Some(process) = context.stand_ins.process()
+        && let Some(process) = context.setup.stand_ins().process()
     {
         process.restart();
     }

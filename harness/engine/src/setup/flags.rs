@@ -49,8 +49,8 @@ pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
     task.spawn(async move {
         loop {
             sleep(EXTEND_PERIOD).await;
-            let _held = context.flag_deadlines.lock().await;
-            let entries = context.undo_log.pending_in(Scope::Experiment..).into_iter();
+            let _held = context.changes.lock_flag_deadlines().await;
+            let entries = context.changes.undo_log().pending_in(Scope::Experiment..).into_iter();
             // Relays outlive experiments and extend their own deadlines. The canaries' deadline already
             // covers the entire experiment.
             let entries = entries.filter(|entry| {
@@ -64,7 +64,7 @@ pub(crate) fn extend_deadlines(context: &Context) -> JoinSet<()> {
 
 pub(crate) async fn extend_deadline(context: &Context, entry: Entry) {
     let Some(Action::Node(set)) = entry.note(FLAGS_LIFE) else { return };
-    if let Err(error) = context.in_flight.act(&context.cluster, SETUP, &entry.node, set).await {
+    if let Err(error) = context.changes.apply_setup(&entry.node, set).await {
         context.recorder.note(format!(
             "{} may undo its setup too early, because recoup could not extend its deadline: {error}",
             entry.node
@@ -147,7 +147,7 @@ async fn set_on_node(
     let mut known = running(context, node, pod).await?;
     context.register_undo(SETUP, node, NodeAction::ManifestRestore { pod }, FLAGS_LIFE).await?;
     let change = NodeAction::ManifestArgs { pod, args: args.clone() };
-    context.in_flight.act(&context.cluster, SETUP, node, change).await?;
+    context.changes.apply_setup(node, change).await?;
     let began = Instant::now();
     while began.elapsed() < RESTART_LIMIT {
         let restarted = await_restart(context, node, pod, &known, began).await?;
@@ -197,7 +197,7 @@ async fn check_quota(
 /// # Errors
 /// The first error, after trying to restore all flags. Flags that were not restored stay in the undo log.
 pub(crate) async fn restore(context: &Context) -> Result<(), ExperimentError> {
-    let mut entries = context.undo_log.pending_in(Scope::Experiment..);
+    let mut entries = context.changes.undo_log().pending_in(Scope::Experiment..);
     entries.retain(|entry| matches!(entry.undo, Action::Node(NodeAction::ManifestRestore { .. })));
     if entries.is_empty() {
         return Ok(());
@@ -219,9 +219,9 @@ async fn restore_on_node(context: &Context, entry: &Entry, is_last: bool) -> Res
     let Action::Node(NodeAction::ManifestRestore { pod }) = entry.undo else { return Ok(()) };
     let node = &entry.node;
     context.recorder.progress(format!("restoring the flags of {} on {node}", pod.process()));
-    let held = context.flag_deadlines.lock().await;
+    let held = context.changes.lock_flag_deadlines().await;
     let before = running(context, node, pod).await?;
-    if !context.in_flight.undo(&context.cluster, &context.undo_log, entry, None).await? {
+    if !context.changes.undo_unrecorded(entry).await? {
         let name = pod.process();
         return Err(ExperimentError::Flags(format!(
             "{name} on {node} lost its changed flags before recoup restored them"

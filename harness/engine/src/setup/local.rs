@@ -28,7 +28,7 @@ pub(super) async fn start_process(
     let metadata = json!({ "namespace": sign.namespace, "name": sign.name });
     create(context, vec![json!({ "apiVersion": "v1", "kind": sign.kind, "metadata": metadata })]).await?;
     let process = Supervised::start(settings, &context.proxy, api).await?;
-    context.stand_ins.add(StandIn::Process(Arc::new(process)));
+    context.setup.stand_ins().add(StandIn::Process(Arc::new(process)));
     Ok(())
 }
 
@@ -47,7 +47,7 @@ pub(super) async fn simulate_operands(
     sleep(POLICY_DELAY).await;
     let mut task = JoinSet::new();
     task.spawn(operands.simulate(api));
-    context.stand_ins.add(StandIn::Operands { _task: task });
+    context.setup.stand_ins().add(StandIn::Operands { _task: task });
     Ok(())
 }
 

@@ -82,14 +82,14 @@ pub(crate) async fn with_progress<T>(
 }
 
 async fn install(context: &Context, apply: &Apply) -> Result<(), ExperimentError> {
-    let Context { cluster, recorder, undo_log, .. } = context;
+    let Context { cluster, recorder, changes, .. } = context;
     for hook in apply.left_out() {
         recorder.progress(format!("setup: skipping {hook}, a Helm hook that does not run on installation"));
     }
     with_progress(context, || cluster.activity(), put_in_place(context, apply)).await?;
     let Some(wanted) = apply.release() else { return Ok(()) };
     let uninstalls = |undo: &Action| matches!(undo, Action::Api(ApiAction::Uninstall { release, .. }) if *release == wanted);
-    if !undo_log.pending().iter().any(|entry| uninstalls(&entry.undo)) {
+    if !changes.undo_log().pending().iter().any(|entry| uninstalls(&entry.undo)) {
         recorder.progress(format!(
             "setup: {wanted} was applied as manifests, not by Helm, because some of its objects already \
              exist or need a CRD from its templates"
@@ -128,12 +128,12 @@ async fn load_image(context: &Context, image: &str, nodes: ImageNodes) -> Result
 /// The first error, after trying all undos. Failed undos stay in the undo log.
 pub(crate) async fn remove(context: &Context) -> Result<(), ExperimentError> {
     // Wait first: an undo that is still being registered is not in the undo log yet.
-    context.in_flight.settle().await;
+    context.changes.in_flight().settle().await;
     let restored = interception::stop_unless_kept(context).await.and(flags::restore(context).await);
-    let entries = context.undo_log.pending_in(Scope::Experiment..Scope::Session);
+    let entries = context.changes.undo_log().pending_in(Scope::Experiment..Scope::Session);
     let undone = in_order(entries, |entry, is_api_away| undo_change(context, entry, is_api_away)).await;
     // Stop the local controllers last, because they may have objects to finalize.
-    context.stand_ins.end();
+    context.setup.stand_ins().end();
     let removed = undone.into_iter().try_for_each(|(_, outcome)| outcome.map(drop));
     restored.and(removed.map_err(|error| ExperimentError::from(error).in_setup()))
 }
@@ -141,12 +141,12 @@ pub(crate) async fn remove(context: &Context) -> Result<(), ExperimentError> {
 /// Undoes a change to an object, or removes the canaries' files. If the undo changes a pod template, waits
 /// for the rollout unless the run is cancelled.
 async fn undo_change(context: &Context, entry: Entry, is_api_away: bool) -> Result<bool, ClusterError> {
-    let Context { cluster, undo_log, in_flight, cancel, .. } = context;
+    let Context { cluster, changes, cancel, .. } = context;
     if entry.undo == Action::Node(NodeAction::CanariesRemove) {
-        return in_flight.undo(cluster, undo_log, &entry, None).await;
+        return changes.undo_unrecorded(&entry).await;
     }
     let (Action::Api(undo), false) = (&entry.undo, is_api_away) else { return Ok(false) };
-    let undoing = in_flight.undo(cluster, undo_log, &entry, None);
+    let undoing = changes.undo_unrecorded(&entry);
     let changed = with_progress(context, || cluster.activity(), undoing).await?;
     if let (ApiAction::Restore { object, change, .. }, true) = (undo, changed)
         && !change.after["spec"]["template"].is_null()
@@ -163,13 +163,15 @@ async fn undo_change(context: &Context, entry: Entry, is_api_away: bool) -> Resu
 /// Keeps the setup by marking its removals as done in the undo log. The undos stay stored on the cluster, for
 /// `recoup heal` or the next run.
 pub(crate) async fn leave_in_place(context: &Context) {
-    context.in_flight.settle().await;
-    for entry in context.undo_log.pending_in(Scope::Experiment..) {
+    context.changes.in_flight().settle().await;
+    for entry in context.changes.undo_log().pending_in(Scope::Experiment..) {
         let is_removal =
             matches!(&entry.undo, Action::Api(undo) if !matches!(undo, ApiAction::Restore { .. }));
         if is_removal {
-            context.has_kept.get_or_init(|| ());
-            if let Err(error) = context.undo_log.write_within_limit(move |log| log.done(entry.id)).await {
+            context.setup.mark_left_in_place();
+            if let Err(error) =
+                context.changes.undo_log().write_within_limit(move |log| log.done(entry.id)).await
+            {
                 context.recorder.note(format!("the setup may not stay in place: {error}"));
             }
         }

@@ -125,7 +125,7 @@ impl SharedSetup {
             lock(&self.0).clone().filter(|one| one.name == app.name && one.steps == plan.shared_setup());
         if let Some(installed) = installed {
             let Some(why) = installed.problem(context).await? else {
-                context.aimed_at.get_or_init(|| installed.aimed_at);
+                context.targeting.init_workloads(installed.aimed_at);
                 if reuse == Reuse::Independent {
                     objects::spread_images(context, plan).await?;
                 }
@@ -149,16 +149,16 @@ impl SharedSetup {
         let whole = read(context, plan.app_scope()).await;
         let clients = read(context, plan.app_clients()).await.map(|(_, state)| state).unwrap_or_default();
         let aimed_at = whole.as_ref().map(|(_, state)| state.main_parts(&clients)).unwrap_or_default();
-        context.undo_log.set_scope(Scope::Session);
-        context.stand_ins.set_scope(Scope::Session);
+        context.changes.undo_log().set_scope(Scope::Session);
+        context.setup.stand_ins().set_scope(Scope::Session);
         *lock(&self.0) = Some(Installation {
             name: app.name.clone(),
             cluster: context.cluster.fingerprint().cluster.clone(),
             steps: plan.shared_setup().to_vec(),
-            entries: context.undo_log.pending_in(SHARED),
+            entries: context.changes.undo_log().pending_in(SHARED),
             is_handed_over: false,
             whole,
-            aimed_at: context.aimed_at.get_or_init(|| aimed_at).clone(),
+            aimed_at: context.targeting.init_workloads(aimed_at).clone(),
             damage: None,
             restarted: BTreeMap::new(),
             screened: None,
@@ -198,11 +198,11 @@ impl SharedSetup {
     /// Removes the application from the cluster, if its undos are in this session's undo log.
     pub(crate) async fn remove(&self, context: &Context) -> Result<(), ExperimentError> {
         let Some(Installation { name, steps, entries, .. }) = lock(&self.0).take() else { return Ok(()) };
-        if !context.undo_log.pending_in(SHARED).is_empty() {
+        if !context.changes.undo_log().pending_in(SHARED).is_empty() {
             context.recorder.progress(format!("{name}: removing the setup"));
         }
-        context.undo_log.set_scope(Scope::Experiment);
-        context.stand_ins.set_scope(Scope::Experiment);
+        context.changes.undo_log().set_scope(Scope::Experiment);
+        context.setup.stand_ins().set_scope(Scope::Experiment);
         objects::remove(context).await?;
         if has_removed_controller(&entries, &steps) {
             stores::delete(context, &steps).await?;
@@ -227,8 +227,8 @@ impl SharedSetup {
         };
         let entries = installed.entries.clone();
         let write = |log: &UndoLog| entries.into_iter().rev().try_for_each(|entry| log.adopt(entry));
-        context.undo_log.write_within_limit(write).await?;
-        context.undo_log.set_scope(Scope::Session);
+        context.changes.undo_log().write_within_limit(write).await?;
+        context.changes.undo_log().set_scope(Scope::Session);
         *lock(&self.0) = Some(Installation { is_handed_over: false, ..installed });
         Ok(())
     }

@@ -21,7 +21,8 @@ use crate::{
 /// that recoup created.
 pub(super) async fn delete(context: &Context, setup: &[SetupStep]) -> Result<(), ClusterError> {
     let created = context.proxy.take_created();
-    if !context.is_check || context.cluster.fingerprint().profile.is_empty() {
+    if !context.setup.cleanup().deletes_application_state || context.cluster.fingerprint().profile.is_empty()
+    {
         return Ok(());
     }
     let mut namespaces = BTreeSet::new();

@@ -6,7 +6,6 @@ use futures::future::try_join_all;
 use recoup_model::{
     action::Process,
     await_process::ProcessChange,
-    cluster::observation::{Observation, Observed, PodState},
     faults::{Effect, Site, Step},
     plan::ResolvedPlan,
     record::event::Event,
@@ -79,7 +78,7 @@ async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<Next
         }
     };
     let running = StepContext { context: context.clone(), step: number };
-    let mark = context.undo_log.mark(number);
+    let mark = context.changes.undo_log().mark(number);
     let site =
         Site { mark: &mark, hit: &nodes, nodes: &context.cluster.fingerprint().nodes, ..Site::default() };
     let phases = fault.procedure(&site);
@@ -94,7 +93,7 @@ async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<Next
         sleep(every.0).await;
         hits = inject(&running, fault, &nodes, |_| ()).await?;
     }
-    context.spawn(async move {
+    context.faults.spawn(async move {
         try_join_all(hits.iter().map(|hit| record_restart(&running, process, hit))).await.map(drop)
     });
     Ok(Next::Step)
@@ -115,14 +114,4 @@ async fn record_restart(step: &StepContext, component: Process, hit: &Hit) -> Re
         context.recorder.record(Event::ProcessBack { step, node, missing, seen, process });
     }
     Ok(())
-}
-
-impl Context {
-    /// Returns the canary pods, as last seen by the probes.
-    pub(super) fn pods(&self) -> Vec<PodState> {
-        match self.latest.get(&Observation::Pods.stream()) {
-            Some(Observed::Pods(pods)) => pods,
-            _ => Vec::new(),
-        }
-    }
 }

@@ -24,7 +24,7 @@ pub(super) async fn request(step: &StepContext, deletion: Deletion) -> Result<()
     if is_single {
         return requesting.await;
     }
-    step.context.spawn(requesting);
+    step.context.faults.spawn(requesting);
     Ok(())
 }
 
@@ -81,7 +81,7 @@ type Outcome = fn(u32, Option<(Offset, Offset)>) -> Option<Event>;
 
 fn record_when(step: &StepContext, check: EvidenceCheck, since: Offset, outcome: Outcome) {
     let running = step.clone();
-    step.context.spawn(async move {
+    step.context.faults.spawn(async move {
         let StepContext { context, step } = &running;
         let deadline = Instant::now() + check.within;
         let mut missing = since;

@@ -49,7 +49,7 @@ pub async fn read_ahead(context: &Context, steps: &[Step]) {
         steps.iter().skip(1).filter(|step| matches!(step, Step::KillPods(KillPods { signal: Some(_), .. })));
     for read in signals.flat_map(|step| step.fault().reads(&Site::default())).collect::<Vec<_>>() {
         if let Ok(answer) = context.cluster.request(&read).await {
-            context.keep_ahead(read, answer);
+            context.targeting.add_prefetched(read, answer);
         }
     }
 }
@@ -63,7 +63,7 @@ pub(super) async fn inject(
     announce: impl FnOnce(Vec<String>),
 ) -> Result<Vec<Hit>, ExperimentError> {
     let duration = fault.duration().unwrap_or_default().0;
-    let mark = step.context.undo_log.mark(step.step);
+    let mark = step.context.changes.undo_log().mark(step.step);
     let sites = if nodes.is_empty() { &[String::new()] } else { nodes };
     let mut announce = Some(announce);
     let mut pending = Vec::new();
@@ -167,8 +167,8 @@ async fn prepare(
         }
         None => Vec::new(),
     };
-    let mut pods = context.pods();
-    context.shuffle(&mut pods);
+    let mut pods = context.monitoring.pods();
+    context.targeting.shuffle(&mut pods);
     let fingerprint = context.cluster.fingerprint();
     let site = Site {
         node,
@@ -176,30 +176,30 @@ async fn prepare(
         found: &[],
         mark,
         is_setup: step.step == SETUP,
-        hit_earlier: &context.all_hit(),
+        hit_earlier: &context.targeting.all_targets(),
         hit: nodes,
         nodes: &fingerprint.nodes,
         tag: &format!("{}-{}", fingerprint.cluster, step.step),
-        seed: context.draw(),
+        seed: context.targeting.draw(),
         processes: &processes,
         pods: &pods,
     };
     let mut found = Vec::new();
     for read in fault.reads(&site) {
-        let earlier = context.answer_ahead(&read);
+        let earlier = context.targeting.prefetched(&read);
         let limit = if earlier.is_some() { Duration::ZERO } else { BRIEFLY };
         let mut answer = match (request_with_retries(&*context.cluster, &read, limit).await, earlier) {
             (Err(error), Some(earlier)) if is_unanswered(&error) => earlier,
             (answer, _) => answer?,
         };
-        context.shuffle(&mut answer.pods);
+        context.targeting.shuffle(&mut answer.pods);
         found.push(answer);
     }
     let mut prepared = Vec::new();
     for (node, injection) in
         fault.injections(&Site { found: &found, ..site }).map_err(ExperimentError::NoTarget)?
     {
-        if let Some((hazard, application)) = injection.hazard.as_ref().zip(context.application.get()) {
+        if let Some((hazard, application)) = injection.hazard.as_ref().zip(context.setup.application()) {
             let loss = application.endangered(hazard).await.unwrap_or_else(|failure| {
                 Some(format!("could not determine whether the step would destroy data: {}", failure.message))
             });

@@ -49,8 +49,9 @@ pub(super) async fn prepare(
     let preparing = context.clone();
     let on = node.clone();
     // If the caller stops waiting, the objects are still created, and then removed.
-    let preparing = context.in_flight.change(&node, number, LOAD_SETUP_TIMEOUT, async move {
-        let Context { cluster, cancel, in_flight, .. } = preparing;
+    let preparing = context.changes.in_flight().change(&node, number, LOAD_SETUP_TIMEOUT, async move {
+        let Context { cluster, cancel, changes, .. } = preparing;
+        let in_flight = changes.in_flight();
         let target = unless_cancelled(&cancel, cluster.load(&wanted)).await.inspect_err(|_| {
             // A request in flight may still create an object.
             in_flight.mark_lost(&on, number);
@@ -76,7 +77,7 @@ pub(super) async fn run(context: &Context, number: u32, load: &LoadStep) -> Resu
     let step = context.begin_step(number, "load", &[], load.describe(""));
     let clock = context.recorder.clock();
     let (pending, target) = prepare(&step, LoadSettings::of(load)).await?;
-    let schedule = Schedule::new(load, context.draw());
+    let schedule = Schedule::new(load, context.targeting.draw());
     let end = Arc::new(AtomicUsize::new(usize::MAX));
     let generator = Generator {
         target,
@@ -93,7 +94,7 @@ pub(super) async fn run(context: &Context, number: u32, load: &LoadStep) -> Resu
     let last = began.plus(load.duration.0);
     context.recorder.record(Event::LoadStarted { step: number, began, ended: clock.now().max(began) });
     let finds_limit = load.ramp.is_some_and(|ramp| ramp.find_limit);
-    context.spawn(async move {
+    context.faults.spawn(async move {
         let context = &step.context;
         let recorder = context.recorder.clone();
         // Dropping the set stops the task when the load finishes.

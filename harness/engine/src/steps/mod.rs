@@ -9,7 +9,6 @@ mod evidence;
 mod exercise;
 mod inject;
 mod load;
-mod overlap;
 mod procedure;
 mod requests;
 mod services;

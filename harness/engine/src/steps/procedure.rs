@@ -12,7 +12,6 @@ use super::{Next, undo::PendingUndo};
 use crate::{
     context::{Context, StepContext},
     error::ExperimentError,
-    undo::undo_log::SETUP,
 };
 
 /// Runs the phases in order. If a phase's evidence check fails, undoes all changes and skips the remaining
@@ -38,7 +37,7 @@ pub(super) async fn run(
             join_all(injections.iter().map(|(node, injection)| carry_out(step, node, injection))).await;
         if done.into_iter().collect::<Result<Vec<bool>, _>>()?.contains(&false) {
             recorder.note(format!("recoup aborted the procedure after this phase: {what}"));
-            step.context.undo_all().await.into_iter().for_each(|problem| recorder.note(problem));
+            step.context.changes.undo_all().await.into_iter().for_each(|problem| recorder.note(problem));
             return Ok(Next::Recovery);
         }
         sleep(pause).await;
@@ -69,7 +68,7 @@ async fn carry_out(step: &StepContext, node: &str, injection: &Injection) -> Res
 /// Removes the cluster's dirty mark. If that fails, the next run replaces the cluster.
 pub async fn trust(context: &Context) {
     let nodes = context.nodes(NodeRole::ControlPlane);
-    let trusting = nodes.iter().map(|node| context.in_flight.act(&context.cluster, SETUP, node, Task::Trust));
+    let trusting = nodes.iter().map(|node| context.changes.apply_setup(node, Task::Trust));
     if let Err(error) = try_join_all(trusting).await {
         context.recorder.progress(format!(
             "the cluster is still marked as dirty, so the next run will replace it: {error}"

@@ -41,12 +41,19 @@ pub(super) async fn run(
     };
     let chosen = pod.as_ref().map(|pod| format!(": {pod}")).unwrap_or_default();
     let step = context.begin_step(number, "requests", &nodes, format!("{}{chosen}", settings.describe(&on)));
-    let rule = Rule { step: number, settings: settings.clone(), nodes, pod, seed: context.draw(), revision };
+    let rule = Rule {
+        step: number,
+        settings: settings.clone(),
+        nodes,
+        pod,
+        seed: context.targeting.draw(),
+        revision,
+    };
     let hastens_restart = settings.kill.is_some() && Pace::of(plan).hastens_restart;
     let began = context.recorder.clock().now();
     let armed = context.proxy.arm(rule.clone());
-    context.spawn(async move {
-        let hits = armed.finish(&step.context.reached).await;
+    context.faults.spawn(async move {
+        let hits = armed.finish(step.context.faults.early_end()).await;
         let recorder = &step.context.recorder;
         let settings = &rule.settings;
         let records = recorder.experiment();

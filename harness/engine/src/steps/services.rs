@@ -35,7 +35,7 @@ pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) ->
     let begin = Instant::now();
     let began = clock.offset(begin);
     context.recorder.record(Event::LoadStarted { step: number, began, ended: began });
-    context.spawn(async move {
+    context.faults.spawn(async move {
         let limit = begin + wanted.duration.0;
         let mut measured_with = None;
         let created = timeout_at(limit, create(&step, wanted, &*target, &mut measured_with)).await;

@@ -17,7 +17,7 @@ pub(super) async fn run(
     let step = context.begin_step(number, "slowRequests", &[], wanted.describe(""));
     let began = context.recorder.clock().now();
     context.recorder.record(Event::LoadStarted { step: number, began, ended: began });
-    context.spawn(async move {
+    context.faults.spawn(async move {
         let Context { cluster, recorder, .. } = &step.context;
         let sent = timeout(wanted.duration.0, cluster.request_slowly(wanted.count, wanted.takes.0)).await;
         let (effective, seen) = match sent {

@@ -37,7 +37,7 @@ impl Context {
             Target::Zone(zone) => {
                 let nodes = self.cluster.fingerprint().nodes.iter().filter(|node| node.has_zone_like(zone));
                 let mut nodes: Vec<String> = nodes.map(|node| node.name.clone()).collect();
-                self.shuffle(&mut nodes);
+                self.targeting.shuffle(&mut nodes);
                 nodes
             }
             Target::Zones(zones) => {
@@ -48,14 +48,14 @@ impl Context {
                 let known = self.cluster.fingerprint().nodes.iter().any(|node| node.name == *name);
                 known.then(|| name.clone()).into_iter().collect()
             }
-            Target::SameAs(step) => self.hit(*step),
+            Target::SameAs(step) => self.targeting.targets_of(*step),
             Target::NodeOf(pods) => {
                 let listing = ApiAction::Pods { of: Some(pods.clone()) };
                 let pods = request_with_retries(&*self.cluster, &listing, BRIEFLY).await?.pods;
                 self.nodes_of(pods.into_iter().map(|pod| pod.state))
             }
         };
-        if let (Target::Worker | Target::WorkloadNode, Some(canaries)) = (target, self.canaries.get()) {
+        if let (Target::Worker | Target::WorkloadNode, Some(canaries)) = (target, self.setup.canaries()) {
             found.sort_by_key(|node| *node != canaries.placement.node);
         }
         let wanted = if target.is_all() { found.len() } else { count as usize };
@@ -72,7 +72,7 @@ impl Context {
 
     fn shuffled_nodes(&self, role: NodeRole) -> Vec<String> {
         let mut nodes = self.nodes(role);
-        self.shuffle(&mut nodes);
+        self.targeting.shuffle(&mut nodes);
         nodes
     }
 
@@ -82,7 +82,7 @@ impl Context {
             Ok(answer) => Some(answer),
             Err(failure) => {
                 tracing::debug!(%failure, stream = observation.stream(), "using the last response");
-                self.latest.get(&observation.stream())
+                self.monitoring.last_response(observation)
             }
         }
     }
@@ -129,7 +129,7 @@ impl Context {
     async fn workload_nodes(&self) -> Result<Vec<String>, ExperimentError> {
         let Some(Observed::Pods(pods)) = self.ask(&Observation::Pods).await else { return Ok(Vec::new()) };
         let mut nodes = self.nodes_of(pods.into_iter());
-        let Some(parts) = self.aimed_at.get() else { return Ok(nodes) };
+        let Some(parts) = self.targeting.workloads() else { return Ok(nodes) };
         // Use the last recorded state, because the API may be down by now.
         let pods = self.recorder.experiment().into_iter().rev().find_map(|record| match record.event {
             Event::ApplicationSeen { state } => Some(state.pods),
@@ -165,7 +165,7 @@ impl Context {
         let mut nodes: Vec<String> = ready.filter_map(|pod| pod.node).collect();
         nodes.sort();
         nodes.dedup();
-        self.shuffle(&mut nodes);
+        self.targeting.shuffle(&mut nodes);
         nodes
     }
 

@@ -10,10 +10,8 @@ use recoup_model::{
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::{evidence::Expected, overlap};
-use crate::{
-    context::StepContext, error::ExperimentError, perform::perform, sync::lock, undo::undo_log::Entry,
-};
+use super::evidence::Expected;
+use crate::{context::StepContext, error::ExperimentError, perform::perform, undo::undo_log::Entry};
 
 /// How long before the end of a fault the last readings begin, so that the undo is on time: a reading is a
 /// `docker exec` of 0.1 to 0.3 s.
@@ -36,8 +34,8 @@ impl PendingUndo {
     /// Runs the undo. If nothing was left to undo, records that the fault ended too early.
     pub async fn undo(self) -> Result<(), ClusterError> {
         let PendingUndo { step, entry } = self;
-        let effective = overlap::undo(&step.context, &entry).await?;
-        if step.context.is_game {
+        let effective = step.context.changes.end_fault(&entry).await?;
+        if step.context.faults.manual_repair().is_some() {
             return Ok(());
         }
         let seen = if effective { "the fault was still in place" } else { "nothing was left to undo" };
@@ -56,7 +54,7 @@ impl PendingUndo {
         if let Some(clearing) = entry.clearing() {
             perform(&context.cluster, &entry.node, &clearing).await?;
         }
-        Ok(context.undo_log.write_within_limit(move |undo_log| undo_log.done(entry.id)).await?)
+        Ok(context.changes.undo_log().write_within_limit(move |undo_log| undo_log.done(entry.id)).await?)
     }
 }
 
@@ -69,7 +67,7 @@ impl StepContext {
         undo: impl Into<Action>,
         duration: Duration,
     ) -> Result<PendingUndo, ExperimentError> {
-        let undo = overlap::outliving_deletion(&self.context, undo.into());
+        let undo = self.context.changes.outliving_deletion(undo.into());
         let entry = self.context.register_undo(self.step, node, undo, duration + DEADLINE_GRACE).await?;
         Ok(PendingUndo { step: self.clone(), entry })
     }
@@ -83,8 +81,8 @@ impl StepContext {
         last: Vec<Expected>,
         over: Vec<EvidenceCheck>,
     ) {
-        let (last, over) = if self.context.is_game {
-            lock(&self.context.unmended).extend(last.into_iter().map(|expected| expected.sign));
+        let (last, over) = if let Some(repair) = self.context.faults.manual_repair() {
+            repair.add_checks(last.into_iter().map(|expected| expected.sign));
             Default::default()
         } else {
             (last, over)
@@ -94,17 +92,18 @@ impl StepContext {
         for expected in &counters {
             let step = self.clone();
             let expected = expected.clone();
-            self.context.spawn(async move {
-                step.context.reached.run_until_cancelled(sleep(duration / 2)).await;
+            self.context.faults.spawn(async move {
+                step.context.faults.early_end().run_until_cancelled(sleep(duration / 2)).await;
                 expected.compare_with(step.read(&expected.sign, Duration::ZERO).await?);
                 Ok(())
             });
         }
         let deadline = Instant::now() + duration;
         let step = self.clone();
-        self.context.spawn(async move {
+        self.context.faults.spawn(async move {
             let last_readings = deadline - LAST_READINGS.min(duration / 4);
-            let reached = timeout_at(last_readings, step.context.reached.cancelled()).await.is_ok();
+            let reached =
+                timeout_at(last_readings, step.context.faults.early_end().cancelled()).await.is_ok();
             // If the fault ends early, a counter may need more time to grow past its reading at the middle of
             // the fault.
             let left = last_readings.saturating_duration_since(Instant::now());

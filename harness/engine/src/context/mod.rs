@@ -1,0 +1,142 @@
+//! The state shared by all parts of an experiment.
+
+mod changes;
+mod faults;
+mod monitoring;
+mod overlap;
+mod setup_state;
+mod targeting;
+
+use std::{sync::Arc, time::Duration};
+
+use recoup_clusters::{Cluster, ClusterError, Poll};
+use recoup_model::{
+    action::ActionReport, actions::Action, cluster::topology::NodeRole, faults::Step, record::event::Event,
+};
+use recoup_proxy::Proxy;
+use tokio_util::sync::CancellationToken;
+
+use self::changes::UndoStorage;
+pub use self::{
+    changes::Changes,
+    faults::{ActiveFaults, ManualRepair},
+    monitoring::Monitoring,
+    setup_state::{CleanupPolicy, SetupState},
+    targeting::Targeting,
+};
+use crate::{
+    error::ExperimentError,
+    interception::relays::Interception,
+    record::recorder::Recorder,
+    undo::undo_log::{Entry, SETUP},
+};
+
+/// How long to wait for a cluster to become healthy. It may still be recovering from the previous experiment,
+/// and the restart back-off of a killed static pod doubles each time:
+/// <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>.
+const HEALTHY_WITHIN: Duration = Duration::from_secs(150);
+/// Replaces [`HEALTHY_WITHIN`] after the run is cancelled, when the user is waiting for recoup to exit.
+const HEALTHY_WITHIN_CANCELLED: Duration = Duration::from_secs(30);
+const HEALTH_PERIOD: Duration = Duration::from_millis(500);
+
+/// An experiment in progress. Clones share its state.
+#[derive(Clone)]
+pub struct Context {
+    pub cluster: Arc<dyn Cluster>,
+    pub recorder: Recorder,
+    /// Cancelled to abort the experiment, for example on Ctrl-C.
+    pub cancel: CancellationToken,
+    /// Makes changes to the cluster, and undoes them.
+    pub changes: Changes,
+    /// The faults that are in effect.
+    pub faults: ActiveFaults,
+    /// The random choices and the targets of the steps.
+    pub targeting: Targeting,
+    /// The application, canaries and local processes.
+    pub setup: SetupState,
+    /// The probes and CPU measurements.
+    pub monitoring: Monitoring,
+    /// The proxy that injects faults into API requests.
+    pub proxy: Proxy,
+    /// The relays that redirect clients to the proxy.
+    pub interception: Interception,
+}
+
+impl Context {
+    /// Returns the context for the last of `steps`, which has its own random number generator.
+    pub fn for_step(&self, steps: &[Step]) -> Context {
+        Context { targeting: self.targeting.for_step(steps), ..self.clone() }
+    }
+
+    /// Names of the nodes with a role, in the order of the fingerprint.
+    pub fn nodes(&self, role: NodeRole) -> Vec<String> {
+        self.cluster.fingerprint().with_role(role).map(|node| node.name.clone()).collect()
+    }
+
+    /// Waits for a limited time until the cluster is healthy. Returns the remaining problems.
+    pub async fn wait_until_healthy(&self) -> Vec<String> {
+        let poll = Poll::new(HEALTH_PERIOD, HEALTHY_WITHIN);
+        loop {
+            let problems = self.cluster.health().await;
+            let limit = if self.cancel.is_cancelled() { HEALTHY_WITHIN_CANCELLED } else { HEALTHY_WITHIN };
+            if problems.is_empty() || !poll.at_most(limit).again().await {
+                return problems;
+            }
+        }
+    }
+
+    /// Records that a step begins, and remembers its target nodes.
+    pub fn begin_step(
+        &self,
+        step: u32,
+        key: &'static str,
+        targets: &[String],
+        description: String,
+    ) -> StepContext {
+        let targets = targets.to_vec();
+        self.targeting.set_targets(step, targets.clone());
+        self.recorder.record(Event::StepStarted { step, key: key.into(), targets, description });
+        StepContext { context: self.clone(), step }
+    }
+
+    /// Writes an undo to the undo log and to the cluster. Call this before making the change. A node runs the
+    /// undo by itself once `after` has elapsed, unless the deadline is cleared first.
+    ///
+    /// If people are expected to find a fault, its undo is not stored in the API, where it would reveal the
+    /// fault.
+    ///
+    /// # Errors
+    /// If the undo could not be stored. The caller must not make the change.
+    pub fn register_undo(
+        &self,
+        step: u32,
+        node: &str,
+        undo: impl Into<Action>,
+        after: Duration,
+    ) -> impl Future<Output = Result<Entry, ExperimentError>> {
+        let undo: Action = undo.into();
+        let is_secret =
+            self.faults.manual_repair().is_some() && step != SETUP && matches!(undo, Action::Api(_));
+        let storage = if is_secret { UndoStorage::LogOnly } else { UndoStorage::LogAndCluster };
+        self.changes.register_undo(step, node, undo, after, storage)
+    }
+}
+
+/// A step in progress.
+#[derive(Clone)]
+pub struct StepContext {
+    pub context: Context,
+    /// The step's number, from 1.
+    pub step: u32,
+}
+
+impl StepContext {
+    /// Runs an action of this step's fault. See [`Changes::inject`].
+    pub fn inject(
+        &self,
+        node: &str,
+        action: Action,
+    ) -> impl Future<Output = Result<ActionReport, ClusterError>> {
+        self.context.changes.inject(self.step, node, action)
+    }
+}
