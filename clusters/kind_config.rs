@@ -181,14 +181,24 @@ pub(crate) struct JsonPatch {
 #[serde(try_from = "String")]
 pub(crate) struct Patch(pub String);
 
-impl TryFrom<String> for Patch {
-    type Error = String;
+/// A patch that is not valid YAML.
+#[derive(Debug, thiserror::Error)]
+#[error("this patch is not valid YAML {}", quote_problems(.0))]
+pub(crate) struct InvalidPatch(#[from] SuiteError);
 
-    fn try_from(text: String) -> Result<Patch, String> {
+/// Quotes the offending lines, because line numbers within a patch differ from those in its file.
+fn quote_problems(SuiteError(problems): &SuiteError) -> String {
+    let quoted = problems.iter().map(|one| format!("at `{}`: {}", one.source.trim(), one.message));
+    quoted.collect::<Vec<_>>().join("; ")
+}
+
+impl TryFrom<String> for Patch {
+    type Error = InvalidPatch;
+
+    fn try_from(text: String) -> Result<Patch, InvalidPatch> {
         let patch = Patch(text);
-        let Err(SuiteError(problems)) = patch.documents() else { return Ok(patch) };
-        let at = problems.iter().map(|one| format!("at `{}`: {}", one.source.trim(), one.message));
-        Err(format!("this patch is not valid YAML {}", at.collect::<Vec<_>>().join("; ")))
+        patch.documents()?;
+        Ok(patch)
     }
 }
 
@@ -386,9 +396,9 @@ impl Node {
 #[cfg(test)]
 impl KindConfig {
     /// Parses a configuration with these fields, which start on line 3.
-    pub(crate) fn example(fields: &str) -> Result<KindConfig, String> {
+    pub(crate) fn example(fields: &str) -> Result<KindConfig, SuiteError> {
         let text = format!("kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\n{fields}\n");
-        yaml::parse("kind.yaml", &text).map_err(|error| error.to_string())
+        yaml::parse("kind.yaml", &text)
     }
 }
 
@@ -446,7 +456,7 @@ mod tests {
             ("kubeadmConfigPatches:\n- 'kind: A'\n- 'a: [b'", 5, "not valid YAML"),
             ("nodes:\n- extraMounts:\n  - hostPath: /a", 5, "containerPath"),
         ] {
-            let error = KindConfig::example(fields).unwrap_err();
+            let error = KindConfig::example(fields).unwrap_err().to_string();
             assert!(error.starts_with(&format!("kind.yaml:{line}:")) && error.contains(cure), "{error}");
         }
     }

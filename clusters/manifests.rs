@@ -303,14 +303,14 @@ mod tests {
 
     use super::*;
 
-    async fn loaded(apply: Apply) -> Result<Vec<Value>, String> {
+    async fn loaded(apply: Apply) -> Result<Vec<Value>, ManifestError> {
         let mut plan =
             Plan { id: "a/b".into(), setup: vec![SetupStep::Apply(Box::new(apply))], ..Plan::default() };
-        load(&mut plan, Programs::Refused).await.map_err(|error| error.to_string())?;
+        load(&mut plan, Programs::Refused).await?;
         Ok(plan.applies_mut().next().unwrap().loaded.take().unwrap())
     }
 
-    async fn of_folder(files: &[(&str, &str)]) -> Result<Vec<Value>, String> {
+    async fn of_folder(files: &[(&str, &str)]) -> Result<Vec<Value>, ManifestError> {
         let dir = tempfile::tempdir().unwrap();
         files.iter().for_each(|(name, text)| fs::write(dir.path().join(name), text).unwrap());
         loaded(Apply::of_files(vec![dir.path().display().to_string()])).await
@@ -343,24 +343,36 @@ mod tests {
 
     #[tokio::test]
     async fn a_bad_manifest_is_refused_with_its_place() {
-        let nameless =
-            of_folder(&[("a.yaml", &format!("{MAP}---\napiVersion: v1\nkind: Pod\n"))]).await.unwrap_err();
+        let nameless = of_folder(&[("a.yaml", &format!("{MAP}---\napiVersion: v1\nkind: Pod\n"))])
+            .await
+            .unwrap_err()
+            .to_string();
         assert!(nameless.contains("a.yaml:5") && nameless.contains("no `metadata.name`"), "{nameless}");
-        assert!(of_folder(&[]).await.unwrap_err().contains("has no .yaml"));
-        assert!(of_folder(&[("a.yaml", "# empty\n")]).await.unwrap_err().contains("no manifests were found"));
-        assert!(of_folder(&[("kustomization.yaml", "")]).await.unwrap_err().contains("`kustomize`"));
+        assert!(of_folder(&[]).await.unwrap_err().to_string().contains("has no .yaml"));
+        assert!(
+            of_folder(&[("a.yaml", "# empty\n")])
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("no manifests were found")
+        );
+        assert!(
+            of_folder(&[("kustomization.yaml", "")]).await.unwrap_err().to_string().contains("`kustomize`")
+        );
     }
 
     #[tokio::test]
     async fn a_missing_chart_is_found_without_helm() {
         let apply = yaml::parse("f", "helm: {chart: ./nope, release: a}").unwrap();
-        assert!(loaded(apply).await.unwrap_err().contains("./nope: there is no such chart"));
+        assert!(loaded(apply).await.unwrap_err().to_string().contains("./nope: there is no such chart"));
     }
 
     #[tokio::test]
     async fn no_program_runs_unless_it_is_allowed() {
-        let refused =
-            loaded(Apply { kustomize: Some("--enable-exec".into()), ..Apply::default() }).await.unwrap_err();
+        let refused = loaded(Apply { kustomize: Some("--enable-exec".into()), ..Apply::default() })
+            .await
+            .unwrap_err()
+            .to_string();
         assert!(
             refused.contains("kubectl kustomize -- --enable-exec") && refused.contains("--allow-programs"),
             "{refused}"

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use hyper::Uri;
+use hyper::{Uri, http::uri::InvalidUri};
 use jiff::Timestamp;
 use k8s_openapi::{
     api::core::v1::{Endpoints, Namespace, Node as ApiNode},
@@ -17,6 +17,7 @@ use recoup_model::cluster::{
 
 use super::{
     client::ApiClient,
+    credentials::AnyError,
     kubeconfig::{KubeconfigOptions, Target},
 };
 use crate::{
@@ -38,6 +39,17 @@ use crate::{
 
 /// Time limit of the first request of each kind.
 pub(super) const FIRST: Duration = Duration::from_secs(10);
+
+/// The reason why an API server cannot be probed at its own address.
+#[derive(Debug, thiserror::Error)]
+enum DirectAccessError {
+    #[error("invalid address: {0}")]
+    Address(#[from] InvalidUri),
+    #[error("cannot build a client: {0}")]
+    Client(#[source] AnyError),
+    #[error("{}", .0.message)]
+    Request(#[source] Failure),
+}
 
 /// A connection to the cluster of a kubeconfig, with the details that recoup discovered.
 pub(super) struct Reached {
@@ -239,17 +251,16 @@ impl Reached {
         client: &ApiClient,
         ip: &str,
         port: i32,
-    ) -> Result<Server, String> {
-        let url = format!("https://{}", authority(ip, port)).parse::<Uri>();
-        let url = url.map_err(|error| error.to_string())?;
-        let client = client.with_address(target, url).map_err(|error| error.to_string())?;
+    ) -> Result<Server, DirectAccessError> {
+        let url = format!("https://{}", authority(ip, port)).parse::<Uri>()?;
+        let client = client.with_address(target, url).map_err(DirectAccessError::Client)?;
         let endpoint = Endpoint::Node(self.name_of(ip));
         let requests = Arc::new(client);
         let server = Server { endpoint, requests, period: PERIOD };
         let answer = server
             .call(Conn::New, read_call(Some(&self.namespace), Freshness::Linearizable), REACHABLE)
             .await;
-        answer.map(|_| server).map_err(|failure| failure.message)
+        answer.map(|_| server).map_err(DirectAccessError::Request)
     }
 
     /// Returns the name of the node with this IP address, or the address itself if no node has it.

@@ -3,13 +3,13 @@
 //! kube renews a token while a request waits for it. A credential plugin may take longer than a probe's time limit:
 //! each probe would restart the plugin and abandon it, and the cluster would appear to be down.
 
-use std::{error::Error, time::Duration};
+use std::{error::Error, io, sync::Arc, time::Duration};
 
 use http_body_util::Full;
 use hyper::{
     Request, Response,
     body::Bytes,
-    header::{AUTHORIZATION, HeaderValue},
+    header::{AUTHORIZATION, HeaderValue, InvalidHeaderValue},
 };
 use kube::{Config, client::ConfigExt};
 use recoup_model::{cluster::observation::Failure, time::Span};
@@ -25,7 +25,24 @@ const PERIOD: Duration = Duration::from_secs(5);
 
 pub(super) type AnyError = Box<dyn Error + Send + Sync>;
 /// The result of a renewal.
-type Header = Result<HeaderValue, String>;
+type Header = Result<HeaderValue, RenewalError>;
+
+/// The reason why there is no `Authorization` header. Every request gets a clone, so sources are in an `Arc`.
+#[derive(Clone, Debug, thiserror::Error)]
+enum RenewalError {
+    #[error("{0}")]
+    Authentication(#[source] Arc<dyn Error + Send + Sync>),
+    #[error("the credential plugin did not finish within {}", Span(PLUGIN_LIMIT))]
+    PluginTimeout,
+    #[error("the kubeconfig's user has no token")]
+    NoToken,
+    #[error("{file}: {source}")]
+    UnreadableTokenFile { file: String, source: Arc<io::Error> },
+    #[error("{file} does not contain a token")]
+    InvalidTokenFile { file: String, source: Arc<InvalidHeaderValue> },
+    #[error("the task that renews the token stopped")]
+    Stopped,
+}
 
 /// The latest `Authorization` header. Holds `None` if the user has only a client certificate, or no
 /// credentials.
@@ -50,8 +67,8 @@ impl Credentials {
                     // kube does not accept the line break that `kubectl create token > FILE` writes.
                     Some(file) => read_token(&file).await,
                     None => match authorized.oneshot(Request::default()).await {
-                        Ok(answer) => answer.into_body().ok_or_else(|| "there is no token".to_owned()),
-                        Err(error) => Err(error.to_string()),
+                        Ok(answer) => answer.into_body().ok_or(RenewalError::NoToken),
+                        Err(error) => Err(RenewalError::Authentication(Arc::from(error))),
                     },
                 }
             }
@@ -67,7 +84,7 @@ impl Credentials {
         let Some(headers) = &self.0 else { return Ok(None) };
         let mut headers = headers.clone();
         let newest = headers.wait_for(Option::is_some).await.ok().and_then(|newest| newest.clone());
-        let newest = newest.unwrap_or_else(|| Err("they are no longer renewed".to_owned()));
+        let newest = newest.unwrap_or(Err(RenewalError::Stopped));
         newest.map(Some).map_err(|why| observer(format!("credentials: {why}")))
     }
 }
@@ -80,13 +97,11 @@ where
     let (sender, headers) = watch::channel(None);
     tokio::spawn(async move {
         while !sender.is_closed() {
-            let renewed = timeout(PLUGIN_LIMIT, renew()).await.unwrap_or_else(|_| {
-                Err(format!("the credential plugin did not finish within {}", Span(PLUGIN_LIMIT)))
-            });
+            let renewed = timeout(PLUGIN_LIMIT, renew()).await.unwrap_or(Err(RenewalError::PluginTimeout));
             match renewed {
                 // The old header may be valid for another minute. If not, the server rejects it.
                 Err(why) if matches!(*sender.borrow(), Some(Ok(_))) => {
-                    tracing::warn!(why, "the credentials could not be renewed");
+                    tracing::warn!(%why, "the credentials could not be renewed");
                 }
                 renewed => drop(sender.send_replace(Some(renewed))),
             }
@@ -97,9 +112,12 @@ where
 }
 
 async fn read_token(file: &str) -> Header {
-    let token = tokio::fs::read_to_string(file).await.map_err(|error| format!("{file}: {error}"))?;
+    let token = tokio::fs::read_to_string(file).await.map_err(|error| RenewalError::UnreadableTokenFile {
+        file: file.to_owned(),
+        source: Arc::new(error),
+    })?;
     let mut header = HeaderValue::try_from(format!("Bearer {}", token.trim()))
-        .map_err(|_| format!("{file} does not contain a token"))?;
+        .map_err(|error| RenewalError::InvalidTokenFile { file: file.to_owned(), source: Arc::new(error) })?;
     header.set_sensitive(true);
     Ok(header)
 }
@@ -121,7 +139,8 @@ mod tests {
                 Ok(HeaderValue::from(run))
             }
         });
-        let third = headers.wait_for(|newest| *newest == Some(Ok(HeaderValue::from(3_u32))));
+        let third =
+            headers.wait_for(|newest| matches!(newest, Some(Ok(header)) if header.as_bytes() == b"3"));
         timeout(PLUGIN_LIMIT * 2, third).await.expect("the third run's header").unwrap();
     }
 

@@ -9,6 +9,15 @@ use serde_json::Value;
 use super::credentials::AnyError;
 use crate::kubernetes::client::tls::identity;
 
+/// The reason why a kubeconfig's client certificate or key cannot be read.
+#[derive(Debug, thiserror::Error)]
+enum PemFieldError {
+    #[error("{field}-data: {source}")]
+    InvalidBase64 { field: &'static str, source: serde_json::Error },
+    #[error("{field}: {file}: {source}")]
+    UnreadableFile { field: &'static str, file: String, source: std::io::Error },
+}
+
 /// Builds the TLS settings as kube does, but loads the kubeconfig's client certificate with [`identity`]. May
 /// run the user's credential plugin, whose certificate takes precedence.
 pub(super) fn tls_of(config: &Config) -> Result<ClientConfig, AnyError> {
@@ -32,14 +41,20 @@ pub(super) fn tls_of(config: &Config) -> Result<ClientConfig, AnyError> {
 }
 
 /// Decodes the user's `FIELD-data`, or else reads the file at the path in `FIELD`.
-fn read(user: &Value, field: &str) -> Result<Option<Vec<u8>>, String> {
+fn read(user: &Value, field: &'static str) -> Result<Option<Vec<u8>>, PemFieldError> {
     if let Some(data) = user[format!("{field}-data")].as_str() {
         let data = Value::from(data.split_whitespace().collect::<String>());
         return ByteString::deserialize(data)
             .map(|data| Some(data.0))
-            .map_err(|error| format!("{field}-data: {error}"));
+            .map_err(|source| PemFieldError::InvalidBase64 { field, source });
     }
-    let read = |file| std::fs::read(file).map_err(|error| format!("{field}: {file}: {error}"));
+    let read = |file: &str| {
+        std::fs::read(file).map_err(|source| PemFieldError::UnreadableFile {
+            field,
+            file: file.to_owned(),
+            source,
+        })
+    };
     user[field].as_str().map(read).transpose()
 }
 

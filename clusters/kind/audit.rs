@@ -7,7 +7,7 @@
 //! the default for log files, in
 //! <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/options/audit.go>.
 
-use std::{net::IpAddr, path::Path, time::Duration};
+use std::{fmt::Display, net::IpAddr, path::Path, time::Duration};
 
 use futures::future::try_join_all;
 use jiff::Timestamp;
@@ -123,10 +123,9 @@ pub async fn read_writes(
     let query = serde_json::to_string(&query).map_err(observer)?;
     let query = &query;
     let read = planes.iter().map(|node| async move {
-        let failed = |why: String| observer(format!("the audit log on {node}: {why}"));
         let answer = docker.ask_agent(READ_LIMIT, node, &["audit", query]).await;
-        let answer = answer.map_err(|error| failed(error.to_string()))?;
-        Log::new(answer, began.elapsed()).map_err(failed)
+        let answer = answer.map_err(|error| log_failure(node, error))?;
+        Log::new(answer, began.elapsed()).map_err(|error| log_failure(node, error))
     });
     let logs = try_join_all(read).await?;
     // The nodes share one kernel and thus one clock, so the fastest response gives the most accurate time.
@@ -141,12 +140,30 @@ pub async fn read_writes(
         }
         for line in &log.lines {
             let write = parse_write(line, &cluster.nodes, now);
-            writes.extend(write.map_err(|why| observer(format!("audit log on {node}: {why}")))?);
+            writes.extend(write.map_err(|error| log_failure(node, error))?);
         }
     }
     writes.retain(|(_, write)| write.ago <= last);
     writes.sort_by_key(|(received, _)| *received);
     Ok(writes.into_iter().map(|(_, write)| write).collect())
+}
+
+/// The reason why the lines of an audit log cannot be evaluated.
+#[derive(Debug, thiserror::Error)]
+enum AuditLogError {
+    #[error("the node reported an invalid time: {0}")]
+    Clock(#[from] jiff::Error),
+    #[error("a line is not valid JSON: {0}")]
+    Json(#[from] serde_json::Error),
+    #[error("a line has no valid requestReceivedTimestamp")]
+    NoTimestamp,
+    #[error("a write by {lease} came from {from}, which is not a node, so the instance is unknown")]
+    UnknownInstance { lease: &'static str, from: String },
+}
+
+/// Reports a problem with a node's audit log as a failure of recoup, not of the cluster.
+fn log_failure(node: &str, error: impl Display) -> Failure {
+    observer(format!("the audit log on {node}: {error}"))
 }
 
 /// The recent lines of one API server's log.
@@ -163,13 +180,12 @@ struct Log {
 
 impl Log {
     /// Parses the node's response. `took` is the duration of the request.
-    fn new(answer: AuditLines, took: Duration) -> Result<Log, String> {
-        let time = |micros| Timestamp::from_microsecond(micros).map_err(|error| error.to_string());
-        let began = time(answer.began)?;
-        let ended = time(answer.ended)?;
+    fn new(answer: AuditLines, took: Duration) -> Result<Log, AuditLogError> {
+        let began = Timestamp::from_microsecond(answer.began)?;
+        let ended = Timestamp::from_microsecond(answer.ended)?;
         // The rest is the round trip; assume that each direction took half.
         let uncertainty = took.saturating_sub(elapsed(began, ended)) / 2;
-        let asked = began.checked_sub(uncertainty).map_err(|error| error.to_string())?;
+        let asked = began.checked_sub(uncertainty)?;
         let oldest = answer.oldest.map(|line| parse_line(&line)).transpose()?.map(|(_, received)| received);
         Ok(Log { asked, uncertainty, oldest, lines: answer.lines })
     }
@@ -181,11 +197,10 @@ fn elapsed(since: Timestamp, now: Timestamp) -> Duration {
 
 /// Parses an audit event (audit.k8s.io/v1, level Metadata) and the time when the API server received its
 /// request.
-fn parse_line(line: &str) -> Result<(Value, Timestamp), String> {
-    let line: Value =
-        serde_json::from_str(line).map_err(|error| format!("a line cannot be read: {error}"))?;
+fn parse_line(line: &str) -> Result<(Value, Timestamp), AuditLogError> {
+    let line: Value = serde_json::from_str(line)?;
     let received = line["requestReceivedTimestamp"].as_str().and_then(|time| time.parse().ok());
-    Ok((line, received.ok_or("a line has no time")?))
+    Ok((line, received.ok_or(AuditLogError::NoTimestamp)?))
 }
 
 /// Parses a component's successful write and the time it was received. Returns `None` for other events.
@@ -193,7 +208,7 @@ fn parse_write(
     line: &str,
     nodes: &[Node],
     now: Timestamp,
-) -> Result<Option<(Timestamp, AuditedWrite)>, String> {
+) -> Result<Option<(Timestamp, AuditedWrite)>, AuditLogError> {
     let (line, received) = parse_line(line)?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     let agent = text(&line["userAgent"]);
@@ -205,9 +220,7 @@ fn parse_write(
     let Some(lease) = lease.filter(|_| successful) else { return Ok(None) };
     let from = text(&line["sourceIPs"][0]);
     let node = from.parse::<IpAddr>().ok().and_then(|from| nodes.iter().find(|node| node.address == from));
-    let node = node.ok_or_else(|| {
-        format!("a write of {lease} came from {from}, which is not a node, so its instance is unknown")
-    })?;
+    let node = node.ok_or(AuditLogError::UnknownInstance { lease, from })?;
     let object = &line["objectRef"];
     let path = |first: &str, second: &str| {
         format!("{}/{}", text(&object[first]), text(&object[second])).trim_matches('/').to_owned()
@@ -251,7 +264,7 @@ mod tests {
         .to_string()
     }
 
-    fn read(line: &str) -> Result<Option<AuditedWrite>, String> {
+    fn read(line: &str) -> Result<Option<AuditedWrite>, AuditLogError> {
         parse_write(line, &nodes(), NOW.parse().unwrap()).map(|found| found.map(|(_, write)| write))
     }
 
@@ -267,11 +280,15 @@ mod tests {
             object: "pods/binding default/web-1".into(),
         };
         assert_eq!(write, expected);
-        assert_eq!(read(&line(scheduler, "172.18.0.4", 409)), Ok(None), "a rejected write has no effect");
+        assert_eq!(
+            read(&line(scheduler, "172.18.0.4", 409)).unwrap(),
+            None,
+            "a rejected write has no effect"
+        );
         let election = "kube-scheduler/v1.20.2 (linux/amd64) kubernetes/faecb19/leader-election";
-        assert_eq!(read(&line(election, "172.18.0.4", 200)), Ok(None));
-        assert_eq!(read(&line("kube-schedulers/v1", "172.18.0.4", 200)), Ok(None));
-        let balancer = read(&line(scheduler, "172.18.0.9", 201)).unwrap_err();
+        assert_eq!(read(&line(election, "172.18.0.4", 200)).unwrap(), None);
+        assert_eq!(read(&line("kube-schedulers/v1", "172.18.0.4", 200)).unwrap(), None);
+        let balancer = read(&line(scheduler, "172.18.0.9", 201)).unwrap_err().to_string();
         assert!(balancer.contains("172.18.0.9, which is not a node"), "{balancer}");
         assert!(read("{\"stage\":").is_err(), "a torn line may have been a write");
     }

@@ -1,16 +1,17 @@
 //! Reads the settings of a kind cluster: the static pods' flags, the kubelets' files and units, kube-proxy's ConfigMap,
 //! and the load balancer's own configuration.
 
-use std::time::Duration;
+use std::{string::FromUtf8Error, time::Duration};
 
 use futures::future::join_all;
 use k8s_openapi::api::core::v1::ConfigMap;
 use recoup_model::{
     cluster::{
         configuration::{Balancer, Configuration, Count, Setting, names},
+        observation::Failure,
         topology::NodeRole,
     },
-    suite::yaml,
+    suite::yaml::{self, SuiteError},
     time::Span,
 };
 use serde_json::Value;
@@ -20,12 +21,15 @@ use super::{
     containers::{Container, load_balancer, nodes},
     docker::{Docker, EXEC_LIMIT},
 };
-use crate::kubernetes::{
-    client::api::{REQUEST_TIMEOUT, Server},
-    objects::states::parse_minor,
-    settings::{
-        merge::{NodeSettings, merge},
-        node::parse_duration,
+use crate::{
+    ClusterError,
+    kubernetes::{
+        client::api::{REQUEST_TIMEOUT, Server},
+        objects::states::parse_minor,
+        settings::{
+            merge::{NodeSettings, merge},
+            node::parse_duration,
+        },
     },
 };
 
@@ -34,6 +38,32 @@ const PROXY: &str = "/api/v1/namespaces/kube-system/configmaps/kube-proxy";
 const HAPROXY: &str = "/usr/local/etc/haproxy/haproxy.cfg";
 /// The files that may describe Envoy's clusters.
 const ENVOY: [&str; 2] = ["/home/envoy/cds.yaml", "/home/envoy/envoy.yaml"];
+
+/// The reason why kube-proxy's configuration cannot be read.
+#[derive(Debug, thiserror::Error)]
+enum ProxyConfigError {
+    #[error(transparent)]
+    Request(#[from] Failure),
+    #[error("its ConfigMap has no config.conf")]
+    MissingKey,
+    #[error(transparent)]
+    Yaml(#[from] SuiteError),
+}
+
+/// The reason why the load balancer's configuration cannot be read.
+#[derive(Debug, thiserror::Error)]
+enum BalancerConfigError {
+    #[error("{path} was not copied within {}", Span(REQUEST_TIMEOUT))]
+    Timeout { path: &'static str },
+    #[error("{path}: {source}")]
+    Docker { path: &'static str, source: Box<ClusterError> },
+    #[error("{path}: there is no such file")]
+    NotFound { path: &'static str },
+    #[error("{path}: {source}")]
+    Encoding { path: &'static str, source: FromUtf8Error },
+    #[error("{path} describes no health check")]
+    NoHealthCheck { path: &'static str },
+}
 
 /// Reads all settings. An unreadable setting falls back to its documented default, with an entry in
 /// `warnings`.
@@ -75,21 +105,21 @@ pub async fn read(docker: &Docker, lb: &Server, containers: &[Container], kubern
 }
 
 /// Reads kube-proxy's `minSyncPeriod`. Returns `None` if the default applies.
-async fn read_proxy(lb: &Server) -> Result<Option<Duration>, String> {
-    let map: ConfigMap = lb.read(PROXY, REQUEST_TIMEOUT).await.map_err(|failure| failure.to_string())?;
+async fn read_proxy(lb: &Server) -> Result<Option<Duration>, ProxyConfigError> {
+    let map: ConfigMap = lb.read(PROXY, REQUEST_TIMEOUT).await?;
     let text = map.data.as_ref().and_then(|data| data.get("config.conf"));
-    parse_proxy_sync(text.ok_or("its ConfigMap has no config.conf")?)
+    parse_proxy_sync(text.ok_or(ProxyConfigError::MissingKey)?)
 }
 
-fn parse_proxy_sync(text: &str) -> Result<Option<Duration>, String> {
-    let file: Value = yaml::parse("config.conf", text).map_err(|error| error.to_string())?;
+fn parse_proxy_sync(text: &str) -> Result<Option<Duration>, ProxyConfigError> {
+    let file: Value = yaml::parse("config.conf", text)?;
     // An empty mode means iptables, too.
     let mode = file["mode"].as_str().filter(|mode| ["ipvs", "nftables"].contains(mode)).unwrap_or("iptables");
     let period = file[mode]["minSyncPeriod"].as_str().and_then(parse_duration);
     Ok(period.filter(|period| !period.is_zero()))
 }
 
-async fn read_balancer(docker: &Docker, container: &str) -> Result<Balancer, String> {
+async fn read_balancer(docker: &Docker, container: &str) -> Result<Balancer, BalancerConfigError> {
     let mut last = match read_file(docker, container, HAPROXY).await {
         Ok(text) => return Ok(read_haproxy(&text)),
         Err(error) => error,
@@ -97,7 +127,7 @@ async fn read_balancer(docker: &Docker, container: &str) -> Result<Balancer, Str
     for path in ENVOY {
         last = match read_file(docker, container, path).await.map(|text| read_envoy(&text)) {
             Ok(Some(found)) => return Ok(found),
-            Ok(None) => format!("{path} describes no health check"),
+            Ok(None) => BalancerConfigError::NoHealthCheck { path },
             Err(error) => error,
         };
     }
@@ -105,14 +135,18 @@ async fn read_balancer(docker: &Docker, container: &str) -> Result<Balancer, Str
 }
 
 /// Reads a container's file through Docker's copy API: the load balancer's image may contain no commands.
-async fn read_file(docker: &Docker, container: &str, path: &str) -> Result<String, String> {
+async fn read_file(
+    docker: &Docker,
+    container: &str,
+    path: &'static str,
+) -> Result<String, BalancerConfigError> {
     let copied = timeout(REQUEST_TIMEOUT, docker.copy_files(container, path)).await;
-    let files = copied.map_err(|_| format!("{path} was not copied within {}", Span(REQUEST_TIMEOUT)))?;
+    let files = copied.map_err(|_| BalancerConfigError::Timeout { path })?;
     let (_, bytes) = files
-        .map_err(|error| format!("{path}: {error}"))?
+        .map_err(|error| BalancerConfigError::Docker { path, source: Box::new(error) })?
         .pop()
-        .ok_or_else(|| format!("{path}: there is no such file"))?;
-    String::from_utf8(bytes).map_err(|error| format!("{path}: {error}"))
+        .ok_or(BalancerConfigError::NotFound { path })?;
+    String::from_utf8(bytes).map_err(|source| BalancerConfigError::Encoding { path, source })
 }
 
 /// Parses `timeout connect`, in milliseconds, from `haproxy.cfg`. kind leaves the timing of the health checks

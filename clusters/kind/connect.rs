@@ -346,28 +346,28 @@ mod tests {
     }
 
     /// The address chosen for a worker on two Docker networks, given its internal addresses in Kubernetes.
-    fn choose(internal: &[&str]) -> Result<IpAddr, String> {
+    fn choose(internal: &[&str]) -> Result<IpAddr, ClusterError> {
         let node = Container::example("w", Some(NodeRole::Worker), [172, 18, 0, 2]);
         let mut containers = [Container { other_addresses: vec![[10, 5, 0, 2].into()], ..node }];
         let chosen = choose_addresses("c", &mut containers, &[listed(internal)]);
-        chosen.map(|()| containers[0].address).map_err(|error| error.to_string())
+        chosen.map(|()| containers[0].address)
     }
 
     /// The choice must not depend on which network's name sorts first.
     #[test]
     fn a_node_on_two_networks_has_the_address_that_kubernetes_uses() {
         for address in ["172.18.0.2", "10.5.0.2"] {
-            assert_eq!(choose(&[address]), Ok(address.parse().unwrap()));
+            assert_eq!(choose(&[address]).unwrap(), address.parse::<IpAddr>().unwrap());
         }
-        assert_eq!(choose(&[]), Ok([172, 18, 0, 2].into()), "the node has no InternalIP");
+        assert_eq!(choose(&[]).unwrap(), IpAddr::from([172, 18, 0, 2]), "the node has no InternalIP");
     }
 
     #[test]
     fn a_cluster_with_unknown_addresses_or_only_ipv6_is_refused_with_the_reason() {
-        let moved = choose(&["172.18.0.9"]).unwrap_err();
+        let moved = choose(&["172.18.0.9"]).unwrap_err().to_string();
         assert!(moved.contains("172.18.0.9 in Kubernetes, but 172.18.0.2 in Docker"), "{moved}");
         assert!(!moved.contains("IPv6"), "{moved}");
-        let ipv6 = choose(&["fc00:f853:ccd:e793::2"]).unwrap_err();
+        let ipv6 = choose(&["fc00:f853:ccd:e793::2"]).unwrap_err().to_string();
         assert!(ipv6.contains("recoup does not support IPv6"), "{ipv6}");
     }
 

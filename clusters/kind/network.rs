@@ -136,7 +136,7 @@ mod tests {
 
     /// Runs the check against a mock engine with this system information, these containers and a local
     /// gateway.
-    async fn check_reach(info: Value, containers: Value) -> Result<(), String> {
+    async fn check_reach(info: Value, containers: Value) -> Result<(), ClusterError> {
         let (mock, docker) = engine().await;
         let bridge = json!({ "IPAM": { "Config": [{ "Gateway": "127.0.0.1" }] } });
         for (path, status, body) in [
@@ -149,21 +149,21 @@ mod tests {
             let answer = ResponseTemplate::new(status).set_body_json(body);
             Mock::given(path_regex(path)).respond_with(answer).with_priority(1).mount(&mock).await;
         }
-        check(&docker).await.map_err(|error| error.to_string())
+        check(&docker).await
     }
 
     #[tokio::test]
     async fn an_engine_with_unreachable_containers_is_reported_with_a_remedy() {
         let debian = || json!({ "OperatingSystem": "Debian GNU/Linux 12" });
-        assert_eq!(check_reach(debian(), json!({})).await, Ok(()));
+        check_reach(debian(), json!({})).await.unwrap();
         // A TCP connection to a multicast address never gets a response.
         let hidden = json!({ "a": { "IPv4Address": "224.0.0.1/24" } });
-        let said = check_reach(debian(), hidden).await.unwrap_err();
+        let said = check_reach(debian(), hidden).await.unwrap_err().to_string();
         assert!(said.contains("a firewall or VPN drops the packets"), "{said}");
         for info in
             [json!({ "OperatingSystem": "Docker Desktop" }), json!({ "SecurityOptions": ["name=rootless"] })]
         {
-            let said = check_reach(info, json!({})).await.unwrap_err();
+            let said = check_reach(info, json!({})).await.unwrap_err().to_string();
             assert!(said.starts_with("containers are not reachable from this host"), "{said}");
             assert!(said.contains("run recoup in a container"), "{said}");
         }

@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     SimCluster,
-    model::{Filter, Running, World, timing},
+    model::{ActionError, Filter, Running, World, timing},
 };
 use crate::{ClusterError, Nodes, cluster::LOAD_NAMESPACE};
 
@@ -36,18 +36,18 @@ impl Nodes for SimCluster {
             sleep(HALF_EXEC).await;
             report
         });
-        let report = carried_out.await.unwrap_or_else(|error| Err(error.to_string()));
-        report.map_err(|output| ClusterError::Command {
+        let report = carried_out.await.unwrap_or_else(|error| Err(ActionError::Task(error)));
+        report.map_err(|error| ClusterError::Command {
             command: format!("{} on {name}", action.name()),
             status: "not performed".into(),
-            output,
+            output: error.to_string(),
         })
     }
 }
 
 impl SimCluster {
     /// Polls at every tick until a process has started or exited.
-    async fn await_process(&self, node: usize, wait: &ProcessWait) -> Result<ActionReport, String> {
+    async fn await_process(&self, node: usize, wait: &ProcessWait) -> Result<ActionReport, ActionError> {
         let began = Instant::now();
         let mut waited = WaitReport::default();
         loop {
@@ -85,10 +85,9 @@ fn states<'a>(running: impl IntoIterator<Item = &'a Running>) -> Vec<ProcessStat
 }
 
 /// Performs an action. An undo with nothing to do reports `changed: false`.
-pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result<ActionReport, String> {
+pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result<ActionReport, ActionError> {
     if world.nodes[node].paused && !works_while_paused(action) {
-        let name = &world.nodes[node].name;
-        return Err(format!("container {name} is paused, unpause the container before exec"));
+        return Err(ActionError::NodePaused { node: world.nodes[node].name.clone() });
     }
     let mut report = ActionReport::default();
     let processes_of = |world: &World, process| states(world.running(node, process));
@@ -106,8 +105,7 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         NodeAction::SignalPod { pod, signal } => {
             let now = world.now;
             let found = world.pods.iter_mut().find(|known| known.name == *pod && known.node == Some(node));
-            let container =
-                &mut found.ok_or_else(|| format!("there is no pod {pod} on this node"))?.container;
+            let container = &mut found.ok_or_else(|| ActionError::NoSuchPod { pod: pod.clone() })?.container;
             report.processes = states(&container.running);
             report.changed = match signal {
                 Signal::Kill | Signal::Term => container.end(now),
@@ -187,7 +185,7 @@ pub(super) fn act(world: &mut World, node: usize, action: &NodeAction) -> Result
         NodeAction::DeadlineClear { id } => {
             report.changed = world.nodes[node].deadlines.remove(id).is_some();
         }
-        other => return Err(format!("the simulation does not support {}", other.name())),
+        other => return Err(ActionError::UnsupportedAction { action: other.name() }),
     }
     report.paused = world.nodes[node].paused;
     world.note_changes();
@@ -209,7 +207,7 @@ fn works_while_paused(action: &NodeAction) -> bool {
 }
 
 /// Allows a pod to restart; true if it was held.
-fn release(world: &mut World, node: usize, process: Process) -> Result<bool, String> {
+fn release(world: &mut World, node: usize, process: Process) -> Result<bool, ActionError> {
     let now = world.now;
     let slot = world.slot(node, process)?;
     let held = slot.held.take().is_some();
@@ -227,11 +225,11 @@ fn hold(
     process: Process,
     kill: bool,
     by: HoldMethod,
-) -> Result<bool, String> {
+) -> Result<bool, ActionError> {
     let now = world.now;
     let slot = world.slot(node, process)?;
     if by == HoldMethod::Runtime && slot.running.is_none() && slot.held.is_none() {
-        return Err(format!("{process} is not running on this node, so it cannot be held down"));
+        return Err(ActionError::NotRunning(process));
     }
     let changed = slot.held.is_none();
     slot.held = slot.held.or(Some(by));

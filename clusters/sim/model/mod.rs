@@ -6,6 +6,7 @@
 
 mod apiserver;
 mod controllers;
+mod error;
 mod kubelet;
 mod lease;
 mod network;
@@ -16,6 +17,7 @@ pub mod timing;
 mod world;
 
 pub use apiserver::{Connection, PORT, Request, failed};
+pub use error::ActionError;
 pub use kubelet::{Owner, Pod, Ready};
 pub use lease::ELECTED;
 pub use network::{Filter, Party};

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use recoup_model::action::{HoldMethod, Process, ProcessId, Signal};
 
-use super::{Truth, World, timing};
+use super::{ActionError, Truth, World, timing};
 
 #[derive(Debug)]
 pub struct Running {
@@ -90,9 +90,9 @@ impl World {
         self.nodes[node].slots.get(&process)?.running.as_ref()
     }
 
-    pub fn slot(&mut self, node: usize, process: Process) -> Result<&mut Slot, String> {
+    pub fn slot(&mut self, node: usize, process: Process) -> Result<&mut Slot, ActionError> {
         let slot = self.nodes[node].slots.get_mut(&process);
-        slot.ok_or_else(|| format!("there is no {process} on this node"))
+        slot.ok_or(ActionError::NoSuchComponent(process))
     }
 
     pub fn pid(&self, node: usize, process: Process) -> Option<u32> {

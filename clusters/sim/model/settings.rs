@@ -8,7 +8,7 @@ use recoup_model::{
     time::Span,
 };
 
-use super::{ELECTED, World, timing};
+use super::{ActionError, ELECTED, World, timing};
 
 /// Settings by name.
 pub type Settings = BTreeMap<String, String>;
@@ -46,14 +46,14 @@ impl World {
         node: usize,
         process: Process,
         flags: Option<&Settings>,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, ActionError> {
         let known = [flags::LEASE_DURATION, flags::RENEW_DEADLINE, flags::RETRY_PERIOD];
         let elected = ELECTED.iter().any(|(elected, _)| *elected == process);
         let models = |flag: &String, value: &String| {
             elected && known.contains(&flag.as_str()) && value.parse::<Span>().is_ok()
         };
         if let Some((flag, value)) = flags.into_iter().flatten().find(|(flag, value)| !models(flag, value)) {
-            return Err(format!("the simulation does not support --{flag}={value} for {process}"));
+            return Err(ActionError::UnsupportedFlag { process, flag: flag.clone(), value: value.clone() });
         }
         let now = self.now;
         let all = &mut self.nodes[node].flags;
