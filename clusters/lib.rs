@@ -13,6 +13,7 @@ pub mod existing;
 pub mod kind;
 pub mod kind_config;
 pub mod kubernetes;
+mod load;
 pub mod manifests;
 pub mod operands;
 pub mod ownership;
@@ -25,13 +26,17 @@ mod subprocess;
 
 pub use actions::{Nodes, Objects, ResourceName};
 pub use cluster::{
-    Attempt, AuditedWrite, Cluster, Fixture, LOAD_SETUP_TIMEOUT, LoadRequest, LoadSettings, LoadTarget,
-    Observer, ReadBack, ServiceTarget, WatchCallback,
+    Attempt, AuditedWrite, Cluster, ClusterHealth, Fixture, Fixtures, Observer, ReadBack, WatchCallback,
+    WriteHistory,
 };
 pub use error::ClusterError;
 pub use kubernetes::noting_resends;
+pub use load::{LOAD_SETUP_TIMEOUT, LoadGenerator, LoadRequest, LoadSettings, LoadTarget, ServiceTarget};
 pub use ownership::{ClusterLock, Holder, Note, NotedUndo};
 pub use poll::Poll;
 pub use profile::{LeaderElection, PROFILES, Profile, ProfileError, ProfileNode};
-pub use provider::{ClusterCreation, ClusterRequest, Discarded, ListedCluster, Progress, Provider};
+pub use provider::{
+    ClusterAccess, ClusterCreation, ClusterRecovery, ClusterRequest, Discarded, ListedCluster, Progress,
+    Provider,
+};
 pub use subprocess::run_lasting;

@@ -64,7 +64,7 @@ impl Default for ClusterCreation {
     }
 }
 
-/// The result of [`Provider::discard`].
+/// The result of [`ClusterRecovery::discard`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Discarded {
     /// No cluster had that name.
@@ -134,10 +134,12 @@ pub struct ListedCluster {
     pub nodes: Vec<String>,
 }
 
-/// Creates, adopts, lists and deletes clusters, and reaches their nodes even if the API is down. Unless
-/// documented otherwise, a method fails if the provider does not respond or has no such cluster.
+/// Creates, adopts, lists and deletes clusters.
+///
+/// Unless documented otherwise, a method of this trait or its supertraits fails if the provider does not
+/// respond or has no such cluster.
 #[async_trait]
-pub trait Provider: Send + Sync {
+pub trait Provider: ClusterAccess + ClusterRecovery {
     /// Which provider this is.
     fn kind(&self) -> ProviderKind;
 
@@ -178,7 +180,41 @@ pub trait Provider: Send + Sync {
     /// # Errors
     /// Returns [`ClusterError::Foreign`] if recoup did not create the cluster.
     async fn delete(&self, name: &str, progress: Progress<'_>) -> Result<(), ClusterError>;
+}
 
+/// Locks and reaches a cluster by name. Unlike [`Provider::obtain`], this does not need a healthy cluster.
+#[async_trait]
+pub trait ClusterAccess: Send + Sync {
+    /// Acquires the cluster's lock. Only the holder may inject faults, or undo the faults of other runs. The
+    /// lock is released when it is dropped or its process dies.
+    ///
+    /// # Errors
+    /// Returns [`ClusterError::InUse`] with the current holder, or [`ClusterError::NoSuchCluster`].
+    async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError>;
+
+    /// Returns the configuration of a `kube::Client` for the cluster.
+    async fn client_config(&self, cluster: &str) -> Result<kube::Config, ClusterError> {
+        Err(ClusterError::Missing {
+            missing: format!("cluster {cluster} is simulated and has no Kubernetes API"),
+            remedy: "use a real cluster".to_owned(),
+        })
+    }
+
+    /// Returns an admin kubeconfig to hand to the user, or `None` if the provider does not issue kubeconfigs.
+    async fn kubeconfig(&self, _cluster: &str) -> Result<Option<String>, ClusterError> {
+        Ok(None)
+    }
+
+    /// Returns access to the cluster's API, for undoing leftover changes. Connects lazily where possible.
+    async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError>;
+
+    /// Returns access to the cluster's nodes, for undoing leftover faults without the Kubernetes API.
+    async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError>;
+}
+
+/// Finds and removes what a killed recoup process left behind: partial clusters, faults and API objects.
+#[async_trait]
+pub trait ClusterRecovery: Send + Sync {
     /// Deletes a cluster that a dead process created with this token, and kills processes that are still creating it.
     /// Keeps a cluster with another token or none, and a complete one unless `even_complete` is set.
     ///
@@ -202,13 +238,6 @@ pub trait Provider: Send + Sync {
         Ok(true)
     }
 
-    /// Acquires the cluster's lock. Only the holder may inject faults, or undo the faults of other runs. The
-    /// lock is released when it is dropped or its process dies.
-    ///
-    /// # Errors
-    /// Returns [`ClusterError::InUse`] with the current holder, or [`ClusterError::NoSuchCluster`].
-    async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError>;
-
     /// Reads the pending undos that any run recorded on the cluster's nodes, including paused and stopped
     /// nodes.
     async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError>;
@@ -216,23 +245,4 @@ pub trait Provider: Send + Sync {
     /// Deletes the API objects that a killed run left in a cluster that recoup did not create, and returns a
     /// message for each failure. Returns `None`, without using the API, if no run left any objects.
     async fn remove_leftover_objects(&self, cluster: &str) -> Result<Option<Vec<String>>, ClusterError>;
-
-    /// Returns the configuration of a `kube::Client` for the cluster.
-    async fn client_config(&self, cluster: &str) -> Result<kube::Config, ClusterError> {
-        Err(ClusterError::Missing {
-            missing: format!("cluster {cluster} is simulated and has no Kubernetes API"),
-            remedy: "use a real cluster".to_owned(),
-        })
-    }
-
-    /// Returns an admin kubeconfig to hand to the user, or `None` if the provider does not issue kubeconfigs.
-    async fn kubeconfig(&self, _cluster: &str) -> Result<Option<String>, ClusterError> {
-        Ok(None)
-    }
-
-    /// Returns access to the cluster's API, for undoing leftover changes. Connects lazily where possible.
-    async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError>;
-
-    /// Returns access to the cluster's nodes, for undoing leftover faults without the Kubernetes API.
-    async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError>;
 }

@@ -4,9 +4,10 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use recoup_clusters::{
-    Attempt, AuditedWrite, Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Fixture, Holder,
-    ListedCluster, LoadSettings, LoadTarget, Nodes, NotedUndo, Objects, Observer, Progress, Provider,
-    ReadBack, WatchCallback, application::Application, sim::SimProvider,
+    Attempt, AuditedWrite, Cluster, ClusterAccess, ClusterError, ClusterHealth, ClusterLock, ClusterRecovery,
+    ClusterRequest, Discarded, Fixture, Fixtures, Holder, ListedCluster, LoadGenerator, LoadSettings,
+    LoadTarget, Nodes, NotedUndo, Objects, Observer, Progress, Provider, ReadBack, WatchCallback,
+    WriteHistory, application::Application, sim::SimProvider,
 };
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
@@ -69,7 +70,7 @@ pub trait Interceptor: Send + Sync {
         cluster.operate(action).await
     }
 
-    /// See [`Cluster::fixture`].
+    /// See [`Fixtures::fixture`].
     ///
     /// # Errors
     /// The wrapped call's error, or an injected one.
@@ -86,12 +87,12 @@ pub trait Interceptor: Send + Sync {
         cluster.application(scope)
     }
 
-    /// See [`Cluster::closed_workers`].
+    /// See [`Fixtures::closed_workers`].
     async fn closed_workers(&self, cluster: &Arc<dyn Cluster>) -> Vec<(String, String)> {
         cluster.closed_workers().await
     }
 
-    /// See [`Cluster::stopping_containers`].
+    /// See [`ClusterHealth::stopping_containers`].
     async fn stopping_containers(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
         cluster.stopping_containers().await
     }
@@ -109,7 +110,7 @@ pub trait Interceptor: Send + Sync {
         cluster.observe(observation, attempt).await
     }
 
-    /// See [`Cluster::read_back_api`].
+    /// See [`WriteHistory::read_back_api`].
     ///
     /// # Errors
     /// The wrapped call's error, or an injected one.
@@ -121,7 +122,7 @@ pub trait Interceptor: Send + Sync {
         cluster.read_back_api(through).await
     }
 
-    /// See [`Cluster::read_back_etcd`].
+    /// See [`WriteHistory::read_back_etcd`].
     ///
     /// # Errors
     /// The wrapped call's error, or an injected one.
@@ -129,7 +130,7 @@ pub trait Interceptor: Send + Sync {
         cluster.read_back_etcd(member).await
     }
 
-    /// See [`Cluster::watch`].
+    /// See [`WriteHistory::watch`].
     ///
     /// # Errors
     /// The wrapped call's error, or an injected one.
@@ -143,7 +144,7 @@ pub trait Interceptor: Send + Sync {
         cluster.watch(through, after, notify).await
     }
 
-    /// See [`Cluster::component_writes`].
+    /// See [`WriteHistory::component_writes`].
     ///
     /// # Errors
     /// The wrapped call's error, or an injected one.
@@ -155,7 +156,7 @@ pub trait Interceptor: Send + Sync {
         cluster.component_writes(last).await
     }
 
-    /// See [`Cluster::load`].
+    /// See [`LoadGenerator::load`].
     ///
     /// # Errors
     /// The wrapped call's error, or an injected one.
@@ -167,7 +168,7 @@ pub trait Interceptor: Send + Sync {
         cluster.load(wanted).await
     }
 
-    /// See [`Cluster::processors`].
+    /// See [`ClusterHealth::processors`].
     ///
     /// # Errors
     /// The wrapped call's error, or an injected one.
@@ -175,12 +176,12 @@ pub trait Interceptor: Send + Sync {
         cluster.processors().await
     }
 
-    /// See [`Cluster::remove_own_objects`].
+    /// See [`Fixtures::remove_own_objects`].
     async fn remove_own_objects(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
         cluster.remove_own_objects().await
     }
 
-    /// See [`Cluster::health`].
+    /// See [`ClusterHealth::health`].
     async fn health(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
         cluster.health().await
     }
@@ -251,6 +252,44 @@ impl Provider for FaultyProvider {
         self.inner.usable(wanted).await
     }
 
+    async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError> {
+        self.inner.list().await
+    }
+
+    async fn obtain(
+        &self,
+        wanted: &ClusterRequest,
+        progress: Progress<'_>,
+    ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
+        let (inner, created) = self.inner.obtain(wanted, progress).await?;
+        self.interceptor.obtained(&inner);
+        Ok((Arc::new(Faulty { inner, interceptor: Arc::clone(&self.interceptor) }), created))
+    }
+
+    async fn delete(&self, name: &str, progress: Progress<'_>) -> Result<(), ClusterError> {
+        self.inner.delete(name, progress).await
+    }
+}
+
+#[async_trait]
+impl ClusterAccess for FaultyProvider {
+    async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
+        self.inner.lock(cluster, holder).await.map(|lock| self.interceptor.locked(lock))
+    }
+
+    async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError> {
+        let inner = self.inner.objects(cluster).await?;
+        Ok(Arc::new(FaultyObjects { inner, interceptor: Arc::clone(&self.interceptor) }))
+    }
+
+    async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
+        let inner = self.inner.nodes(cluster).await?;
+        Ok(Arc::new(FaultyNodes { inner, interceptor: Arc::clone(&self.interceptor) }))
+    }
+}
+
+#[async_trait]
+impl ClusterRecovery for FaultyProvider {
     async fn discard(
         &self,
         name: &str,
@@ -269,44 +308,12 @@ impl Provider for FaultyProvider {
         self.inner.has_traces(cluster).await
     }
 
-    async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
-        self.inner.lock(cluster, holder).await.map(|lock| self.interceptor.locked(lock))
-    }
-
     async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
         self.inner.noted_undos(cluster).await
     }
 
-    async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError> {
-        self.inner.list().await
-    }
-
-    async fn obtain(
-        &self,
-        wanted: &ClusterRequest,
-        progress: Progress<'_>,
-    ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
-        let (inner, created) = self.inner.obtain(wanted, progress).await?;
-        self.interceptor.obtained(&inner);
-        Ok((Arc::new(Faulty { inner, interceptor: Arc::clone(&self.interceptor) }), created))
-    }
-
-    async fn delete(&self, name: &str, progress: Progress<'_>) -> Result<(), ClusterError> {
-        self.inner.delete(name, progress).await
-    }
-
     async fn remove_leftover_objects(&self, cluster: &str) -> Result<Option<Vec<String>>, ClusterError> {
         self.inner.remove_leftover_objects(cluster).await
-    }
-
-    async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError> {
-        let inner = self.inner.objects(cluster).await?;
-        Ok(Arc::new(FaultyObjects { inner, interceptor: Arc::clone(&self.interceptor) }))
-    }
-
-    async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
-        let inner = self.inner.nodes(cluster).await?;
-        Ok(Arc::new(FaultyNodes { inner, interceptor: Arc::clone(&self.interceptor) }))
     }
 }
 
@@ -367,10 +374,6 @@ impl Observer for Faulty {
 
 #[async_trait]
 impl Cluster for Faulty {
-    fn application(&self, scope: Scope) -> Option<Arc<dyn Application>> {
-        self.interceptor.application(&self.inner, scope)
-    }
-
     fn capabilities(&self) -> &[Capability] {
         self.inner.capabilities()
     }
@@ -379,6 +382,25 @@ impl Cluster for Faulty {
         self.inner.observes(observation)
     }
 
+    fn configuration(&self) -> &Configuration {
+        self.inner.configuration()
+    }
+
+    async fn configuration_now(&self) -> Result<Configuration, ClusterError> {
+        self.inner.configuration_now().await
+    }
+
+    fn application(&self, scope: Scope) -> Option<Arc<dyn Application>> {
+        self.interceptor.application(&self.inner, scope)
+    }
+
+    async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {
+        self.interceptor.operate(&self.inner, action).await
+    }
+}
+
+#[async_trait]
+impl Fixtures for Faulty {
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         self.interceptor.fixture(&self.inner, workload).await
     }
@@ -391,36 +413,50 @@ impl Cluster for Faulty {
         self.interceptor.closed_workers(&self.inner).await
     }
 
-    async fn stopping_containers(&self) -> Vec<String> {
-        self.interceptor.stopping_containers(&self.inner).await
-    }
-
     async fn load_image(&self, image: &str, nodes: ImageNodes) -> Result<bool, ClusterError> {
         self.inner.load_image(image, nodes).await
     }
 
-    async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {
-        self.interceptor.operate(&self.inner, action).await
+    async fn remove_own_objects(&self) -> Vec<String> {
+        self.interceptor.remove_own_objects(&self.inner).await
+    }
+}
+
+#[async_trait]
+impl ClusterHealth for Faulty {
+    async fn health(&self) -> Vec<String> {
+        self.interceptor.health(&self.inner).await
     }
 
-    async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
-        self.interceptor.load(&self.inner, wanted).await
+    async fn containers(&self) -> Result<Vec<ContainerState>, Failure> {
+        self.inner.containers().await
     }
 
+    async fn stopping_containers(&self) -> Vec<String> {
+        self.interceptor.stopping_containers(&self.inner).await
+    }
+
+    async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure> {
+        self.inner.in_backoff().await
+    }
+
+    async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure> {
+        self.inner.etcd_members().await
+    }
+
+    async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
+        self.interceptor.processors(&self.inner).await
+    }
+}
+
+#[async_trait]
+impl WriteHistory for Faulty {
     async fn read_back_api(&self, through: &Endpoint) -> Result<ReadBack, Failure> {
         self.interceptor.read_back_api(&self.inner, through).await
     }
 
     async fn read_back_etcd(&self, member: &str) -> Result<ReadBack, Failure> {
         self.interceptor.read_back_etcd(&self.inner, member).await
-    }
-
-    fn configuration(&self) -> &Configuration {
-        self.inner.configuration()
-    }
-
-    async fn configuration_now(&self) -> Result<Configuration, ClusterError> {
-        self.inner.configuration_now().await
     }
 
     async fn watch(
@@ -435,32 +471,15 @@ impl Cluster for Faulty {
     async fn component_writes(&self, last: Duration) -> Result<Vec<AuditedWrite>, Failure> {
         self.interceptor.component_writes(&self.inner, last).await
     }
+}
 
-    async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
-        self.interceptor.processors(&self.inner).await
+#[async_trait]
+impl LoadGenerator for Faulty {
+    async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
+        self.interceptor.load(&self.inner, wanted).await
     }
 
     async fn request_slowly(&self, count: u32, takes: Duration) -> Result<SlowRequests, Failure> {
         self.inner.request_slowly(count, takes).await
-    }
-
-    async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure> {
-        self.inner.in_backoff().await
-    }
-
-    async fn containers(&self) -> Result<Vec<ContainerState>, Failure> {
-        self.inner.containers().await
-    }
-
-    async fn remove_own_objects(&self) -> Vec<String> {
-        self.interceptor.remove_own_objects(&self.inner).await
-    }
-
-    async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure> {
-        self.inner.etcd_members().await
-    }
-
-    async fn health(&self) -> Vec<String> {
-        self.interceptor.health(&self.inner).await
     }
 }

@@ -10,6 +10,7 @@ mod kubeconfig;
 mod lock;
 mod observation;
 mod provider;
+mod recovery;
 
 pub use access::read_certificates;
 pub use kubeconfig::KubeconfigOptions;

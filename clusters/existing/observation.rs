@@ -27,7 +27,7 @@ use super::{
     provider::ExistingProvider,
 };
 use crate::{
-    Attempt, Cluster, ClusterError, ClusterLock, Fixture, Holder, Observer,
+    Attempt, Cluster, ClusterError, ClusterLock, Fixture, Fixtures, Holder, Observer,
     kubernetes::{
         HttpStream, check_local_inputs,
         client::{api::Server, failure::timed_out},

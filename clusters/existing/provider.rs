@@ -6,13 +6,12 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use k8s_openapi::api::{coordination::v1::Lease, core::v1::Node as KubernetesNode};
 use recoup_model::{
-    action::{ActionReport, Capability, NodeAction},
+    action::Capability,
     cluster::{
         configuration::{Configuration, Setting},
         observation::LEASES,
-        topology::{Node, NodeRole, ProviderKind},
+        topology::{NodeRole, ProviderKind},
     },
-    remedy::Remedy,
 };
 use tokio::sync::{Mutex, OnceCell};
 
@@ -20,11 +19,9 @@ use super::{
     access::{self, Reached},
     agent::AgentHosts,
     kubeconfig::KubeconfigOptions,
-    lock,
 };
 use crate::{
-    Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, NotedUndo,
-    Objects, Progress, Provider,
+    Cluster, ClusterError, ClusterRequest, ListedCluster, Progress, Provider,
     driver::Drivers,
     error::while_doing,
     kubernetes::{
@@ -35,36 +32,31 @@ use crate::{
             diagnosis::check_alarms,
             states::{parse_minor, restrict_dual_stack},
         },
-        observe::writes::remove_guest_objects,
         settings::certificates,
         state::KubernetesCluster,
         workload::{
             ingress_class,
-            manifests::{Image, NAMESPACE, lease_path},
+            manifests::{Image, lease_path},
             routes::has_kube_proxy,
         },
     },
 };
 
-/// The suggested fix if no agent responds.
-const AGENTS_AGAIN: &str = "each node undoes its faults automatically at their deadlines; to make sure, \
-                            start new node agents with --workload-image";
-
 /// Provides the single cluster of a kubeconfig context. Never creates or deletes a cluster.
 #[derive(Clone, Default)]
 pub struct ExistingProvider {
-    kubeconfig: KubeconfigOptions,
+    pub(super) kubeconfig: KubeconfigOptions,
     image: Option<String>,
-    node_agent: bool,
+    pub(super) node_agent: bool,
     drivers: Drivers,
     /// Set once the agents are started.
-    agents: Arc<Mutex<Option<Arc<AgentHosts>>>>,
+    pub(super) agents: Arc<Mutex<Option<Arc<AgentHosts>>>>,
     /// The cached result of looking for the agents that perform undos.
-    left: Arc<OnceCell<Result<Option<Arc<AgentHosts>>, NoAgents>>>,
+    pub(super) left: Arc<OnceCell<Result<Option<Arc<AgentHosts>>, NoAgents>>>,
 }
 
 /// The reason why no agent is reachable, and the suggested fix.
-type NoAgents = (String, String);
+pub(super) type NoAgents = (String, String);
 
 impl ExistingProvider {
     /// Creates the provider for a context. `image` is the image of the canary pods, which the nodes must be
@@ -82,7 +74,7 @@ impl ExistingProvider {
 
     /// Returns the agents on the cluster's usable nodes, and starts them on the first call. Returns `None` if
     /// agents are disabled.
-    async fn agents(&self, cluster: &Reached) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
+    pub(super) async fn agents(&self, cluster: &Reached) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
         let lb = &cluster.api.lb;
         let nodes = cluster.usable_nodes();
         let Some(name) = self.image.clone().filter(|_| self.node_agent) else { return Ok(None) };
@@ -107,66 +99,15 @@ impl ExistingProvider {
         Ok(Some(Arc::clone(agents.insert(Arc::new(started)))))
     }
 
-    fn check_name(&self, cluster: &str) -> Result<(), ClusterError> {
+    pub(super) fn check_name(&self, cluster: &str) -> Result<(), ClusterError> {
         let is_named = self.kubeconfig.context.as_deref() == Some(cluster);
         if is_named { Ok(()) } else { Err(ClusterError::NoSuchCluster(cluster.to_owned())) }
     }
 
     /// Connects to the cluster of that context, even if the kubeconfig's current context is another one.
-    async fn reach(&self, cluster: &str) -> Result<Reached, ClusterError> {
+    pub(super) async fn reach(&self, cluster: &str) -> Result<Reached, ClusterError> {
         self.check_name(cluster)?;
         access::connect(&self.kubeconfig, None).await
-    }
-
-    /// Returns the agents that this process started, or else those that a killed run left behind. The old
-    /// agents matter because no new agent can start on a node whose kubelet the killed run stopped.
-    async fn agents_for_undos(&self, cluster: &str) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
-        self.check_name(cluster)?;
-        let started = self.agents.lock().await.clone();
-        if started.is_some() {
-            return Ok(started);
-        }
-        // Cached: every undo needs the agents, and a lookup may take minutes.
-        let found = self.left.get_or_init(|| self.find_agents(cluster)).await.clone();
-        found.map_err(|(why, remedy)| ClusterError::Missing {
-            missing: format!("cannot access the nodes of {cluster} ({why})"),
-            remedy,
-        })
-    }
-
-    async fn find_agents(&self, cluster: &str) -> Result<Option<Arc<AgentHosts>>, NoAgents> {
-        let again = |error: ClusterError| (error.to_string(), AGENTS_AGAIN.to_owned());
-        let cluster = self.reach(cluster).await.map_err(again)?;
-        let Reached { api, fingerprint, left_out, .. } = &cluster;
-        let mut nodes = cluster.usable_nodes();
-        let minor = parse_minor(&fingerprint.kubernetes);
-        // A kubelet may have stopped reporting because of a killed run. The agent on its node still responds.
-        let silent: Vec<Node> =
-            fingerprint.nodes.iter().filter(|node| left_out.is_silent(&node.name)).cloned().collect();
-        if !silent.is_empty()
-            && let Some(left) = AgentHosts::find(&api.lb, silent, minor).await.map_err(again)?
-        {
-            nodes.extend(left.answering().await);
-        }
-        // Without this check, every undo would count as done because its node seems not to exist.
-        if nodes.is_empty() {
-            let remedy =
-                "try again when the API server responds; the kubeconfig's user must be allowed to list nodes";
-            return Err(("the API server lists no nodes".to_owned(), remedy.to_owned()));
-        }
-        match AgentHosts::find(&api.lb, nodes, minor).await.map_err(again)? {
-            Some(left) if !self.node_agent || !left.answering().await.is_empty() => Ok(Some(Arc::new(left))),
-            Some(_) => self.agents(&cluster).await.map_err(again),
-            // No run has left an agent, so new ones are started for later faults.
-            None => self.agents(&cluster).await.map_err(|error| {
-                let remedy = format!(
-                    "the nodes must be able to pull the image of --workload-image (`{}` writes it for your \
-                     registry), and to run privileged pods in the namespace {NAMESPACE}",
-                    Remedy::ImageSave
-                );
-                (error.to_string(), remedy)
-            }),
-        }
     }
 
     async fn connect(&self, progress: Progress<'_>) -> Result<KubernetesCluster, ClusterError> {
@@ -245,12 +186,12 @@ async fn read_leases(lb: &Server, configuration: &mut Configuration) {
 
 #[async_trait]
 impl Provider for ExistingProvider {
-    fn drivers(&self) -> Drivers {
-        self.drivers.clone()
-    }
-
     fn kind(&self) -> ProviderKind {
         ProviderKind::Existing
+    }
+
+    fn drivers(&self) -> Drivers {
+        self.drivers.clone()
     }
 
     async fn usable(&self, _wanted: &ClusterRequest) -> Result<(), ClusterError> {
@@ -288,105 +229,11 @@ impl Provider for ExistingProvider {
     async fn delete(&self, name: &str, _progress: Progress<'_>) -> Result<(), ClusterError> {
         Err(ClusterError::Foreign { name: name.to_owned() })
     }
-
-    async fn discard(
-        &self,
-        _name: &str,
-        _token: &str,
-        _even_complete: bool,
-        _progress: Progress<'_>,
-    ) -> Result<Discarded, ClusterError> {
-        Ok(Discarded::Foreign)
-    }
-
-    async fn unfinished(&self) -> Result<Vec<(String, String)>, ClusterError> {
-        Ok(Vec::new())
-    }
-
-    async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
-        let Reached { api, fingerprint, .. } = self.reach(cluster).await?;
-        lock::take(api.lb, cluster, &fingerprint.nodes, holder).await
-    }
-
-    /// Pending undos exist only on nodes that have had an agent.
-    async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
-        // Nodes may have joined or left since this process started its agents.
-        let are_started = self.agents.lock().await.is_some();
-        if are_started {
-            self.agents(&self.reach(cluster).await?).await?;
-        }
-        match self.agents_for_undos(cluster).await? {
-            Some(agents) => agents.noted_undos().await.map_err(|error| ClusterError::Missing {
-                missing: format!("recoup's node agents on {cluster} did not respond ({error})"),
-                remedy: AGENTS_AGAIN.to_owned(),
-            }),
-            None => Ok(Vec::new()),
-        }
-    }
-
-    /// Never returns `None`, because at least the Lease that `recoup heal` holds must be removed.
-    async fn remove_leftover_objects(&self, cluster: &str) -> Result<Option<Vec<String>>, ClusterError> {
-        let reached = self.reach(cluster).await?;
-        // These are leftovers of a killed `recoup observe`. A failure is only logged, because a user who
-        // cannot delete them usually could not have created them either.
-        if let Err(left) = remove_guest_objects(&reached.api.lb, &reached.namespace).await {
-            tracing::warn!("{left}");
-        }
-        let cluster = self.open(reached, None, &|message| tracing::debug!("{message}")).await?;
-        Ok(Some(cluster.delete_own_objects().await))
-    }
-
-    async fn client_config(&self, cluster: &str) -> Result<kube::Config, ClusterError> {
-        self.check_name(cluster)?;
-        Ok(self.kubeconfig.read().await?.config)
-    }
-
-    async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError> {
-        // Do not return `NoSuchCluster`: callers would conclude that the objects are gone, although only the
-        // kubeconfig is missing.
-        self.check_name(cluster).map_err(|_| without_kubeconfig(cluster))?;
-        let client = super::client::ApiClient::for_target(&self.kubeconfig.read().await?).await?;
-        Ok(Arc::new(ObjectApi::of_server(Arc::new(client)).with_kubeconfig(self.kubeconfig.clone())))
-    }
-
-    async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
-        Ok(Arc::new(ReachableNodes { provider: self.clone(), cluster: cluster.to_owned() }))
-    }
-}
-
-fn without_kubeconfig(cluster: &str) -> ClusterError {
-    ClusterError::Missing {
-        missing: format!("recoup needs the kubeconfig of {cluster}"),
-        remedy: format!(
-            "pass its context, and the kubeconfig file unless it is the default one: `{}`",
-            Remedy::HealContext(cluster.to_owned())
-        ),
-    }
-}
-
-/// Access to the nodes for undos. Without agents, nodes undo their own faults at their deadlines.
-struct ReachableNodes {
-    provider: ExistingProvider,
-    cluster: String,
-}
-
-#[async_trait]
-impl Nodes for ReachableNodes {
-    async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
-        match self.provider.agents_for_undos(&self.cluster).await {
-            Ok(Some(agents)) => agents.act(node, action).await,
-            Ok(None) => Err(ClusterError::Missing {
-                missing: format!("no node agent is running on {node}"),
-                remedy: AGENTS_AGAIN.to_owned(),
-            }),
-            Err(ClusterError::NoSuchCluster(cluster)) => Err(without_kubeconfig(&cluster)),
-            Err(error) => Err(error),
-        }
-    }
 }
 
 #[cfg(test)]
 mod tests {
+    use recoup_model::cluster::topology::Node;
     use serde_json::json;
     use tempfile::TempDir;
     use wiremock::{
@@ -395,6 +242,7 @@ mod tests {
     };
 
     use super::*;
+    use crate::ClusterRecovery;
 
     /// Returns a provider for this mock API server, and the directory with its kubeconfig.
     fn provider(server: &MockServer) -> (ExistingProvider, TempDir) {

@@ -8,6 +8,7 @@ mod config;
 mod configuration;
 mod connect;
 mod crash_loop;
+mod creation;
 mod deadlines;
 mod doctor;
 #[cfg(test)]
@@ -22,7 +23,9 @@ mod ownership;
 pub mod processors;
 mod provider;
 mod ready;
+mod recovery;
 mod release;
+mod reuse;
 mod runtime_use;
 mod workload_image;
 

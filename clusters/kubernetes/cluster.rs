@@ -38,8 +38,9 @@ use super::{
     watches::Watches,
 };
 use crate::{
-    Attempt, AuditedWrite, Cluster, ClusterError, Fixture, LoadSettings, LoadTarget, Nodes, Objects,
-    Observer, ReadBack, WatchCallback, application::Application,
+    Attempt, AuditedWrite, Cluster, ClusterError, ClusterHealth, Fixture, Fixtures, LoadGenerator,
+    LoadSettings, LoadTarget, Nodes, Objects, Observer, ReadBack, WatchCallback, WriteHistory,
+    application::Application,
 };
 
 #[async_trait]
@@ -97,18 +98,8 @@ impl Observer for KubernetesCluster {
 
 #[async_trait]
 impl Cluster for KubernetesCluster {
-    async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {
-        self.drivers.operate(action).await
-    }
-
     fn capabilities(&self) -> &[Capability] {
         &self.capabilities
-    }
-
-    async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
-        let fixture = self.place_workload(workload).await?;
-        self.api.lb.requests.reconnect().await;
-        Ok(fixture)
     }
 
     fn observes(&self, observation: &Observation) -> bool {
@@ -137,8 +128,15 @@ impl Cluster for KubernetesCluster {
         }
     }
 
-    async fn declare(&self, declared: &Streams, streams: &[Stream]) -> Result<(), ClusterError> {
-        self.open_streams(declared, streams).await
+    fn configuration(&self) -> &Configuration {
+        &self.configuration
+    }
+
+    async fn configuration_now(&self) -> Result<Configuration, ClusterError> {
+        match &self.hosts {
+            Some(hosts) => hosts.configuration().await,
+            None => Ok(self.configuration.clone()),
+        }
     }
 
     fn application(&self, scope: Scope) -> Option<Arc<dyn Application>> {
@@ -149,6 +147,23 @@ impl Cluster for KubernetesCluster {
             LiveApplication::new(ObjectApi::new(&self.api.lb), scope, hosts, nodes)
                 .with_watches(self.object_watches()),
         ))
+    }
+
+    async fn operate(&self, action: &DriverAction) -> Result<ActionReport, ClusterError> {
+        self.drivers.operate(action).await
+    }
+}
+
+#[async_trait]
+impl Fixtures for KubernetesCluster {
+    async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
+        let fixture = self.place_workload(workload).await?;
+        self.api.lb.requests.reconnect().await;
+        Ok(fixture)
+    }
+
+    async fn declare(&self, declared: &Streams, streams: &[Stream]) -> Result<(), ClusterError> {
+        self.open_streams(declared, streams).await
     }
 
     fn pod_template(&self) -> serde_json::Value {
@@ -179,37 +194,51 @@ impl Cluster for KubernetesCluster {
         hosts.load_local_image(&nodes, image).await
     }
 
-    async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
-        let planes = self.fingerprint.with_role(NodeRole::ControlPlane);
-        let addresses: Vec<_> = planes.map(|node| SocketAddr::new(node.address, API_PORT)).collect();
-        let tls = self.tls.as_ref().ok_or_else(|| ClusterError::Missing {
-            missing: "a request load needs a client certificate for the API servers".to_owned(),
-            remedy: "run this experiment on a kind cluster".to_owned(),
-        })?;
-        Ok(Arc::new(ApiLoad::prepare(self, &addresses, tls, wanted).await?))
+    async fn remove_own_objects(&self) -> Vec<String> {
+        if self.own { Vec::new() } else { self.delete_own_objects().await }
+    }
+}
+
+#[async_trait]
+impl ClusterHealth for KubernetesCluster {
+    async fn health(&self) -> Vec<String> {
+        // Do not wait for `Retry-After`: the results of the other checks would go stale, and could then be
+        // judged at a deadline.
+        measured(self.find_problems()).await
     }
 
-    async fn request_slowly(&self, count: u32, takes: Duration) -> Result<SlowRequests, Failure> {
-        self.send_slow_requests(count, takes).await
+    async fn containers(&self) -> Result<Vec<ContainerState>, Failure> {
+        Ok(self.watched_pods().await?.iter().flat_map(running_containers).collect())
     }
 
+    async fn stopping_containers(&self) -> Vec<String> {
+        self.find_stopping().await
+    }
+
+    async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure> {
+        self.delayed_restarts().await
+    }
+
+    async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure> {
+        list_members(&self.members).await
+    }
+
+    async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
+        match &self.hosts {
+            Some(hosts) => hosts.processors().await,
+            None => Ok(None),
+        }
+    }
+}
+
+#[async_trait]
+impl WriteHistory for KubernetesCluster {
     async fn read_back_api(&self, through: &Endpoint) -> Result<ReadBack, Failure> {
         writes::read_back(self.api.at(through)?, REQUEST_TIMEOUT).await
     }
 
     async fn read_back_etcd(&self, member: &str) -> Result<ReadBack, Failure> {
         self.member(member)?.read_back(REQUEST_TIMEOUT).await
-    }
-
-    fn configuration(&self) -> &Configuration {
-        &self.configuration
-    }
-
-    async fn configuration_now(&self) -> Result<Configuration, ClusterError> {
-        match &self.hosts {
-            Some(hosts) => hosts.configuration().await,
-            None => Ok(self.configuration.clone()),
-        }
     }
 
     async fn watch(
@@ -227,38 +256,22 @@ impl Cluster for KubernetesCluster {
             None => Err(observer("the API servers have no audit log that recoup can read")),
         }
     }
+}
 
-    async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
-        match &self.hosts {
-            Some(hosts) => hosts.processors().await,
-            None => Ok(None),
-        }
+#[async_trait]
+impl LoadGenerator for KubernetesCluster {
+    async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
+        let planes = self.fingerprint.with_role(NodeRole::ControlPlane);
+        let addresses: Vec<_> = planes.map(|node| SocketAddr::new(node.address, API_PORT)).collect();
+        let tls = self.tls.as_ref().ok_or_else(|| ClusterError::Missing {
+            missing: "a request load needs a client certificate for the API servers".to_owned(),
+            remedy: "run this experiment on a kind cluster".to_owned(),
+        })?;
+        Ok(Arc::new(ApiLoad::prepare(self, &addresses, tls, wanted).await?))
     }
 
-    async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure> {
-        self.delayed_restarts().await
-    }
-
-    async fn containers(&self) -> Result<Vec<ContainerState>, Failure> {
-        Ok(self.watched_pods().await?.iter().flat_map(running_containers).collect())
-    }
-
-    async fn stopping_containers(&self) -> Vec<String> {
-        self.find_stopping().await
-    }
-
-    async fn remove_own_objects(&self) -> Vec<String> {
-        if self.own { Vec::new() } else { self.delete_own_objects().await }
-    }
-
-    async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure> {
-        list_members(&self.members).await
-    }
-
-    async fn health(&self) -> Vec<String> {
-        // Do not wait for `Retry-After`: the results of the other checks would go stale, and could then be
-        // judged at a deadline.
-        measured(self.find_problems()).await
+    async fn request_slowly(&self, count: u32, takes: Duration) -> Result<SlowRequests, Failure> {
+        self.send_slow_requests(count, takes).await
     }
 }
 

@@ -36,7 +36,7 @@ pub trait Hosts: Nodes + Sync {
         Ok(())
     }
 
-    /// See [`crate::Cluster::load_image`].
+    /// See [`crate::Fixtures::load_image`].
     async fn load_local_image(&self, _nodes: &[&str], _image: &str) -> Result<bool, ClusterError> {
         Ok(false)
     }
@@ -52,12 +52,12 @@ pub trait Hosts: Nodes + Sync {
     /// Reads the cluster's current settings.
     async fn configuration(&self) -> Result<Configuration, ClusterError>;
 
-    /// See [`crate::Cluster::component_writes`].
+    /// See [`crate::WriteHistory::component_writes`].
     async fn component_writes(&self, _last: Duration) -> Result<Vec<AuditedWrite>, Failure> {
         Err(observer("the API servers keep no audit log that recoup can read"))
     }
 
-    /// See [`crate::Cluster::processors`].
+    /// See [`crate::ClusterHealth::processors`].
     async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
         Ok(None)
     }

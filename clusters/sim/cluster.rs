@@ -7,32 +7,21 @@ use std::{
 
 use async_trait::async_trait;
 use recoup_model::{
-    action::{Capability, Process},
+    action::Capability,
     cluster::{
         configuration::Configuration,
         membership::ListedMember,
-        observation::{ContainerState, Endpoint, Failure, Observation, Observed},
+        observation::{Failure, Observation, Observed},
         topology::{Fingerprint, Node, NodeRole, ProviderKind},
     },
-    record::{event::WatchEvent, processors::Processors},
-    suite::WorkloadSpec,
-    time::Span,
 };
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::{
-    api::{Call, READ},
-    load::STANDING,
-    model::{ELECTED, Owner, Ready, Request, Truth, World, timing},
-};
+use super::model::{ELECTED, Truth, World, timing};
 use crate::{
-    Attempt, AuditedWrite, Cluster, ClusterError, ClusterRequest, Fixture, LoadSettings, LoadTarget,
-    Observer, Profile, ReadBack, WatchCallback,
+    Attempt, Cluster, ClusterError, ClusterRequest, Observer, Profile,
     kubernetes::client::failure::{observer, timed_out},
 };
-
-/// Time limit of requests that are not probes.
-const ASK: Duration = timing::secs(10);
 
 /// The capabilities of simulated nodes.
 pub const CAPABILITIES: &[Capability] = &[
@@ -221,27 +210,8 @@ impl Cluster for SimCluster {
         CAPABILITIES
     }
 
-    async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
-        self.deploy(workload).await
-    }
-
     fn observes(&self, observation: &Observation) -> bool {
         !matches!(observation, Observation::ApiReadBack { .. } | Observation::EtcdHash { .. })
-    }
-
-    async fn load(&self, _: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
-        self.lock_world().load_objects = STANDING;
-        Ok(Arc::new(self.clone()))
-    }
-
-    async fn read_back_api(&self, through: &Endpoint) -> Result<ReadBack, Failure> {
-        let call =
-            Call { via: self.via(through)?, kept: None, request: Request::Quorum, latency: READ, limit: ASK };
-        self.call(call, |world, _| world.written("api/")).await
-    }
-
-    async fn read_back_etcd(&self, member: &str) -> Result<ReadBack, Failure> {
-        self.ask_member(self.plane(member)?, READ, ASK, |world| world.written("etcd/")).await
     }
 
     fn configuration(&self) -> &Configuration {
@@ -250,157 +220,5 @@ impl Cluster for SimCluster {
 
     async fn configuration_now(&self) -> Result<Configuration, ClusterError> {
         Ok(self.reconnect().configuration)
-    }
-
-    async fn watch(
-        &self,
-        through: &Endpoint,
-        after: Option<u64>,
-        tell: WatchCallback<'_>,
-    ) -> Result<(), Failure> {
-        let via = self.via(through)?;
-        let mut known = match after {
-            Some(revision) => revision,
-            None => {
-                let list = Call { via, kept: None, request: Request::Quorum, latency: READ, limit: ASK };
-                let revision = self.call(list, |world, server| world.revision(server)).await?;
-                tell(WatchEvent::Listed { revision });
-                revision
-            }
-        };
-        let mut connection = None;
-        let mut opened = false;
-        let asked = self.lock_world().now;
-        loop {
-            {
-                let mut world = self.lock_world();
-                if let Some(answer) = world.ask(&mut connection, via, Request::Cached, asked) {
-                    let server = answer?;
-                    if !opened && known < world.apis[server].cache_from {
-                        tell(WatchEvent::Expired);
-                        return Ok(());
-                    }
-                    if !std::mem::replace(&mut opened, true) {
-                        tell(WatchEvent::Opened { after: known });
-                    }
-                    // A member that was down may lag behind the member that served the previous request.
-                    let up_to = world.revision(server).max(known);
-                    let changes = &world.raft.changes;
-                    let from = changes.partition_point(|revision| *revision <= known);
-                    let revisions =
-                        changes[from..changes.partition_point(|revision| *revision <= up_to)].to_vec();
-                    known = up_to;
-                    if !revisions.is_empty() {
-                        tell(WatchEvent::Changed { revisions });
-                    }
-                }
-            }
-            sleep(timing::TICK).await;
-        }
-    }
-
-    async fn component_writes(&self, last: Duration) -> Result<Vec<AuditedWrite>, Failure> {
-        let world = self.lock_world();
-        if let Some(paused) = world.nodes[..world.planes].iter().find(|node| node.paused) {
-            return Err(observer(format!("the audit log on {}: the container is paused", paused.name)));
-        }
-        let writes = world.writes.iter().filter(|(at, _)| *at + last > world.now);
-        Ok(writes.map(|(at, write)| AuditedWrite { ago: world.now - *at, ..write.clone() }).collect())
-    }
-
-    /// Always `None`: the simulation runs on virtual time, so CPU contention cannot affect it.
-    async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
-        Ok(None)
-    }
-
-    async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure> {
-        let world = self.lock_world();
-        let nodes = world.nodes.iter().enumerate().filter_map(|(index, node)| {
-            let slots = node.slots.iter().map(|(process, slot)| (process.program(), slot));
-            let pods = world.pods.iter().filter(|pod| pod.node == Some(index) && !pod.deleting);
-            let ended = slots.chain(pods.map(|pod| (pod.name.as_str(), &pod.container)));
-            let recent = ended.filter_map(|(name, slot)| {
-                let ago = world.now - slot.recent_end(world.now)?;
-                Some(format!("a container of {name} exited {} ago", Span(ago)))
-            });
-            let recent: Vec<String> = recent.collect();
-            (!recent.is_empty()).then(|| (node.name.clone(), recent.join(", ")))
-        });
-        Ok(nodes.collect())
-    }
-
-    async fn containers(&self) -> Result<Vec<ContainerState>, Failure> {
-        let world = self.lock_world();
-        let state = |node: usize, pod: String, name: &str, pid: u32| ContainerState {
-            node: world.nodes[node].name.clone(),
-            pod,
-            name: name.into(),
-            id: pid.to_string(),
-        };
-        let mut all = Vec::new();
-        for (index, node) in world.nodes.iter().enumerate() {
-            // systemd units are not containers.
-            let units = [Process::Kubelet, Process::Containerd];
-            for process in node.slots.keys().filter(|process| !units.contains(process)) {
-                let name = process.program();
-                let pid = world.pid(index, *process);
-                all.extend(pid.map(|pid| state(index, format!("{name}-{}", node.name), name, pid)));
-            }
-        }
-        for pod in world.pods.iter().filter(|pod| pod.owner == Owner::Workload && !pod.deleting) {
-            if let (Some(node), Some(run)) = (pod.node, &pod.container.running) {
-                all.push(state(node, pod.name.clone(), "workload", run.id.pid));
-            }
-        }
-        Ok(all)
-    }
-
-    async fn remove_own_objects(&self) -> Vec<String> {
-        Vec::new()
-    }
-
-    async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure> {
-        let world = self.lock_world();
-        let planes = self.fingerprint.with_role(NodeRole::ControlPlane).enumerate();
-        let members = planes.map(|(index, node)| ListedMember {
-            id: super::etcd::id(index),
-            name: node.name.clone(),
-            peer_urls: vec![format!("https://{}:2380", node.address)],
-            client_urls: vec![format!("https://{}:2379", node.address)],
-            learner: false,
-            reachable: Some(world.works(index, Process::Etcd)),
-        });
-        Ok(members.chain(world.phantom_members.iter().cloned()).collect())
-    }
-
-    async fn health(&self) -> Vec<String> {
-        sleep(timing::ms(20)).await;
-        let world = self.lock_world();
-        let mut problems = Vec::new();
-        for (index, node) in world.nodes.iter().enumerate() {
-            if node.ready != Ready::True || node.tainted.is_some() {
-                problems.push(format!("node {} is not ready", node.name));
-            }
-            if index >= world.planes {
-                continue;
-            }
-            if !world.has_quorum(index) {
-                problems.push(format!("etcd member {} has no leader", node.name));
-            }
-            if !world.api_ready(index) {
-                problems.push(format!("the API server on {} is not ready", node.name));
-            }
-            // No other check detects a standby instance that is down.
-            for (process, _) in ELECTED.iter().filter(|(process, _)| world.pid(index, *process).is_none()) {
-                problems.push(format!("{process} on {} is not running", node.name));
-            }
-        }
-        for ((_, name), lease) in ELECTED.iter().zip(&world.leases) {
-            let age = world.now - lease.renewed;
-            if lease.holder.is_empty() || age > world.elections[*name].lease_duration.value.0 {
-                problems.push(format!("lease {name} was last renewed {} ago", Span(age)));
-            }
-        }
-        problems
     }
 }

@@ -1,6 +1,6 @@
 //! Request load on the simulated API servers, whose latency does not depend on the load.
 
-use std::{collections::BTreeMap, ops::Range, time::Duration};
+use std::{collections::BTreeMap, ops::Range, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use recoup_model::{cluster::observation::Failure, faults::LoadVerb, record::event::RouteTime, time::Span};
@@ -11,13 +11,21 @@ use super::{
     api::{Call, READ},
     model::{Request, World, timing},
 };
-use crate::{ClusterError, LoadRequest, LoadTarget, ServiceTarget};
+use crate::{ClusterError, LoadGenerator, LoadRequest, LoadSettings, LoadTarget, ServiceTarget};
 
 /// The number of objects that a load creates before its first request, the same as on a real cluster.
-pub(super) const STANDING: u64 = 32;
+const STANDING: u64 = 32;
 const LIMIT: Duration = Duration::from_secs(60);
 /// The ID of the load's keep-alive connections, which are separate from those of the probes.
 const CONNECTION: u8 = 3;
+
+#[async_trait]
+impl LoadGenerator for SimCluster {
+    async fn load(&self, _: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
+        self.lock_world().load_objects = STANDING;
+        Ok(Arc::new(self.clone()))
+    }
+}
 
 #[async_trait]
 impl LoadTarget for SimCluster {

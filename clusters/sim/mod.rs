@@ -11,12 +11,14 @@
 mod api;
 mod cluster;
 mod etcd;
+mod health;
 mod load;
 mod model;
 mod nodes;
 mod objects;
 mod provider;
 mod workload;
+mod writes;
 
 #[cfg(test)]
 mod tests;

@@ -13,8 +13,8 @@ use tokio::time::{Instant, sleep};
 
 use super::SimCluster;
 use crate::{
-    Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, Note,
-    NotedUndo, Observer, Profile, Progress, Provider,
+    Cluster, ClusterAccess, ClusterError, ClusterHealth, ClusterLock, ClusterRecovery, ClusterRequest,
+    Discarded, Holder, ListedCluster, Nodes, Note, NotedUndo, Observer, Profile, Progress, Provider,
 };
 
 /// A cluster that does not become healthy within this long is replaced by a new one.
@@ -161,7 +161,35 @@ impl Provider for SimProvider {
         progress(format!("deleted simulated cluster {name}"));
         Ok(())
     }
+}
 
+#[async_trait]
+impl ClusterAccess for SimProvider {
+    async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
+        let mut state = self.state();
+        let made = state.clusters.get_mut(cluster);
+        let made = made.ok_or_else(|| ClusterError::NoSuchCluster(cluster.to_owned()))?;
+        if let Some(lock) = made.lock.upgrade() {
+            return Err(ClusterError::in_use(cluster, Some(lock.holder.clone())));
+        }
+        let free_since = *made.freed.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = SimLock { holder: holder.clone(), free_since, freed: Arc::clone(&made.freed) };
+        let lock = Arc::new(lock);
+        made.lock = Arc::downgrade(&lock);
+        Ok(lock)
+    }
+
+    async fn objects(&self, cluster: &str) -> Result<Arc<dyn crate::Objects>, ClusterError> {
+        Ok(self.find(cluster)?)
+    }
+
+    async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
+        Ok(self.find(cluster)?)
+    }
+}
+
+#[async_trait]
+impl ClusterRecovery for SimProvider {
     async fn discard(
         &self,
         name: &str,
@@ -184,20 +212,6 @@ impl Provider for SimProvider {
         Ok(unfinished.map(|(name, made)| (name.clone(), made.token.clone())).collect())
     }
 
-    async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
-        let mut state = self.state();
-        let made = state.clusters.get_mut(cluster);
-        let made = made.ok_or_else(|| ClusterError::NoSuchCluster(cluster.to_owned()))?;
-        if let Some(lock) = made.lock.upgrade() {
-            return Err(ClusterError::in_use(cluster, Some(lock.holder.clone())));
-        }
-        let free_since = *made.freed.lock().unwrap_or_else(PoisonError::into_inner);
-        let lock = SimLock { holder: holder.clone(), free_since, freed: Arc::clone(&made.freed) };
-        let lock = Arc::new(lock);
-        made.lock = Arc::downgrade(&lock);
-        Ok(lock)
-    }
-
     async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
         let cluster = self.find(cluster)?;
         let world = cluster.lock_world();
@@ -213,13 +227,5 @@ impl Provider for SimProvider {
 
     async fn remove_leftover_objects(&self, _cluster: &str) -> Result<Option<Vec<String>>, ClusterError> {
         Ok(None)
-    }
-
-    async fn objects(&self, cluster: &str) -> Result<Arc<dyn crate::Objects>, ClusterError> {
-        Ok(self.find(cluster)?)
-    }
-
-    async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
-        Ok(self.find(cluster)?)
     }
 }

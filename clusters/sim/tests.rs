@@ -9,7 +9,7 @@ use recoup_model::{
 use tokio::time::sleep;
 
 use super::{SimCluster, SimProvider, Truth, model::timing::secs};
-use crate::{Cluster, ClusterRequest, Nodes, Observer, PROFILES, Provider};
+use crate::{ClusterHealth, ClusterRequest, Fixtures, Nodes, Observer, PROFILES, Provider};
 
 fn wanted(profile: &str, seed: u64) -> ClusterRequest {
     ClusterRequest { seed, ..ClusterRequest::new(profile, Some("t".into())).unwrap() }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use async_trait::async_trait;
 use recoup_model::{
     cluster::observation::{Failure, FailureClass, HealthPort, Observed, PodState, Route},
     suite::{Routing, WorkloadSpec},
@@ -17,9 +18,9 @@ use super::{
         timing::{self, ms},
     },
 };
-use crate::{Attempt, ClusterError, Fixture};
+use crate::{Attempt, ClusterError, Fixture, Fixtures};
 
-/// How long a fixture may take, by [`crate::Cluster::fixture`]'s contract.
+/// How long a fixture may take, by [`Fixtures::fixture`]'s contract.
 const FIXTURE: Duration = timing::secs(120);
 const LATENCY: Duration = ms(2);
 /// The response from another node or pod.
@@ -30,9 +31,20 @@ fn has_no_prober(world: &World, node: usize) -> bool {
     world.nodes[node].paused || !world.reaches(Party::Observer, Party::Node(node), PROBER_PORT)
 }
 
+#[async_trait]
+impl Fixtures for SimCluster {
+    async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
+        self.deploy(workload).await
+    }
+
+    async fn remove_own_objects(&self) -> Vec<String> {
+        Vec::new()
+    }
+}
+
 impl SimCluster {
     /// Redeploys the canary pods, and waits until every node can reach them through the Service.
-    pub(super) async fn deploy(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
+    async fn deploy(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         let began = Instant::now();
         let replicas = workload.replicas as usize;
         let deploy = |world: &mut World| {

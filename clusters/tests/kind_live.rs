@@ -12,8 +12,8 @@ use std::{
 };
 
 use recoup_clusters::{
-    Cluster, ClusterError, ClusterRequest, Discarded, Holder, LeaderElection, Nodes, Profile, ProfileNode,
-    Provider,
+    Cluster, ClusterAccess, ClusterError, ClusterRecovery, ClusterRequest, Discarded, Holder, LeaderElection,
+    Nodes, Profile, ProfileNode, Provider,
     existing::{ExistingProvider, KubeconfigOptions},
     kind::{KindProvider, doctor},
     ownership::Role,

@@ -4,8 +4,8 @@ use std::{future::pending, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use recoup_clusters::{
-    Cluster, ClusterError, ClusterLock, ClusterRequest, Discarded, Holder, ListedCluster, Nodes, NotedUndo,
-    Progress, Provider,
+    Cluster, ClusterAccess, ClusterError, ClusterLock, ClusterRecovery, ClusterRequest, Discarded, Holder,
+    ListedCluster, Nodes, NotedUndo, Progress, Provider,
 };
 use recoup_engine::{reaper::reap, undo_log::UndoLog};
 use recoup_model::cluster::topology::ProviderKind;
@@ -39,24 +39,11 @@ impl Provider for Hanging {
     async fn delete(&self, _: &str, _: Progress<'_>) -> Result<(), ClusterError> {
         pending().await
     }
+}
 
-    async fn discard(&self, _: &str, _: &str, _: bool, _: Progress<'_>) -> Result<Discarded, ClusterError> {
-        pending().await
-    }
-
-    async fn unfinished(&self) -> Result<Vec<(String, String)>, ClusterError> {
-        pending().await
-    }
-
+#[async_trait]
+impl ClusterAccess for Hanging {
     async fn lock(&self, _: &str, _: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
-        pending().await
-    }
-
-    async fn noted_undos(&self, _: &str) -> Result<Vec<NotedUndo>, ClusterError> {
-        pending().await
-    }
-
-    async fn remove_leftover_objects(&self, _: &str) -> Result<Option<Vec<String>>, ClusterError> {
         pending().await
     }
 
@@ -65,6 +52,25 @@ impl Provider for Hanging {
     }
 
     async fn nodes(&self, _: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
+        pending().await
+    }
+}
+
+#[async_trait]
+impl ClusterRecovery for Hanging {
+    async fn discard(&self, _: &str, _: &str, _: bool, _: Progress<'_>) -> Result<Discarded, ClusterError> {
+        pending().await
+    }
+
+    async fn unfinished(&self) -> Result<Vec<(String, String)>, ClusterError> {
+        pending().await
+    }
+
+    async fn noted_undos(&self, _: &str) -> Result<Vec<NotedUndo>, ClusterError> {
+        pending().await
+    }
+
+    async fn remove_leftover_objects(&self, _: &str) -> Result<Option<Vec<String>>, ClusterError> {
         pending().await
     }
 }

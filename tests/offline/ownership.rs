@@ -3,7 +3,7 @@
 use std::{path::Path, sync::Arc, time::Duration};
 
 use recoup_clusters::{
-    ClusterCreation, ClusterError, Holder, Nodes, Provider, ownership::Role, sim::SimProvider,
+    ClusterAccess, ClusterCreation, ClusterError, Holder, Nodes, ownership::Role, sim::SimProvider,
 };
 use recoup_engine::{
     EngineError,

@@ -71,7 +71,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        Attempt, Cluster, Objects, Observer,
+        Attempt, ClusterHealth, Objects, Observer,
         kubernetes::{
             client::{api::REQUEST_TIMEOUT, http::Call, target::HttpTarget},
             example::{cluster, server},

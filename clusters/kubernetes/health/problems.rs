@@ -34,7 +34,7 @@ use crate::kubernetes::{
 const LEASE_WATCH: Duration = Duration::from_secs(6);
 
 impl KubernetesCluster {
-    /// See [`crate::Cluster::health`].
+    /// See [`crate::ClusterHealth::health`].
     pub async fn find_problems(&self) -> Vec<String> {
         let (mut problems, servers, members, leases, standbys, workload, proxies, stopping) = tokio::join!(
             self.nodes_not_ready(),

@@ -42,7 +42,7 @@ impl KubernetesCluster {
         Ok(all)
     }
 
-    /// See [`crate::Cluster::in_backoff`].
+    /// See [`crate::ClusterHealth::in_backoff`].
     pub async fn delayed_restarts(&self) -> Result<Vec<(String, String)>, Failure> {
         let Some(hosts) = &self.hosts else { return Ok(Vec::new()) };
         let now = Timestamp::now();

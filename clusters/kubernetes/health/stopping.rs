@@ -18,7 +18,7 @@ use crate::kubernetes::{
 const STOPPED_WITHIN: SignedDuration = SignedDuration::from_secs(60);
 
 impl KubernetesCluster {
-    /// See [`crate::Cluster::stopping_containers`].
+    /// See [`crate::ClusterHealth::stopping_containers`].
     pub async fn find_stopping(&self) -> Vec<String> {
         let mut events = Vec::new();
         for namespace in ["kube-system", NAMESPACE] {
@@ -68,7 +68,7 @@ mod tests {
     use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
 
     use super::*;
-    use crate::{Cluster, kubernetes::example};
+    use crate::{ClusterHealth, kubernetes::example};
 
     /// The health problems of a cluster whose API server started `started` seconds ago, and had a `Killing`
     /// event `killed` seconds ago.

@@ -39,7 +39,7 @@ impl KubernetesCluster {
         Some((&**hosts, &self.fingerprint.nodes.first()?.name))
     }
 
-    /// See [`crate::Cluster::remove_own_objects`]; regardless of who created the cluster.
+    /// See [`crate::Fixtures::remove_own_objects`]; regardless of who created the cluster.
     pub async fn delete_own_objects(&self) -> Vec<String> {
         let api = ObjectApi::new(&self.api.lb);
         let deadline = Instant::now() + LIMIT;
@@ -124,7 +124,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        Cluster,
+        Cluster, Fixtures,
         kubernetes::{
             example::cluster,
             workload::manifests::{PROBER, WORKLOAD, apps},

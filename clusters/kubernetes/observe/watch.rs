@@ -45,7 +45,7 @@ enum Line {
     Error(Status),
 }
 
-/// See [`crate::Cluster::watch`].
+/// See [`crate::WriteHistory::watch`].
 pub async fn watch(server: &Server, after: Option<u64>, tell: WatchCallback<'_>) -> Result<(), Failure> {
     watch_collection(server, &writes::collection(), after, Duration::MAX, tell).await
 }

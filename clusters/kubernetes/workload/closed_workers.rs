@@ -35,7 +35,7 @@ const TRIED: usize = 10;
 const PATIENCE: u32 = 40;
 
 impl KubernetesCluster {
-    /// See [`crate::Cluster::closed_workers`].
+    /// See [`crate::Fixtures::closed_workers`].
     pub async fn find_closed_workers(&self) -> Vec<(String, String)> {
         let nodes = self.list_nodes().await.unwrap_or_default();
         let cordoned = nodes.iter().map(node_state).filter(NodeState::is_cordoned);
@@ -103,7 +103,7 @@ mod tests {
     };
 
     use super::*;
-    use crate::{Cluster, kubernetes::example};
+    use crate::{Fixtures, kubernetes::example};
 
     /// The unschedulable workers of a cluster whose only node has `taints`, and whose test pod reaches the
     /// state `pod`.

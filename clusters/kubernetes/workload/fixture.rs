@@ -44,7 +44,7 @@ use crate::{
     },
 };
 
-/// The timeout of the entire fixture, which [`crate::Cluster::fixture`] documents.
+/// The timeout of the entire fixture, which [`crate::Fixtures::fixture`] documents.
 const LIMIT: Duration = Duration::from_secs(120);
 /// A pod that is terminating for this long is force-deleted, because its kubelet was or is down.
 const STUCK: Duration = Duration::from_secs(10);

@@ -163,7 +163,7 @@ impl KubernetesCluster {
         Ok((address, who))
     }
 
-    /// See [`crate::Cluster::request_slowly`].
+    /// See [`crate::LoadGenerator::request_slowly`].
     pub async fn send_slow_requests(&self, count: u32, takes: Duration) -> Result<SlowRequests, Failure> {
         let placed = self.placed().ok_or_else(|| observer("the canary pods are not deployed"))?;
         let controller = *placed.ingress.get().ok_or_else(|| observer("the canary pods have no Ingress"))?;

@@ -106,7 +106,7 @@ async fn patiently<T, F: Future<Output = Result<T, Failure>>>(
 }
 
 impl KubernetesCluster {
-    /// See [`crate::Cluster::declare`].
+    /// See [`crate::Fixtures::declare`].
     pub async fn open_streams(&self, declared: &Streams, streams: &[Stream]) -> Result<(), ClusterError> {
         if !self.own {
             check_consent(declared)?;

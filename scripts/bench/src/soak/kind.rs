@@ -10,7 +10,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail, ensure};
-use recoup_clusters::{Cluster, ClusterRequest, Provider, kind::KindProvider};
+use recoup_clusters::{Cluster, ClusterAccess, ClusterRequest, Provider, kind::KindProvider};
 use recoup_engine::{EVENTS, reader::Records, undo_log};
 use recoup_model::{
     action::{NodeAction, Unit},

@@ -1,0 +1,185 @@
+//! Locks and reaches an existing cluster by name, and undoes what a killed run left in it.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use recoup_model::{
+    action::{ActionReport, NodeAction},
+    cluster::topology::Node,
+    remedy::Remedy,
+};
+
+use super::{
+    access::Reached,
+    agent::AgentHosts,
+    client::ApiClient,
+    lock,
+    provider::{ExistingProvider, NoAgents},
+};
+use crate::{
+    ClusterAccess, ClusterError, ClusterLock, ClusterRecovery, Discarded, Holder, Nodes, NotedUndo, Objects,
+    Progress,
+    kubernetes::{
+        objects::{api::ObjectApi, states::parse_minor},
+        observe::writes::remove_guest_objects,
+        workload::manifests::NAMESPACE,
+    },
+};
+
+/// The suggested fix if no agent responds.
+const AGENTS_AGAIN: &str = "each node undoes its faults automatically at their deadlines; to make sure, \
+                            start new node agents with --workload-image";
+
+#[async_trait]
+impl ClusterAccess for ExistingProvider {
+    async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
+        let Reached { api, fingerprint, .. } = self.reach(cluster).await?;
+        lock::take(api.lb, cluster, &fingerprint.nodes, holder).await
+    }
+
+    async fn client_config(&self, cluster: &str) -> Result<kube::Config, ClusterError> {
+        self.check_name(cluster)?;
+        Ok(self.kubeconfig.read().await?.config)
+    }
+
+    async fn objects(&self, cluster: &str) -> Result<Arc<dyn Objects>, ClusterError> {
+        // Do not return `NoSuchCluster`: callers would conclude that the objects are gone, although only the
+        // kubeconfig is missing.
+        self.check_name(cluster).map_err(|_| without_kubeconfig(cluster))?;
+        let client = ApiClient::for_target(&self.kubeconfig.read().await?).await?;
+        Ok(Arc::new(ObjectApi::of_server(Arc::new(client)).with_kubeconfig(self.kubeconfig.clone())))
+    }
+
+    async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
+        Ok(Arc::new(ReachableNodes { provider: self.clone(), cluster: cluster.to_owned() }))
+    }
+}
+
+#[async_trait]
+impl ClusterRecovery for ExistingProvider {
+    async fn discard(
+        &self,
+        _name: &str,
+        _token: &str,
+        _even_complete: bool,
+        _progress: Progress<'_>,
+    ) -> Result<Discarded, ClusterError> {
+        Ok(Discarded::Foreign)
+    }
+
+    async fn unfinished(&self) -> Result<Vec<(String, String)>, ClusterError> {
+        Ok(Vec::new())
+    }
+
+    /// Pending undos exist only on nodes that have had an agent.
+    async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
+        // Nodes may have joined or left since this process started its agents.
+        let are_started = self.agents.lock().await.is_some();
+        if are_started {
+            self.agents(&self.reach(cluster).await?).await?;
+        }
+        match self.agents_for_undos(cluster).await? {
+            Some(agents) => agents.noted_undos().await.map_err(|error| ClusterError::Missing {
+                missing: format!("recoup's node agents on {cluster} did not respond ({error})"),
+                remedy: AGENTS_AGAIN.to_owned(),
+            }),
+            None => Ok(Vec::new()),
+        }
+    }
+
+    /// Never returns `None`, because at least the Lease that `recoup heal` holds must be removed.
+    async fn remove_leftover_objects(&self, cluster: &str) -> Result<Option<Vec<String>>, ClusterError> {
+        let reached = self.reach(cluster).await?;
+        // These are leftovers of a killed `recoup observe`. A failure is only logged, because a user who
+        // cannot delete them usually could not have created them either.
+        if let Err(left) = remove_guest_objects(&reached.api.lb, &reached.namespace).await {
+            tracing::warn!("{left}");
+        }
+        let cluster = self.open(reached, None, &|message| tracing::debug!("{message}")).await?;
+        Ok(Some(cluster.delete_own_objects().await))
+    }
+}
+
+impl ExistingProvider {
+    /// Returns the agents that this process started, or else those that a killed run left behind. The old
+    /// agents matter because no new agent can start on a node whose kubelet the killed run stopped.
+    async fn agents_for_undos(&self, cluster: &str) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
+        self.check_name(cluster)?;
+        let started = self.agents.lock().await.clone();
+        if started.is_some() {
+            return Ok(started);
+        }
+        // Cached: every undo needs the agents, and a lookup may take minutes.
+        let found = self.left.get_or_init(|| self.find_agents(cluster)).await.clone();
+        found.map_err(|(why, remedy)| ClusterError::Missing {
+            missing: format!("cannot access the nodes of {cluster} ({why})"),
+            remedy,
+        })
+    }
+
+    async fn find_agents(&self, cluster: &str) -> Result<Option<Arc<AgentHosts>>, NoAgents> {
+        let again = |error: ClusterError| (error.to_string(), AGENTS_AGAIN.to_owned());
+        let cluster = self.reach(cluster).await.map_err(again)?;
+        let Reached { api, fingerprint, left_out, .. } = &cluster;
+        let mut nodes = cluster.usable_nodes();
+        let minor = parse_minor(&fingerprint.kubernetes);
+        // A kubelet may have stopped reporting because of a killed run. The agent on its node still responds.
+        let silent: Vec<Node> =
+            fingerprint.nodes.iter().filter(|node| left_out.is_silent(&node.name)).cloned().collect();
+        if !silent.is_empty()
+            && let Some(left) = AgentHosts::find(&api.lb, silent, minor).await.map_err(again)?
+        {
+            nodes.extend(left.answering().await);
+        }
+        // Without this check, every undo would count as done because its node seems not to exist.
+        if nodes.is_empty() {
+            let remedy =
+                "try again when the API server responds; the kubeconfig's user must be allowed to list nodes";
+            return Err(("the API server lists no nodes".to_owned(), remedy.to_owned()));
+        }
+        match AgentHosts::find(&api.lb, nodes, minor).await.map_err(again)? {
+            Some(left) if !self.node_agent || !left.answering().await.is_empty() => Ok(Some(Arc::new(left))),
+            Some(_) => self.agents(&cluster).await.map_err(again),
+            // No run has left an agent, so new ones are started for later faults.
+            None => self.agents(&cluster).await.map_err(|error| {
+                let remedy = format!(
+                    "the nodes must be able to pull the image of --workload-image (`{}` writes it for your \
+                     registry), and to run privileged pods in the namespace {NAMESPACE}",
+                    Remedy::ImageSave
+                );
+                (error.to_string(), remedy)
+            }),
+        }
+    }
+}
+
+fn without_kubeconfig(cluster: &str) -> ClusterError {
+    ClusterError::Missing {
+        missing: format!("recoup needs the kubeconfig of {cluster}"),
+        remedy: format!(
+            "pass its context, and the kubeconfig file unless it is the default one: `{}`",
+            Remedy::HealContext(cluster.to_owned())
+        ),
+    }
+}
+
+/// Access to the nodes for undos. Without agents, nodes undo their own faults at their deadlines.
+struct ReachableNodes {
+    provider: ExistingProvider,
+    cluster: String,
+}
+
+#[async_trait]
+impl Nodes for ReachableNodes {
+    async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
+        match self.provider.agents_for_undos(&self.cluster).await {
+            Ok(Some(agents)) => agents.act(node, action).await,
+            Ok(None) => Err(ClusterError::Missing {
+                missing: format!("no node agent is running on {node}"),
+                remedy: AGENTS_AGAIN.to_owned(),
+            }),
+            Err(ClusterError::NoSuchCluster(cluster)) => Err(without_kubeconfig(&cluster)),
+            Err(error) => Err(error),
+        }
+    }
+}

@@ -1,0 +1,187 @@
+//! Creates and replaces kind clusters, and cleans up if a creation fails.
+
+use recoup_model::{figure, remedy::Remedy};
+use tempfile::TempDir;
+use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
+
+use super::{
+    audit,
+    command::{Kind, scratch},
+    config,
+    containers::token,
+    crash_loop,
+    docker::Docker,
+    doctor::resource_warnings,
+    first_workload, name, node_image,
+    ownership::ClusterOwner,
+    ready,
+};
+use crate::{ClusterError, ClusterRequest, Progress};
+
+/// Saves the node logs of a broken cluster, deletes it and creates it again. Returns the new node image.
+pub async fn replace(
+    docker: &Docker,
+    wanted: &ClusterRequest,
+    kind: &str,
+    why: &str,
+    progress: Progress<'_>,
+) -> Result<String, ClusterError> {
+    // Check the image first, so that the cluster is not deleted if no replacement can be created.
+    node_image::choose(docker, kind, wanted).await?;
+    let name = &wanted.name;
+    progress(format!("replacing kind cluster {name} ({why})"));
+    progress(format!("saving the node logs of kind cluster {name} before deleting it"));
+    let logs = match scratch("logs") {
+        Ok(folder) => Kind::default().export_logs(name, &folder.keep().join("logs")).await,
+        Err(error) => format!("could not save the node logs: {error}"),
+    };
+    progress(format!("kind cluster {name}: {logs}"));
+    wanted.creation.begins(name).await?;
+    Kind::default().delete(name).await?;
+    create(docker, wanted, kind, progress).await
+}
+
+/// Creates the cluster with this version of kind, and returns its image.
+pub async fn create(
+    docker: &Docker,
+    wanted: &ClusterRequest,
+    kind: &str,
+    progress: Progress<'_>,
+) -> Result<String, ClusterError> {
+    name::check(&wanted.name, &wanted.profile)?;
+    let choice = node_image::choose(docker, kind, wanted).await?;
+    progress(format!(
+        "creating kind cluster {}: profile {}, {}, {} ({})",
+        wanted.name,
+        wanted.profile.name,
+        figure::count(wanted.profile.nodes.len(), "node"),
+        choice.image,
+        choice.because
+    ));
+    if let Some(obstacle) = audit::obstacle(&wanted.profile) {
+        let file = &wanted.profile.name;
+        progress(format!(
+            "{file} {obstacle}, so recoup cannot enable its audit log, and cannot check that only Lease \
+             holders write"
+        ));
+    }
+    describe_outdated(docker, wanted).await.unwrap_or_default().into_iter().for_each(progress);
+    resource_warnings(docker, &wanted.profile).await.into_iter().for_each(progress);
+    // The folder's name identifies this cluster's kind process, in case this process dies.
+    let folder = scratch(&wanted.creation.token)?;
+    wanted.creation.begins(&wanted.name).await?;
+    let images = choice.of_nodes(wanted);
+    match try_create(docker, wanted, &images, &folder, progress).await {
+        Ok(()) => Ok(images.into_iter().next().unwrap_or(choice.image)),
+        Err(error) => Err(clean_up_failed(docker, wanted, error, folder, progress).await),
+    }
+}
+
+/// Describes the clusters that were created from another version of the same kind configuration. They use
+/// memory, and may occupy its host ports.
+async fn describe_outdated(docker: &Docker, wanted: &ClusterRequest) -> Result<Vec<String>, ClusterError> {
+    let mut found = Vec::new();
+    if wanted.profile.kind_config.is_none() {
+        return Ok(found);
+    }
+    for (name, containers) in docker.clusters().await? {
+        let owner = ClusterOwner::read(docker, &containers).await?;
+        let owner = owner.filter(|owner| owner.profile == wanted.profile.name);
+        if let Some(origin) = owner.and_then(|owner| owner.other_origin(&wanted.profile)) {
+            let down = Remedy::cluster_down(&name);
+            found.push(format!("cluster {name} was created from {origin}; to delete it: {down}"));
+        }
+    }
+    Ok(found)
+}
+
+async fn try_create(
+    docker: &Docker,
+    wanted: &ClusterRequest,
+    images: &[String],
+    folder: &TempDir,
+    progress: Progress<'_>,
+) -> Result<(), ClusterError> {
+    let path = folder.path().join("kind.yaml");
+    std::fs::write(&path, config::render(&wanted.name, &wanted.profile, images, &wanted.creation.token))
+        .map_err(|source| ClusterError::File { path: path.display().to_string(), source })?;
+    let (prepared, are_prepared) = oneshot::channel();
+    let kind = Kind::default();
+    let has_started = CancellationToken::new();
+    let follow = |step: String| {
+        if step.ends_with("Starting control-plane") {
+            has_started.cancel();
+        }
+        progress(step);
+    };
+    let creating = kind.create(&wanted.name, folder.path(), &follow, prepared);
+    // Watch only the first control plane node. On the others, API servers crash until their etcd members
+    // join.
+    let first = format!("{}-control-plane", wanted.name);
+    let crashing = has_started.run_until_cancelled(crash_loop::watch(docker, &wanted.name, &first));
+    // Mark the cluster as recoup's as early as possible, in case its creation is interrupted.
+    let marking = async {
+        if are_prepared.await.is_ok() {
+            let containers = docker.containers(&wanted.name).await?;
+            ClusterOwner::of(&wanted.profile, false, &containers).write(docker, &containers).await?;
+            if audit::obstacle(&wanted.profile).is_none() {
+                audit::install_policy(docker, &containers).await?;
+            }
+        }
+        Ok::<(), ClusterError>(())
+    };
+    let (created, marked) = tokio::select! {
+        ended = futures::future::join(creating, marking) => ended,
+        Some(cause) = crashing => return Err(cause),
+    };
+    created?;
+    marked?;
+    progress(format!("waiting for the nodes of {}", wanted.name));
+    // Without a pod network, no canary pod can start.
+    let begun = match wanted.profile.has_own_pod_network() {
+        true => None,
+        false => Some(first_workload::begin(docker, &wanted.name).await),
+    };
+    ready::wait(docker, wanted, ready::NEW).await?;
+    let containers = docker.containers(&wanted.name).await?;
+    ClusterOwner::of(&wanted.profile, true, &containers).write(docker, &containers).await?;
+    let started = match begun {
+        Some(Ok((lb, others))) => first_workload::apply(&lb, &others).await,
+        Some(Err(error)) => Err(error),
+        None => Ok(()),
+    };
+    if let Err(error) = started {
+        tracing::debug!(%error, "failed to deploy the canary pods; the first experiment will retry");
+    }
+    Ok(())
+}
+
+/// Cleans up after a failed creation: saves the node logs and the kind configuration, deletes the partial
+/// cluster, and adds the file locations to the error.
+async fn clean_up_failed(
+    docker: &Docker,
+    wanted: &ClusterRequest,
+    error: ClusterError,
+    folder: TempDir,
+    progress: Progress<'_>,
+) -> ClusterError {
+    // Keep the directory, so that the user can rerun the command in the message.
+    let folder = folder.keep();
+    let mut notes = format!("\nconfiguration: {}", folder.join("kind.yaml").display());
+    // Nothing to delete if there is no container (with an unknown image, for instance), or if another process created a
+    // cluster of that name first.
+    let containers = docker.containers(&wanted.name).await.unwrap_or_default();
+    if token(&containers) == Some(wanted.creation.token.as_str()) {
+        progress(format!(
+            "kind cluster {} could not be created: saving its logs, then deleting it",
+            wanted.name
+        ));
+        let logs = Kind::default().export_logs(&wanted.name, &folder.join("logs")).await;
+        notes.push_str(&format!("\n{logs}"));
+        if let Err(error) = Kind::default().delete(&wanted.name).await {
+            notes.push_str(&format!("\ncould not delete the partially created cluster: {error}"));
+        }
+    }
+    error.with_notes(&notes)
+}
