@@ -55,8 +55,18 @@ pub struct ExistingProvider {
     pub(super) left: Arc<OnceCell<Result<Option<Arc<AgentHosts>>, NoAgents>>>,
 }
 
-/// The reason why no agent is reachable, and the suggested fix.
-pub(super) type NoAgents = (String, String);
+/// The reason why no node agent is available for undos. The error is cached, so sources are in an `Arc`.
+#[derive(Clone, Debug, thiserror::Error)]
+pub(super) enum NoAgents {
+    /// The agents of an earlier run could be neither found nor replaced.
+    #[error("{0}")]
+    Lookup(#[source] Arc<ClusterError>),
+    #[error("the API server lists no nodes")]
+    NoNodes,
+    /// The cluster had no agents, and new ones did not start.
+    #[error("{0}")]
+    Start(#[source] Arc<ClusterError>),
+}
 
 impl ExistingProvider {
     /// Creates the provider for a context. `image` is the image of the canary pods, which the nodes must be

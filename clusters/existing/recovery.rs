@@ -111,14 +111,14 @@ impl ExistingProvider {
         }
         // Cached: every undo needs the agents, and a lookup may take minutes.
         let found = self.left.get_or_init(|| self.find_agents(cluster)).await.clone();
-        found.map_err(|(why, remedy)| ClusterError::Missing {
+        found.map_err(|why| ClusterError::Missing {
             missing: format!("cannot access the nodes of {cluster} ({why})"),
-            remedy,
+            remedy: why.remedy(),
         })
     }
 
     async fn find_agents(&self, cluster: &str) -> Result<Option<Arc<AgentHosts>>, NoAgents> {
-        let again = |error: ClusterError| (error.to_string(), AGENTS_AGAIN.to_owned());
+        let again = |error: ClusterError| NoAgents::Lookup(Arc::new(error));
         let cluster = self.reach(cluster).await.map_err(again)?;
         let Reached { api, fingerprint, left_out, .. } = &cluster;
         let mut nodes = cluster.usable_nodes();
@@ -133,22 +133,31 @@ impl ExistingProvider {
         }
         // Without this check, every undo would count as done because its node seems not to exist.
         if nodes.is_empty() {
-            let remedy =
-                "try again when the API server responds; the kubeconfig's user must be allowed to list nodes";
-            return Err(("the API server lists no nodes".to_owned(), remedy.to_owned()));
+            return Err(NoAgents::NoNodes);
         }
         match AgentHosts::find(&api.lb, nodes, minor).await.map_err(again)? {
             Some(left) if !self.node_agent || !left.answering().await.is_empty() => Ok(Some(Arc::new(left))),
             Some(_) => self.agents(&cluster).await.map_err(again),
             // No run has left an agent, so new ones are started for later faults.
-            None => self.agents(&cluster).await.map_err(|error| {
-                let remedy = format!(
-                    "the nodes must be able to pull the image of --workload-image (`{}` writes it for your \
-                     registry), and to run privileged pods in the namespace {NAMESPACE}",
-                    Remedy::ImageSave
-                );
-                (error.to_string(), remedy)
-            }),
+            None => self.agents(&cluster).await.map_err(|error| NoAgents::Start(Arc::new(error))),
+        }
+    }
+}
+
+impl NoAgents {
+    /// Returns the suggested fix.
+    fn remedy(&self) -> String {
+        match self {
+            NoAgents::Lookup(_) => AGENTS_AGAIN.to_owned(),
+            NoAgents::NoNodes => {
+                "try again when the API server responds; the kubeconfig's user must be allowed to list nodes"
+                    .to_owned()
+            }
+            NoAgents::Start(_) => format!(
+                "the nodes must be able to pull the image of --workload-image (`{}` writes it for your \
+                 registry), and to run privileged pods in the namespace {NAMESPACE}",
+                Remedy::ImageSave
+            ),
         }
     }
 }
