@@ -205,6 +205,18 @@ pub struct Run {
     pub options: RunOptions,
 }
 
+#[cfg(test)]
+impl Run {
+    /// Parses the arguments of `recoup run`, ignoring the test's environment variables.
+    pub fn from_flags(flags: &str) -> Run {
+        let command = Run::augment_args(clap::Command::new("run"))
+            .no_binary_name(true)
+            .mut_args(|option| option.env(None));
+        let matches = command.try_get_matches_from(shlex::split(flags).unwrap()).unwrap();
+        <Run as clap::FromArgMatches>::from_arg_matches(&matches).unwrap()
+    }
+}
+
 const PLAN_CLUSTER: &str = "Predict recovery times from the settings of the existing kind cluster (`kind`) or of \
     the simulation (`sim`). `auto` uses the Kubernetes defaults, unless another option selects a cluster";
 

@@ -10,13 +10,16 @@ use recoup_model::plan;
 
 use crate::exit;
 
+/// The default of `--runs`.
+pub const DEFAULT_RUNS: &str = "recoup-runs";
+
 /// The values of `--tries` and `RECOUP_TRIES`.
 pub const TRIES: RangeInclusive<i64> = 1..=100;
 
 #[derive(Clone, Debug, Args)]
 pub struct Runs {
     /// The directory in which runs are recorded.
-    #[arg(long = "runs", value_name = "DIR", env = "RECOUP_RUNS", default_value = "recoup-runs")]
+    #[arg(long = "runs", value_name = "DIR", env = "RECOUP_RUNS", default_value = DEFAULT_RUNS)]
     pub dir: PathBuf,
 }
 

@@ -18,6 +18,8 @@ use crate::{
     output::tell,
 };
 
+/// Tells the process in the container its image, so that suggested commands can include `--in-container`.
+pub const IMAGE_VARIABLE: &str = "RECOUP_CONTAINER_IMAGE";
 const SOCKET: &str = "/var/run/docker.sock";
 const DOCKERFILE: &str = "scripts/container/Dockerfile";
 
@@ -62,6 +64,7 @@ pub fn replace_process(image: &str, runs: &Path) -> Result<Infallible> {
     for (name, _) in env::vars().filter(|(name, _)| passed(name)) {
         docker.args(["--env", &name]);
     }
+    docker.arg("--env").arg(format!("{IMAGE_VARIABLE}={image}"));
     docker
         .arg(image)
         .args(env::args_os().skip(1).filter(|word| !word.to_string_lossy().starts_with("--in-container")));

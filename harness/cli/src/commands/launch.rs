@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use recoup_clusters::{Discarded, existing::KubeconfigOptions};
 use recoup_engine::{Settings, TRIES};
 use recoup_model::{
@@ -96,6 +96,12 @@ pub fn prepare_real(
     }
     say(&selected.to_string());
     Ok((runner, plans))
+}
+
+/// Prepares a plan that was generated during a run. [`Options::prepare`] blocks, so it runs on another thread.
+pub async fn prepare_generated(options: Options, plan: Plan) -> Result<Prepared> {
+    let mut prepared = tokio::task::spawn_blocking(move || options.prepare(vec![plan])).await??;
+    prepared.pop().context("the generated experiment has no plan")
 }
 
 fn choose(args: &args::RunOptions, options: Options, plans: Vec<Plan>) -> Result<(Runner, Vec<Prepared>)> {

@@ -21,6 +21,7 @@ mod observe;
 mod permissions;
 mod plan;
 mod reap;
+mod replay;
 mod report;
 mod run;
 mod shell;

@@ -7,6 +7,7 @@ use std::{
 };
 
 use recoup_engine::Listener;
+use recoup_model::{cluster::topology::Fingerprint, time::Offset};
 
 use crate::output::{
     describe::join_lines, is_verbose, narrator::Narrator, overview::Overview, terminal::terminal,
@@ -37,4 +38,14 @@ pub fn listener() -> Listener {
             terminal().show(narrator.status());
         }
     })
+}
+
+/// Prints a progress line, prefixed with the time since the command started.
+pub fn say_at(elapsed: Duration, text: &str) {
+    terminal().say(&format!("{:>9}  {text}", Offset::default().plus(elapsed).to_string()));
+}
+
+/// The short progress message for a cluster that became ready.
+pub fn cluster_ready(cluster: &Fingerprint) -> String {
+    format!("cluster {} is ready: Kubernetes {}", cluster.cluster, cluster.kubernetes)
 }

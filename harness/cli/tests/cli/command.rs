@@ -160,7 +160,8 @@ fn in_container_builds_the_image_in_a_checkout_and_runs_the_same_command_in_it()
         let calls = fs::read_to_string(bin.path().join("docker-calls")).unwrap();
         let wanted = format!(
             "run --rm --init --interactive --volume /run/user/1000/docker.sock:/var/run/docker.sock \
-             --volume {here}:{here}{more} --workdir {here} --env NO_COLOR recoup run --runs {runs} --cluster sim etcd"
+             --volume {here}:{here}{more} --workdir {here} --env NO_COLOR \
+             --env RECOUP_CONTAINER_IMAGE=recoup recoup run --runs {runs} --cluster sim etcd"
         );
         assert_eq!(calls.lines().last(), Some(&*wanted), "{calls}");
         assert_eq!(calls.matches("build --tag recoup --file scripts/container/Dockerfile .\n").count(), 1);

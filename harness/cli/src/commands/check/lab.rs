@@ -17,13 +17,17 @@ use recoup_model::{
     faults::Step,
     plan::Plan,
     record::event::Event,
-    remedy::{Remedy, quoted},
+    remedy::Remedy,
     suite::SetupStep,
 };
-use recoup_runner::{Options, Prepared, Run};
+use recoup_runner::{Options, Run};
 
 use super::progress::Narration;
-use crate::{args::check::Args, input::user_file};
+use crate::{
+    args::check::Args,
+    commands::{launch::prepare_generated, replay::Flags},
+    input::user_file,
+};
 
 const PAUSE: Duration = Duration::from_millis(250);
 
@@ -36,7 +40,7 @@ pub(super) struct RunningLab {
     /// The runner options, including the application.
     options: Options,
     /// The options that a replay needs.
-    flags: String,
+    flags: Flags,
     narration: Narration,
     /// The cluster of the most recent experiment.
     cluster: Option<Arc<dyn Cluster>>,
@@ -48,7 +52,7 @@ impl RunningLab {
         RunningLab {
             out: args.out.clone().unwrap_or_else(|| run.dir().to_owned()),
             hides_values: args.out.is_none(),
-            flags: replay_flags(args, &options),
+            flags: Flags::replay_check(&args.options, options.consent.programs),
             run,
             options,
             narration,
@@ -59,15 +63,10 @@ impl RunningLab {
 
     /// Connects to the plan's cluster, and creates the cluster if it does not exist.
     pub async fn connect(&mut self, plan: Plan) -> Result<()> {
-        let plan = prepare(self.options.clone(), plan).await?;
+        let plan = prepare_generated(self.options.clone(), plan).await?;
         self.cluster = Some(self.run.cluster(&plan).await?);
         Ok(())
     }
-}
-
-async fn prepare(options: Options, plan: Plan) -> Result<Prepared> {
-    let mut prepared = tokio::task::spawn_blocking(move || options.prepare(vec![plan])).await??;
-    prepared.pop().context("a trial has no plan")
 }
 
 impl Lab for RunningLab {
@@ -83,7 +82,7 @@ impl Lab for RunningLab {
             app.spec.streams = take(&mut plan.declared);
             app.spec.assertions = take(&mut plan.assertions);
         }
-        let plan = &prepare(options, plan).await?;
+        let plan = &prepare_generated(options, plan).await?;
         let cluster = self.cluster.insert(self.run.cluster(plan).await?);
         self.will_install = false;
         Ok(match self.run.experiment(plan, None).await? {
@@ -172,26 +171,6 @@ impl Lab for RunningLab {
     fn say(&self, text: &str) {
         self.narration.say(text);
     }
-}
-
-/// The options of the check that a suite file cannot hold, each after a space.
-fn replay_flags(args: &Args, options: &Options) -> String {
-    let given = &args.options;
-    let path = |path: &Option<PathBuf>| path.as_ref().map(|path| path.display().to_string());
-    let with_values = [
-        ("--profile", given.profile.clone()),
-        ("--kind-config", path(&given.kind_config.file)),
-        ("--adopt", given.adopt.clone()),
-        ("--disrupt", given.disrupt.clone()),
-        ("--kubeconfig", path(&given.kubeconfig)),
-        ("--workload-image", given.workload_image.clone()),
-    ];
-    let with_values =
-        with_values.into_iter().filter_map(|(flag, value)| Some(format!(" {flag} {}", quoted(&value?))));
-    let switches = [(" --node-agent", given.node_agent), (" --allow-programs", options.consent.programs)];
-    with_values
-        .chain(switches.into_iter().filter(|(_, is_on)| *is_on).map(|(flag, _)| flag.to_owned()))
-        .collect()
 }
 
 /// Makes `path` relative to `folder`. The result starts with a dot, which a local chart path requires.

@@ -10,7 +10,7 @@ use std::{
 
 use recoup_check::Progress;
 use recoup_engine::Listener;
-use recoup_model::{figure, record::event::Event, time::Offset};
+use recoup_model::{figure, record::event::Event};
 
 use crate::output::{bars::Status, describe::join_lines, is_verbose, progress, terminal::terminal};
 
@@ -33,9 +33,8 @@ impl Narration {
     }
 
     pub fn say(self, text: &str) {
-        let time = Offset::default().plus(self.elapsed()).to_string();
         let job = self.job.map(|job| format!("[{job}] ")).unwrap_or_default();
-        terminal().say(&format!("{time:>9}  {job}{text}"));
+        progress::say_at(self.elapsed(), &format!("{job}{text}"));
     }
 
     /// Announces a trial, and updates the progress bar if stderr is a terminal.
@@ -57,10 +56,7 @@ impl Narration {
         Arc::new(move |record| match &record.event {
             Event::ClusterReady { fingerprint, .. } => {
                 is_quiet.fetch_or(self.job > Some(1), Ordering::Relaxed);
-                self.say(&format!(
-                    "cluster {} is ready: Kubernetes {}",
-                    fingerprint.cluster, fingerprint.kubernetes
-                ));
+                self.say(&progress::cluster_ready(fingerprint));
             }
             Event::ExperimentStarted { .. } => is_quiet.store(true, Ordering::Relaxed),
             Event::ClusterProgress { message } => {

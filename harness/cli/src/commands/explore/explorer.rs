@@ -17,7 +17,10 @@ use recoup_runner::{Options, Prepared, Run};
 use tokio::sync::Mutex;
 
 use super::{files::FindingFiles, progress::Progress};
-use crate::exit::{CliError, Exit};
+use crate::{
+    commands::launch::prepare_generated,
+    exit::{CliError, Exit},
+};
 
 /// A job stops after this number of consecutive scenarios fail to start. By then, it has replaced its cluster
 /// once.
@@ -136,12 +139,9 @@ impl Explorer {
 
     async fn prepare(&self, task: &Task) -> Result<Prepared> {
         let mut plans = from_suite::load(&task.id, &task.scenario.suite(&task.id, &self.files.suite))?;
-        plans.iter_mut().for_each(|plan| plan.trial = task.trial);
-        let options = self.options.clone();
-        tokio::task::spawn_blocking(move || options.prepare(plans))
-            .await??
-            .pop()
-            .context("a scenario has no plan")
+        let mut plan = plans.pop().context("a scenario has no plan")?;
+        plan.trial = task.trial;
+        prepare_generated(self.options.clone(), plan).await
     }
 
     async fn run_task(&self, run: &mut Run, task: &Task, plan: &Prepared) -> Result<ExperimentResult> {

@@ -9,13 +9,10 @@ use std::{
 use anyhow::{Context as _, Result};
 use recoup_clusters::Cluster;
 use recoup_explore::{Investigation, ReportContext, SuiteSettings, bug_report};
-use recoup_model::{
-    remedy::{Remedy, quoted},
-    result::ExplorationFinding,
-};
+use recoup_model::{remedy::Remedy, result::ExplorationFinding};
 use recoup_report::{printable, replace_file};
 
-use crate::args::RunOptions;
+use crate::{args::RunOptions, commands::replay::Flags};
 
 const SUITE: &str = "suite.yaml";
 const REPORT: &str = "bug-report.md";
@@ -25,8 +22,8 @@ pub(super) struct FindingFiles {
     pub suite: SuiteSettings,
     /// The Kubernetes version of the cluster.
     pub kubernetes: OnceCell<String>,
-    /// The options of a replay, each after a space.
-    flags: String,
+    /// The options that a replay needs.
+    flags: Flags,
 }
 
 impl FindingFiles {
@@ -35,7 +32,7 @@ impl FindingFiles {
             run_dir: run_dir.to_owned(),
             suite,
             kubernetes: OnceCell::new(),
-            flags: replay_flags(options),
+            flags: Flags::replay(options),
         }
     }
 
@@ -90,26 +87,4 @@ impl FindingFiles {
         logs.sort();
         logs
     }
-}
-
-/// The options of the search that a suite file cannot hold.
-fn replay_flags(options: &RunOptions) -> String {
-    let creation = &options.creation;
-    let mut flags = String::new();
-    for (flag, value) in
-        [("--kubernetes", &creation.kubernetes), ("--image", &creation.image), ("--name", &creation.name)]
-    {
-        flags.extend(value.iter().map(|value| format!(" {flag} {}", quoted(value))));
-    }
-    for (flag, paths) in [
-        ("--kind-config", options.kind_config.file.as_slice()),
-        ("--app", options.app.as_slice()),
-        ("--setup", &options.setup),
-        ("--known-issues", &options.state.known_issues),
-    ] {
-        flags.extend(paths.iter().map(|path| format!(" {flag} {}", quoted(&path.to_string_lossy()))));
-    }
-    flags.extend(options.allow_programs.then_some(" --allow-programs"));
-    flags.extend(options.state.strict.then_some(" --strict"));
-    flags
 }

@@ -15,7 +15,7 @@ use recoup_model::{
     figure::count,
     record::event::Event,
     result::{ExperimentResult, Verdict},
-    time::{Offset, Span},
+    time::Span,
 };
 
 use crate::output::{bars::Status, describe::join_lines, is_verbose, progress, terminal::terminal};
@@ -38,11 +38,7 @@ impl Progress {
     }
 
     pub fn say(self, text: &str) {
-        terminal().say(&format!(
-            "{:>9}  {}",
-            Offset::default().plus(self.elapsed()).to_string(),
-            join_lines(text)
-        ));
+        progress::say_at(self.elapsed(), &join_lines(text));
     }
 
     /// Updates the progress bar, which counts minutes.
@@ -95,10 +91,7 @@ impl Progress {
         let has_started = AtomicBool::new(false);
         Arc::new(move |record| match &record.event {
             Event::ClusterReady { fingerprint, created, .. } if *created || !has_started.load(Relaxed) => {
-                self.say(&format!(
-                    "cluster {} is ready: Kubernetes {}",
-                    fingerprint.cluster, fingerprint.kubernetes
-                ));
+                self.say(&progress::cluster_ready(fingerprint));
             }
             Event::ExperimentStarted { .. } => has_started.store(true, Relaxed),
             Event::ClusterProgress { message }
