@@ -61,6 +61,11 @@ impl RunningLab {
         }
     }
 
+    /// Whether the check may run commands, because of `--allow-programs` or the paths that the user passed.
+    pub fn allows_commands(&self) -> bool {
+        self.options.consent.programs
+    }
+
     /// Connects to the plan's cluster, and creates the cluster if it does not exist.
     pub async fn connect(&mut self, plan: Plan) -> Result<()> {
         let plan = prepare_generated(self.options.clone(), plan).await?;

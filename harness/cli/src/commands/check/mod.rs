@@ -36,7 +36,7 @@ use self::{
 };
 use super::{container, launch, run::finish_and_show};
 use crate::{
-    args::check::Args,
+    args::{RunOptions, check::Args},
     exit::{CliError, Exit, explain},
     output::{
         print, tell,
@@ -217,6 +217,7 @@ async fn run(
     if ran.is_ok() && listed.is_none() {
         check.next = next_step::suggest(
             &check,
+            &RunOptions { allow_programs: jobs.first.allows_commands(), ..args.options.clone() },
             std::env::args_os().skip(1).map(|word| word.to_string_lossy().into_owned()).collect(),
         );
     }

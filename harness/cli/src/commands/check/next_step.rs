@@ -1,9 +1,13 @@
 //! The command to try after an inconclusive check.
 
+use std::path::Path;
+
 use recoup_model::{
     result::{CheckResult, NextStep, TrialOutcome, Verdict},
-    suite::LocalProcess,
+    suite::{ApplicationFile, LocalProcess, SetupStep},
 };
+
+use crate::{args::RunOptions, commands::replay::Flags, input::user_file};
 
 const SIMULATE: &str = "--simulate-operands";
 /// Text in kubelet and scheduler events which shows that a pod cannot start. The image errors are defined in
@@ -48,8 +52,33 @@ impl CommandLine {
     }
 }
 
-/// Returns the command that is likeliest to give a verdict, if the check has none. `arguments` are those of this check.
-pub(super) fn suggest(check: &CheckResult, mut arguments: Vec<String>) -> Option<NextStep> {
+/// Whether an application runs commands, which needs `--allow-programs`.
+fn runs_commands(file: &ApplicationFile) -> bool {
+    let setup: &[SetupStep] = &file.spec.setup;
+    setup.iter().any(|step| step.process().is_some())
+        || setup
+            .iter()
+            .filter_map(SetupStep::applied)
+            .any(|apply| apply.helm.is_some() || apply.kustomize.is_some())
+        || file.spec.streams.values().any(|stream| stream.exec.is_some())
+}
+
+/// The arguments that check the Application file at `path` on the same cluster as this check.
+fn arguments_for_file(path: &str, options: &RunOptions) -> Vec<String> {
+    // A file with redacted values may not load until the user has filled them in.
+    let allow_programs =
+        user_file::application(Path::new(path)).map_or(options.allow_programs, |file| runs_commands(&file));
+    let flags = Flags::replay_check(options, allow_programs).with_runs_and_cleanup(options);
+    [vec!["check".to_owned(), path.to_owned()], flags.words()].concat()
+}
+
+/// Suggests the command that is most likely to give a verdict, if the check was inconclusive. `options` are
+/// the check's effective options, and `arguments` its command line.
+pub(super) fn suggest(
+    check: &CheckResult,
+    options: &RunOptions,
+    mut arguments: Vec<String>,
+) -> Option<NextStep> {
     if check.verdict() != Verdict::Inconclusive {
         return None;
     }
@@ -85,10 +114,7 @@ pub(super) fn suggest(check: &CheckResult, mut arguments: Vec<String>) -> Option
         line.options.push(SIMULATE.to_owned());
         "Some pods cannot start. Load their images with --load-image, or simulate the pods:"
     } else if !check.file.is_empty() {
-        line = CommandLine {
-            options: ["check", &check.file, "--allow-programs"].map(str::to_owned).into(),
-            rest: Vec::new(),
-        };
+        line = CommandLine { options: arguments_for_file(&check.file, options), rest: Vec::new() };
         "Fix the cause, or edit the samples and the exercise in the Application file and run:"
     } else {
         if !line.has("--verbose") && !line.has("-v") {
@@ -104,6 +130,7 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+    use crate::args::Run;
 
     fn command(outcomes: &[&str], log: &str, arguments: &str) -> String {
         let trial = |outcome: &&str| {
@@ -116,7 +143,8 @@ mod tests {
             problem: Some(String::new()),
             ..CheckResult::default()
         };
-        suggest(&check, arguments.split(' ').map(str::to_owned).collect()).unwrap().command
+        let options = Run::from_flags("").options;
+        suggest(&check, &options, arguments.split(' ').map(str::to_owned).collect()).unwrap().command
     }
 
     #[test]
@@ -127,6 +155,27 @@ mod tests {
         );
         assert_eq!(command(&["notRepeated"], "", "check . --only drains"), "recoup check . --only a");
         assert_eq!(command(&[], "Warning ErrImagePull", "check ."), "recoup check . --simulate-operands");
+    }
+
+    #[test]
+    fn an_application_file_keeps_the_cluster_options_and_allows_commands_only_if_it_runs_some() {
+        let dir = tempfile::tempdir().unwrap();
+        let file = dir.path().join("shop.yaml").display().to_string();
+        let cluster = "--disrupt staging --kubeconfig k";
+        let options = Run::from_flags(&format!("{cluster} --allow-programs")).options;
+        for (step, consent) in [
+            ("apply: {files: [deploy]}", ""),
+            ("apply: {kustomize: deploy}", " --allow-programs"),
+            ("process: {command: [manager]}", " --allow-programs"),
+        ] {
+            let head = "apiVersion: recoup/v1\nkind: Application\nmetadata: {name: shop}";
+            std::fs::write(&file, format!("{head}\nspec:\n  setup:\n    - {step}\n")).unwrap();
+            user_file::application(Path::new(&file)).unwrap();
+            let check =
+                CheckResult { file: file.clone(), problem: Some(String::new()), ..CheckResult::default() };
+            let command = suggest(&check, &options, Vec::new()).unwrap().command;
+            assert!(command.ends_with(&format!("shop.yaml {cluster}{consent}")), "{command}");
+        }
     }
 
     #[test]
