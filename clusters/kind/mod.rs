@@ -30,6 +30,7 @@ mod runtime_use;
 mod workload_image;
 
 pub use doctor::{Check, doctor, room_for};
+pub use node_image::{Version, Versions};
 pub use provider::KindProvider;
 pub use release::find_release;
 pub use workload_image::Archive;

@@ -28,6 +28,7 @@ pub struct Versions {
     pub versions: Vec<Version>,
 }
 
+/// A supported Kubernetes version and its node image.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Version {
@@ -35,6 +36,7 @@ pub struct Version {
     pub kubernetes: String,
     /// The node image's name and tag.
     pub image: String,
+    /// The node image's digest.
     pub digest: String,
     /// The kind release that the image was built for, for example `v0.33.0`.
     pub kind: String,

@@ -144,6 +144,12 @@ pub enum Command {
     /// Create, list and delete kind clusters.
     #[command(subcommand)]
     Cluster(Cluster),
+    /// Print recoup's version and the supported Kubernetes versions.
+    Version {
+        /// The output format.
+        #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+        output: Format,
+    },
     /// Print a shell completion script.
     Completions {
         /// The shell.

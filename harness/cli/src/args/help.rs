@@ -13,7 +13,7 @@ const GROUPS: &[(&str, &[&str])] = &[
     ("Catch regressions", &["explore", "baseline", "compare", "merge"]),
     ("Test an existing cluster", &["observe", "watch", "permissions", "image"]),
     ("Test a team or a product", &["gameday", "accept", "verify"]),
-    ("Help", &["help", "completions", "man"]),
+    ("Help", &["help", "version", "completions", "man"]),
 ];
 
 /// The template of the help. clap has no headings for subcommands, so the template contains their list.

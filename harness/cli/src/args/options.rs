@@ -35,6 +35,8 @@ pub struct ClusterArgs {
     #[arg(long)]
     pub image: Option<String>,
     /// The Kubernetes version, for example 1.36.
+    ///
+    /// `recoup version` lists the supported versions.
     #[arg(long, value_name = "VERSION")]
     pub kubernetes: Option<String>,
 }

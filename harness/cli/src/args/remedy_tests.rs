@@ -74,7 +74,8 @@ fn sources() -> Vec<(PathBuf, String)> {
 fn commands_in(text: &str) -> Vec<&str> {
     let words = text.split("recoup ").skip(1);
     let words = words.filter_map(|rest| rest.split(|c: char| !c.is_alphanumeric() && c != '-').next());
-    words.filter(|word| Cli::command().find_subcommand(word).is_some()).collect()
+    // In a message, "recoup version" is a noun phrase.
+    words.filter(|word| *word != "version" && Cli::command().find_subcommand(word).is_some()).collect()
 }
 
 #[test]

@@ -26,6 +26,7 @@ mod report;
 mod run;
 mod shell;
 mod verify;
+mod version;
 mod watch;
 
 use std::{
@@ -110,6 +111,7 @@ fn run_command(command: Command) -> Result<Exit> {
         Command::Reap(args) => return reap::reap(&args),
         Command::Cluster(args) => cluster::cluster(&args)?,
         Command::Completions { shell } => shell::completions(shell)?,
+        Command::Version { output } => version::version(output)?,
         Command::Man { dir } => shell::man(&dir)?,
     }
     Ok(Exit::Passed)

@@ -31,6 +31,7 @@ mod shards;
 mod unfit;
 #[cfg(target_os = "linux")]
 mod unread;
+mod version;
 mod watch;
 
 use std::{
