@@ -40,6 +40,8 @@ pub enum Remedy {
     Run(RunOn),
     /// Runs the experiments of a suite file.
     RunFile(PathBuf),
+    /// Runs the experiments that did not pass in the run with this directory.
+    RerunFailed(PathBuf),
     /// Runs that experiment on the hardened profile.
     RunHardened(String),
     /// Runs the experiments of an acceptance file.
@@ -114,6 +116,7 @@ impl Remedy {
             Remedy::Run(RunOn::Image(image)) => list(&["run", "--image", image]),
             Remedy::Run(RunOn::Kubernetes(version)) => list(&["run", "--kubernetes", version]),
             Remedy::Run(RunOn::InContainer) => list(&["run", "--in-container"]),
+            Remedy::RerunFailed(run) => list(&["run", "--rerun-failed", &run.to_string_lossy()]),
             Remedy::RunFile(file) => list(&["run", &file.to_string_lossy()]),
             Remedy::Accept(file) => list(&["accept", &file.to_string_lossy(), "--out", "bundle"]),
             Remedy::RunHardened(id) => list(&["run", id, "--profile", "ha-hardened"]),
@@ -149,6 +152,7 @@ impl Remedy {
             Remedy::Run(RunOn::Image("kindest/node:v1.36.2@sha256:abc".to_owned())),
             Remedy::Run(RunOn::Kubernetes("1.36".to_owned())),
             Remedy::Run(RunOn::InContainer),
+            Remedy::RerunFailed(PathBuf::from("the runs/1")),
             Remedy::RunFile(PathBuf::from("my suites/it's.yaml")),
             Remedy::Accept(PathBuf::from("my questions.yaml")),
             Remedy::RunHardened("etcd/member-loss".to_owned()),
@@ -236,13 +240,14 @@ mod tests {
             Remedy::GameNote(_) => 23,
             Remedy::GameHint => 24,
             Remedy::GameStop => 25,
+            Remedy::RerunFailed(_) => 26,
         }
     }
 
     #[test]
     fn there_is_an_example_of_every_remedy() {
         let kinds: BTreeSet<usize> = Remedy::examples().iter().map(kind).collect();
-        assert_eq!(kinds, (0..=25).collect());
+        assert_eq!(kinds, (0..=26).collect());
     }
 
     #[test]

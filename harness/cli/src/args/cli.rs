@@ -163,7 +163,7 @@ pub enum Command {
     },
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct Selection {
     /// Built-in experiments, suite files, or directories of suite files.
     ///
@@ -177,7 +177,7 @@ pub struct Selection {
     pub smoke: bool,
 }
 
-#[derive(Debug, Args)]
+#[derive(Clone, Debug, Args)]
 pub struct Run {
     #[command(flatten)]
     pub selection: Selection,
@@ -186,6 +186,16 @@ pub struct Run {
     /// This is the default with --disrupt.
     #[arg(long, conflicts_with_all = ["suites", "smoke"])]
     pub all: bool,
+    /// Run only what did not pass in RUN [default: the latest run].
+    ///
+    /// RUN is a run directory, or a run name under --runs. recoup selects the experiments that failed, were
+    /// inconclusive or never finished. It reuses that run's suite files, Kubernetes version, seed and test
+    /// options, such as --app, unless you override them.
+    ///
+    /// Flags that grant access, such as --disrupt, --adopt, --image, --kind-config and --allow-programs, are
+    /// never reused: pass them again.
+    #[arg(long, value_name = "RUN", conflicts_with_all = ["all", "smoke", "shard"])]
+    pub rerun_failed: Option<Option<PathBuf>>,
     /// Run recoup in a container of this image [default: recoup].
     ///
     /// Use this if the host cannot reach the kind nodes directly, for example with Docker Desktop. In a

@@ -13,4 +13,4 @@ mod remedy_tests;
 pub mod watch;
 
 pub use cli::*;
-pub use options::{ClusterArgs, DEFAULT_RUNS, RunOptions};
+pub use options::{ClusterArgs, DEFAULT_RUNS, REPEATS, RunOptions};

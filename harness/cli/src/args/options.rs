@@ -13,6 +13,9 @@ use crate::exit;
 /// The default of `--runs`.
 pub const DEFAULT_RUNS: &str = "recoup-runs";
 
+/// The values of `--repeat`.
+pub const REPEATS: RangeInclusive<i64> = 1..=10_000;
+
 /// The values of `--tries` and `RECOUP_TRIES`.
 pub const TRIES: RangeInclusive<i64> = 1..=100;
 
@@ -168,7 +171,7 @@ pub struct RunOptions {
     ///
     /// Experiments run in rounds (A B C, A B C, ...), and percentiles have confidence intervals. The default
     /// is 1, or `repeats` in an acceptance file.
-    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..=10_000))]
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(REPEATS))]
     pub repeat: Option<u32>,
     /// Retry an inconclusive experiment up to N times.
     ///

@@ -25,7 +25,7 @@ use crate::{
     commands::run::run_plans,
     exit::{CliError, Exit},
     input::{select::load_files, user_file},
-    output::{print, terminal::terminal},
+    output::{print, progress, terminal::terminal},
 };
 
 /// The checksums of all other files of a bundle.
@@ -76,7 +76,7 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
     // Fail early: the experiments may take an hour.
     fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
     let (runner, plans) = launch::prepare(&args.options, options, plans)?;
-    let (run, _) = run_plans(&runner, &plans, None)?;
+    let (run, _) = run_plans(&runner, &plans, progress::listener(), |_| ())?;
     let drivers = runner.options().consent.drivers.allowed();
     let home = std::env::var("HOME").ok();
     let redactor =

@@ -32,7 +32,7 @@ use recoup_model::{
 
 use super::{
     launch::{self, refuse_real_options},
-    run::choose,
+    run::{Rerun, choose},
 };
 use crate::{
     args,
@@ -46,15 +46,25 @@ use crate::{
 };
 
 pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
-    let args = &run.options;
-    // Without a selection, show all experiments. A shard must split the same selection as `run`.
+    let (args, plans) = match &run.rerun_failed {
+        Some(earlier) => {
+            let Some(rerun) = Rerun::select(run, earlier.as_deref())? else {
+                return print(if *output == args::Format::Json { "[]\n" } else { "" });
+            };
+            (rerun.args.options, rerun.plans)
+        }
+        // Without a selection, show all experiments. A shard must split the same selection as `run`.
+        None => (run.options.clone(), choose(run, run.shard.is_some())?.0),
+    };
+    let args = &args;
     let options = launch::options(args)?;
-    let plans = options.dry_run(choose(run, run.shard.is_some())?.0)?;
+    let plans = options.dry_run(plans)?;
     let of_run = options.settings_for(&plans);
     let kind = if args.cluster == ClusterOption::Sim { ProviderKind::Sim } else { ProviderKind::Kind };
     // Must outlive the clusters, whose connections run on it.
     let runtime = runtime::of(kind)?;
-    let is_named = names_cluster(args);
+    // Only the command line counts here, because the cluster of an earlier run may have been deleted.
+    let is_named = names_cluster(&run.options);
     let mut sources: BTreeMap<&str, Source> = BTreeMap::new();
     let mut text = String::new();
     if let Some(context) = &args.disrupt {

@@ -25,6 +25,7 @@ mod records;
 mod released_steps;
 mod releases;
 mod repeated;
+mod rerun;
 mod screen;
 mod several_faults;
 mod shards;

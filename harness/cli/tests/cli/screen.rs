@@ -17,7 +17,10 @@ fn a_passed_experiment_takes_three_lines_and_an_inconclusive_one_six() {
     assert_eq!(one.matches("SIMULATED").count(), 2, "{one}");
     let passed = output(&["kubelet/down", "scheduler/under-load"]);
     let open = output(&["spoiled.yaml", "--retries", "3"]);
-    let more = |text: &str| text.lines().count() - one.lines().count();
+    // The rerun command is printed once per run, not per experiment.
+    assert_eq!(open.matches("To rerun ").count(), 1, "{open}");
+    let more =
+        |text: &str| text.lines().count() - usize::from(text.contains("To rerun ")) - one.lines().count();
     assert!(passed.contains("PASS: 3 passed") && more(&passed) <= 2 * 3, "{passed}");
     assert!(
         open.contains("1 inconclusive") && open.matches("\nNext: ").count() == 1 && more(&open) <= 7,

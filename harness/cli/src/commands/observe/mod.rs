@@ -36,7 +36,7 @@ use crate::{
 };
 
 /// The experiment's name in record and reports.
-const ID: &str = "observe";
+pub(super) const ID: &str = "observe";
 /// The streams that a budget without a stream name always covers: API requests to the kubeconfig's address.
 const THROUGH_KUBECONFIG: &str = "api/*/lb/*";
 /// The optional streams that such a budget also covers, if `--url` or `--workload-image` enables them.

@@ -1,27 +1,35 @@
 //! `recoup run`: runs experiments, and writes their reports.
 
 mod preview;
+mod rerun;
+mod saved_options;
 
 use std::{
     collections::BTreeSet,
     io::{self, IsTerminal},
     path::PathBuf,
+    sync::Arc,
 };
 
 use anyhow::Result;
-use recoup_engine::{EngineError, signals::Signals};
+use recoup_engine::{EngineError, Listener, signals::Signals};
 use recoup_model::{
     acceptance::selects,
-    cluster::topology::ProviderKind,
+    cluster::topology::{Fingerprint, ProviderKind},
     credentials::hide_in_urls,
     figure::count,
-    plan::{Plan, shard::Shard},
+    plan::Plan,
     record::event::Event,
     result::{RunResult, Verdict},
 };
 use recoup_runner::{Prepared, Run, Runner};
 
-use self::preview::preview;
+pub use self::rerun::Rerun;
+use self::{
+    preview::preview,
+    rerun::{needs_rerun, version_warning},
+    saved_options::SavedOptions,
+};
 use super::launch;
 use crate::{
     args,
@@ -38,16 +46,66 @@ pub fn run(args: &args::Run) -> Result<Exit> {
     if let Some(image) = &args.in_container {
         match super::container::replace_process(image, &args.options.runs.dir)? {}
     }
-    let (plans, quick_set) = choose(args, true)?;
+    let (results, named) = match &args.rerun_failed {
+        Some(earlier) => {
+            let Some(rerun) = Rerun::select(args, earlier.as_deref())? else { return Ok(Exit::Passed) };
+            let ids = rerun.ids();
+            (run_selection(&rerun.args, rerun.plans, None, &rerun.clusters)?, ids)
+        }
+        None => {
+            let (plans, quick_set) = choose(args, true)?;
+            (run_selection(args, plans, quick_set, &[])?, args.selection.suites.clone())
+        }
+    };
+    if results.verdict() == Verdict::Pass {
+        check_named_ones_ran(&named, &results)?;
+    }
+    Ok(Exit::of_verdict(results.verdict()))
+}
+
+/// Runs the selected experiments, and suggests the next step. For a rerun, `earlier` has the clusters of the
+/// earlier run.
+fn run_selection(
+    args: &args::Run,
+    plans: Vec<Plan>,
+    note: Option<String>,
+    earlier: &[Fingerprint],
+) -> Result<RunResult> {
     let mut options = launch::options(&args.options)?;
     options.consent.named_drivers = args.allow_driver;
     let (runner, plans) = launch::prepare(&args.options, options, plans)?;
-    quick_set.iter().for_each(|text| say(text));
-    let (_, results) = run_plans(&runner, &plans, args.shard)?;
-    if results.verdict() == Verdict::Pass {
-        check_named_ones_ran(&args.selection.suites, &results)?;
+    note.iter().for_each(|text| say(text));
+    let saved = SavedOptions::of(args, runner.selected().kind.simulated());
+    let (dir, results) = run_plans(&runner, &plans, listener(earlier.to_vec()), |run| {
+        if let Some(shard) = args.shard {
+            run.recorder().record(Event::Sharded { shard });
+        }
+        // Save the options first, so that a killed run can be rerun too.
+        if let Err(error) = saved.write(run.dir()) {
+            say(&format!("warning: cannot save the options for --rerun-failed: {error}"));
+        }
+    })?;
+    // Repeat these warnings next to the verdict, because the progress lines may have scrolled away.
+    for warning in results.clusters.iter().filter_map(|cluster| version_warning(earlier, cluster)) {
+        say(&warning);
     }
-    Ok(Exit::of_verdict(results.verdict()))
+    if results.experiments.iter().any(needs_rerun) {
+        say(&format!("Next: read the report, then rerun what did not pass: {}", rerun::command(args, &dir)));
+    }
+    Ok(results)
+}
+
+/// Prints progress, and warns as soon as a cluster has another Kubernetes version than the `earlier` ones.
+fn listener(earlier: Vec<Fingerprint>) -> Listener {
+    let show_progress = progress::listener();
+    Arc::new(move |record| {
+        show_progress(record);
+        if let Event::ClusterReady { fingerprint, .. } = &record.event
+            && let Some(warning) = version_warning(&earlier, fingerprint)
+        {
+            say(&warning);
+        }
+    })
 }
 
 /// Returns the selected experiments, and a note if the selection defaulted to the quick set. If the arguments
@@ -86,8 +144,14 @@ pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<Stri
     Ok((plans, quick_set))
 }
 
-/// Runs experiments and shows their results. Returns them with the run's directory.
-pub fn run_plans(runner: &Runner, plans: &[Prepared], shard: Option<Shard>) -> Result<(PathBuf, RunResult)> {
+/// Runs experiments and shows their results. Returns the run directory and the results. `on_start` is
+/// called before the first experiment.
+pub fn run_plans(
+    runner: &Runner,
+    plans: &[Prepared],
+    listener: Listener,
+    on_start: impl FnOnce(&Run),
+) -> Result<(PathBuf, RunResult)> {
     let ended = runner.block_on(say, async |signals| {
         // The preview is only useful at a terminal, not in a log.
         if runner.selected().kind == ProviderKind::Kind && io::stderr().is_terminal() {
@@ -98,10 +162,8 @@ pub fn run_plans(runner: &Runner, plans: &[Prepared], shard: Option<Shard>) -> R
                 async move { preview(&*provider, &name, plan).await.iter().for_each(|text| say(text)) },
             );
         }
-        let mut run = runner.start(plans, progress::listener(), Some(&signals))?;
-        if let Some(shard) = shard {
-            run.recorder().record(Event::Sharded { shard });
-        }
+        let mut run = runner.start(plans, listener, Some(&signals))?;
+        on_start(&run);
         let ran = run.all(plans).await;
         finish_and_show(run, ran.map_err(anyhow::Error::from), &signals).await
     });
