@@ -23,16 +23,18 @@ use crate::exit;
 ///     recoup run etcd/leader-loss   # test the control plane
 ///     recoup check deploy/          # test your operator or application
 #[derive(Debug, Parser)]
-#[command(name = "recoup", version, verbatim_doc_comment, after_help = exit::HELP, arg_required_else_help = true)]
-#[command(help_template = help::template())]
+#[command(name = "recoup", version, verbatim_doc_comment, after_long_help = exit::HELP, arg_required_else_help = true)]
+#[command(help_template = help::template(), max_term_width = help::MAX_WIDTH)]
+#[command(before_help = help::short_commands(), before_long_help = help::long_commands())]
+#[command(mut_subcommands(help::group_options))]
 pub struct Cli {
     #[command(subcommand)]
     pub command: Command,
     /// Write a debug log, with the duration of every step, to this file.
-    #[arg(long, value_name = "FILE", global = true)]
+    #[arg(long, value_name = "FILE", global = true, help_heading = "Global options")]
     pub log: Option<PathBuf>,
     /// Print details, such as every step and all measurements.
-    #[arg(short, long, global = true)]
+    #[arg(short, long, global = true, help_heading = "Global options")]
     pub verbose: bool,
 }
 
@@ -233,8 +235,8 @@ impl Run {
     }
 }
 
-const PLAN_CLUSTER: &str = "Predict recovery times from the settings of the existing kind cluster (`kind`) or of \
-    the simulation (`sim`). `auto` uses the Kubernetes defaults, unless another option selects a cluster";
+const PLAN_CLUSTER: &str =
+    "Predict from the settings of the kind cluster, the simulation, or the defaults (auto)";
 
 /// `recoup accept`.
 #[derive(Debug, Args)]
@@ -431,7 +433,7 @@ pub struct List {
 }
 
 #[derive(Debug, Args)]
-#[command(mut_arg("cluster", |option| option.env(None).help(PLAN_CLUSTER)), mut_arg("baseline", |option| option.env(None)))]
+#[command(mut_arg("cluster", |option| option.env(None).help(PLAN_CLUSTER).long_help(None)), mut_arg("baseline", |option| option.env(None)))]
 #[command(after_help = "This command accepts the options of `run`, and shows what that run would do.")]
 pub struct Plan {
     #[command(flatten)]

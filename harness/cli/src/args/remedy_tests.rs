@@ -104,7 +104,10 @@ fn options(command: &clap::Command) -> BTreeSet<String> {
 
 #[test]
 fn every_option_in_a_message_of_the_command_line_exists() {
-    let known = options(&Cli::command());
+    let mut cli = Cli::command();
+    // Building the command adds --help and --version.
+    cli.build();
+    let known = options(&cli);
     let mut unknown = Vec::new();
     for (path, code) in sources() {
         // The options of Docker and of libtest.

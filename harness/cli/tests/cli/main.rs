@@ -12,6 +12,7 @@ mod exit_zero;
 mod explore;
 mod fallback;
 mod files;
+mod help;
 mod image;
 mod import;
 mod incidents;
