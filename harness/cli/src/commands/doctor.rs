@@ -58,15 +58,18 @@ pub fn doctor(args: &args::Doctor) -> Result<Exit> {
             text += &format!("           to fix it: {}\n", check.remedy);
         }
     }
-    text += &if by_kubeconfig {
+    let verdict = if by_kubeconfig {
         String::new()
     } else if has_kind {
-        "\nThis host can run kind clusters.\n".to_owned()
+        format!("This host can run kind clusters.\nNext: {}\n\n", Remedy::Run(RunOn::Kind))
     } else {
         let simulate = Remedy::Run(RunOn::Simulation);
-        format!("\nThis host cannot run kind clusters yet. To run the simulation instead: {simulate}\n")
+        format!(
+            "This host cannot run kind clusters yet.\nNext: fix the MISSING items below, or use the \
+             simulation: {simulate}\n\n"
+        )
     };
-    advise(&text)?;
+    advise(&format!("{verdict}{text}"))?;
     Ok(exit)
 }
 

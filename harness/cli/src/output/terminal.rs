@@ -3,6 +3,7 @@
 
 use std::{
     io::{self, Write},
+    path::PathBuf,
     sync::{
         LazyLock,
         atomic::{AtomicUsize, Ordering::Relaxed},
@@ -15,7 +16,7 @@ use std::{
 use recoup_model::figure::count;
 use recoup_report::printable;
 
-use super::print::with_program;
+use super::print::{is_verbose, with_program};
 use crate::output::bars::{Bars, Status};
 
 /// The maximum number of queued lines: about 1 MB.
@@ -48,6 +49,17 @@ enum Job {
 /// [`Terminal::say`] as a function.
 pub fn say(text: &str) {
     terminal().say(text);
+}
+
+/// Prints the path of a run's HTML report or, with `--verbose`, the paths of all its reports.
+pub fn say_reports(paths: &[PathBuf]) {
+    for path in paths {
+        if is_verbose() {
+            say(&format!("written: {}", path.display()));
+        } else if path.ends_with("report.html") {
+            say(&format!("report: {}", path.display()));
+        }
+    }
 }
 
 pub fn terminal() -> &'static Terminal {

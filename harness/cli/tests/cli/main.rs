@@ -30,6 +30,7 @@ mod rerun;
 mod screen;
 mod several_faults;
 mod shards;
+mod summaries;
 mod unfit;
 #[cfg(target_os = "linux")]
 mod unread;

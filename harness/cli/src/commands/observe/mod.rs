@@ -31,7 +31,7 @@ use crate::{
     output::{
         metrics::{self, Metrics, StreamMetrics},
         print, progress,
-        terminal::terminal,
+        terminal::{say_reports, terminal},
     },
 };
 
@@ -153,11 +153,9 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
     terminal().finish();
     clean_up(&found, &signals).await;
     let (dir, run) = observed?;
-    for path in write_all(&dir, &run)? {
-        terminal().say(&format!("written: {}", path.display()));
-    }
+    say_reports(&write_all(&dir, &run)?);
     terminal().finish();
-    let mut text: String = run.experiments.iter().map(observation).collect();
+    let mut text = String::new();
     for checked in run.experiments.iter().flat_map(|result| &result.assertions) {
         text += &format!("\n{} {}: {}\n", checked.verdict, checked.name, checked.detail);
     }
@@ -168,7 +166,9 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
             format!("\n{}: {}\n", reason.ground.verdict.max(Verdict::Inconclusive), reason.text)
         }));
     }
-    print(&text)?;
+    // The verdicts come first. An observation without budgets may have none.
+    let measurements: String = run.experiments.iter().map(observation).collect();
+    print(&format!("{text}\n{measurements}"))?;
     // An exceeded budget takes precedence over every other exit code.
     Ok(fell_short.filter(|_| run.verdict() != Verdict::Fail).unwrap_or(Exit::of_verdict(run.verdict())))
 }

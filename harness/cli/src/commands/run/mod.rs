@@ -38,7 +38,7 @@ use crate::{
     output::{
         describe::durations,
         print_until, progress, results_text,
-        terminal::{say, terminal},
+        terminal::{say, say_reports, terminal},
     },
 };
 
@@ -210,7 +210,7 @@ pub async fn finish_and_show(run: Run, ran: Result<()>, signals: &Signals) -> Re
     let cause = cause.map(|cause| hide_in_urls(&cause.to_string()).to_string());
     let mut finished = run.finish().await;
     terminal().finish();
-    finished.written.iter().flatten().for_each(|path| say(&format!("written: {}", path.display())));
+    say_reports(finished.written.as_deref().unwrap_or_default());
     let results = finished.recorded.take();
     let ended = finished.tear_down(say, launch::name_kept).await;
     terminal().finish();

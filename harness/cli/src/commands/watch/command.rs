@@ -194,7 +194,7 @@ impl Watch<'_> {
             verdict = verdict.max(Verdict::Inconclusive);
         }
         terminal().finish();
-        print(&format!("{text}{verdict}{}\n", if self.kind.simulated() { " (SIMULATED)" } else { "" }))?;
+        print(&format!("{verdict}{}\n{text}", if self.kind.simulated() { " (SIMULATED)" } else { "" }))?;
         if !is_healed {
             let heal = self
                 .args
