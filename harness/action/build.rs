@@ -1,4 +1,5 @@
-//! Tells the build of the node agent where this source is, which differs between a checkout and a package.
+//! Passes this crate's source path to the node agent's build. The path differs between a checkout and a
+//! package.
 
 fn main() -> Result<(), std::env::VarError> {
     println!("cargo::rerun-if-changed=build.rs");

@@ -1,5 +1,7 @@
-//! Actions on a node, as data: a fault's undo is written to the undo log before anything is done, and any process can
-//! carry it out later.
+//! Serializable actions on a node.
+//!
+//! recoup writes a fault's undo action to the undo log before it injects the fault, so that any process can
+//! run the undo later.
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
@@ -17,7 +19,7 @@ use crate::{
     time::Span,
 };
 
-/// A static pod of the control plane, named as its manifest in /etc/kubernetes/manifests.
+/// A control plane static pod, named after its manifest in /etc/kubernetes/manifests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(JsonSchema))]
 #[serde(rename_all = "kebab-case")]
@@ -33,7 +35,7 @@ pub enum StaticPod {
 }
 
 impl StaticPod {
-    /// The pod's one process.
+    /// The process that runs in the pod.
     pub fn process(self) -> Process {
         match self {
             StaticPod::Etcd => Process::Etcd,
@@ -65,12 +67,12 @@ impl Unit {
     }
 }
 
-/// A mode of kube-proxy that an experiment can choose.
+/// A kube-proxy mode that an experiment can select.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(JsonSchema))]
 #[serde(rename_all = "lowercase")]
 pub enum KubeProxyMode {
-    /// From Kubernetes 1.33 on.
+    /// Requires Kubernetes 1.33 or later.
     Nftables,
 }
 
@@ -80,18 +82,18 @@ impl fmt::Display for KubeProxyMode {
     }
 }
 
-/// A signal.
+/// A Unix signal.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(JsonSchema))]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Signal {
-    /// Ends the process at once.
+    /// Kills the process immediately.
     Kill,
-    /// Asks it to end.
+    /// Tells the process to shut down gracefully.
     Term,
-    /// Freezes it until CONT.
+    /// Freezes the process until it receives CONT.
     Stop,
-    /// Thaws it.
+    /// Resumes a frozen process.
     Cont,
 }
 
@@ -108,15 +110,15 @@ impl fmt::Display for Signal {
     }
 }
 
-/// A direction of packets, as their node sees it.
+/// The direction of packets, relative to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Direction {
-    /// They arrive at the node or its pods.
+    /// Packets to the node or its pods.
     Incoming,
-    /// They leave the node or its pods.
+    /// Packets from the node or its pods.
     Outgoing,
-    /// They leave the node itself, not its pods.
+    /// Packets from the node itself, but not from its pods.
     FromNode,
 }
 
@@ -126,87 +128,89 @@ pub enum Direction {
 pub struct DropRule {
     /// Identifies the rule: it is part of the rule's comment.
     pub tag: String,
-    /// Addresses of the other party; empty means all.
+    /// The peers' IP addresses. An empty list matches all peers.
     pub peers: Vec<String>,
-    /// TCP ports, on either side; empty means all packets.
+    /// TCP source or destination ports. An empty list matches all packets.
     pub ports: Vec<u16>,
     /// Drops packets in this direction only; needs `peers`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub only: Option<Direction>,
 }
 
-/// How a static pod's process is kept from restarting.
+/// How recoup prevents a static pod's process from restarting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum HoldMethod {
-    /// Its manifest is moved aside. Records up to format 6 know only this.
+    /// Moves the pod's manifest aside. Records up to format 6 always use this method.
     #[default]
     Manifest,
-    /// The container runtime's process for it (containerd's shim, CRI-O's conmon) is frozen, so that the kubelet does
-    /// not learn that it has ended.
+    /// Freezes the container's monitor process (containerd's shim or CRI-O's conmon), so that the kubelet
+    /// does not notice that the container exited.
     Runtime,
 }
 
-/// An action on one node. Those that serve as an undo are idempotent: they do nothing where there is nothing to undo.
+/// An action on one node. Undo actions are idempotent: they do nothing if there is nothing to undo.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "do")]
 #[expect(missing_docs, reason = "fields whose names say what they are")]
 pub enum NodeAction {
-    /// Sends a signal to every process of a component, or only to `only`, so that an undo hits no other process.
+    /// Sends a signal to every process of a component. If `only` is set, just that process receives it, so
+    /// that an undo cannot affect a newer process.
     Signal { process: Process, signal: Signal, only: Option<ProcessId> },
-    /// Ends a static pod's process (`kill`: by SIGKILL), and keeps it from being started again.
+    /// Terminates a static pod's process and prevents its restart. `kill` selects SIGKILL instead of SIGTERM.
     StaticPodHold {
         pod: StaticPod,
         kill: bool,
         #[serde(default)]
         by: HoldMethod,
     },
-    /// Lets a static pod be started again, by whichever means it was held.
+    /// Lets a static pod restart, whichever [`HoldMethod`] was used.
     StaticPodRestore { pod: StaticPod },
-    /// Kills a component's process in a container, and keeps it from being started again.
+    /// Kills a containerized component and prevents its restart.
     ContainerHold { process: Process },
-    /// Lets a container that `ContainerHold` keeps down start again.
+    /// Undoes `ContainerHold`, so that the container can restart.
     ContainerRelease { process: Process },
     /// `systemctl stop`.
     UnitStop { unit: Unit },
-    /// `systemctl start`. Clears a start limit that was hit.
+    /// `systemctl start`. Also resets the unit's start rate limit.
     UnitStart { unit: Unit },
     /// `systemctl restart`. Containers keep running, and a kubelet forgets their restart back-off.
     UnitRestart { unit: Unit },
-    /// Changes settings of a unit's `[Service]` section, as in `Restart=no`, by a drop-in below /run. The unit is not
-    /// restarted.
+    /// Overrides settings of a unit's `[Service]` section, for example `Restart=no`, with a drop-in under
+    /// /run. The unit is not restarted.
     UnitOverride { unit: Unit, settings: BTreeMap<String, String> },
     /// Removes the drop-in, and starts the unit if it does not run.
     UnitOverrideRemove { unit: Unit },
     /// Changes flags (named without dashes) of a static pod's command, and keeps a copy of its manifest.
     ManifestArgs { pod: StaticPod, args: BTreeMap<String, String> },
-    /// Puts the manifest back as it was before `ManifestArgs`.
+    /// Restores the manifest that `ManifestArgs` changed.
     ManifestRestore { pod: StaticPod },
-    /// Reads only: the processes of a static pod that run with all of these flags.
+    /// Read-only: the processes of a static pod that run with all of these flags.
     RunsWith { pod: StaticPod, args: BTreeMap<String, String> },
-    /// Notes on the node that an undo is pending, and has the node carry it out by itself after a time, even if recoup is
-    /// gone. The note stays until `DeadlineClear`, also when the node restarts.
+    /// Records a pending undo on the node, and schedules the node to run it after `after`, even if recoup has
+    /// exited. The note survives node restarts until `DeadlineClear` removes it.
     DeadlineSet {
-        /// Letters, digits and `-`. Ends with `-` and the number of its undo log entry, which orders the notes of a run.
+        /// Consists of letters, digits and `-`. The suffix `-N` is the number of the undo log entry, and
+        /// orders the notes of a run.
         id: String,
         after: Span,
         undo: Box<NodeAction>,
-        /// The step that it undoes, from 1; 0 for the setup before the first step.
+        /// The step to undo, counted from 1. The setup is step 0.
         #[serde(default)]
         step: u32,
     },
-    /// The undo is no longer pending: removes the note and cancels the deadline.
+    /// Removes the note of a pending undo and cancels its deadline.
     DeadlineClear { id: String },
-    /// Reads only: everything on the node that a fault may leave behind, one line each, in a fixed order.
+    /// Read-only: everything on the node that a fault may leave behind, one line each, in a fixed order.
     #[serde(rename = "survey")]
     Snapshot,
     /// Freezes every process of the node.
     Pause,
-    /// Thaws the node.
+    /// Resumes a paused node.
     Unpause,
-    /// Switches the node off, without asking its processes to end.
+    /// Powers the node off without a graceful shutdown.
     StopNode,
-    /// Switches the node on again.
+    /// Powers the node on.
     StartNode,
     /// Drops packets.
     DropAdd { rule: DropRule },
@@ -214,73 +218,76 @@ pub enum NodeAction {
     Disconnect { process: Process, tag: String },
     /// Removes every packet filter rule with that tag.
     DropRemove { tag: String },
-    /// Sends a signal to the workload's process in a pod.
+    /// Sends a signal to the server process in a canary pod.
     SignalPod { pod: String, signal: Signal },
-    /// Reads only: the processes of a component.
+    /// Read-only: the processes of a component.
     Inspect { process: Process },
-    /// Reads only, repeatedly on the node itself, until a component's process has started or ended.
+    /// Read-only: polls on the node until a component's process starts or exits.
     AwaitProcess(ProcessWait),
-    /// Reads only: how many packets the rules with that tag have dropped.
+    /// Read-only: how many packets the rules with that tag have dropped.
     DropCount { tag: String },
-    /// Reads only: whether the node is paused or switched off.
+    /// Read-only: whether the node is paused or powered off.
     InspectNode,
-    /// Delays or loses packets between the node and others. Replaces a rule with the same tag.
+    /// Adds delay or packet loss between the node and its peers. Replaces a rule with the same tag.
     SlowAdd {
         rule: SlowRule,
-        /// The rule ends by itself after this long.
+        /// The rule expires after this long.
         life: Span,
         /// Seed for jitter and loss, if the mechanism supports one.
         seed: u64,
-        /// The mechanism; by default the best one that the node has. The report names the one that was used.
+        /// The delay mechanism. The default is the best one that the node supports, and the report says which
+        /// was used.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<DelayMethod>,
     },
     /// Removes the rule with that tag.
     SlowRemove { tag: String },
-    /// Reads only: how many packets a rule has delayed and lost.
+    /// Read-only: how many packets a rule has delayed and lost.
     SlowCount { tag: String },
-    /// Reads only: how long each of `times` TCP handshakes with an `ADDRESS:PORT` takes, one after the other. This shows
-    /// how late packets really are.
+    /// Read-only: measures the actual delay by timing `times` consecutive TCP handshakes with `to`
+    /// (`ADDRESS:PORT`).
     RoundTrips { to: String, times: u32 },
-    /// Limits what a component's processes may use, including those of a container that is restarted.
+    /// Sets resource limits on a component's processes. The limits also apply after a container restart.
     LimitSet { process: Process, limit: Limit },
     /// Restores the limits that a component had before.
     LimitClear { process: Process },
-    /// Reads only: the effect of a component's limit so far.
+    /// Read-only: the effect of a component's limit so far.
     LimitCount { process: Process },
-    /// Writes into etcd, through the node's own member, until its quota is used up and an alarm is raised.
+    /// Writes to the node's etcd member until the quota is exhausted and etcd raises the NOSPACE alarm.
     EtcdFill,
-    /// Deletes what `EtcdFill` wrote, compacts, defragments every member in turn and disarms the alarm. One node does this
-    /// for all members.
+    /// Deletes the keys of `EtcdFill`, compacts, defragments every member in turn and disarms the alarm. One
+    /// node does this for all members. See <https://etcd.io/docs/v3.6/op-guide/maintenance/>.
     EtcdFree,
-    /// Reads only: the size and quota of the node's member.
+    /// Read-only: the database size and quota of the node's etcd member.
     #[serde(rename = "etcdLook")]
     ReadEtcdSpace,
-    /// Replaces a component's certificates by ones that have expired, signed with the CA's key on the node, and keeps the
-    /// originals.
+    /// Backs up a component's certificates and replaces them with expired ones, signed with the CA key on the
+    /// node.
     CertificateExpire { process: Process },
-    /// Puts the original certificates back, and restarts the kubelet if they are the kubelet's.
+    /// Restores the original certificates. If `process` is the kubelet, also restarts it.
     CertificateRestore { process: Process },
-    /// Reads only: whether a client of the node's API server or etcd member finds its certificate expired.
+    /// Read-only: whether a client of the node's API server or etcd member finds its certificate expired.
     CertificateCheck { process: Process },
-    /// An undo in the undo logs and notes of release 0.1.0. The harness carries it out through the API.
+    /// A legacy undo from the undo logs and notes of release 0.1.0. The harness runs it through the API.
     LoadClear,
-    /// Reads only: kube-proxy's own metrics and its CPU time.
+    /// Read-only: kube-proxy's own metrics and its CPU time.
     #[serde(rename = "proxyLook")]
     ReadProxyStatus,
-    /// An undo in the undo logs and notes of release 0.1.0. The harness carries it out through the API.
+    /// A legacy undo from the undo logs and notes of release 0.1.0. The harness runs it through the API.
     ProxyModeRestore { mode: KubeProxyMode },
-    /// Signals the processes of a pod's containers, by the containers' ids. TERM goes to the first process of each alone.
+    /// Signals all processes of the containers with these IDs. SIGTERM goes only to each container's first
+    /// process.
     SignalContainers { pod: String, containers: Vec<String>, signal: Signal },
-    /// Reads only: the processes of these containers.
+    /// Read-only: the processes of these containers.
     InspectContainers { containers: Vec<String> },
-    /// Carries out an action in the network of the container with that id, or in an empty one if it has ended.
+    /// Runs an action in a container's network namespace, or in an empty namespace if the container has
+    /// exited.
     InContainer { container: String, action: Box<NodeAction> },
     /// A task of a maintenance procedure.
     Maintain { task: Task },
     /// Signs a copy of a certificate for the key of recoup's proxy. Nothing stays on the node.
     CertificateReissue(Reissue),
-    /// Starts the relay that leads API clients to recoup's proxy.
+    /// Starts the relay that redirects API clients to recoup's proxy.
     RelayStart(RelaySettings),
     /// Removes the relay and its rules.
     RelayStop,
@@ -288,21 +295,22 @@ pub enum NodeAction {
     CanariesPrepare,
     /// Writes the manifest of the static canary pod, or removes it.
     CanaryStaticPod { manifest: Option<String> },
-    /// Reads only: the processes and UDP flows of the canaries, and their journal without the first `skip` entries.
+    /// Read-only: the processes and UDP flows of the canaries, and their journal without the first `skip`
+    /// entries.
     CanariesInspect { skip: usize },
     /// Removes the journal and the static canary pod.
     CanariesRemove,
 }
 
 impl NodeAction {
-    /// A description for people, as in `stopping kubelet.service`.
+    /// A human-readable description, for example `stopping kubelet.service`.
     pub fn name(&self) -> String {
         match self {
             NodeAction::Signal { process, signal, .. } => format!("{signal} to {process}"),
-            NodeAction::StaticPodHold { pod, .. } => format!("holding down static pod {}", pod.process()),
+            NodeAction::StaticPodHold { pod, .. } => format!("stopping static pod {}", pod.process()),
             NodeAction::StaticPodRestore { pod } => format!("restoring static pod {}", pod.process()),
-            NodeAction::ContainerHold { process } => format!("holding down {process}"),
-            NodeAction::ContainerRelease { process } => format!("letting {process} start again"),
+            NodeAction::ContainerHold { process } => format!("stopping the {process} container"),
+            NodeAction::ContainerRelease { process } => format!("allowing {process} to restart"),
             NodeAction::UnitStop { unit } => format!("stopping {}.service", unit.process()),
             NodeAction::UnitStart { unit } => format!("starting {}.service", unit.process()),
             NodeAction::UnitRestart { unit } => format!("restarting {}.service", unit.process()),
@@ -320,14 +328,14 @@ impl NodeAction {
             NodeAction::Snapshot => "taking a snapshot of the node".into(),
             NodeAction::Pause => "pausing the node".into(),
             NodeAction::Unpause => "unpausing the node".into(),
-            NodeAction::StopNode => "switching the node off".into(),
-            NodeAction::StartNode => "switching the node on".into(),
+            NodeAction::StopNode => "powering the node off".into(),
+            NodeAction::StartNode => "powering the node on".into(),
             NodeAction::DropAdd { rule } => format!("adding packet filter {}", rule.tag),
             NodeAction::Disconnect { process, .. } => format!("disconnecting {process} from the API server"),
             NodeAction::DropRemove { tag } => format!("removing packet filter {tag}"),
             NodeAction::SignalPod { pod, signal } => format!("{signal} to pod {pod}"),
             NodeAction::Inspect { process } => format!("reading the processes of {process}"),
-            NodeAction::AwaitProcess(wait) => format!("waiting for a change of {}", wait.process),
+            NodeAction::AwaitProcess(wait) => format!("waiting for {} to start or exit", wait.process),
             NodeAction::DropCount { tag } => format!("counting packets of filter {tag}"),
             NodeAction::InspectNode => "reading the state of the node".into(),
             NodeAction::SlowAdd { rule, .. } => format!("adding packet delay {}", rule.tag),
@@ -338,12 +346,12 @@ impl NodeAction {
             NodeAction::LimitClear { process } => format!("restoring the limits of {process}"),
             NodeAction::LimitCount { process } => format!("reading the limits of {process}"),
             NodeAction::EtcdFill => "filling etcd".into(),
-            NodeAction::EtcdFree => "freeing etcd".into(),
+            NodeAction::EtcdFree => "freeing space in etcd".into(),
             NodeAction::ReadEtcdSpace => "reading etcd's size".into(),
             NodeAction::CertificateExpire { process } => format!("expiring the certificate of {process}"),
             NodeAction::CertificateRestore { process } => format!("restoring the certificate of {process}"),
             NodeAction::CertificateCheck { process } => format!("checking the certificate of {process}"),
-            NodeAction::LoadClear => "removing what a request load created".into(),
+            NodeAction::LoadClear => "removing the load generator's objects".into(),
             NodeAction::ReadProxyStatus => "reading kube-proxy's metrics".into(),
             NodeAction::ProxyModeRestore { .. } => "restoring the mode of kube-proxy".into(),
             NodeAction::SignalContainers { pod, signal, .. } => format!("{signal} to pod {pod}"),
@@ -351,20 +359,21 @@ impl NodeAction {
             NodeAction::InContainer { action, .. } => format!("{} in a pod", action.name()),
             NodeAction::Maintain { task } => task.name().into(),
             NodeAction::CertificateReissue(_) => "signing a certificate for the proxy".into(),
-            NodeAction::RelayStart(_) => "starting the relay of API connections".into(),
+            NodeAction::RelayStart(_) => "starting the relay for API connections".into(),
             NodeAction::CanariesPrepare => "creating the journal of the canaries".into(),
             NodeAction::CanaryStaticPod { .. } => "changing the static canary pod".into(),
             NodeAction::CanariesInspect { .. } => "inspecting the canaries".into(),
             NodeAction::CanariesRemove => "removing the files of the canaries".into(),
-            NodeAction::RelayStop => "stopping the relay of API connections".into(),
+            NodeAction::RelayStop => "stopping the relay for API connections".into(),
         }
     }
 
-    /// The time limit of an action that moves data or waits for etcd; none for one that takes a moment.
+    /// The timeout of a slow action, which moves data or waits for etcd. Returns `None` for other actions.
     pub fn time_limit(&self) -> Option<Duration> {
         match self {
             NodeAction::Maintain { task: Task::FetchRelease { .. } } => Some(Duration::from_secs(600)),
-            // Long enough to write 256 MiB through three members on one busy machine, and to defragment each.
+            // Long enough to write 256 MiB through three members on one busy host, and to defragment each
+            // member.
             NodeAction::EtcdFill | NodeAction::EtcdFree | NodeAction::Maintain { .. } => {
                 Some(Duration::from_secs(120))
             }
@@ -383,7 +392,7 @@ impl From<Task> for NodeAction {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ProcessState {
-    /// Which process.
+    /// The identity of the process.
     #[serde(rename = "process")]
     pub id: ProcessId,
     /// Field 3 of `/proc/<pid>/stat`: `T` when stopped.
@@ -400,15 +409,15 @@ pub struct ActionReport {
     pub packets: u64,
     /// The node is paused (`InspectNode`).
     pub paused: bool,
-    /// The node is switched off (`InspectNode`).
+    /// The node is powered off (`InspectNode`).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub stopped: bool,
-    /// Something was changed; false for an undo that found nothing to undo.
+    /// Whether the action changed anything. An undo that had nothing to undo reports `false`.
     pub changed: bool,
-    /// What `Snapshot` found.
+    /// The result of `Snapshot`.
     #[serde(default, rename = "survey", skip_serializing_if = "Vec::is_empty")]
     pub snapshot: Vec<String>,
-    /// The mechanism that was used, if there are several, as in `systemd timer`.
+    /// The mechanism that the action used, if it has several, for example `systemd timer`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub how: Option<String>,
     /// The effect of a packet delay (`SlowCount`, `SlowRemove`).
@@ -432,7 +441,7 @@ pub struct ActionReport {
     /// kube-proxy's work so far (`ReadProxyStatus`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub proxy: Option<ProxyWork>,
-    /// What a task of a procedure has found.
+    /// The result of a maintenance task's check.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condition: Option<Condition>,
     /// The result of `CertificateReissue`.
@@ -447,27 +456,27 @@ pub struct ActionReport {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ProxyWork {
-    /// The mode that it works in, as in `iptables`.
+    /// The proxy mode, for example `iptables`.
     pub mode: Option<String>,
-    /// CPU time of its process, and of the programs that it has run.
+    /// The CPU time of kube-proxy and its child processes.
     pub cpu: Span,
-    /// How often it has synced its rules; IPv4 and IPv6 are counted separately.
+    /// The number of rule syncs. IPv4 and IPv6 are counted separately.
     pub syncs: u64,
-    /// How long all of these syncs took together.
+    /// The total duration of all rule syncs.
     pub syncing: Span,
-    /// The number of changed EndpointSlices that are in the rules.
+    /// The number of EndpointSlice changes that kube-proxy has programmed.
     pub changes: u64,
-    /// The sum of the times from each of these changes until the rules contained it.
+    /// The total network programming latency of the EndpointSlice changes.
     pub programming: Span,
     /// How long ago a change was last queued.
     pub queued: Option<Span>,
     /// How long ago the rules were last synced.
     pub synced: Option<Span>,
-    /// The number of its rules; in ipvs mode, of its virtual servers and their endpoints.
+    /// The number of rules. In ipvs mode, the number of virtual servers plus their endpoints.
     pub rules: Option<u64>,
 }
 
-/// Something that a provider can do to its nodes; a fault names what it needs.
+/// A feature of a cluster provider. Each fault lists the capabilities that it requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(missing_docs, reason = "the names say it")]
@@ -479,7 +488,7 @@ pub enum Capability {
     StopNode,
     PacketFilter,
     EtcdAccess,
-    /// The API servers record who writes, by instance.
+    /// The audit log shows which instance of a component made each write.
     AuditLog,
     /// Packets can be delayed, by netem or NFQUEUE.
     SlowNetwork,
@@ -487,53 +496,53 @@ pub enum Capability {
     IoLimit,
     Metrics,
     EtcdQuota,
-    /// API servers answer later the more they are asked, so that a growing request load finds their limit.
+    /// API latency grows with the request rate, so a load ramp can find the saturation point.
     RequestLimit,
-    /// Control planes have kubeadm's certificates, the key of their CA, and openssl.
+    /// Control plane nodes have kubeadm's certificates, the CA key and openssl.
     Certificates,
     /// kube-proxy implements Services.
     KubeProxy,
-    /// kube-proxy's settings are where kubeadm puts them.
+    /// kube-proxy reads its configuration from kubeadm's ConfigMap.
     ProxyMode,
     PodNetworkDaemon,
     RequestLoad,
     /// Ingresses are served: by the cluster's own controller or by recoup's stand-in.
     Ingress,
-    /// The network plugin host-local gives out the addresses of pods, so that recoup can choose the next one.
+    /// The host-local IPAM plugin assigns pod IPs, so recoup can choose the next IP.
     PodAddresses,
     MemoryLimit,
-    /// recoup created the cluster and can create it again, so it may be changed for good.
+    /// recoup created the cluster and can recreate it, so permanent changes are allowed.
     Disposable,
 }
 
 impl fmt::Display for Capability {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
-            Capability::Signal => "processes that take signals",
+            Capability::Signal => "a way to send signals to processes",
             Capability::StaticPods => "static pods",
             Capability::Systemd => "systemd units",
             Capability::Pause => "nodes that can be paused",
-            Capability::StopNode => "nodes that can be switched off",
+            Capability::StopNode => "nodes that can be powered off",
             Capability::PacketFilter => "packet filters",
             Capability::EtcdAccess => "access to etcd",
             Capability::AuditLog => "audit logs",
-            Capability::SlowNetwork => "slow networks",
-            Capability::MemoryLimit => "limits of memory",
-            Capability::Disposable => "a kind cluster that recoup created and may change for good",
-            Capability::CpuLimit => "limits of processor time",
-            Capability::IoLimit => "limits of disk access",
+            Capability::SlowNetwork => "a way to delay packets",
+            Capability::MemoryLimit => "cgroup memory limits",
+            Capability::Disposable => "a kind cluster that recoup created and may change permanently",
+            Capability::CpuLimit => "cgroup CPU limits",
+            Capability::IoLimit => "cgroup disk I/O limits",
             Capability::Metrics => "metrics of controller-managers and schedulers",
-            Capability::EtcdQuota => "an etcd quota that can be used up",
-            Capability::RequestLimit => "a limit of request load",
-            Capability::Certificates => "kubeadm's certificates with the key of their CA",
+            Capability::EtcdQuota => "an etcd quota that recoup can exhaust",
+            Capability::RequestLimit => "API servers that request load can saturate",
+            Capability::Certificates => "kubeadm's certificates and CA key",
             Capability::KubeProxy => "kube-proxy",
             Capability::ProxyMode => "a kube-proxy whose mode can be changed",
-            Capability::PodNetworkDaemon => "a pod network whose daemon recoup knows",
+            Capability::PodNetworkDaemon => "a CNI daemon that recoup recognizes",
             Capability::RequestLoad => "a client certificate for request load",
             Capability::Ingress => {
                 "an ingress controller (of the only or the default IngressClass, or of --ingress-class)"
             }
-            Capability::PodAddresses => "pod addresses from the network plugin host-local",
+            Capability::PodAddresses => "pod IPs from the host-local IPAM plugin",
         })
     }
 }

@@ -1,5 +1,7 @@
-//! Waiting for a component's process to start or end. The node itself polls: a command from outside every 200 ms would
-//! use the cluster's CPU time and be less exact.
+//! Waits for a component's process to start or exit.
+//!
+//! The polling runs on the node. Running a command from outside every 200 ms would use the cluster's CPU time
+//! and be less precise.
 
 use serde::{Deserialize, Serialize};
 
@@ -8,7 +10,7 @@ use crate::{
     time::Span,
 };
 
-/// A wait. It ends when the change has happened.
+/// A request to wait until a component's processes change.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ProcessWait {
@@ -20,17 +22,17 @@ pub struct ProcessWait {
     pub within: Span,
 }
 
-/// Maximum time limit; longer waits are repeated. The kind provider aborts a command on a node after 30 s (`EXEC_DEADLINE`), and
-/// the wait must end earlier even on a busy machine.
+/// The maximum timeout of one wait; callers repeat it to wait longer. The kind provider aborts a command on a
+/// node after 30 s (`EXEC_DEADLINE`), and the wait must return before that even on a busy host.
 pub const LONGEST_WAIT: Span = Span::seconds(20);
 
 /// The change that a [`ProcessWait`] waits for.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ProcessChange {
-    /// The component has a running process that is not among these.
+    /// The component has a running process that is not in the list.
     OtherThan(Vec<ProcessId>),
-    /// None of these runs any more.
+    /// All listed processes have exited.
     Gone(Vec<ProcessId>),
     /// No process of the component runs.
     NoneLeft,
@@ -41,14 +43,16 @@ pub enum ProcessChange {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct WaitReport {
-    /// Minimum time from the request to the start of the last check without the change; none if the first check showed it.
+    /// A lower bound on the time from the request to the start of the last poll that did not see the change.
+    /// `None` if the first poll saw it.
     pub missed_after: Option<Span>,
-    /// Minimum time from the end of the check that showed the change to the response; none if it did not happen in time.
+    /// A lower bound on the time from the end of the poll that saw the change to the response. `None` if the
+    /// wait timed out.
     pub seen_before: Option<Span>,
 }
 
 impl WaitReport {
-    /// True if the change happened in time.
+    /// Whether the change happened in time.
     pub fn happened(&self) -> bool {
         self.seen_before.is_some()
     }

@@ -1,4 +1,4 @@
-//! What canary containers log about themselves, and what the node agent finds out about them.
+//! The journal that canary containers write, and the node agent's observations of those containers.
 
 use serde::{Deserialize, Serialize};
 
@@ -25,11 +25,11 @@ pub struct JournalEntry {
     pub time: u64,
     /// The container that wrote the line.
     pub source: ContainerRef,
-    /// What happened.
+    /// The logged event.
     pub event: ContainerEvent,
 }
 
-/// Something that happened to a canary container.
+/// An event in the life of a canary container.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ContainerEvent {

@@ -1,8 +1,9 @@
-//! How figures are printed for people. YAML and JSON have their own form ([`Span::written`](crate::time::Span::written)).
+//! Human-readable formats of durations, counts and sizes. YAML and JSON use
+//! [`Span::written`](crate::time::Span::written) instead.
 
 use std::time::Duration;
 
-/// A length of time: `0 s`, `0.42 ms`, `42.1 ms`, `420 ms`, `1.42 s`, `37.9 s`, `104 s`, `2 min 30 s`, `2 h 5 min`.
+/// Formats a duration, for example `0.42 ms`, `420 ms`, `1.42 s`, `104 s`, `2 min 30 s` or `2 h 5 min`.
 ///
 /// Three significant digits: milliseconds (at most two decimals) below a second, seconds below two minutes, minutes and
 /// seconds below two hours, then hours and minutes. Trailing zeros are printed only for rounded values: a budget is `30
@@ -33,7 +34,7 @@ pub fn duration(length: Duration) -> String {
     if rest == 0 { format!("{whole} {unit}") } else { format!("{whole} {unit} {rest} {smaller}") }
 }
 
-/// The bounds of a length of time: `13 s to 30 s`, or `up to 30 s`.
+/// Formats a range of durations, for example `13 s to 30 s` or `up to 30 s`.
 pub fn range(low: Duration, high: Duration) -> String {
     let high = duration(high);
     if low.is_zero() { format!("up to {high}") } else { format!("{} to {high}", duration(low)) }
@@ -49,18 +50,19 @@ pub fn seconds(seconds: f64) -> String {
     Duration::try_from_secs_f64(seconds).map_or_else(|_| "–".into(), duration)
 }
 
-/// A time since the start of a run: `+37.9 s`. Always with a tenth of a second, so that it can be found in the record.
+/// Formats an offset from the start of a run, for example `+37.9 s`. It always has one decimal, so that the
+/// event can be found in the record.
 pub fn moment(since_start: Duration) -> String {
     let tenths = rounded(since_start.as_nanos(), 100_000_000);
     format!("+{}.{} s", tenths / 10, tenths % 10)
 }
 
-/// A number of things: `1 worker`, `2 workers`.
+/// Formats a count with its noun, for example `1 worker` or `2 workers`.
 pub fn count(number: usize, thing: &str) -> String {
     format!("{number} {thing}{}", if number == 1 { "" } else { "s" })
 }
 
-/// A text of at most so many characters. One that was longer ends with `…`.
+/// Truncates `text` to `most` characters. A truncated text ends with `…`.
 pub fn cut(text: String, most: usize) -> String {
     match text.chars().nth(most) {
         Some(_) => text.chars().take(most.saturating_sub(1)).chain(['…']).collect(),
@@ -87,8 +89,8 @@ fn rounded(number: u128, unit: u128) -> u128 {
     (number + unit / 2) / unit
 }
 
-/// A decimal number with this number of digits after the point, without trailing zeros if it is exact; none if it rounds to
-/// `below` or more.
+/// Formats `nanos / unit` with `digits` decimals. An exact value has no trailing zeros. Returns `None` if the
+/// value rounds to `below` or more.
 fn decimal(nanos: u128, unit: u128, below: u128, digits: u32) -> Option<String> {
     let scale = 10_u128.pow(digits);
     let scaled = rounded(nanos, unit / scale);

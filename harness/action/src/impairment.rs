@@ -1,4 +1,4 @@
-//! Packet delays, resource limits and a full etcd, as data, with their effect as measured on the node.
+//! The settings and measured effects of packet delays, resource limits and a full etcd database.
 
 use std::fmt;
 
@@ -11,22 +11,24 @@ use crate::{
     time::Span,
 };
 
-/// Delays or loses packets between a node and others, in one direction: netem those that leave the node, NFQUEUE those that
-/// arrive. So a round trip takes longer by the delay once.
+/// Adds delay or packet loss between a node and its peers.
+///
+/// A rule applies to one direction: outgoing packets with netem, and incoming packets with NFQUEUE. A delay
+/// of 100 ms therefore adds 100 ms to a round trip.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SlowRule {
     /// Identifies the rule: it is part of the comments of packet filter rules.
     pub tag: String,
-    /// Addresses of the other party; empty means all but the node itself and its own pods.
+    /// The peers' IP addresses. An empty list matches everything except the node and its own pods.
     pub peers: Vec<String>,
-    /// TCP ports, on either side; empty means all packets.
+    /// TCP source or destination ports. An empty list matches all packets.
     pub ports: Vec<u16>,
     /// Delay of every packet.
     pub delay: Span,
-    /// Uniform variation of the delay, in both directions.
+    /// The delay varies uniformly by plus or minus this duration.
     pub jitter: Span,
-    /// Share of the packets that is lost.
+    /// The percentage of packets to drop.
     pub loss: Percent,
     /// Bandwidth limit for the packets that are not lost.
     pub bandwidth: Option<Bitrate>,
@@ -38,12 +40,12 @@ pub struct SlowRule {
 pub enum DelayMethod {
     /// The kernel's queueing discipline.
     Netem,
-    /// The node agent, which gets them from the packet filter (`NFQUEUE`).
+    /// The node agent, which receives the packets from netfilter's `NFQUEUE` target.
     Nfqueue,
 }
 
 impl DelayMethod {
-    /// Its name in records.
+    /// The name of the mechanism in records.
     pub fn name(self) -> &'static str {
         match self {
             DelayMethod::Netem => "netem",
@@ -52,8 +54,12 @@ impl DelayMethod {
     }
 }
 
-/// The effect of a [`SlowRule`] so far: delayed packets, those lost on purpose, those that passed without a delay because too many
-/// were waiting, and the real delay (zero if it is not measured).
+/// The counters of a [`SlowRule`].
+///
+/// - `packets`: delayed packets.
+/// - `lost`: packets that the rule dropped on purpose.
+/// - `overflowed`: packets that passed without delay because the queue was full.
+/// - `p50`, `p99`: percentiles of the actual delay, or zero if it is not measured.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[expect(missing_docs, reason = "explained above")]
@@ -65,27 +71,27 @@ pub struct Slowed {
     pub p99: Span,
 }
 
-/// Limits for a component's processes. What is left out is not limited.
+/// Resource limits for a component's processes. An omitted resource is not limited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(JsonSchema))]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Limit {
-    /// CPU time.
+    /// The CPU limit, for example `50m`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cpu: Option<Millicores>,
     /// Reads per second from each disk.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_iops: Option<u32>,
-    /// Writes per second to each disk. A write-ahead log waits for these.
+    /// Writes per second to each disk, for example `20`. This slows down a write-ahead log such as etcd's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_iops: Option<u32>,
-    /// Bytes per second read from each disk.
+    /// Bytes per second read from each disk, for example `1Mi`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_bytes: Option<Bytes>,
-    /// Bytes per second written to each disk.
+    /// Bytes per second written to each disk, for example `1Mi`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_bytes: Option<Bytes>,
-    /// Memory. The kernel kills a process that needs more.
+    /// The memory limit, for example `512Mi`. The kernel OOM-kills a process that exceeds it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub memory: Option<Bytes>,
 }
@@ -104,37 +110,37 @@ impl fmt::Display for Limit {
     }
 }
 
-/// A limit and its effect, as found in a component's control group.
+/// The state and counters of a limit, read from a component's cgroup.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase", deny_unknown_fields)]
 #[expect(missing_docs, reason = "counters of the kernel")]
 pub struct Limited {
-    /// Path of the control group.
+    /// The path of the cgroup.
     pub cgroup: String,
-    /// Every process of the component is in that group, and the group has the wanted settings.
+    /// Whether all of the component's processes are in the cgroup, and the cgroup has the desired limits.
     pub in_force: bool,
-    /// Periods of the CPU quota in which the group ran, and those of them in which it was throttled.
+    /// The number of CPU quota periods in which the cgroup ran. `throttled` counts the throttled ones.
     pub periods: u64,
     pub throttled: u64,
     pub throttled_for: Span,
-    /// Of the limited disks. What passes several of them, such as a volume and the disk below it, counts once.
+    /// Reads from the limited disks. I/O through stacked devices, such as a volume and its disk, counts once.
     pub reads: u64,
     pub writes: u64,
     pub read_bytes: u64,
     pub write_bytes: u64,
     /// Number of disks on which I/O is limited.
     pub disks: u32,
-    /// Total time for which reads and writes waited; none if the kernel does not report it.
+    /// Total time for which reads and writes waited, or `None` if the kernel does not report it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub io_wait: Option<Span>,
-    /// The most memory that a process of the component has had resident, in bytes, if memory is limited.
+    /// The peak resident memory of any of the component's processes, in bytes. Set only if memory is limited.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub peak_memory: Option<u64>,
 }
 
 impl fmt::Display for Limited {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let force = if self.in_force { "in force" } else { "not in force" };
+        let force = if self.in_force { "active" } else { "not active" };
         write!(f, "limit {force} in {}", self.cgroup)?;
         if self.periods > 0 {
             let throttled = self.throttled;
@@ -148,7 +154,7 @@ impl fmt::Display for Limited {
             write!(f, ", at most {} resident", crate::figure::bytes(peak))?;
         }
         match self.io_wait {
-            Some(wait) => write!(f, ", which waited for {wait}"),
+            Some(wait) => write!(f, ", I/O wait {wait}"),
             None => Ok(()),
         }
     }
@@ -160,11 +166,12 @@ impl fmt::Display for Limited {
 pub struct EtcdSpace {
     /// Size of the file, in bytes.
     pub size: u64,
-    /// Bytes of it in use; defragmentation frees the rest.
+    /// The bytes in use. Defragmentation frees the rest of the file.
     pub in_use: u64,
-    /// Quota in bytes: the member's flag, or etcd's default of 2 GiB.
+    /// The quota in bytes: `--quota-backend-bytes`, or etcd's default of 2 GiB. See
+    /// <https://etcd.io/docs/v3.6/dev-guide/limit/>.
     pub quota: u64,
-    /// Raised alarms of all members, as in `NOSPACE`.
+    /// The active alarms of all members, for example `NOSPACE`.
     pub alarms: Vec<String>,
 }
 

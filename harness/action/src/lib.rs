@@ -1,6 +1,7 @@
-//! Actions on a node and their results, as data, with the quantities in them.
+//! Serializable node actions, their results, and the quantities that they use.
 //!
-//! `recoup_model` re-exports the modules, and the node agent is compiled from them, so they need little besides serde.
+//! `recoup_model` re-exports these modules. They are also compiled into the node agent, so serde is their
+//! only required dependency.
 
 pub mod action;
 pub mod await_process;

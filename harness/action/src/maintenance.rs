@@ -1,53 +1,55 @@
-//! The tasks that maintenance procedures consist of: a restore, the replacement of a member, an upgrade.
+//! The tasks of maintenance procedures, such as an etcd restore, a member replacement or an upgrade.
 
 use serde::{Deserialize, Serialize};
 
 use crate::time::Span;
 
-/// A task on one node. Those whose names begin with `Check` only read, and report a [`Condition`].
+/// A task on one node. The `Check*` tasks are read-only and report a [`Condition`].
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase")]
 #[expect(missing_docs, reason = "the variants explain their fields")]
 pub enum Task {
-    /// Marks the cluster as one that must not be used again, and says why.
+    /// Marks the cluster as dirty, so that recoup does not reuse it. `why` is the reason.
     Doubt { why: String },
-    /// Removes that mark, and the files of the procedure.
+    /// Removes the dirty mark and the procedure's files.
     Trust,
     /// Copies the file that another node shares: a snapshot or a key. The harness does this.
     Receive { from: String },
 
     /// Saves a snapshot of the node's etcd member, and shares it.
     SaveSnapshot,
-    /// Raises etcd's revision by so many writes.
+    /// Advances etcd's revision by making `count` writes.
     WriteRevisions { count: u32 },
-    /// Builds a member's data from the shared snapshot, beside the present data. `bump` raises its revision, and marks
-    /// all earlier ones as compacted.
+    /// Restores the shared snapshot into a second data directory. `bump` increases the revision and marks all
+    /// earlier revisions as compacted. See <https://etcd.io/docs/v3.6/op-guide/recovery/>.
     RestoreSnapshot { token: String, bump: Option<u64> },
-    /// Exchanges the data of the stopped member for the restored data, and keeps the former.
+    /// Replaces the stopped member's data directory with the restored one, and keeps the old one as a backup.
     SwapData,
-    /// Undoes a restore: puts the former data back, and lets etcd and the API server start.
+    /// Undoes a restore: moves the old data directory back, and lets etcd and the API server start.
     RollBack,
-    /// The member has a leader, and belongs to another etcd cluster than before the restore.
+    /// Checks that the member has a leader, and that the restore changed its cluster ID.
     CheckRestored,
 
-    /// Stops the node's member, and takes its data away.
+    /// Stops the node's etcd member and removes its data.
     LoseData,
-    /// Removes that member from the member list.
+    /// Removes the node's etcd member from the member list.
     RemoveMember,
     /// Adds a learner at the same address, stops the node's API server, and starts the learner.
     AddLearner,
-    /// Promotes the learner as soon as it has caught up, and starts the API server.
+    /// Promotes the learner and starts the API server. etcd rejects the promotion until the learner has
+    /// caught up. See <https://etcd.io/docs/v3.6/op-guide/runtime-configuration/>.
     Promote,
-    /// Undoes the loss of a member's data, by replacing the member unless that is complete.
+    /// Undoes `LoseData` by completing the replacement of the member.
     Rejoin,
-    /// The node has a voting member with another id than before.
+    /// Checks that the node has a voting member with a new ID.
     CheckReplaced,
 
     /// Writes values of 1 MiB, which `EtcdFree` removes.
     WriteBallast { values: u64 },
-    /// Makes another member the leader if the node's own one leads.
+    /// Transfers leadership to another member if the node's member is the leader.
     HandOverLeadership,
-    /// Defragments the node's member.
+    /// Defragments the node's member, which blocks its reads and writes. See
+    /// <https://etcd.io/docs/v3.6/op-guide/maintenance/>.
     Defragment,
 
     /// Alters a value in the database file of the node's member, as a faulty disk would.
@@ -55,69 +57,72 @@ pub enum Task {
     /// Undoes `Corrupt`.
     Mend,
 
-    /// Refuses new connections from other machines to the API server, so that a load balancer leaves it out.
+    /// Rejects new connections from other hosts to the API server, so that the load balancer stops routing to
+    /// it.
     CloseApi,
     /// Undoes `CloseApi`.
     OpenApi,
-    /// Ends the API server by SIGTERM, and by SIGKILL after the grace period. Its kubelet starts it again.
+    /// Sends SIGTERM to the API server, and SIGKILL after the grace period. The kubelet then restarts it.
     RestartApi { grace: Span },
-    /// The API server is ready.
+    /// Checks that the API server is ready.
     CheckApi,
 
-    /// Generates a key for the tokens of service accounts, and shares it.
+    /// Generates a signing key for service account tokens, and shares it.
     GenerateKey,
-    /// Lets the API server, from its next start on, verify tokens with the new key and, with `keep_old`, the old ones.
+    /// Configures the API server to verify tokens with the new key after its next restart. With `keep_old`,
+    /// the old keys stay valid too.
     VerifyWithKey { keep_old: bool },
-    /// Lets it sign with the new key from its next start on.
+    /// Configures the API server to sign tokens with the new key after its next restart.
     SignWithKey,
-    /// Undoes the harm of a rotation: lets the API server verify with the old keys and the new one.
+    /// Recovers from an incomplete rotation by letting the API server verify with both the old and new keys.
     VerifyWithAllKeys,
-    /// The API server signs with another key than before.
+    /// Checks that the API server signs tokens with a new key.
     CheckSigning,
 
-    /// Copies the programs and images of Kubernetes from a node image into all nodes. The harness does this.
+    /// Copies the Kubernetes binaries and images from a node image to all nodes. The harness does this.
     FetchRelease { image: String },
-    /// kubeadm can upgrade this node to the fetched release.
+    /// Checks that kubeadm can upgrade this node to the fetched release.
     CheckRelease,
-    /// Starts `kubeadm upgrade` in the background: `apply` on the first control plane, otherwise `node`.
+    /// Starts `kubeadm upgrade apply` (if `first`) or `kubeadm upgrade node` in the background.
     StartKubeadm { first: bool },
-    /// kubeadm has ended without an error.
+    /// Checks that kubeadm exited successfully.
     CheckKubeadm,
-    /// Undoes `StartKubeadm` as far as that is possible: ends kubeadm.
+    /// Terminates kubeadm. This is the only part of `StartKubeadm` that can be undone.
     StopKubeadm,
     /// Installs the fetched kubelet, and restarts it.
     InstallKubelet,
-    /// The node's static pods run the fetched release, and its kubelet does exactly if `kubelet` is set.
+    /// Checks that the node's static pods run the fetched release. The kubelet must run that release if
+    /// `kubelet` is true, and must not otherwise.
     CheckVersions { kubelet: bool },
 }
 
 impl Task {
-    /// A description for people.
+    /// A human-readable description.
     pub fn name(&self) -> &'static str {
         match self {
-            Task::Doubt { .. } => "marking the cluster as in doubt",
+            Task::Doubt { .. } => "marking the cluster as dirty",
             Task::Trust => "marking the cluster as usable",
             Task::Receive { .. } => "copying the shared file",
             Task::SaveSnapshot => "saving a snapshot of etcd",
-            Task::WriteRevisions { .. } => "raising etcd's revision",
+            Task::WriteRevisions { .. } => "advancing etcd's revision",
             Task::RestoreSnapshot { .. } => "restoring the snapshot",
-            Task::SwapData => "putting the restored data in place",
-            Task::RollBack => "putting etcd's former data back",
-            Task::LoseData => "taking the etcd member's data away",
+            Task::SwapData => "switching etcd to the restored data",
+            Task::RollBack => "rolling back to etcd's previous data",
+            Task::LoseData => "removing the etcd member's data",
             Task::RemoveMember => "removing the etcd member",
             Task::AddLearner => "adding a learner",
             Task::Promote => "promoting the learner",
             Task::Rejoin => "completing the replacement of the etcd member",
             Task::CheckRestored | Task::CheckReplaced => "reading the etcd member's identity",
-            Task::WriteBallast { .. } => "writing ballast into etcd",
-            Task::HandOverLeadership => "handing over etcd's leadership",
+            Task::WriteBallast { .. } => "writing filler data to etcd",
+            Task::HandOverLeadership => "transferring etcd leadership",
             Task::Defragment => "defragmenting the etcd member",
-            Task::Corrupt => "altering etcd's database file",
-            Task::Mend => "mending etcd's database file",
+            Task::Corrupt => "corrupting etcd's database file",
+            Task::Mend => "repairing etcd's database file",
             Task::CloseApi => "taking the API server out of the load balancer",
-            Task::OpenApi => "giving the API server back to the load balancer",
+            Task::OpenApi => "adding the API server back to the load balancer",
             Task::RestartApi { .. } => "restarting the API server",
-            Task::CheckApi => "asking whether the API server is ready",
+            Task::CheckApi => "checking whether the API server is ready",
             Task::GenerateKey => "generating a signing key",
             Task::VerifyWithKey { .. } => "installing the new public key",
             Task::SignWithKey => "installing the new signing key",
@@ -127,12 +132,12 @@ impl Task {
             Task::CheckRelease | Task::CheckVersions { .. } => "reading versions",
             Task::StartKubeadm { .. } => "starting kubeadm upgrade",
             Task::CheckKubeadm => "reading kubeadm's result",
-            Task::StopKubeadm => "ending kubeadm upgrade",
+            Task::StopKubeadm => "stopping kubeadm upgrade",
             Task::InstallKubelet => "installing the new kubelet",
         }
     }
 
-    /// True if it disturbs nothing, so that no time is counted from it.
+    /// Whether the task only prepares a disruption. Recovery times are not measured from such a task.
     pub fn is_preparation(&self) -> bool {
         matches!(
             self,
@@ -147,14 +152,14 @@ impl Task {
     }
 }
 
-/// What a task has found.
+/// The result of a `Check*` task.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Condition {
-    /// It is as it should be.
+    /// Whether the check passed.
     pub holds: bool,
-    /// Waiting will not change that.
+    /// Whether the result is final, so that retrying is pointless.
     pub is_final: bool,
-    /// What was seen.
+    /// A description of the observed state.
     pub seen: String,
 }

@@ -1,4 +1,4 @@
-//! The processes of the components.
+//! The processes of Kubernetes components.
 
 use std::fmt;
 
@@ -6,7 +6,8 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The containers of kind's pod network, Flannel, Calico, Cilium, Antrea, kube-router, Amazon's VPC CNI and OVN-Kubernetes.
+/// The container names of kindnet, Flannel, Calico, Cilium, Antrea, kube-router, Amazon VPC CNI and
+/// OVN-Kubernetes.
 const POD_NETWORK_CONTAINERS: [&str; 8] = [
     "kindnet-cni",
     "kube-flannel",
@@ -18,7 +19,7 @@ const POD_NETWORK_CONTAINERS: [&str; 8] = [
     "ovnkube-controller",
 ];
 
-/// A component's process, as a node's process table shows it.
+/// A Kubernetes component that runs as a process on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(JsonSchema))]
 #[serde(rename_all = "kebab-case")]
@@ -37,12 +38,12 @@ pub enum Process {
     KubeProxy,
     /// The container runtime.
     Containerd,
-    /// The daemon of the pod network, for example kindnetd.
+    /// The CNI daemon, for example kindnetd.
     PodNetworkDaemon,
 }
 
 impl Process {
-    /// Every component, those of control planes first.
+    /// All components, starting with the control plane.
     pub const ALL: [Process; 8] = [
         Process::Etcd,
         Process::KubeApiserver,
@@ -54,8 +55,8 @@ impl Process {
         Process::PodNetworkDaemon,
     ];
 
-    /// The program's name, or the component's if several programs implement it. The kernel's `comm` shows only the
-    /// first 15 characters.
+    /// The name of the binary, or a generic name if the component has several implementations. The kernel's
+    /// `comm` shows only the first 15 characters.
     pub fn program(self) -> &'static str {
         match self {
             Process::Etcd => "etcd",
@@ -69,12 +70,12 @@ impl Process {
         }
     }
 
-    /// The names of the containers that it may run in, for components that are not identified by program name.
+    /// The possible container names of a component that cannot be identified by its binary name.
     pub fn containers(self) -> &'static [&'static str] {
         if self == Process::PodNetworkDaemon { &POD_NETWORK_CONTAINERS } else { &[] }
     }
 
-    /// True if `name` is the component's name or that of its container.
+    /// Whether `name` is the component's name or that of its container.
     pub fn is_named(self, name: &str) -> bool {
         self.program() == name || self.containers().contains(&name)
     }
@@ -90,8 +91,8 @@ impl fmt::Display for Process {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ProcessId {
-    /// Its PID on the node.
+    /// The PID on the node.
     pub pid: u32,
-    /// Field 22 of `/proc/<pid>/stat`: clock ticks from the machine's start to the process's.
+    /// Field 22 of `/proc/<pid>/stat`: the start time of the process, in clock ticks since boot.
     pub started: u64,
 }

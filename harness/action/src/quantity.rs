@@ -1,5 +1,5 @@
-//! Quantities with a unit, as suites write them: shares, rates, sizes, factors. A number without a unit is refused, except
-//! where Kubernetes takes one.
+//! Percentages, rates, sizes and ratios in suite files. A number without a unit is rejected, except where
+//! Kubernetes accepts one.
 
 use std::{fmt, str::FromStr};
 
@@ -7,8 +7,8 @@ use std::{fmt, str::FromStr};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
-/// A quantity kept as a whole number of its smallest unit and written with one of its units. The function at the end
-/// reads other spellings.
+/// Defines a quantity that is stored as an integer count of its smallest unit. The optional last argument is
+/// a function that parses alternative spellings.
 macro_rules! quantity {
     ($(#[$doc:meta])* $name:ident($number:ty), $what:literal, $example:literal, $pattern:literal, [$($suffix:literal = $size:literal),+] $(, $other:ident)?) => {
         $(#[$doc])*
@@ -68,8 +68,8 @@ macro_rules! quantity {
 }
 
 quantity!(
-    /// A share, in millionths: `0.5%`.
-    Percent(u32), "a share", "1% or 0.5%", r"^[0-9]+(\.[0-9]+)?%$", ["%" = 10_000]
+    /// A percentage such as `0.5%`, stored in millionths.
+    Percent(u32), "a percentage", "1% or 0.5%", r"^[0-9]+(\.[0-9]+)?%$", ["%" = 10_000]
 );
 quantity!(
     /// Bits per second, decimal: `10Mbit`.
@@ -82,19 +82,21 @@ quantity!(
     ["B" = 1, "Ki" = 1_024, "Mi" = 1_048_576, "Gi" = 1_073_741_824], as_for_kubernetes
 );
 quantity!(
-    /// Thousandths per second: `200/s`.
+    /// A rate such as `200/s`, stored in thousandths per second.
     Frequency(u32), "a rate", "200/s or 0.5/s", r"^[0-9]+(\.[0-9]+)?/s$", ["/s" = 1_000]
 );
 quantity!(
     /// Thousandths of a core, as Kubernetes writes them: `50m`.
-    Millicores(u32), "a share of a core", "50m, which is a twentieth of a core", r"^([0-9]+m|[0-9]+(\.[0-9]+)?)$", ["m" = 1], as_cores
+    Millicores(u32), "a CPU quantity", "50m (0.05 cores)", r"^([0-9]+m|[0-9]+(\.[0-9]+)?)$", ["m" = 1], as_cores
 );
 quantity!(
-    /// Hundredths of a ratio: `3x`, `1.5x`.
+    /// A ratio such as `1.5x`, stored in hundredths.
     Factor(u32), "a ratio", "3x or 1.5x", r"^[0-9]+(\.[0-9]+)?x$", ["x" = 100]
 );
 
-/// The factor of a prefix, as in `k`, `M` or `Gi`. A small `m` is a thousandth for Kubernetes, and so no prefix here.
+/// The multiplier of a prefix such as `k`, `M` or `Gi`. Lower-case `m` is rejected because it means milli in
+/// Kubernetes. See `Quantity` in
+/// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/api/resource/quantity.go>.
 fn prefix(prefix: &str) -> Option<u64> {
     let (letter, base) = prefix.strip_suffix('i').map_or((prefix, 1_000_u64), |letter| (letter, 1_024));
     match letter {
@@ -107,7 +109,8 @@ fn prefix(prefix: &str) -> Option<u64> {
     }
 }
 
-/// Bits per second as tc(8) takes them, in any case (`1mbit`), or the bandwidth annotations of pods (`10M`).
+/// Parses bits per second in the case-insensitive format of tc(8) (`1mbit`), or in the format of pod
+/// bandwidth annotations (`10M`).
 fn as_for_tc(text: &str) -> Result<Option<u64>, String> {
     let (number, unit) = split(text);
     let lower = unit.to_ascii_lowercase();
@@ -123,19 +126,19 @@ fn as_for_tc(text: &str) -> Result<Option<u64>, String> {
     Ok(size.and_then(|size| times(number, size)))
 }
 
-/// Bytes as Kubernetes takes them (`1024`, `1k`, `1Ti`), or with a `B` (`1MB`, `1MiB`).
+/// Parses bytes in the Kubernetes format (`1024`, `1k`, `1Ti`), with an optional `B` (`1MB`, `1MiB`).
 fn as_for_kubernetes(text: &str) -> Result<Option<u64>, String> {
     let (number, unit) = split(text);
     Ok(prefix(unit.strip_suffix('B').unwrap_or(unit)).and_then(|size| times(number, size)))
 }
 
-/// Thousandths of a number of cores: `0.5`.
+/// Parses a number of cores, such as `0.5`, into millicores.
 fn as_cores(text: &str) -> Result<Option<u64>, String> {
     let (number, unit) = split(text);
     Ok(times(number, 1_000).filter(|_| unit.is_empty()))
 }
 
-/// The number and the unit of a text.
+/// Splits `text` into its number and its unit.
 fn split(text: &str) -> (&str, &str) {
     let (number, unit) =
         text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
@@ -148,7 +151,8 @@ pub(crate) fn read(text: &str, units: &[(&str, u64)]) -> Option<u64> {
     times(number, units.iter().find(|(suffix, _)| *suffix == unit)?.1)
 }
 
-/// A number of units of that size. One that the smallest unit cannot express is refused, not rounded.
+/// Multiplies a decimal number by `size`. Returns `None` instead of rounding if the product is not an
+/// integer.
 fn times(number: &str, size: u64) -> Option<u64> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if number.ends_with('.') || fraction.len() > 9 {
@@ -200,7 +204,7 @@ mod tests {
     #[test]
     fn a_quantity_without_a_unit_or_with_excess_precision_is_refused() {
         for wrong in ["", "5", "%", "-1%", "1.%", "0.00001%", "99999999999999999999%", "1.5"] {
-            assert!(wrong.parse::<Percent>().is_err(), "{wrong:?} was taken");
+            assert!(wrong.parse::<Percent>().is_err(), "{wrong:?} was accepted");
         }
         assert!("1.5m".parse::<Millicores>().is_err());
         assert!("10m".parse::<Bitrate>().is_err() && "10m".parse::<Bytes>().is_err(), "m is a thousandth");

@@ -1,4 +1,4 @@
-//! Seeded random numbers that are the same on every machine and in every version.
+//! Seeded random numbers that are the same on every host and in every version.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! The relay on a node, which leads the connections of API clients to recoup's proxy, and the certificates for that
+//! Settings of the relay that redirects a node's API connections to recoup's proxy, and certificates for the
 //! proxy.
 
 use std::net::{IpAddr, SocketAddr};
@@ -11,19 +11,19 @@ use crate::process::Process;
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RelaySettings {
-    /// The node's address, on which it listens.
+    /// The node IP on which the relay listens.
     pub address: IpAddr,
     /// The SHA-256 of the token that recoup must present.
     pub token_hash: String,
-    /// The components whose connections it offers to the proxy.
+    /// The components whose connections the relay offers to the proxy.
     pub processes: Vec<Process>,
-    /// The address of the Service `kubernetes`. With it, the connections of all pods are offered too.
+    /// The address of the `kubernetes` Service. If set, the relay also offers the connections of all pods.
     pub service: Option<SocketAddr>,
     /// The uids of the pods whose open connections are closed, so that they connect again through the relay.
     pub pods: Vec<String>,
 }
 
-/// A request to sign a copy of a certificate of the cluster's CA, for another key and for one day.
+/// A request to reissue a certificate of the cluster CA for a different key, valid for one day.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Reissue {
@@ -37,17 +37,17 @@ pub struct Reissue {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Original {
-    /// That of the node's API server. The copy is also valid for these addresses.
+    /// The serving certificate of the node's API server. The copy is also valid for these addresses.
     Server(Vec<IpAddr>),
-    /// That of a client, as PEM.
+    /// A client certificate, as PEM.
     Client(String),
 }
 
-/// The result of a [`Reissue`], as PEM. Neither is secret.
+/// The result of a [`Reissue`]: two PEM certificates, neither of which is secret.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Reissued {
-    /// The copy.
+    /// The reissued certificate.
     pub certificate: String,
     /// The certificate of the CA.
     pub ca: String,

@@ -1,4 +1,4 @@
-//! The two kinds of time in a record: offsets on the run's monotonic clock, and lengths of time.
+//! Time in a record: offsets on the run's monotonic clock, and durations.
 
 use std::{fmt, str::FromStr, time::Duration};
 
@@ -44,7 +44,7 @@ impl fmt::Display for Offset {
     }
 }
 
-/// A length of time, written with a unit: `100ms`, `30s`, `1m30s`. A number without a unit is refused.
+/// A duration with a unit, for example `100ms`, `30s` or `1m30s`. A number without a unit is rejected.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Span(pub Duration);
 
@@ -59,7 +59,8 @@ impl Span {
         Span(Duration::from_millis(millis))
     }
 
-    /// The form in suites, records and flags of Kubernetes: `100ms`, `30s`, `90s`. `Display` is for people.
+    /// Formats the duration for suites, records and Kubernetes flags, for example `100ms` or `90s`. Use
+    /// `Display` for messages.
     pub fn written(self) -> String {
         let micros = self.0.as_micros();
         match micros {
@@ -91,10 +92,10 @@ const UNITS: [(&str, u64); 13] = [
     ("s", 1_000_000_000),
     ("ms", 1_000_000),
     ("us", 1_000),
-    // With the micro sign and with the Greek letter, as Go takes it.
+    // Go accepts both the micro sign and the Greek letter mu.
     ("\u{b5}s", 1_000),
     ("\u{3bc}s", 1_000),
-    // As tc(8) takes them.
+    // The spellings of tc(8).
     ("sec", 1_000_000_000),
     ("secs", 1_000_000_000),
     ("msec", 1_000_000),
@@ -116,7 +117,7 @@ fn read(text: &str) -> Option<Duration> {
         nanos = nanos.checked_add(part)?;
         last = size;
     }
-    // Records have microseconds, so anything finer would be judged as another time.
+    // Records store microseconds, so a finer duration would change when it is recorded.
     nanos.is_multiple_of(1_000).then(|| Duration::from_nanos(nanos))
 }
 
@@ -148,7 +149,7 @@ impl JsonSchema for Span {
     fn json_schema(_: &mut SchemaGenerator) -> Schema {
         json_schema!({
             "type": "string",
-            "description": "A duration with its unit: 100ms, 30s, 1m30s.",
+            "description": "A duration with a unit, for example 100ms, 30s or 1m30s.",
             "pattern": "^([0-9]+(us|ms|s|m|h))+$"
         })
     }
@@ -163,14 +164,14 @@ mod tests {
         assert_eq!("1m30s".parse::<Span>(), Ok(Span::seconds(90)));
         assert_eq!("100ms".parse::<Span>(), Ok(Span::millis(100)));
         assert_eq!("1h0m0.5s".parse::<Span>(), Ok(Span(Duration::from_millis(3_600_500))));
-        assert_eq!("2 min 30 s".parse::<Span>(), Ok(Span::seconds(150)), "as it is shown to people");
+        assert_eq!("2 min 30 s".parse::<Span>(), Ok(Span::seconds(150)), "the `Display` format");
         assert_eq!(
             ["100msec", "2sec", "1d"].map(str::parse),
             [100, 2_000, 86_400_000].map(|ms| Ok(Span::millis(ms)))
         );
         let wrong = "30,, ,-5s,soon,10 parsecs,5s 1m,1s1s,1.s,.5s,1.2.3s,9999999999h,0.0000001s";
         for wrong in wrong.split(',') {
-            assert!(wrong.parse::<Span>().is_err(), "{wrong:?} was taken");
+            assert!(wrong.parse::<Span>().is_err(), "{wrong:?} was accepted");
         }
     }
 

@@ -14,73 +14,76 @@ use crate::{
     time::Span,
 };
 
-/// The label of the objects that steps and set-ups create. Its value is unique to the step.
+/// The label on objects that a step or the setup creates. Its value is unique to the step.
 pub const MARK: &str = "recoup.dev/created-by";
 
-/// An action through the API. A `uid` keeps an action away from a later object of the same name.
+/// An action through the Kubernetes API. A `uid` field protects a newer object with the same name.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", rename_all_fields = "camelCase", tag = "api")]
 #[expect(missing_docs, reason = "fields whose names say what they are")]
 pub enum ApiAction {
-    /// Reads only: an object, if it exists.
+    /// Read-only: an object, if it exists.
     Get { object: ObjectRef, part: Part },
-    /// Reads only: the object of a manifest, and what applying the manifest would make of it. `namespace` is for a manifest
-    /// without one.
+    /// Read-only: gets a manifest's object and dry-runs the manifest against it. `namespace` is the default
+    /// namespace.
     Find { manifest: Value, namespace: String },
-    /// Reads only: all objects of a kind.
+    /// Read-only: all objects of a kind.
     List { of: Collection },
-    /// Reads only: the selected pods, or those of the workload.
+    /// Read-only: the selected pods, or recoup's canary pods if `of` is `None`.
     Pods { of: Option<PodSelector> },
-    /// Reads only: the pods of all namespaces on a node.
+    /// Read-only: the pods of all namespaces on a node.
     PodsOn { node: String },
-    /// Reads only: the current revision of the cluster's objects.
+    /// Read-only: the current revision of the cluster's objects.
     Revision,
-    /// Reads only: waits until objects are ready. Fails as soon as it is clear that one will not be.
+    /// Read-only: waits until the objects are ready. Fails early if an object cannot become ready.
     AwaitReady { objects: Vec<ObjectRef>, within: Span },
-    /// Reads only: waits until objects exist and have their conditions.
+    /// Read-only: waits until objects exist and have their conditions.
     AwaitConditions { awaited: Vec<Awaited>, within: Span },
-    /// Reads only: a part of a chart, through the user's `helm`.
+    /// Read-only: a part of a chart, through the user's `helm`.
     Render { helm: Box<Helm>, release: Release, part: ChartPart },
     /// Runs `helm install`. The release gets the label [`MARK`]; `hooks` are the objects that Helm will wait for.
     Install { helm: Box<Helm>, release: Release, mark: String, hooks: Vec<ObjectRef>, within: Span },
-    /// Undoes `Install`, if the release has that mark: runs `helm uninstall`, and removes what that leaves. `objects`
-    /// are those of the release, for a machine without Helm.
+    /// Undoes `Install` if the release has this mark: runs `helm uninstall` and deletes any leftovers.
+    /// `objects` lists the release's objects, for a host without Helm.
     Uninstall { release: Release, mark: String, objects: Vec<ObjectRef>, with_hooks: bool },
-    /// Creates an object; changes none that exists, except what Kubernetes puts into a namespace that recoup has created.
-    /// Waits for its kind, and for webhooks that are starting.
+    /// Creates an object, and waits if its CRD or a webhook is not ready yet. Existing objects are not
+    /// changed, except for the defaults that Kubernetes adds to a namespace that recoup created.
     Create { object: ObjectRef, manifest: Value, within: Span },
-    /// Patches an object. A dry run reads only: the object before and after.
+    /// Patches an object. A dry run only returns the object before and after the patch.
     Patch { object: ObjectRef, part: Part, patch: Value, kind: PatchKind, dry_run: bool },
     /// Deletes an object.
     Delete { object: ObjectRef, uid: String },
-    /// Deletes pods. They keep responding for `grace`, in whole seconds; without it, they get no grace period, or
-    /// with `own_grace` that of their manifests.
+    /// Deletes pods with the grace period `grace`, in whole seconds. With `own_grace`, each pod's
+    /// `terminationGracePeriodSeconds` applies. With neither, there is no grace period.
     DeletePods {
         pods: Vec<Pod>,
         grace: Option<Span>,
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         own_grace: bool,
     },
-    /// Evicts pods. Fails if a PodDisruptionBudget keeps one of them, after the others were evicted.
+    /// Evicts pods. If a PodDisruptionBudget blocks an eviction, evicts the other pods and then fails.
     Evict { pods: Vec<Pod> },
-    /// Waits until a deleted pod of the workload is replaced, and gives its address to a pod of another Service.
+    /// Waits until a deleted canary pod is replaced, and assigns its IP to a pod of another Service.
     ReuseAddress { pod: PodState, within: Span },
-    /// Undoes `Create`: deletes the object if its label [`MARK`] has that value (with none, in any case), and waits
-    /// until it is gone; `with_dependents`, also its pods. A StatefulSet takes the claims along that it has created.
+    /// Undoes `Create`: deletes the object and waits until it is gone.
+    ///
+    /// - If `mark` is set, the object is deleted only if its [`MARK`] label has that value.
+    /// - With `with_dependents`, the action also waits until the object's pods are gone.
+    /// - The PVCs that a StatefulSet created are deleted with it.
     Remove { object: ObjectRef, mark: Option<String>, with_dependents: bool },
     /// Undoes `Patch`.
     Restore { object: ObjectRef, part: Part, uid: Option<String>, change: Change },
     /// Undoes `Delete`, unless an object of that name exists.
     Recreate { object: ObjectRef, manifest: Value },
-    /// Removes everything that a request load created.
+    /// Deletes all objects that the load generator created.
     RemoveLoad,
     /// Empties the namespace of the canaries if recoup created it, and waits until its objects are gone.
     RemoveCanaries,
-    /// Notes on the cluster that an undo is pending.
+    /// Stores a note about a pending undo on the cluster.
     Note(Box<ApiNote>),
-    /// Removes that note.
+    /// Removes the note with this ID.
     ClearNote { id: String },
-    /// Reads only: all notes.
+    /// Read-only: all notes.
     Notes,
 }
 
@@ -93,26 +96,27 @@ pub enum Part {
     Scale,
 }
 
-/// The kind of a patch.
+/// The patch type, like `kubectl patch --type`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum PatchKind {
-    /// A strategic merge patch, as with `kubectl patch`; for a custom resource, a JSON merge patch.
+    /// A strategic merge patch, the default of `kubectl patch`. A custom resource gets a JSON merge patch
+    /// instead.
     #[default]
     Strategic,
-    /// A JSON merge patch (RFC 7386), which replaces lists as a whole.
+    /// A JSON merge patch (RFC 7386), which replaces entire lists.
     Merge,
     /// A JSON patch (RFC 6902): a list of operations.
     Json,
 }
 
-/// A pending undo, as it is noted on the cluster.
+/// A pending undo that is stored on the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ApiNote {
-    /// As that of [`crate::action::NodeAction::DeadlineSet`].
+    /// The note's ID, in the format of [`crate::action::NodeAction::DeadlineSet`].
     pub id: String,
-    /// The step that it undoes.
+    /// The number of the step to undo.
     pub step: u32,
     /// The undo.
     pub undo: ApiAction,
@@ -122,26 +126,26 @@ pub struct ApiNote {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Pod {
-    /// None for a pod of the workload.
+    /// The namespace, or `None` for one of recoup's canary pods.
     pub namespace: Option<String>,
-    /// None if it is not known.
+    /// The pod's UID, if known.
     pub uid: Option<String>,
-    /// The kind of its controller; `Node` for a static pod.
+    /// The kind of the pod's controller, or `Node` for a static pod.
     pub controller: Option<String>,
-    /// The ids of its running containers, without the runtime's name.
+    /// The IDs of the running containers, without a runtime prefix such as `containerd://`.
     pub containers: Vec<String>,
-    /// Its grace period.
+    /// The pod's termination grace period.
     #[serde(default)]
     pub grace: Span,
-    /// It has a volume that ends with it: an `emptyDir`, or an ephemeral claim.
+    /// Whether the pod has an `emptyDir` or a generic ephemeral volume, which is deleted with the pod.
     #[serde(default)]
     pub has_empty_dir: bool,
-    /// Its name and state.
+    /// The pod's name and state.
     pub state: PodState,
 }
 
 impl From<PodState> for Pod {
-    /// A pod of the workload.
+    /// Converts the state of one of recoup's canary pods.
     fn from(state: PodState) -> Pod {
         Pod {
             namespace: None,
@@ -156,12 +160,12 @@ impl From<PodState> for Pod {
 }
 
 impl Pod {
-    /// True if both are the same pod. Those of a StatefulSet get the names of their predecessors.
+    /// Whether both are the same pod. This compares UIDs too, because a StatefulSet reuses pod names.
     pub fn is(&self, other: &Pod) -> bool {
         self.state.name == other.state.name && self.uid == other.uid
     }
 
-    /// The names of pods, for people.
+    /// The names of `pods`.
     pub fn names(pods: &[Pod]) -> Vec<String> {
         pods.iter().map(|pod| pod.state.name.clone()).collect()
     }
@@ -170,18 +174,18 @@ impl Pod {
 /// An object that was looked up.
 #[derive(Clone, Debug, Default)]
 pub struct Found {
-    /// Whether its kind has namespaces; none if the cluster does not have the kind.
+    /// Whether the kind is namespaced, or `None` if the cluster does not serve the kind.
     pub namespaced: Option<bool>,
-    /// The object; none if it does not exist.
+    /// The object, or `None` if it does not exist.
     pub now: Option<Value>,
-    /// What a dry run made of it.
+    /// The object that the dry run returned.
     pub after: Option<Value>,
 }
 
 /// The result of an [`ApiAction`].
 #[derive(Clone, Debug, Default)]
 pub struct ApiReport {
-    /// Something was changed; false for an undo that found nothing to undo.
+    /// Whether the action changed anything. An undo that had nothing to undo reports `false`.
     pub changed: bool,
     /// The object that was read.
     pub found: Found,
@@ -193,7 +197,7 @@ pub struct ApiReport {
     pub pods: Vec<Pod>,
     /// The revision that was read.
     pub revision: u64,
-    /// The notes by their names; none for one that this version cannot read.
+    /// The notes with their names. A note that this version cannot parse is `None`.
     pub notes: Vec<(String, Option<ApiNote>)>,
 }
 
@@ -205,23 +209,23 @@ impl ApiReport {
 }
 
 impl ApiAction {
-    /// A description for people.
+    /// A human-readable description.
     pub fn name(&self) -> String {
         let names = |pods| Pod::names(pods).join(", ");
         match self {
             ApiAction::Get { object, .. } => format!("reading {object}"),
-            ApiAction::Patch { object, dry_run: true, .. } => format!("trying the patch of {object}"),
+            ApiAction::Patch { object, dry_run: true, .. } => format!("patching {object} (dry run)"),
             ApiAction::Find { manifest, .. } => {
                 let [kind, name] = [&manifest["kind"], &manifest["metadata"]["name"]].map(Value::as_str);
                 format!("looking for {} {}", kind.unwrap_or_default(), name.unwrap_or_default())
             }
             ApiAction::List { of } => format!("listing {of}"),
             ApiAction::Pods { of: Some(of) } => format!("listing {of}"),
-            ApiAction::Pods { of: None } => "listing the workload's pods".into(),
+            ApiAction::Pods { of: None } => "listing the canary pods".into(),
             ApiAction::PodsOn { node } => format!("listing the pods on {node}"),
             ApiAction::Revision => "reading the current revision".into(),
             ApiAction::AwaitReady { .. } => "waiting until objects are ready".into(),
-            ApiAction::AwaitConditions { .. } => "waiting for the objects of `until`".into(),
+            ApiAction::AwaitConditions { .. } => "waiting for the objects listed in `until`".into(),
             ApiAction::Render { helm, .. } => format!("reading the chart {}", helm.chart),
             ApiAction::Install { release, .. } => format!("installing {release}"),
             ApiAction::Uninstall { release, .. } => format!("uninstalling {release}"),
@@ -231,20 +235,20 @@ impl ApiAction {
             ApiAction::DeletePods { pods, .. } => format!("deleting {}", names(pods)),
             ApiAction::Evict { pods } => format!("evicting {}", names(pods)),
             ApiAction::ReuseAddress { pod, .. } => {
-                format!("giving the address of {} to a pod of another Service", pod.name)
+                format!("assigning the IP of {} to a pod of another Service", pod.name)
             }
             ApiAction::Remove { object, .. } => format!("removing {object}"),
             ApiAction::Restore { object, .. } => format!("restoring {object}"),
-            ApiAction::Recreate { object, .. } => format!("creating {object} again"),
-            ApiAction::RemoveLoad => "removing what a request load created".into(),
+            ApiAction::Recreate { object, .. } => format!("recreating {object}"),
+            ApiAction::RemoveLoad => "removing the load generator's objects".into(),
             ApiAction::RemoveCanaries => "removing the canaries".into(),
-            ApiAction::Note(note) => format!("noting the undo for {}", note.undo.name()),
-            ApiAction::ClearNote { id } => format!("clearing note {id}"),
-            ApiAction::Notes => "reading the notes of pending undos".into(),
+            ApiAction::Note(note) => format!("recording a pending undo ({})", note.undo.name()),
+            ApiAction::ClearNote { id } => format!("clearing pending undo {id}"),
+            ApiAction::Notes => "listing pending undos".into(),
         }
     }
 
-    /// True if it changes nothing.
+    /// Whether the action is read-only.
     pub fn only_reads(&self) -> bool {
         use ApiAction::{
             AwaitConditions, AwaitReady, Find, Get, List, Notes, Patch, Pods, PodsOn, Render, Revision,
@@ -265,7 +269,7 @@ impl ApiAction {
         )
     }
 
-    /// True for the actions that recoup writes down as undos. No other is carried out for an undo log or a note.
+    /// Whether recoup uses this action as an undo. It runs no other action from an undo log or a note.
     pub fn is_undo(&self) -> bool {
         use ApiAction::{Recreate, Remove, RemoveCanaries, RemoveLoad, Restore, Uninstall};
         matches!(

@@ -1,14 +1,15 @@
-//! The difference that a patch makes to an object, and how it is taken back.
+//! Computes and reverts the change that a patch makes to an object.
 //!
-//! Others may change the object while the fault lasts. So the undo merges three versions: it takes back what is still
-//! as the patch left it, and keeps everything else.
+//! Other clients may change the object during the fault, so the undo is a three-way merge. It reverts the
+//! fields that still have their patched values, and keeps all other fields.
 
 use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-/// The fields of `metadata` that the API server sets.
+/// The `metadata` fields that the API server sets. See `ObjectMeta` in
+/// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/apis/meta/v1/types.go>.
 const SET_BY_SERVER: [&str; 7] = [
     "uid",
     "resourceVersion",
@@ -23,29 +24,29 @@ const SET_BY_SERVER: [&str; 7] = [
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Change {
-    /// Their values before.
+    /// The old values of the changed fields.
     pub before: Value,
-    /// Their values afterwards.
+    /// The new values of the changed fields.
     pub after: Value,
-    /// The JSON pointer of a field that gets its value of `before` back whatever it has become.
+    /// The JSON pointer of a field that is reset to `before` regardless of its current value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub field: Option<String>,
 }
 
 impl Change {
-    /// The change from one version of an object to another, without its status and what the server sets.
+    /// Compares two versions of an object, ignoring the status and server-set metadata.
     pub fn between(before: &Value, after: &Value) -> Change {
         let (before, after) = differences(&Change::declared(before), &Change::declared(after));
         Change { before, after, field: None }
     }
 
-    /// Any change of one field of an object.
+    /// Saves the current value of one field, so that any later change to the field can be reverted.
     pub fn of_field(object: &Value, pointer: &str) -> Change {
         let before = object.pointer(pointer).cloned().unwrap_or_default();
         Change { before, after: Value::Null, field: Some(pointer.to_owned()) }
     }
 
-    /// An object as a user would declare it.
+    /// Returns the object without its status and server-set metadata.
     pub fn declared(object: &Value) -> Value {
         let mut object = object.clone();
         if let Some(fields) = object.as_object_mut() {
@@ -57,12 +58,12 @@ impl Change {
         object
     }
 
-    /// True if nothing differs.
+    /// Whether nothing differs.
     pub fn is_empty(&self) -> bool {
         self.field.is_none() && self.before == self.after
     }
 
-    /// The object with this change taken back.
+    /// Returns the object `now` with this change reverted.
     pub fn revert(&self, now: &Value) -> Value {
         let Some(pointer) = &self.field else { return revert(&self.before, &self.after, now) };
         let mut object = now.clone();
@@ -70,20 +71,20 @@ impl Change {
         object
     }
 
-    /// True if the object has some of this change.
+    /// Whether the object still contains any part of this change.
     pub fn is_in(&self, now: &Value) -> bool {
         self.revert(now) != *now
     }
 }
 
-/// The JSON merge patch (RFC 7386) that makes `to` of `from`.
+/// The JSON merge patch (RFC 7386) that turns `from` into `to`.
 pub fn merge_patch(from: &Value, to: &Value) -> Value {
     let (Some(_), Some(_)) = (from.as_object(), to.as_object()) else { return to.clone() };
     let changed = keys([from, to]).into_iter().filter(|key| from[key] != to[key]);
     changed.map(|key| (key, merge_patch(&from[key], &to[key]))).collect()
 }
 
-/// Sets a field, also one that is missing: the API omits a zero, and a mapping that has become empty.
+/// Sets a field, and creates it if necessary. The API server omits zero values and empty maps.
 fn set(object: &mut Value, pointer: &str, value: Value) {
     if let Some(field) = object.pointer_mut(pointer) {
         *field = value;
@@ -91,7 +92,7 @@ fn set(object: &mut Value, pointer: &str, value: Value) {
         let mut fields = match object.pointer(above) {
             Some(Value::Object(fields)) => fields.clone(),
             None if key.parse::<usize>().is_err() => Map::new(),
-            // Somebody has removed the item of a list that had the field.
+            // Another client removed the list item that contained the field.
             _ => return,
         };
         fields.insert(key.replace("~1", "/").replace("~0", "~"), value);
@@ -141,7 +142,8 @@ fn revert(before: &Value, after: &Value, now: &Value) -> Value {
     }
 }
 
-/// Items are told apart by their names, as containers and variables are, or else by their whole values.
+/// Reverts a change to a list. Items are matched by `name` if all have a unique one, like containers, and
+/// otherwise by value.
 fn revert_list(before: &[Value], after: &[Value], now: &[Value]) -> Vec<Value> {
     let has_names = |list: &[Value]| {
         list.iter().filter_map(|item| item["name"].as_str()).collect::<BTreeSet<_>>().len() == list.len()
@@ -174,7 +176,7 @@ mod tests {
     fn an_undo_keeps_what_others_have_changed_meanwhile() {
         let change = Change::between(&deployment(2, "good", "1G"), &deployment(2, "bad", "1G"));
         assert_eq!(change.revert(&deployment(5, "bad", "2G")), deployment(5, "good", "2G"));
-        assert!(!change.is_in(&deployment(2, "mended by hand", "1G")));
+        assert!(!change.is_in(&deployment(2, "repaired by hand", "1G")));
         assert!(!change.is_in(&deployment(2, "good", "1G")), "an undo is idempotent");
     }
 

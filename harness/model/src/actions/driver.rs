@@ -1,4 +1,4 @@
-//! Requests to the driver of a cluster's vendor.
+//! Requests to a vendor driver: the executable that runs vendor-specific operations on a cluster.
 
 use serde::{Deserialize, Serialize};
 
@@ -12,7 +12,7 @@ pub struct DriverAction {
     pub driver: String,
     /// The operation's name.
     pub name: String,
-    /// What to do about it.
+    /// The command to run for the operation.
     pub command: DriverCommand,
     /// Time limit of `inject` and `undo`.
     pub within: Span,
@@ -22,20 +22,20 @@ pub struct DriverAction {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum DriverCommand {
-    /// Carry the operation out.
+    /// Run the operation.
     Inject,
-    /// Say whether it is in effect or has been carried out.
+    /// Report whether the operation is in effect or has completed.
     Evidence,
-    /// End it.
+    /// Undo the operation.
     Undo,
 }
 
 impl DriverAction {
     pub(super) fn describe(&self) -> String {
         match self.command {
-            DriverCommand::Inject => format!("operation {} of the vendor", self.name),
+            DriverCommand::Inject => format!("vendor operation {}", self.name),
             DriverCommand::Evidence => format!("reading the state of operation {}", self.name),
-            DriverCommand::Undo => format!("ending operation {}", self.name),
+            DriverCommand::Undo => format!("undoing operation {}", self.name),
         }
     }
 }

@@ -1,10 +1,10 @@
-//! Undos that release 0.1.0 left to `kubectl` on a node.
+//! Legacy undo actions, which release 0.1.0 ran with `kubectl` on a node.
 
 use super::ApiAction;
 use crate::{action::NodeAction, faults::ProxyModeChange};
 
 impl ApiAction {
-    /// What carries out such an undo, in order; none for an action that nodes carry out.
+    /// The API actions that replace a legacy undo, in order. Returns `None` if `undo` runs on a node.
     pub fn in_place_of(undo: &NodeAction) -> Option<Vec<ApiAction>> {
         match undo {
             NodeAction::LoadClear => Some(vec![ApiAction::RemoveLoad]),

@@ -1,4 +1,4 @@
-//! What the actions that install an application are about: charts, releases, and conditions to wait for.
+//! Types for installing an application: Helm charts, releases, and conditions to wait for.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -9,21 +9,22 @@ use serde_json::Value;
 use super::Found;
 use crate::cluster::objects::ObjectRef;
 
-/// A Helm chart. Your own `helm` installs and uninstalls it.
+/// A Helm chart. recoup installs and uninstalls it with your `helm` binary.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Helm {
-    /// The chart: a path that begins with `.` or `/`, or a reference as `helm` takes it.
+    /// A path that begins with `.` or `/`, for example `./charts/shop`, or a chart reference such as
+    /// `oci://registry.example.com/shop`.
     pub chart: String,
     /// The release's name.
     pub release: String,
-    /// The chart's version, for a reference.
+    /// The chart version, for example `1.2.3`. Applies only to a chart reference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub version: Option<String>,
-    /// Files of values.
+    /// Values files, for example `[values-test.yaml]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub values: Vec<String>,
-    /// Single values, as in `{image.tag: dev}`. The record has only their keys.
+    /// Individual values, for example `{image.tag: dev}`. recoup records the keys, but not the values.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub set: BTreeMap<String, String>,
     /// Whether the chart's hooks run (default true).
@@ -32,7 +33,7 @@ pub struct Helm {
 }
 
 impl Helm {
-    /// Stands for a value of `set` in the files of a run.
+    /// The placeholder for a `set` value in the files of a run.
     pub(crate) const HIDDEN: &str = "(hidden)";
 
     /// Replaces the values of `set`, which may be passwords.
@@ -45,9 +46,9 @@ impl Helm {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Release {
-    /// Its namespace.
+    /// The namespace of the release.
     pub namespace: String,
-    /// Its name.
+    /// The name of the release.
     pub name: String,
 }
 
@@ -57,12 +58,13 @@ impl Release {
         [("meta.helm.sh/release-name", &self.name), ("meta.helm.sh/release-namespace", &self.namespace)]
     }
 
-    /// True if the object has these annotations.
+    /// Whether the object has this release's annotations.
     pub fn owns(&self, object: &Value) -> bool {
         self.annotations().iter().all(|(key, value)| object["metadata"]["annotations"][key] == *value)
     }
 
-    /// True if Helm takes this as the name of a release.
+    /// Whether `name` is a valid release name. For the length limit, see
+    /// <https://helm.sh/docs/chart_template_guide/getting_started/>.
     pub fn is_name(name: &str) -> bool {
         let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
         let is_label = |part: &str| {
@@ -84,22 +86,22 @@ impl fmt::Display for Release {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum ChartPart {
-    /// What must exist before Helm can try the rest: the release's namespace, and the CRDs in `crds/`.
+    /// The release's namespace and the CRDs in `crds/`, which must exist before Helm can dry-run the chart.
     Prerequisites,
-    /// What its templates give on this cluster, with all hooks.
+    /// The templates as rendered for this cluster, including all hooks.
     Templates,
-    /// What its release has, without hooks; nothing if there is no release.
+    /// The manifests of the installed release, without hooks. Empty if the release does not exist.
     Installed,
 }
 
-/// A part of a chart, and what the cluster has of it.
+/// The rendered manifests of a [`ChartPart`], and their current state in the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Rendered {
-    /// The manifests, each with its object.
+    /// Each manifest with the lookup result of its object.
     pub manifests: Vec<(Value, Found)>,
-    /// A release of that name exists.
+    /// Whether the release already exists.
     pub has_release: bool,
-    /// Why Helm would not install the chart.
+    /// Helm's error message, if it rejected the chart.
     pub refusal: Option<String>,
 }
 
@@ -107,9 +109,10 @@ pub struct Rendered {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Awaited {
-    /// The object, as in `db/clusters.example.com/main`.
+    /// The object, for example `db/clusters.example.com/main`.
     pub object: ObjectRef,
-    /// Its condition, as for `kubectl wait`: `Available`, or `Degraded=False` (default: the object is ready).
+    /// The condition to wait for, in the syntax of `kubectl wait`, for example `Available` or
+    /// `Degraded=False` (default: wait until the object is ready).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condition: Option<String>,
 }

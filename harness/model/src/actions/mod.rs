@@ -1,5 +1,5 @@
-//! Actions as data. An [`Action`] addresses a node, the Kubernetes API or a vendor's driver; injections, the undo log
-//! and the record all consist of them.
+//! Serializable actions. An [`Action`] addresses a node, the Kubernetes API or a vendor driver. Injections,
+//! the undo log and the record all contain actions.
 
 mod api;
 mod change;
@@ -19,29 +19,29 @@ use crate::{
     maintenance::Task,
 };
 
-/// Something that recoup does to a cluster, or reads from it. Those that serve as an undo are idempotent.
+/// An operation that changes or reads a cluster. Undo actions are idempotent.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(untagged)]
 pub enum Action {
-    /// On one node, without the API.
+    /// Runs on one node, without the Kubernetes API.
     Node(NodeAction),
-    /// Through the API.
+    /// Uses the Kubernetes API.
     Api(ApiAction),
-    /// By the driver of the cluster's vendor, on the machine that runs recoup.
+    /// Calls the vendor driver on the host that runs recoup.
     Driver(DriverAction),
 }
 
 /// The result of an [`Action`].
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
-    /// What a node reports; `changed` is set for every kind of action.
+    /// The result of a node action. `changed` is also set for API and driver actions.
     pub report: ActionReport,
-    /// What the API has shown.
+    /// The result of an API action.
     pub api: ApiReport,
 }
 
 impl Action {
-    /// A description for people, as in `stopping kubelet.service`.
+    /// A human-readable description, for example `stopping kubelet.service`.
     pub fn name(&self) -> String {
         match self {
             Action::Node(action) => action.name(),
@@ -50,7 +50,7 @@ impl Action {
         }
     }
 
-    /// The description with the node, if it is carried out on one.
+    /// Like [`Action::name`], but appends `on NODE` for a node action.
     pub fn name_on(&self, node: &str) -> String {
         match self {
             Action::Node(action) => format!("{} on {node}", action.name()),
@@ -58,7 +58,7 @@ impl Action {
         }
     }
 
-    /// The action as a record has it: without the content of objects, which may be secret.
+    /// A copy for the record, without object contents, which may be secret.
     pub fn redacted(&self) -> Action {
         match self {
             Action::Api(action) => Action::Api(action.redacted()),
@@ -68,7 +68,7 @@ impl Action {
 }
 
 impl<'de> Deserialize<'de> for Action {
-    /// Goes by the tag, so that an error is about the right kind of action.
+    /// Selects the variant by its tag, so that a parse error describes the right action type.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Action, D::Error> {
         let value = Value::deserialize(deserializer)?;
         let action = if value.get("api").is_some() {
