@@ -7,4 +7,4 @@ spec:
   experiment: controls/delay
   on: [kind]
   defect: {harness: {endsEarly: 10s}}
-  expect: {verdict: inconclusive, because: "are still late at the end of the fault"}
+  expect: {verdict: inconclusive, because: "are still delayed at the end of the fault"}

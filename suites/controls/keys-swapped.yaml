@@ -7,4 +7,4 @@ spec:
   experiment: certificates/key-rotation/unsafe
   on: [kind]
   defect: unsafe
-  expect: {verdict: fail, because: "a valid token was refused"}
+  expect: {verdict: fail, because: "a valid token was rejected"}

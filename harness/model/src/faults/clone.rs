@@ -20,21 +20,22 @@ use crate::{
     time::Span,
 };
 
-/// A handshake that takes longer is repeated, so that its time would say nothing.
+/// TCP retransmits a handshake after 1 s (RFC 6298), so a longer delay could not be measured.
 const LONGEST_DELAY: Span = Span::millis(900);
 
-/// `clone:` creates a copy of a Deployment, whose pods join its Services and answer late on a port.
+/// `clone:` creates a copy of a Deployment. The new pods join the same Services, but respond slowly on one
+/// port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CloneStep {
-    /// The Deployment, as `NAMESPACE/NAME`.
+    /// The Deployment as `NAMESPACE/NAME`, for example `shop/web`.
     pub deployment: String,
-    /// The number of the copy's pods (default 1).
+    /// The number of slow pods (default 1).
     #[serde(default = "number::<1>")]
     pub replicas: u32,
-    /// The containers' TCP port.
+    /// The container's TCP port, for example `8080`.
     pub port: u16,
-    /// The delay of each round trip to that port.
+    /// The delay added to each round trip to `port`, for example `200ms`. The maximum is 900ms.
     pub delay: Span,
     /// Time limit for the pods to become ready (default 2m).
     #[serde(default = "seconds::<120>")]
@@ -63,7 +64,7 @@ impl CloneStep {
         spec["selector"]["matchLabels"][MARK] = site.mark.into();
         spec["template"]["metadata"]["labels"][MARK] = site.mark.into();
         let object = ObjectRef { name: format!("{}-{}", original.name, site.mark), ..original };
-        // Without the original's own labels and owner, no operator takes the copy for one of its objects.
+        // The copy omits the original's labels and owner references, so that no operator adopts it.
         let manifest = json!({ "apiVersion": "apps/v1", "kind": "Deployment", "metadata": { "name": object.name }, "spec": spec });
         let (creation, undo) = create(site, &object, &manifest, self.within);
         let ready = ApiAction::AwaitReady { objects: vec![object.clone()], within: self.within };
@@ -107,8 +108,8 @@ impl CloneStep {
         let delay = self.delay;
         let shows = move |_: Option<&Reading>, now: &Reading| match now.report.round_trips.first() {
             Some(shortest) if *shortest >= delay => Ok(String::new()),
-            Some(shortest) => Err(format!("one took {}", figure::duration(shortest.0))),
-            None => Err(format!("nothing answers at {address}: is it the container's port?")),
+            Some(shortest) => Err(format!("a handshake took only {}", figure::duration(shortest.0))),
+            None => Err(format!("no response from {address}; check that `port` is the container port")),
         };
         EvidenceCheck {
             node: node.to_owned(),
@@ -145,16 +146,16 @@ impl Fault for CloneStep {
 
     fn describe(&self, _nodes: &str) -> String {
         let CloneStep { deployment, port, delay, duration, .. } = self;
-        format!("a copy of Deployment {deployment} that is late by {delay} on port {port} for {duration}")
+        format!("a copy of Deployment {deployment} with a delay of {delay} on port {port} for {duration}")
     }
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
         let is_named =
             self.deployment.split_once('/').is_some_and(|(space, name)| is_name(space) && is_name(name));
-        refuse(!is_named, ".deployment", "must have the form NAMESPACE/NAME, as in shop/web");
+        refuse(!is_named, ".deployment", "must have the form NAMESPACE/NAME, for example shop/web");
         refuse(self.replicas == 0, ".replicas", "must be at least 1");
         refuse(self.delay.0.is_zero(), ".delay", "must be longer than 0 s");
-        let message = format!("must be at most {LONGEST_DELAY}: TCP takes a slower handshake for a lost one");
+        let message = format!("must be at most {LONGEST_DELAY}, because TCP retransmits a slower handshake");
         refuse(self.delay > LONGEST_DELAY, ".delay", &message);
         refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
     }

@@ -7,16 +7,16 @@ use crate::{
     time::Span,
 };
 
-/// `containerDown:` kills a component's process in a container and keeps it from being started again. For static pods,
-/// use `staticPod`.
+/// `containerDown:` kills a containerized component and prevents its restart. For static pods, use
+/// `staticPod`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ContainerDown {
     /// The component: `kube-proxy` or `pod-network-daemon`.
     pub process: Process,
-    /// The node.
+    /// The target node, for example `worker`.
     pub on: Target,
-    /// Duration of the fault.
+    /// Duration of the fault, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
 }
@@ -41,7 +41,7 @@ impl Fault for ContainerDown {
         refuse(
             other,
             ".process",
-            "must be kube-proxy or pod-network-daemon; for others, use `staticPod` or `unit`",
+            "must be kube-proxy or pod-network-daemon; for other components, use `staticPod` or `unit`",
         );
     }
 

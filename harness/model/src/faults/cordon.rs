@@ -9,13 +9,13 @@ use crate::{
     time::Span,
 };
 
-/// `cordon:` closes a node for new pods, and opens it afterwards.
+/// `cordon:` marks a node as unschedulable, and uncordons it afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Cordon {
-    /// The node.
+    /// The target node, for example `worker`.
     pub on: Target,
-    /// Duration of the fault (default: to the end of the experiment).
+    /// Duration of the fault (default: until the experiment ends).
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
 }

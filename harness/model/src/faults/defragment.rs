@@ -14,22 +14,24 @@ use crate::{
 
 /// Time for a member to catch up, and for its clients to notice, before the next one is blocked.
 const SETTLE: Duration = Duration::from_secs(5);
-/// The ballast and three members, each within the time limit of its task.
+/// The sum of the task timeouts for writing the ballast and defragmenting three members.
 const LONGEST: Span = Span::seconds(480);
-/// The most ballast: more is not written within the time limit of its task.
+/// The largest ballast that can be written within the task's timeout.
 const MOST: Bytes = Bytes(256 << 20);
 
-/// `defragment:` defragments every etcd member, which blocks that member's reads and writes meanwhile.
+/// `defragment:` defragments every etcd member. A member serves no reads or writes while it is defragmented.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Defragment {
-    /// One member at a time, which first hands over the leadership if it has it. Otherwise all at once.
+    /// If `true`, defragments one member at a time, and first transfers leadership away from that member. If
+    /// `false`, defragments all members at once.
     pub one_at_a_time: bool,
-    /// Data that is written first, so that there is something to copy, in whole MiB. It is deleted afterwards; etcd's
-    /// history is then compacted, and the members are defragmented once more.
+    /// The amount of filler data to write first, from `1Mi` to `256Mi` in whole MiB. Afterwards, recoup
+    /// deletes the data, compacts etcd's history and defragments the members again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ballast: Option<Bytes>,
-    /// Bytes per second that a member may write meanwhile, so that a small database takes as long as a large one.
+    /// Limits a member's disk writes per second during defragmentation, for example `8Mi`. This makes a small
+    /// database take as long as a large one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub write_bytes: Option<Bytes>,
 }
@@ -73,12 +75,13 @@ impl Fault for Defragment {
     }
 
     fn needs_real(&self) -> Option<&'static str> {
-        Some("a database file")
+        Some("an etcd database file")
     }
 
     fn describe(&self, nodes: &str) -> String {
-        let how = if self.one_at_a_time { "one at a time, never as the leader" } else { "all at once" };
-        let ballast = self.ballast.map(|bytes| format!(", with {bytes} of ballast")).unwrap_or_default();
+        let how =
+            if self.one_at_a_time { "one at a time, after transferring leadership" } else { "all at once" };
+        let ballast = self.ballast.map(|bytes| format!(", with {bytes} of filler data")).unwrap_or_default();
         let rate = self.write_bytes.map(|bytes| format!(", writing {bytes} per second")).unwrap_or_default();
         format!("etcd on {nodes} defragmented {how}{ballast}{rate}")
     }
@@ -101,7 +104,7 @@ impl Fault for Defragment {
             ProcedurePhase::on(Task::Defragment.name(), nodes, |_| self.member()).then_pause(SETTLE)
         });
         let free = |_: &String| Injection { actions: all([NodeAction::EtcdFree]), ..Injection::default() };
-        let free = self.ballast.map(|_| ProcedurePhase::on("removing the ballast", first(), free));
+        let free = self.ballast.map(|_| ProcedurePhase::on("removing the filler data", first(), free));
         ballast.into_iter().chain(members).chain(free).collect()
     }
 }

@@ -11,25 +11,25 @@ use crate::{
     time::Span,
 };
 
-/// Kinds whose deletion takes other objects or data with it, which no undo brings back.
+/// Kinds whose deletion also destroys other objects or data, which an undo cannot restore.
 const FOR_GOOD: [&str; 4] =
     ["Namespace", "CustomResourceDefinition", "PersistentVolumeClaim", "PersistentVolume"];
 
-/// `delete:` deletes an object, and creates it again afterwards unless somebody else has. It is then another object,
-/// with a new `uid` and no status. Namespaces, CustomResourceDefinitions and volumes are refused.
+/// `delete:` deletes an object, and recreates it afterwards unless another client already has. The recreated
+/// object has a new UID and no status. recoup does not delete Namespaces, CRDs, PVCs or PersistentVolumes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Delete {
-    /// The object.
+    /// The object to delete, for example `shop/configmap/settings`.
     pub object: ObjectRef,
-    /// Duration of the fault (default: to the end of the experiment). Leave it out if a controller is to create the
-    /// object again.
+    /// Duration of the fault (default: until the experiment ends). Omit this field if you expect a controller
+    /// to recreate the object.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
-    /// Allows it although it may destroy data that recoup did not create (default false).
+    /// Allows the step even if it may destroy data that recoup did not create (default false).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_destroy_data: bool,
-    /// Say here if the step may lose writes or replace etcd members. That then does not fail the experiment.
+    /// Effects of the step that should not fail the experiment, for example `[writesLost, membersReplaced]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
 }
@@ -85,7 +85,8 @@ impl Fault for Delete {
     }
 }
 
-/// The manifest of an object. A Service keeps its address, which its clients know; a Job gets a new selector.
+/// The manifest that recreates an object. A Service keeps its ClusterIP, which clients still use. A Job drops
+/// its generated selector, which contains the old UID.
 fn to_create_again(object: &Value) -> Value {
     let mut manifest = Change::declared(object);
     if manifest["apiVersion"] == "batch/v1"

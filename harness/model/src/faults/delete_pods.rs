@@ -9,20 +9,21 @@ use crate::{
     time::Span,
 };
 
-/// `deletePods:` asks the API to delete pods of the workload, repeatedly until it agrees.
+/// `deletePods:` deletes recoup's canary pods (`workload`), and retries until the API server accepts the
+/// request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct DeletePods {
-    /// Number of pods (default 1); at most all of them.
+    /// The number of pods to delete (default 1). If fewer are ready, all ready pods are deleted.
     #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
     pub count: u32,
-    /// Time limit for the attempts.
+    /// How long to retry the deletion, for example `30s`.
     pub within: Span,
-    /// Time for which the pods still respond (default 1s).
+    /// The grace period, during which the pods still respond (default 1s).
     #[serde(default = "seconds::<1>", skip_serializing_if = "is_default_grace")]
     pub grace: Span,
-    /// After the deletion, gives the address of one of these pods to a pod of another Service, within the same time
-    /// limit. Without this, a node uses an address again only after all its others.
+    /// After the deletion, assigns the IP of a deleted pod to a pod of another Service (default false).
+    /// `within` also limits this. Normally, a node reuses an IP only after it has used all others.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub reuse_address: bool,
 }
@@ -32,15 +33,16 @@ fn is_default_grace(grace: &Span) -> bool {
 }
 
 impl Fault for DeletePods {
-    /// None: any user may do this at any time.
+    /// No effects, because deleting a pod is normal use of a cluster.
     fn effects(&self) -> Vec<Effect> {
         Vec::new()
     }
 
     fn describe(&self, _nodes: &str) -> String {
-        let pods = if self.count == 1 { "one pod".to_owned() } else { format!("{} pods", self.count) };
-        let reuse = if self.reuse_address { ", an address given to a pod of another Service" } else { "" };
-        format!("deletion of {pods} of the workload requested for up to {}{reuse}", self.within)
+        let pods =
+            if self.count == 1 { "one canary pod".to_owned() } else { format!("{} canary pods", self.count) };
+        let reuse = if self.reuse_address { ", then a pod IP reused by another Service" } else { "" };
+        format!("deletion of {pods}, retried for up to {}{reuse}", self.within)
     }
 
     fn needs(&self) -> Vec<Capability> {
@@ -52,11 +54,11 @@ impl Fault for DeletePods {
         refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
     }
 
-    /// Goes by the pods that the probes have last seen: the API may be down.
+    /// Uses the pods that the probes last saw, because the API server may be down.
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
         let mut pods: Vec<Pod> =
             site.pods.iter().filter(|pod| pod.serves()).cloned().map(Pod::from).collect();
-        // Prefer pods on nodes that no earlier step has hit.
+        // Prefer pods on nodes that no earlier step targeted.
         pods.sort_by_key(|pod| pod.state.node.as_ref().is_some_and(|node| site.hit_earlier.contains(node)));
         pods.truncate(self.count as usize);
         let first = pods.first().ok_or("no ready pod of the workload to delete")?.state.clone();

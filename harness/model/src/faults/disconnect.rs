@@ -9,17 +9,20 @@ use crate::{
     time::Span,
 };
 
-/// A silent connection has a packet at least every 30 s, when the client sends a ping.
+/// client-go pings an idle HTTP/2 connection after 30 s, so a shorter fault may drop no packets. See
+/// `readIdleTimeoutSeconds` in
+/// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>.
 const SHORTEST: Span = Span::seconds(35);
 
-/// `disconnect:` drops the packets between a component and the API server, so that it runs on outdated state. The
-/// node's new connections to the same address are dropped as well; other components keep those that they have.
+/// `disconnect:` drops the packets between a component and the API server, so that the component runs with a
+/// stale cache. New connections from the node to the same address are dropped too. Other components keep
+/// their open connections.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Disconnect {
-    /// The component: a client of the API server.
+    /// The component, for example `kube-proxy`. It must be a client of the API server.
     pub process: Process,
-    /// The node.
+    /// The target node, for example `worker`.
     pub on: Target,
     /// Duration of the fault, at least 35s.
     #[serde(rename = "for")]
@@ -43,11 +46,17 @@ impl Fault for Disconnect {
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
         let serves = matches!(self.process, Process::Etcd | Process::KubeApiserver | Process::Containerd);
-        refuse(serves, ".process", "is no client of the API server");
-        // The packet filter sees the API server's own address instead, and would let new connections through.
+        refuse(serves, ".process", "is not a client of the API server");
+        // The packet filter sees the API server's IP instead of the ClusterIP, and would allow new
+        // connections.
         let by_service = self.process == Process::PodNetworkDaemon;
-        refuse(by_service, ".process", "reaches the API server by a Service, which cannot be cut off");
-        let message = "must be at least 35s, because a silent connection has few packets";
+        refuse(
+            by_service,
+            ".process",
+            "connects to the API server through a Service, which this step cannot block",
+        );
+        let message =
+            "must be at least 35s, because an idle connection may send no packets in a shorter time";
         refuse(self.duration < SHORTEST, ".for", message);
     }
 

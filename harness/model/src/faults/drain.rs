@@ -9,39 +9,41 @@ use crate::{
     time::Span,
 };
 
-/// `drain:` cordons a node and evicts its pods, beside the next steps. The pods of DaemonSets, static pods and pods
-/// without a controller stay. `when: deleted` is reached once the API has accepted every eviction, and
-/// `when: gone` once the pods have ended. A PodDisruptionBudget that still blocks one at the time limit fails the experiment.
+/// `drain:` cordons a node and evicts its pods while the next steps run. It skips DaemonSet pods, static pods
+/// and pods without a controller. The milestone `when: deleted` is reached when the API server has accepted
+/// every eviction, and `when: gone` when the pods have terminated. The experiment fails if a
+/// PodDisruptionBudget still blocks an eviction at the time limit.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Drain {
-    /// The node.
+    /// The target node, for example `worker`.
     pub on: Target,
-    /// Evicts only these pods (default all).
+    /// Evicts only the selected pods, for example `{namespace: shop}` (default: all pods).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<PodSelector>,
-    /// Time limit of the evictions (default `for`, or else 1m).
+    /// Time limit for the evictions (default: the value of `for`, or 1m without `for`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within: Option<Span>,
-    /// A PodDisruptionBudget that blocks is reported, but fails nothing (default false).
+    /// If `true`, an eviction that a PodDisruptionBudget blocks is reported, but does not fail the experiment
+    /// (default false).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_block: bool,
-    /// What becomes of pods with an `emptyDir`: `evict` or `keep`. By default, the step is refused if it would evict such
-    /// a pod that recoup did not create.
+    /// Whether to `evict` or `keep` pods with an `emptyDir` volume. By default, recoup rejects the step if it
+    /// would evict such a pod that recoup did not create.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub empty_dir: Option<EmptyDir>,
-    /// How long the node stays cordoned (default: to the end of the experiment).
+    /// How long the node stays cordoned (default: until the experiment ends).
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
 }
 
-/// What a drain does with pods that have an `emptyDir` or an ephemeral claim.
+/// How a drain treats pods that have an `emptyDir` or a generic ephemeral volume.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum EmptyDir {
-    /// They are evicted and lose their data, as with `kubectl drain --delete-emptydir-data`.
+    /// Evicts the pods, which lose their data, like `kubectl drain --delete-emptydir-data`.
     Evict,
-    /// They stay on the node.
+    /// Leaves the pods on the node.
     Keep,
 }
 
@@ -97,7 +99,8 @@ impl Fault for Drain {
         self.of.iter().for_each(|of| of.check(".of", refuse));
     }
 
-    /// The pods are listed again once the node is closed, so that none arrives unseen.
+    /// The second phase lists the pods again after the cordon, to include pods that were scheduled in
+    /// between.
     fn phases(&self) -> u32 {
         2
     }

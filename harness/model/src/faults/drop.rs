@@ -11,22 +11,23 @@ use crate::{
     time::Span,
 };
 
-/// Control planes send packets to each other many times per second.
+/// The timeout for the first dropped packet. Control plane nodes exchange packets many times per second.
 const TRAFFIC_LIMIT: Duration = Duration::from_secs(10);
 
-/// Half of this is enough for a packet even from a worker without other traffic: its kubelet renews its Lease every 10 s.
+/// The shortest fault for which each half must drop packets. Even an idle kubelet renews its Lease every 10
+/// s. See <https://kubernetes.io/docs/reference/node/node-status/#heartbeats>.
 const TWO_HALVES: Duration = Duration::from_secs(25);
 
-/// `drop:` drops packets between a node and others, or between two zones.
+/// `drop:` drops packets between a node and its peers, or between two zones.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct DropFault {
     /// The node whose packets are dropped, in both directions.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<Target>,
-    /// Instead of `on`: two zones (`topology.kubernetes.io/zone`), as in `[zone-a, zone-b]`. All packets between their nodes
-    /// are dropped, and so are those of the nodes' pods. As evidence, each of these nodes must have sent some: switch on the
-    /// probe `mesh`.
+    /// Two zones (`topology.kubernetes.io/zone`) to partition, for example `[zone-a, zone-b]`. Use this
+    /// instead of `on`. All packets between the zones' nodes and pods are dropped. Enable the `mesh` probe,
+    /// because recoup can verify the fault only if every node sends packets.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[serde(deserialize_with = "read_zones", serialize_with = "write_zones")]
     #[schemars(with = "Option<[String; 2]>")]
@@ -35,14 +36,14 @@ pub struct DropFault {
     /// connection works either way.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub one_way: bool,
-    /// The other parties (default all).
+    /// Drops only traffic with these peers: `controlPlanes` or `nodes` (default: all peers).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peers: Option<Peers>,
-    /// TCP ports on either side (default all packets). Without `peers`, 6443 also cuts the kubelet off from an API server
-    /// at another port.
+    /// TCP source or destination ports, for example `[2380]` (default: all packets). Without `peers`, 6443
+    /// also disconnects the kubelet from an API server that uses a different port.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<u16>,
-    /// Duration of the fault.
+    /// Duration of the fault, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
 }
@@ -92,7 +93,7 @@ impl Fault for DropFault {
         refuse(self.on.is_some() == self.between.is_some(), "", "needs either `on` or `between`");
         refuse(self.one_way && self.between.is_none(), ".oneWay", "needs `between`");
         let limited = self.between.is_some() && (self.peers.is_some() || !self.ports.is_empty());
-        refuse(limited, ".between", "drops all packets: leave out `peers` and `ports`");
+        refuse(limited, ".between", "drops all packets between the zones: remove `peers` and `ports`");
         let same = zones(&self.between).is_some_and(|[one, other]| one == other);
         refuse(same, ".between", "needs two different zones");
     }
@@ -106,7 +107,7 @@ impl Fault for DropFault {
                 site.nodes.iter().find(|node| node.name == site.node).and_then(|node| node.zone.as_ref());
             let others = site.nodes.iter().filter(|node| node.is_in(zones) && node.zone.as_ref() != own);
             peers = others.map(|node| node.address.to_string()).collect();
-            // Without peers, the rule would be for all packets.
+            // A rule without peers would drop all packets.
             if peers.is_empty() {
                 return Err(format!("{} and {} do not both have nodes", zones[0], zones[1]));
             }
@@ -117,7 +118,7 @@ impl Fault for DropFault {
         // The other zone already drops these packets when it sends them, so a rule for incoming packets counts none.
         let dropped = (only != Some(Direction::Incoming)).then(|| EvidenceCheck {
             node: site.node.to_owned(),
-            check: "the rules dropped packets".into(),
+            check: "the packet filter dropped packets".into(),
             read: NodeAction::DropCount { tag: tag.clone() }.into(),
             within: TRAFFIC_LIMIT.min(self.duration.0),
             is_outcome: false,
@@ -128,8 +129,8 @@ impl Fault for DropFault {
             }),
         });
         let last = dropped.as_ref().filter(|_| self.duration.0 >= TWO_HALVES);
-        let last =
-            last.map(|sign| sign.again("the rules also dropped packets in the second half of the fault"));
+        let last = last
+            .map(|sign| sign.again("the packet filter also dropped packets in the second half of the fault"));
         Ok(Injection {
             undo: all([NodeAction::DropRemove { tag }]),
             actions: all([NodeAction::DropAdd { rule }]),

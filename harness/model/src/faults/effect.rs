@@ -1,6 +1,6 @@
 //! The effects of a fault.
 //!
-//! Every `match` on an effect names all of them, so that the compiler finds each place that a new one concerns.
+//! Every `match` on an effect is exhaustive, so that the compiler finds all code that a new effect concerns.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -10,27 +10,28 @@ use serde::{Deserialize, Serialize};
 use super::Peers;
 use crate::{action::Process, time::Span};
 
-/// An effect on each node that a step hits, from its injection to its undo.
+/// What a step does to each of its target nodes, from injection to undo.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants explain their fields")]
 pub enum Effect {
-    /// A component's process ends, by SIGTERM (`graceful`) or SIGKILL, and its supervisor starts it again. `times` is how often
-    /// this happens, and `every` the pause after each return.
+    /// A component exits on SIGTERM (`graceful`) or SIGKILL, and its supervisor restarts it. This happens
+    /// `times` times, with a pause of `every` after each restart.
     Ends { process: Process, graceful: bool, times: u32, every: Span },
-    /// A component's process has ended (`graceful`: by SIGTERM, which may take some time) and is not started again, so
-    /// connections to it are refused. With `manifest_removed`, its kubelet knows that it is no longer wanted.
+    /// A component exits and is not restarted, so clients get "connection refused". With `graceful`, it
+    /// receives SIGTERM and may take time to exit. With `manifest_removed`, the kubelet knows that the pod
+    /// should not run.
     StaysDown { process: Process, graceful: bool, manifest_removed: bool },
     /// A component's process is frozen: connections to it hang.
     Hangs { process: Process },
-    /// A component runs, but its connections to the API server hang: it acts on what it knew before.
+    /// A component runs, but its connections to the API server hang, so it acts on a stale cache.
     Disconnected { process: Process },
     /// Every process of the node is frozen.
     NodeHangs,
-    /// The node is switched off; its processes start again with it.
+    /// The node is powered off. Its processes restart when it boots.
     NodeStops,
-    /// A container of the workload ends, and its kubelet starts it again.
+    /// A canary pod's container is killed, and the kubelet restarts it.
     ContainerEnds,
-    /// A pod of the workload fails its readiness probe, and still responds to other nodes.
+    /// A canary pod fails its readiness probe, but still responds to other nodes.
     PodUnready,
     /// Pods are deleted at once, and their controller replaces them.
     PodsEnd,
@@ -38,44 +39,48 @@ pub enum Effect {
     Unreachable { peers: Option<Peers>, ports: Vec<u16> },
     /// All packets between the node and those of another zone are lost. A third zone may still reach both.
     Partitioned,
-    /// Packets on these TCP ports (empty: all packets) are late by `delay`, limited in bandwidth or sometimes lost.
+    /// Packets on these TCP ports (empty: all packets) are delayed by `delay`, rate-limited or randomly
+    /// dropped.
     Impaired { ports: Vec<u16>, delay: Span },
     /// A component gets less CPU time or disk I/O than it needs.
     Short { process: Process },
-    /// The API server's certificate has expired: clients that check it open no new connections, and kept ones continue.
+    /// The API server's certificate has expired. Clients that verify it cannot connect, but keep-alive
+    /// connections continue to work.
     Untrusted,
-    /// etcd refuses writes.
+    /// etcd rejects writes because its quota is exhausted.
     EtcdFull,
     /// The API servers or the ingress controller get more requests.
     RequestLoad,
-    /// The unspecified effects of an operation of the cluster's vendor.
+    /// The unknown effects of a vendor operation.
     Operation,
-    /// Objects in the API are created, changed or deleted. What follows from that is unknown.
+    /// API objects are created, changed or deleted, with unknown consequences.
     Objects,
-    /// The node takes no new pods.
+    /// The node is unschedulable.
     Cordoned,
     /// The node's pods are evicted.
     Drained,
     /// The processes of pods are frozen.
     PodsHang,
-    /// A component's memory is limited. It is not meant to end, so its restart counts as a bystander's.
+    /// A component's memory is limited. The component should keep running, so a restart counts as a side
+    /// effect.
     MemoryCapped,
-    /// Requests of a client, which may be a component, fail or are late. It may exit or lose a Lease because of that.
+    /// A client's API requests fail or are delayed, so it may exit or lose a Lease. `process` is set if the
+    /// client is a Kubernetes component.
     Requests { process: Option<Process> },
     /// A procedure stops or blocks a component, for as long as its tasks take.
     Maintained { process: Process },
-    /// What the suite says about a step whose effects recoup cannot know.
+    /// An effect that the suite declares because recoup cannot infer it.
     Declared(Declared),
 }
 
-/// An effect that recoup cannot know, and that would otherwise fail the experiment.
+/// An effect that recoup cannot infer from a step. It fails the experiment unless you declare it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Declared {
-    /// Writes that are acknowledged from the start of this step to its end may be lost, as in a restore from a snapshot.
-    /// Earlier and later ones must still be there. Watches are not checked.
+    /// Writes that are acknowledged during this step may be lost, for example in a restore from a snapshot.
+    /// Earlier and later writes must survive. Watches are not checked.
     WritesLost,
-    /// etcd members may be other ones afterwards, so elections and restarts of etcd belong to the fault.
+    /// The step may replace etcd members, so etcd elections and restarts count as part of the fault.
     MembersReplaced,
 }
 
@@ -85,7 +90,7 @@ impl Effect {
         std::iter::once(self).chain(declared.iter().copied().map(Effect::Declared)).collect()
     }
 
-    /// The affected component; none if the effect is on a node, a network or the whole cluster.
+    /// The affected component, or `None` if the effect is on a node, a network or the whole cluster.
     pub fn process(&self) -> Option<Process> {
         match self {
             Effect::Ends { process, .. }
@@ -116,7 +121,8 @@ impl Effect {
         }
     }
 
-    /// True if it hits the program with that name on the step's nodes, or everything there.
+    /// Whether the effect applies to the named component on the target nodes. Node and network effects apply
+    /// to every component.
     pub fn hits(&self, program: &str) -> bool {
         match self {
             Effect::ContainerEnds => program == "workload",
@@ -145,7 +151,7 @@ impl Effect {
         }
     }
 
-    /// The process that it ends and that is started again, how often, and the pause after each return.
+    /// For [`Effect::Ends`], returns the process, the number of restarts and the pause after each restart.
     pub fn restarts(&self) -> Option<(Process, u32, Span)> {
         if let Effect::Ends { process, times, every, .. } = self {
             Some((*process, *times, *every))
@@ -154,7 +160,7 @@ impl Effect {
         }
     }
 
-    /// True if what it hits keeps its old knowledge, and acts on that afterwards.
+    /// Whether the affected process keeps stale state, and acts on it after the fault.
     pub fn freezes(&self) -> bool {
         match self {
             Effect::Hangs { .. } | Effect::Disconnected { .. } | Effect::NodeHangs => true,
@@ -183,7 +189,7 @@ impl Effect {
         }
     }
 
-    /// True if the other nodes lose the node as a whole.
+    /// Whether the entire node becomes unreachable for other nodes.
     pub fn takes_node(&self) -> bool {
         match self {
             Effect::NodeHangs | Effect::NodeStops | Effect::Partitioned => true,

@@ -19,18 +19,19 @@ use crate::{
     time::Span,
 };
 
-/// `exercise:` creates, changes and deletes objects as the application's users do, and checks what follows from each
-/// action. It is no fault, and the next step waits for it. What it leaves is removed with the set-up.
+/// `exercise:` creates, changes and deletes objects as the application's users would, and checks the result
+/// of each action. An exercise is not a fault, and the next step waits for it. Any remaining objects are
+/// deleted together with the setup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Exercise {
-    /// The actions, one after the other. The first one whose expectation is not met is the last.
+    /// The actions, which run in order. The exercise stops at the first action whose expectation is not met.
     pub actions: Vec<ExerciseAction>,
-    /// The time that the application has for each action (default 1m). Up to two minutes in which its pods are not ready
-    /// do not count.
+    /// How long the application may take to reconcile each action (default 1m). Time during which its pods
+    /// are not ready does not count, up to two minutes.
     #[serde(default = "seconds::<60>")]
     pub within: Span,
-    /// More kinds whose objects are recorded after each action, as in `[shop/configmaps]`.
+    /// Additional resources whose objects are recorded after each action, for example `[shop/configmaps]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub records: Vec<Collection>,
 }
@@ -39,22 +40,24 @@ pub struct Exercise {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExerciseAction {
-    /// Creates a copy of an object, without its status, owners and finalizers, and without the annotations that its
-    /// controller has added. Right after the deletion of an object of the set-up, a copy with the same name brings it back.
+    /// Creates a copy of an object, for example `{of: shop/widget/a, name: b}`. The copy omits the status,
+    /// owner references, finalizers and controller-added annotations. To recreate a setup object that the
+    /// previous action deleted, copy it under its own name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub copy: Option<CopyObject>,
-    /// Creates the object of a manifest, which names its namespace.
+    /// Creates an object from an inline manifest. The manifest specifies the namespace.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub create: Option<Value>,
-    /// Changes an object. One that no earlier action has created is restored at the end of the experiment.
+    /// Patches an object. Unless an earlier action created the object, recoup restores it when the experiment
+    /// ends.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub patch: Option<PatchObject>,
-    /// Deletes an object, which must then go away. An earlier action must have created it or name it in `expect.fields`, or
-    /// the next action must bring it back.
+    /// Deletes an object, for example `shop/widget/b`, and expects it to disappear. This is allowed if an
+    /// earlier action created the object or lists it in `expect.fields`, or if the next action recreates it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delete: Option<ObjectRef>,
-    /// What must follow. Without it, the action is over when no object has changed for 5 s, and a copy must have reached
-    /// the phase and the conditions of its original.
+    /// The expected result. By default, the action is complete when no object has changed for 5 s, and a copy
+    /// must reach the phase and conditions of its original.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<Expectation>,
 }
@@ -63,7 +66,7 @@ pub struct ExerciseAction {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct CopyObject {
-    /// The original.
+    /// The object to copy, for example `shop/widget/a`.
     pub of: ObjectRef,
     /// The name of the copy.
     pub name: String,
@@ -73,14 +76,14 @@ pub struct CopyObject {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PatchObject {
-    /// The object.
+    /// The object to patch, for example `shop/widget/b`.
     pub object: ObjectRef,
-    /// A JSON merge patch, as in `{spec: {size: 2}}`, or the list of a JSON patch.
+    /// A JSON merge patch, for example `{spec: {size: 2}}`, or a list of JSON patch operations.
     pub with: Value,
 }
 
 impl PatchObject {
-    /// The request that carries it out, or only tries it.
+    /// The patch request, optionally as a dry run.
     pub fn request(&self, dry_run: bool) -> ApiAction {
         ApiAction::Patch {
             object: self.object.clone(),
@@ -91,14 +94,14 @@ impl PatchObject {
         }
     }
 
-    /// The kind of its patch.
+    /// The patch type: JSON patch for a list, and JSON merge patch otherwise.
     pub fn kind(&self) -> PatchKind {
         if self.with.is_array() { PatchKind::Json } else { PatchKind::Merge }
     }
 }
 
 impl CopyObject {
-    /// The manifest of the copy of this object.
+    /// Builds the manifest of the copy from `original`.
     pub fn manifest(&self, original: &Value) -> Value {
         let mut manifest = Change::declared(original);
         manifest["metadata"] = json!({ "name": self.name, "labels": original["metadata"]["labels"], "annotations": annotations_of_users(original) });
@@ -107,7 +110,7 @@ impl CopyObject {
 }
 
 impl ExerciseAction {
-    /// The object that it creates.
+    /// The object that the action creates.
     pub fn created(&self) -> Option<ObjectRef> {
         let copied = self.copy.as_ref().map(|copy| ObjectRef { name: copy.name.clone(), ..copy.of.clone() });
         let of =
@@ -115,17 +118,17 @@ impl ExerciseAction {
         copied.or(self.create.as_ref().map(of))
     }
 
-    /// The object that it creates again under its own name.
+    /// The object that the action recreates under the same name.
     pub fn brought_back(&self) -> Option<&ObjectRef> {
         self.copy.as_ref().filter(|copy| copy.name == copy.of.name).map(|copy| &copy.of)
     }
 
-    /// The object that it acts on; none only if it is invalid.
+    /// The object that the action changes, or `None` if the action is invalid.
     pub fn object(&self) -> Option<ObjectRef> {
         self.created().or_else(|| Some(self.patch.as_ref()?.object.clone())).or_else(|| self.delete.clone())
     }
 
-    /// As in `the deletion of shop/widget/b`.
+    /// A noun phrase for messages, for example `the deletion of shop/widget/b`.
     pub fn title(&self) -> String {
         let noun = match (&self.patch, &self.delete) {
             (Some(_), _) => "change",
@@ -135,10 +138,10 @@ impl ExerciseAction {
         format!("the {noun} of {}", self.object().map(String::from).unwrap_or_default())
     }
 
-    /// Everything that is not as it should be after this action.
+    /// All differences between the expected and actual state after this action.
     pub fn differences(&self, listings: Listings<'_>) -> Vec<Difference> {
         let stays = self.delete.as_ref().and_then(|object| {
-            // A controller may have put another one in its place.
+            // A controller may have recreated the object.
             let is_same = |now: &&Digest| listings.before.get(object).is_none_or(|old| old.uid == now.uid);
             let finalizers = listings
                 .now
@@ -152,7 +155,8 @@ impl ExerciseAction {
         stays.into_iter().chain(self.expect.iter().flat_map(|expect| expect.differences(listings))).collect()
     }
 
-    /// For a `copy` without `expect`: the phase and the conditions of its original, if it has any.
+    /// The default expectation of a `copy` without `expect`: the phase and conditions of the original, if
+    /// any.
     pub fn goal_of_original(&self, listings: Listings<'_>) -> Option<Expectation> {
         let goal =
             Some(self.original(listings)?.goal()).filter(|goal| self.expect.is_none() && !goal.is_empty())?;
@@ -164,7 +168,7 @@ impl ExerciseAction {
         listing.get(&self.copy.as_ref()?.of)
     }
 
-    /// True while the objects show that more is to come, of which `expect` says nothing.
+    /// Whether reconciliation or garbage collection that `expect` does not cover is still in progress.
     pub fn is_under_way(&self, listings: Listings<'_>) -> bool {
         if let Some(object) = self.delete.as_ref().filter(|object| listings.first.contains_key(object))
             && let Some(deleted) = listings.before.get(object)
@@ -184,7 +188,8 @@ impl ExerciseAction {
                 || own.is_some_and(Digest::is_under_way))
     }
 
-    /// Validates actions in the field `at`. `refuse` takes a condition, the field and a message.
+    /// Validates actions in the field `at`. The callback takes an error condition, a field path and a
+    /// message.
     pub(crate) fn check_all(all: &[ExerciseAction], at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
         let mut own: Vec<ObjectRef> = Vec::new();
         for (n, action) in all.iter().enumerate() {
@@ -209,11 +214,15 @@ impl ExerciseAction {
                 !is_name(&copy.name)
                     || (copy.name == copy.of.name && (deleted != Some(&copy.of) || was_created(&copy.of)))
             };
-            refuse(copy.as_ref().is_some_and(is_unfit), ".copy.name", "must be a new name, as in a-copy");
+            refuse(
+                copy.as_ref().is_some_and(is_unfit),
+                ".copy.name",
+                "must be a new name, for example a-copy",
+            );
             refuse(
                 patch.as_ref().is_some_and(|patch| !patch.with.is_object() && !patch.with.is_array()),
                 ".patch.with",
-                "must be a mapping, or the list of a JSON patch",
+                "must be a map, or a list of JSON patch operations",
             );
             own.extend(action.created());
             let Some(object) = action.object() else { continue };
@@ -228,9 +237,9 @@ impl ExerciseAction {
             let same =
                 own.iter().find(|one| (&one.namespace, &one.name) == (&object.namespace, &object.name));
             let message = match same {
-                Some(same) => format!("write {same}, as the action that creates it does"),
+                Some(same) => format!("write {same}, to match the action that creates the object"),
                 None => format!(
-                    "no earlier action creates {object} or expects it, and the next one does not bring it back"
+                    "no earlier action creates {object} or expects it, and the next action does not recreate it"
                 ),
             };
             refuse(
@@ -244,7 +253,7 @@ impl ExerciseAction {
 }
 
 impl Exercise {
-    /// The collections that are listed.
+    /// The collections to list after each action.
     pub fn collections(&self) -> BTreeSet<Collection> {
         let own = self.actions.iter().filter_map(|action| Some(Collection::of(&action.object()?)));
         let expected = self.actions.iter().flat_map(|one| &one.expect).flat_map(Expectation::collections);
@@ -277,13 +286,13 @@ impl Fault for Exercise {
     }
 }
 
-/// The creation of an exercise's object. As a part of the set-up, it is undone after the last check.
+/// Creates an object for an exercise. Like the setup, it is undone after the last check.
 pub struct Creation<'a> {
     /// The new object.
     pub object: ObjectRef,
-    /// Its `copy` or `create`.
+    /// The `copy` or `create` action.
     pub action: &'a ExerciseAction,
-    /// For how long the API or a webhook may fail.
+    /// How long to retry if the API server or a webhook fails.
     pub within: Span,
 }
 
@@ -313,8 +322,10 @@ impl Fault for Creation<'_> {
     }
 }
 
-/// The annotations that came with the object's content. Those of other field managers are a controller's notes, and would
-/// tell it that the copy has been handled.
+/// Returns the annotations that a copy should keep, based on `managedFields`.
+///
+/// A field manager that owns only metadata or status is assumed to be a controller. Its annotations are
+/// dropped, because they could mark the copy as already reconciled.
 fn annotations_of_users(object: &Value) -> Value {
     let is_content = |key: &String| key != "f:metadata" && key != "f:status";
     let managers = items(&object["metadata"]["managedFields"]).map(|entry| &entry["fieldsV1"]);

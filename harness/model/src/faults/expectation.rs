@@ -1,4 +1,4 @@
-//! What must follow from an action of an exercise.
+//! The expected result of an exercise action.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -18,39 +18,39 @@ use crate::{
 /// The label of a Deployment's pods.
 const TEMPLATE_HASH: &str = ".metadata.labels.pod-template-hash";
 
-/// What must follow from an action of an exercise. `recoup check` learns it from runs without faults.
+/// The expected result of an exercise action. `recoup check` learns it from runs without faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Expectation {
-    /// The number of objects that did not exist when the exercise began, as in `{shop/configmaps: 1}`.
+    /// The expected number of objects created since the exercise began, for example `{shop/configmaps: 1}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, usize>")]
     pub created: BTreeMap<Collection, usize>,
-    /// The values of fields, as in `{shop/widget/b: {.status.size: 1}}`. An entry of a list is written with its name or
-    /// type, as in `.status.conditions[Ready].status`. `(set)` stands for any value, and `(changed)` for another one than
-    /// before the action. `(same)` stands for the value after the same action of the first `exercise` step.
-    /// `{(exists): false}` expects that the object is gone.
+    /// Expected field values, for example `{shop/widget/b: {.status.size: 1}}`. Select a list entry by its
+    /// name or type, for example `.status.conditions[Ready].status`. The value `(set)` matches any value.
+    /// `(changed)` matches if the action changed the value. `(same)` matches the value after the same action
+    /// of the first `exercise` step. `{(exists): false}` expects that the object is gone.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     #[schemars(with = "BTreeMap<String, Fields>")]
     pub fields: BTreeMap<ObjectRef, Fields>,
-    /// Objects that must not be deleted and created again.
+    /// Objects that must not be deleted and recreated, for example `[shop/secrets/password]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub same_uid: Vec<ObjectRef>,
 }
 
-/// A difference between what was expected and what there is.
+/// A difference between the expected and actual state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants explain their fields")]
 pub enum Difference {
-    /// The object that the action has deleted is still there.
+    /// The object that the action deleted still exists.
     NotDeleted { object: ObjectRef, finalizers: String },
-    /// The names of the new objects, of which there should be another number.
+    /// The number of new objects is wrong. `found` lists their names.
     Count { of: Collection, found: Vec<String>, wanted: usize },
     /// An object does not exist.
     Missing { object: ObjectRef },
-    /// A field has another value.
+    /// A field has an unexpected value.
     Field { object: ObjectRef, path: String, found: Value, wanted: Value },
-    /// An object has another uid than before the action.
+    /// An object's UID changed during the action.
     CreatedAgain { object: ObjectRef },
 }
 
@@ -69,12 +69,12 @@ impl Difference {
         }
     }
 
-    /// True if no wait can mend it.
+    /// Whether the difference is permanent, so that waiting is pointless.
     pub fn is_final(&self) -> bool {
         matches!(self, Difference::CreatedAgain { .. })
     }
 
-    /// True if a slow application would show it as well. Slowness creates no object twice.
+    /// Whether slowness alone could explain the difference. It cannot explain duplicate or recreated objects.
     pub fn may_be_lateness(&self) -> bool {
         match self {
             Difference::Count { found, wanted, .. } => *wanted == 0 || found.len() < *wanted,
@@ -84,19 +84,20 @@ impl Difference {
     }
 }
 
-/// The listings that an action is judged by.
+/// The object listings that are compared to evaluate an action.
 #[derive(Clone, Copy)]
 pub struct Listings<'a> {
-    /// When the exercise began.
+    /// The objects at the start of the exercise.
     pub first: &'a Listing,
-    /// When the action began.
+    /// The objects at the start of the action.
     pub before: &'a Listing,
-    /// After the action.
+    /// The objects after the action.
     pub now: &'a Listing,
 }
 
 impl<'a> Listings<'a> {
-    /// The objects that did not exist when the exercise began, except for further pods of a ReplicaSet that had some.
+    /// The objects created since the exercise began. New pods of a ReplicaSet that already had pods are
+    /// ignored.
     pub fn created(self) -> impl Iterator<Item = (&'a ObjectRef, &'a Digest)> {
         let is_replacement = move |object: &ObjectRef, digest: &Digest| {
             let is_sibling =
@@ -119,28 +120,28 @@ impl<'a> Listings<'a> {
 }
 
 impl Expectation {
-    /// The expected value of a field that may have any.
+    /// Matches any value of a field that exists.
     pub const SET: &str = "(set)";
-    /// The expected value of a field that must have another one than before the action.
+    /// Matches if the action changed the field's value.
     pub const CHANGED: &str = "(changed)";
 
-    /// The expected value of a field that must be as it was in the first exercise of the experiment.
+    /// Matches the value that the field had in the experiment's first exercise.
     pub const SAME: &str = "(same)";
 
     /// With the value `false`, this path expects that the object does not exist.
     pub const EXISTS: &str = "(exists)";
 
-    /// True if it says nothing.
+    /// Whether nothing is expected.
     pub fn is_empty(&self) -> bool {
         *self == Expectation::default()
     }
 
-    /// The collections that it is about.
+    /// The collections that the expectation refers to.
     pub fn collections(&self) -> impl Iterator<Item = Collection> {
         self.fields.keys().chain(&self.same_uid).map(Collection::of).chain(self.created.keys().cloned())
     }
 
-    /// Everything that is not as expected.
+    /// All differences between this expectation and the listings.
     pub fn differences(&self, listings: Listings<'_>) -> Vec<Difference> {
         let Listings { before, now, .. } = listings;
         let mut all = Vec::new();
@@ -198,34 +199,34 @@ impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let shown = |value: &Value| match value {
             Value::Null => "missing".to_owned(),
-            _ if is_hidden(value) => "another text".to_owned(),
+            _ if is_hidden(value) => "a different value (redacted)".to_owned(),
             _ => value.to_string(),
         };
         match self {
             Difference::NotDeleted { object, finalizers } => {
-                write!(f, "{object} is still there, with the finalizers {finalizers}")
+                write!(f, "{object} still exists, with the finalizers {finalizers}")
             }
             Difference::Count { of, found, wanted } if found.is_empty() => {
-                write!(f, "{of} has no new object, and should have {wanted}")
+                write!(f, "{of} has no new object, but should have {wanted}")
             }
             Difference::Count { of, found, wanted } => {
                 let number = crate::figure::count(found.len(), "new object");
-                write!(f, "{of} has {number} ({}), and should have {wanted}", found.join(", "))
+                write!(f, "{of} has {number} ({}), but should have {wanted}", found.join(", "))
             }
             Difference::Missing { object } => write!(f, "{object} is missing"),
             Difference::Field { object, path, wanted, .. } if wanted == Expectation::SET => {
                 write!(f, "{path} of {object} is missing")
             }
             Difference::Field { object, path, wanted, .. } if wanted == Expectation::CHANGED => {
-                write!(f, "{path} of {object} has not changed")
+                write!(f, "{path} of {object} did not change")
             }
             Difference::Field { object, path, found, wanted } if is_hidden(wanted) => {
                 write!(f, "{path} of {object} is now {}", shown(found))
             }
             Difference::Field { object, path, found, wanted } => {
-                write!(f, "{path} of {object} is {}, and should be {}", shown(found), shown(wanted))
+                write!(f, "{path} of {object} is {}, but should be {}", shown(found), shown(wanted))
             }
-            Difference::CreatedAgain { object } => write!(f, "{object} was deleted and created again"),
+            Difference::CreatedAgain { object } => write!(f, "{object} was deleted and recreated"),
         }
     }
 }

@@ -9,20 +9,23 @@ use crate::{
     time::Span,
 };
 
-/// An API server notices another certificate at once, or (old versions) reads the file every minute.
+/// The timeout for the API server to reload its certificate. Old versions poll the file every minute, and
+/// current ones watch it. See `watchCertKeyFile` in
+/// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/dynamiccertificates/dynamic_serving_content.go>.
 const NOTICED: Duration = Duration::from_secs(65);
 
-/// `expireCertificate:` replaces a certificate by a copy that expired an hour ago, signed with the cluster's own CA, and puts
-/// the original back.
+/// `expireCertificate:` replaces a certificate with a copy that expired an hour ago, signed by the cluster
+/// CA. It restores the original afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExpireCertificate {
-    /// `kube-apiserver`, for its serving certificate, `kubelet`, for its client certificate, or `etcd`, for those that clients
-    /// and other members check. Kubelet and etcd are killed, because they would keep their connections.
+    /// The component: `kube-apiserver` (serving certificate), `kubelet` (client certificate) or `etcd`
+    /// (server and peer certificates). recoup also kills the kubelet or etcd, because their open connections
+    /// would keep working.
     pub of: Process,
-    /// The control plane. Other nodes do not have the CA's key.
+    /// A control plane node, for example `controlPlane`. Other nodes do not have the CA key.
     pub on: Target,
-    /// Duration of the fault.
+    /// Duration of the fault, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
 }
@@ -32,8 +35,8 @@ impl Fault for ExpireCertificate {
 
     fn effects(&self) -> Vec<Effect> {
         match self.of {
-            // The kubelet exits, and systemd starts it again and again. The other members refuse etcd's connections, and
-            // without a leader it serves nobody.
+            // The kubelet crash-loops under systemd. An etcd member is rejected by its peers, and cannot
+            // serve clients without a leader.
             Process::Kubelet | Process::Etcd => {
                 vec![Effect::StaysDown { process: self.of, graceful: false, manifest_removed: false }]
             }
@@ -53,7 +56,7 @@ impl Fault for ExpireCertificate {
         let known = matches!(self.of, Process::KubeApiserver | Process::Kubelet | Process::Etcd);
         refuse(!known, ".of", "must be kube-apiserver, kubelet or etcd");
         let worker = matches!(self.on, Target::Worker | Target::WorkloadNode | Target::WorkloadZone);
-        refuse(worker, ".on", "must be a control plane, because other nodes do not have the CA's key");
+        refuse(worker, ".on", "must be a control plane node, because other nodes do not have the CA key");
     }
 
     fn component(&self) -> Option<Process> {
@@ -70,7 +73,7 @@ impl Fault for ExpireCertificate {
             actions.push(NodeAction::Signal { process, signal: Signal::Kill, only: None });
             checks.push(site.gone(
                 process,
-                format!("the {process} with the valid certificate has ended"),
+                format!("the {process} process with the valid certificate exited"),
                 AT_ONCE,
             ));
         }
@@ -83,8 +86,11 @@ impl Fault for ExpireCertificate {
                 NOTICED.min(self.duration.0),
                 |seen| seen.expired == Some(true),
             );
-            final_checks
-                .push(expired.again("it still presents an expired certificate at the end of the fault"));
+            final_checks.push(
+                expired.again(format!(
+                    "{process} still presents an expired certificate at the end of the fault"
+                )),
+            );
             checks.push(expired);
         }
         Ok(Injection {

@@ -7,18 +7,18 @@ use crate::{
     time::Span,
 };
 
-/// The node's own deadline must not free etcd while it is still being filled. On a kind node, the command for it has a time
-/// limit of two minutes.
+/// The timeout for filling etcd on a kind node. It extends the node's undo deadline, so that the node does
+/// not free etcd while recoup is still filling it.
 const FILLING: Span = Span::seconds(120);
 
-/// `fillEtcd:` writes into etcd until its quota is used up and an alarm is raised. At the end it deletes the data, compacts
-/// and defragments etcd, and disarms the alarm.
+/// `fillEtcd:` writes to etcd until its quota is exhausted and it raises the NOSPACE alarm. Afterwards,
+/// recoup deletes the data, compacts and defragments etcd, and disarms the alarm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct FillEtcd {
-    /// The node through whose member the data is written.
+    /// The node whose etcd member receives the writes, for example `raftLeader`.
     pub on: Target,
-    /// Duration of the fault.
+    /// Duration of the fault, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
 }
@@ -39,7 +39,7 @@ impl Fault for FillEtcd {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("etcd's quota used up through {nodes} for {}", self.duration)
+        format!("etcd's quota exhausted by writes on {nodes} for {}", self.duration)
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -55,9 +55,9 @@ impl Fault for FillEtcd {
         Ok(Injection {
             undo: all([NodeAction::EtcdFree]),
             actions: all([NodeAction::EtcdFill]),
-            checks: vec![alarm("the alarm NOSPACE is raised", true)],
-            final_checks: vec![alarm("the alarm NOSPACE is still raised at the end of the fault", true)],
-            undo_checks: vec![alarm("no alarm is raised after etcd was freed", false)],
+            checks: vec![alarm("etcd's NOSPACE alarm is active", true)],
+            final_checks: vec![alarm("etcd's NOSPACE alarm is still active at the end of the fault", true)],
+            undo_checks: vec![alarm("etcd has no active alarm after the cleanup", false)],
             ..Injection::default()
         })
     }

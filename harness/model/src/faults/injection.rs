@@ -18,52 +18,52 @@ use crate::{
     time::{Offset, Span},
 };
 
-/// A node undoes a fault by itself this long after the harness should have done it. Undos take seconds on a busy
-/// machine, and if the harness has died, its reaper needs up to 15 s.
+/// How long after a fault's planned end the node undoes it by itself. An undo takes seconds on a busy host,
+/// and the reaper needs up to 15 s if the harness has died.
 pub const DEADLINE_GRACE: Duration = Duration::from_secs(15);
 
-/// The longest time for which recoup waits until terminating pods have ended.
+/// The maximum time that recoup waits for pods to terminate.
 pub const LONGEST_GRACE: Duration = Duration::from_secs(900);
 
-/// For effects that are visible at once. The check is repeated for this long in case the machine is busy.
+/// The timeout for evidence that should appear immediately. It allows for a busy host.
 pub(super) const AT_ONCE: Duration = Duration::from_secs(5);
 
-/// The node into which a fault is injected, with what its injection depends on.
+/// The target node of a fault, and the other inputs for building its [`Injection`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Site<'a> {
     /// The node; empty for a fault without a target.
     pub node: &'a str,
     /// The number of the [phase](super::Fault::phases), from 0.
     pub phase: u32,
-    /// The answers to [`super::Fault::reads`], with pods in an order that the run's seed gives.
+    /// The responses to [`super::Fault::reads`]. Pods are shuffled with the run's seed.
     pub found: &'a [ApiReport],
     /// The value of the label [`crate::actions::MARK`] on objects that the step creates.
     pub mark: &'a str,
-    /// It is part of the set-up, which is neither measured nor judged.
+    /// Whether the step is part of the setup, which is neither measured nor judged.
     pub is_setup: bool,
-    /// The nodes that earlier steps have hit.
+    /// The target nodes of earlier steps.
     pub hit_earlier: &'a [String],
-    /// All nodes that the step hits, this one included.
+    /// All target nodes of the step, including `node`.
     pub hit: &'a [String],
     /// All nodes of the cluster.
     pub nodes: &'a [Node],
-    /// Marks what the step creates, so that its undo removes nothing else.
+    /// Identifies the rules that the step creates, so that its undo removes no others.
     pub tag: &'a str,
     /// Seed for random choices.
     pub seed: u64,
     /// The processes of [`super::Fault::component`] that run on the node.
     pub processes: &'a [ProcessId],
-    /// The workload's pods, in an order that the run's seed gives.
+    /// recoup's canary pods, shuffled with the run's seed.
     pub pods: &'a [PodState],
 }
 
 impl Site<'_> {
-    /// The answer to the only one of [`super::Fault::reads`].
+    /// The response to the first of [`super::Fault::reads`].
     pub fn answer(&self) -> Result<&ApiReport, String> {
         self.found.first().ok_or_else(|| "nothing was read from the API".to_owned())
     }
 
-    /// Evidence that the component's earlier processes are gone.
+    /// Evidence that the component's original processes have exited.
     pub fn gone(&self, process: Process, check: impl Into<String>, within: Duration) -> EvidenceCheck {
         let change = ProcessChange::Gone(self.processes.to_vec());
         let read = NodeAction::AwaitProcess(ProcessWait { process, change, within: LONGEST_WAIT });
@@ -72,14 +72,15 @@ impl Site<'_> {
         })
     }
 
-    /// A ready pod of the workload on the node.
+    /// A ready canary pod on the node.
     pub fn ready_pod(&self) -> Result<&PodState, String> {
         let mut there = self.pods.iter().filter(|pod| pod.node.as_deref() == Some(self.node));
         let pod = there.find(|pod| pod.serves());
         pod.ok_or_else(|| format!("no ready pod of the workload on {}", self.node))
     }
 
-    /// The addresses of the node's peers; empty for all. It is an error if the node has no such peer.
+    /// The IP addresses of the node's peers, or an empty list if `peers` is `None`. Fails if no node matches
+    /// `peers`.
     pub fn addresses_of(&self, peers: Option<Peers>) -> Result<Vec<String>, String> {
         let Some(peers) = peers else { return Ok(Vec::new()) };
         let others = self.nodes.iter().filter(|other| other.name != self.node);
@@ -92,28 +93,31 @@ impl Site<'_> {
     }
 }
 
-/// A fault on one node, or on the cluster as a whole: its actions, undo and evidence.
+/// The actions, undo and evidence checks of a fault on one node or on the entire cluster.
 #[derive(Clone, Default)]
 pub struct Injection {
-    /// The pods or objects that it has chosen, for people.
+    /// The names of the selected pods or objects, for display.
     pub chosen: Vec<String>,
-    /// How it might destroy data, unless the suite allows that. It is refused if that data is not recoup's.
+    /// How the fault could destroy data, or `None` if it cannot or the suite allows it. recoup rejects the
+    /// fault if it did not create that data.
     pub hazard: Option<Hazard>,
-    /// The undo, which is carried out in reverse order. It is written to the undo log and to the cluster before
-    /// anything is done. Without a duration, API objects are restored at the end of the experiment, and other undos are
-    /// needed only if the injection fails.
+    /// The undo actions, which run in reverse order. They are written to the undo log and the cluster before
+    /// the injection starts.
+    ///
+    /// If the fault has no duration, API objects are restored when the experiment ends, and other undo
+    /// actions run only if the injection fails.
     pub undo: Vec<Action>,
     /// The actions, in order.
     pub actions: Vec<Action>,
     /// A deletion of pods after the actions.
     pub deletion: Option<Deletion>,
-    /// What shows that the pods that it has ended are replaced.
+    /// Checks that the killed pods were replaced.
     pub replacement: Option<EvidenceCheck>,
     /// Evidence that the fault took effect.
     pub checks: Vec<EvidenceCheck>,
-    /// Evidence just before the undo that it still lasts.
+    /// Evidence that the fault is still in effect just before the undo.
     pub final_checks: Vec<EvidenceCheck>,
-    /// Evidence after the undo that it is over.
+    /// Evidence that the undo removed the fault.
     pub undo_checks: Vec<EvidenceCheck>,
 }
 
@@ -129,43 +133,46 @@ pub enum Hazard {
     Eviction(Vec<Pod>),
 }
 
-/// A request to delete or evict pods, which the API may refuse. It is repeated beside the next steps, and every answer
-/// is recorded.
+/// A request to delete or evict pods. If the API server rejects it, recoup retries while the next steps run,
+/// and records every response.
 #[derive(Clone)]
 pub struct Deletion {
     /// The pods' names.
     pub pods: Vec<String>,
     /// The request.
     pub request: ApiAction,
-    /// Time limit of the repetitions. If it is zero, the step waits for the one answer.
+    /// How long to retry. If zero, the step sends one request and waits for the response.
     pub within: Span,
-    /// What is done once the API has agreed.
+    /// The action to run after the API server accepts the request.
     pub then: Option<ApiAction>,
-    /// What shows that the pods have ended, if they have a grace period.
+    /// Checks that the pods terminated, if they have a grace period.
     pub gone: Option<EvidenceCheck>,
 }
 
-/// Actions of one kind.
+/// Converts node, API or driver actions into a list of [`Action`]s.
 pub(super) fn all<A: Into<Action>>(actions: impl IntoIterator<Item = A>) -> Vec<Action> {
     actions.into_iter().map(Into::into).collect()
 }
 
-/// A piece of evidence: something that a reading must show.
+/// A condition that recoup polls to verify that a fault took effect.
 #[derive(Clone)]
 pub struct EvidenceCheck {
-    /// The node that is read, not always the one that is hit; for the API or a driver, the node that it is about, if any.
+    /// The node to read from, which may differ from the target node. For an API or driver read, this is the
+    /// node that the check concerns, if any.
     pub node: String,
     /// The condition, as a sentence.
     pub check: String,
-    /// The action that reads.
+    /// The action that takes a reading.
     pub read: Action,
-    /// The reading is repeated until it shows the condition, for at most this long.
+    /// How long to poll for the condition.
     pub within: Duration,
     /// The earlier reading for comparison.
     pub compare: Compare,
-    /// Whether the reading shows the condition, given the earlier one. Both results may have details.
+    /// Evaluates the earlier and current readings. Returns `Ok` if the condition holds and `Err` otherwise.
+    /// Both contain a description of the observation, which may be empty.
     pub shows: Arc<Shows>,
-    /// It checks how the cluster has come through a phase of a procedure, not whether recoup did its part.
+    /// Whether the check tests the cluster after a phase of a procedure, instead of testing recoup's
+    /// injection.
     pub is_outcome: bool,
 }
 
@@ -175,22 +182,23 @@ pub type Shows = dyn Fn(Option<&Reading>, &Reading) -> Result<String, String> + 
 /// The earlier reading that a reading is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Compare {
-    /// None.
+    /// The check needs no earlier reading.
     Nothing,
     /// A reading before the injection.
     Before,
-    /// The first reading after the injection; for [`Injection::final_checks`] one from the middle of the fault.
+    /// The first reading after the injection. [`Injection::final_checks`] use a reading from the middle of
+    /// the fault.
     Since,
 }
 
 /// A reading from a node, the API or a driver.
 #[derive(Clone, Debug, Default)]
 pub struct Reading {
-    /// Its time.
+    /// When the reading was taken.
     pub at: Offset,
-    /// Its result.
+    /// The result of a node or driver read.
     pub report: ActionReport,
-    /// What the API has shown.
+    /// The result of an API read.
     pub api: ApiReport,
 }
 
@@ -219,12 +227,12 @@ impl EvidenceCheck {
         }
     }
 
-    /// The same check as one of how the cluster has come through.
+    /// Sets [`EvidenceCheck::is_outcome`].
     pub(super) fn outcome(self) -> EvidenceCheck {
         EvidenceCheck { is_outcome: true, ..self }
     }
 
-    /// A check that the node itself makes.
+    /// A check that runs a `Check*` task on the node.
     pub(super) fn of_task(
         node: &str,
         check: impl Into<String>,
@@ -235,7 +243,7 @@ impl EvidenceCheck {
         EvidenceCheck::new(node, check, NodeAction::from(task), within, holds)
     }
 
-    /// A check of what the API shows. `shows` may give details either way.
+    /// A check of an API response. `shows` returns the same values as [`EvidenceCheck::shows`].
     pub fn of_api(
         node: &str,
         check: impl Into<String>,
@@ -247,13 +255,13 @@ impl EvidenceCheck {
         EvidenceCheck { shows, ..EvidenceCheck::new(node, check, read, within, |_| true) }
     }
 
-    /// A check that `list` has none of these pods. Their `grace` period is their own unless it is given.
+    /// Checks that `list` returns none of `pods`. `grace` defaults to the pods' longest grace period.
     pub(super) fn of_ending(pods: &[Pod], grace: Option<Span>, list: ApiAction) -> EvidenceCheck {
         let grace = grace.or_else(|| pods.iter().map(|pod| pod.grace).max()).unwrap_or_default();
-        // Another fault may keep their kubelet from the API meanwhile.
+        // Allow extra time, because another fault may disconnect the kubelet from the API server.
         let pods = pods.to_vec();
         let within = LONGEST_GRACE.min(grace.0 + Duration::from_secs(120));
-        EvidenceCheck::of_api("", "the pods have ended", list, within, move |seen| {
+        EvidenceCheck::of_api("", "the pods terminated", list, within, move |seen| {
             shown(!seen.pods.iter().any(|pod| pods.iter().any(|old| old.is(pod))))
         })
     }

@@ -6,11 +6,12 @@ use serde::{Deserialize, Serialize};
 use super::{AT_ONCE, Compare, Effect, EvidenceCheck, Fault, Injection, Reading, Site, Target, all, shown};
 use crate::action::{Capability, NodeAction, ProcessId, Signal};
 
-/// `killContainer:` sends SIGKILL to the workload's process in one of its pods, on the node and without the API.
+/// `killContainer:` sends SIGKILL to the container of one of recoup's canary pods (`workload`). It acts on
+/// the node, without the API server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KillContainer {
-    /// The node.
+    /// The node of the pod, for example `workloadNode`.
     pub on: Target,
 }
 
@@ -28,7 +29,7 @@ impl Fault for KillContainer {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("SIGKILL to a container of the workload on {nodes}")
+        format!("SIGKILL to a canary pod's container on {nodes}")
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -39,8 +40,8 @@ impl Fault for KillContainer {
         };
         let gone = EvidenceCheck {
             node: site.node.to_owned(),
-            check: "the container's process has ended".into(),
-            // SIGCONT does not affect a running process, so it only reads which processes there are.
+            check: "the container's process exited".into(),
+            // SIGCONT does not affect a running process, so this only lists the processes.
             read: signal(Signal::Cont).into(),
             within: AT_ONCE,
             is_outcome: false,

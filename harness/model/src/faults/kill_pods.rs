@@ -14,37 +14,40 @@ use crate::{
     time::Span,
 };
 
-/// The restart back-off of a crash-looping replacement grows to five minutes.
+/// The timeout for replacement pods, whose restart backoff can reach five minutes. See `MaxContainerBackOff`
+/// in <https://github.com/kubernetes/kubernetes/blob/master/pkg/kubelet/apis/config/v1beta1/defaults.go>.
 const REPLACED_LIMIT: Duration = Duration::from_secs(330);
-/// The default grace period of a pod.
+/// The default grace period of a pod. See `DefaultTerminationGracePeriodSeconds` in
+/// <https://github.com/kubernetes/api/blob/v0.35.0/core/v1/types.go>.
 const TERM_LIMIT: Duration = Duration::from_secs(30);
 
-/// `killPods:` deletes some of the selected pods at once, or signals their containers. The milestone `when: replaced` is
-/// then reached when as many of them are ready as before.
+/// `killPods:` deletes some of the selected pods, or sends a signal to their containers. The milestone `when:
+/// replaced` is reached when as many pods are ready as before.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KillPods {
-    /// The selected pods (default the workload's).
+    /// The pods to choose from, for example `{namespace: shop, deployment: web}` (default: the canary pods of
+    /// `workload`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<PodSelector>,
-    /// Number of ready pods to delete, chosen by the run's seed. Give either this or `share`, or neither
-    /// with `holderOf`.
+    /// The number of ready pods to delete, chosen by the run's seed. Set either `count` or `share`. With
+    /// `holderOf`, you can omit both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub count: Option<u32>,
-    /// Share of the ready pods to delete, rounded up.
+    /// The percentage of ready pods to delete, for example `50%`. The number of pods is rounded up.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share: Option<Percent>,
-    /// Their grace period, in whole seconds (default none: the API removes them at once).
+    /// The grace period in whole seconds, for example `10s` (default: the pods are deleted immediately).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub grace: Option<Span>,
-    /// Each pod gets the grace period of its own manifest, as with `kubectl delete`.
+    /// Uses each pod's `terminationGracePeriodSeconds`, like `kubectl delete` (default false).
     #[serde(default, rename = "ownGrace", skip_serializing_if = "std::ops::Not::not")]
     pub own_grace: bool,
-    /// A signal to their containers, in place of the deletion: `KILL`, `TERM`, or `STOP` with `for`. It needs access to
-    /// the nodes.
+    /// Sends `KILL`, `TERM` or `STOP` to the containers instead of deleting the pods. This requires access to
+    /// the nodes. `STOP` also requires `for`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub signal: Option<Signal>,
-    /// How long `STOP` freezes them.
+    /// How long `STOP` freezes the containers, for example `30s`.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
 }
@@ -53,14 +56,15 @@ pub struct KillPods {
 const ALL: u64 = 1_000_000;
 
 impl KillPods {
-    /// How many of the `ready` pods it deletes.
+    /// The number of pods to delete if `ready` pods are ready.
     pub fn count_of(&self, ready: usize) -> usize {
         let share = self.share.map_or(1, |share| (ready as u64 * u64::from(share.0)).div_ceil(ALL));
         let count = self.count.map_or(share, u64::from);
         usize::try_from(count).unwrap_or(usize::MAX)
     }
 
-    /// True if its pods are the workload's and are removed at once: only for those does recoup know how soon they return.
+    /// Whether recoup can predict the recovery time. It can only for canary pods that are deleted without a
+    /// grace period.
     pub(crate) fn is_predictable(&self) -> bool {
         self.of.is_none() && !self.has_grace() && self.signal.is_none()
     }
@@ -74,14 +78,15 @@ impl KillPods {
     }
 
     fn selected(&self) -> String {
-        self.of.as_ref().map_or_else(|| "the workload's pods".to_owned(), ToString::to_string)
+        self.of.as_ref().map_or_else(|| "the canary pods".to_owned(), ToString::to_string)
     }
 
     fn list(&self) -> ApiAction {
         ApiAction::Pods { of: self.of.clone() }
     }
 
-    /// Shows as many ready pods as before. The API shows a signalled one as ready until its kubelet notices.
+    /// Checks that as many pods are ready as before. A signalled pod counts only after a restart, because it
+    /// stays Ready until the kubelet notices the exit.
     fn replacement(&self, hit: &[Pod], before: usize) -> EvidenceCheck {
         let hit = hit.to_vec();
         EvidenceCheck::of_api(
@@ -100,11 +105,11 @@ impl KillPods {
     fn delete(&self, pods: Vec<Pod>, before: usize) -> Injection {
         let hit = pods.clone();
         let has_grace = self.has_grace();
-        let check = if has_grace { "the killed pods are being deleted" } else { "the killed pods are gone" };
+        let check = if has_grace { "the killed pods are terminating" } else { "the killed pods are gone" };
         let gone = EvidenceCheck::of_api("", check, self.list(), AT_ONCE, move |seen| {
             let stays = |pod: &&Pod| hit.iter().any(|old| old.is(pod)) && !(has_grace && pod.state.deleting);
             let left = seen.pods.iter().filter(stays).count();
-            let seen = format!("{} of {}, of {before} that were ready", hit.len() - left, hit.len());
+            let seen = format!("{} of {} pods; {before} were ready before", hit.len() - left, hit.len());
             if left == 0 { Ok(seen) } else { Err(seen) }
         });
         let ended = has_grace.then(|| EvidenceCheck::of_ending(&pods, self.grace, self.list()));
@@ -121,7 +126,7 @@ impl KillPods {
     }
 }
 
-/// The signal to a pod's containers, on its node.
+/// Returns the pod's node, and the injection that signals the pod's containers.
 fn send(signal: Signal, pod: &Pod) -> (String, Injection) {
     let node = pod.state.node.clone().unwrap_or_default();
     let name = &pod.state.name;
@@ -137,7 +142,7 @@ fn send(signal: Signal, pod: &Pod) -> (String, Injection) {
     };
     let check = EvidenceCheck {
         node: node.clone(),
-        check: format!("the processes of {name} {}", if is_stop { "are frozen" } else { "have ended" }),
+        check: format!("the processes of {name} {}", if is_stop { "are frozen" } else { "exited" }),
         read: NodeAction::InspectContainers { containers: containers.clone() }.into(),
         within: if signal == Signal::Term { TERM_LIMIT } else { AT_ONCE },
         is_outcome: false,
@@ -168,7 +173,7 @@ impl Fault for KillPods {
     }
 
     fn needs_real(&self) -> Option<&'static str> {
-        let signals = self.signal.map(|_| "the containers of pods");
+        let signals = self.signal.map(|_| "container processes");
         self.of.as_ref().map(|_| "pods other than recoup's own").or(signals)
     }
 
@@ -186,7 +191,7 @@ impl Fault for KillPods {
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
         let given = usize::from(self.count.is_some()) + usize::from(self.share.is_some());
-        refuse(given == 2 || (given == 0 && !self.hits_holder()), "", "one of `count` and `share` is needed");
+        refuse(given == 2 || (given == 0 && !self.hits_holder()), "", "needs either `count` or `share`");
         refuse(self.count == Some(0), ".count", "must be at least 1");
         let outside = self.share.is_some_and(|share| share.0 == 0 || u64::from(share.0) > ALL);
         refuse(outside, ".share", "must be above 0% and at most 100%");
@@ -194,7 +199,7 @@ impl Fault for KillPods {
         refuse(
             self.signal.is_some() && self.grace.is_some(),
             ".grace",
-            "is for a deletion, not for a `signal`",
+            "applies only to a deletion, and cannot be combined with `signal`",
         );
         let is_other = self.signal.is_some() || self.grace.is_some();
         refuse(self.own_grace && is_other, ".ownGrace", "cannot be combined with `grace` or `signal`");

@@ -13,35 +13,40 @@ use crate::{
 /// Time limit for the component to be throttled: even an idle one wakes up many times per second.
 const BITES_LIMIT: Duration = Duration::from_secs(15);
 
-/// Rates over a shorter time are not exact: the kernel grants I/O in slices of 100 ms, and a reading takes up to 0.5 s.
+/// The shortest interval for measuring a rate. The kernel grants I/O in slices of 100 ms, and a reading takes
+/// up to 0.5 s.
 const RATE_OVER: Duration = Duration::from_secs(3);
 
 /// A rate of at least this share of the limit is attributed to the limit.
 const SATURATED: f64 = 0.75;
 
-/// A rate above this multiple of the limit shows that the limit has no effect. The kernel also counts I/O that still waits.
+/// A rate above this multiple of the limit shows that the limit has no effect. The margin is needed because
+/// the kernel also counts queued I/O.
 const EXCEEDED: f64 = 2.0;
 
-/// The kernel accepts no quota below 1 ms, which is a hundredth of a core in its period of 100 ms.
+/// The smallest CPU limit in millicores: the kernel's minimum quota of 1 ms per period. The default period is
+/// 100 ms; see <https://kernel.org/doc/Documentation/scheduler/sched-bwc.txt>.
 const LEAST_CPU: u64 = 10;
 
-/// `limit:` limits a component's CPU time, disk I/O and memory by its control group, also after its container was restarted.
+/// `limit:` limits a component's CPU, disk I/O or memory through its cgroup. The limits also apply after a
+/// container restart.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LimitFault {
-    /// The component.
+    /// The component, for example `etcd`.
     pub process: Process,
-    /// The node.
+    /// The target node, for example `controlPlane`.
     pub on: Target,
-    /// The limits: at least one of `cpu`, `readIops`, `writeIops`, `readBytes`, `writeBytes`, `memory`.
+    /// The limits, for example `{cpu: 50m}`. Set at least one of `cpu`, `readIops`, `writeIops`, `readBytes`,
+    /// `writeBytes` and `memory`.
     pub to: Limit,
-    /// Duration of the fault.
+    /// Duration of the fault, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
 }
 
 impl LimitFault {
-    /// True unless it limits only memory, which has no effect until it is used up.
+    /// Whether the fault throttles CPU or I/O. A memory limit has no effect until it is exceeded.
     fn slows(&self) -> bool {
         Limit { memory: None, ..self.to } != Limit::default()
     }
@@ -68,7 +73,7 @@ impl Fault for LimitFault {
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
         let to = &self.to;
-        let message = "limits nothing: give cpu, readIops, writeIops, readBytes, writeBytes or memory";
+        let message = "needs at least one of cpu, readIops, writeIops, readBytes, writeBytes and memory";
         refuse(*to == Limit::default(), ".to", message);
         let numbers = [
             ("cpu", to.cpu.map(|cores| u64::from(cores.0)), LEAST_CPU),
@@ -89,23 +94,23 @@ impl Fault for LimitFault {
         let limit = self.to;
         let bites = EvidenceCheck {
             node: site.node.to_owned(),
-            check: format!("the limit slows {process}"),
+            check: format!("the limit throttles {process}"),
             read: NodeAction::LimitCount { process }.into(),
             within: BITES_LIMIT.min(self.duration.0.mul_f64(0.6)),
             is_outcome: false,
             compare: Compare::Since,
             shows: Arc::new(move |earlier, now| match earlier {
                 Some(earlier) => slowed(&limit, earlier, now),
-                None => Err("there is only one reading".into()),
+                None => Err("the cgroup counters were read only once".into()),
             }),
         };
-        let in_force = format!("the limit of {process} is in force");
+        let in_force = format!("the limit on {process} is active");
         let in_force = EvidenceCheck::new(site.node, in_force, bites.read.clone(), BITES_LIMIT, |seen| {
             seen.limited.as_ref().is_some_and(|limited| limited.in_force)
         });
         let (first, last) = match self.slows() {
-            true => (bites, format!("the limit still slows {process} at the end of the fault")),
-            false => (in_force, format!("the limit of {process} is still in force at the end of the fault")),
+            true => (bites, format!("the limit still throttles {process} at the end of the fault")),
+            false => (in_force, format!("the limit on {process} is still active at the end of the fault")),
         };
         Ok(Injection {
             undo: all([NodeAction::LimitClear { process }]),
@@ -117,13 +122,13 @@ impl Fault for LimitFault {
     }
 }
 
-/// Whether the limit slowed the component between the two readings, with the figures.
+/// Checks whether the limit throttled the component between two readings, and describes the measurements.
 fn slowed(limit: &Limit, earlier: &Reading, now: &Reading) -> Result<String, String> {
     let over = now.at.since(earlier.at);
     let first = earlier.report.limited.clone().unwrap_or_default();
     let now = now.report.limited.clone().unwrap_or_default();
     if !now.in_force {
-        return Err("the limit is not in force on every process of the component".into());
+        return Err("the limit is not active on every process of the component".into());
     }
     let mut why_not = Vec::new();
     let mut why = Vec::new();
@@ -148,7 +153,7 @@ fn slowed(limit: &Limit, earlier: &Reading, now: &Reading) -> Result<String, Str
         let share = rate / per_second(limit, Duration::from_secs(1));
         let said = format!("{rate:.1} {what} per second with a limit of {limit} for each disk");
         if share > EXCEEDED * f64::from(now.disks.max(1)) {
-            return Err(format!("{said}: the limit has no effect on them"));
+            return Err(format!("{said}: the limit has no effect"));
         }
         if share >= SATURATED { &mut why } else { &mut why_not }.push(said);
     }
@@ -180,7 +185,7 @@ mod tests {
         assert!(after(4, cpu, limited(1)).is_ok());
         assert!(after(4, cpu, limited(0)).is_err());
         let elsewhere = Limited { in_force: false, ..limited(40) };
-        assert!(after(4, cpu, elsewhere).unwrap_err().contains("not in force"));
+        assert!(after(4, cpu, elsewhere).unwrap_err().contains("not active"));
     }
 
     #[test]

@@ -11,19 +11,19 @@ use crate::{
     time::Span,
 };
 
-/// Time limit of the providers for creating its objects and connections (`LOAD_SETUP_TIMEOUT`).
+/// The providers' timeout for creating the load's objects and connections (`LOAD_SETUP_TIMEOUT`).
 pub(super) const SET_UP: Span = Span::seconds(90);
 
-/// The most that its permanent objects may take: half of the quota of etcd in the built-in profiles.
+/// The maximum total size of the permanent objects: half of the etcd quota in the built-in profiles.
 const MOST_DATA: Bytes = Bytes(128 << 20);
 
-/// A kind of request.
+/// A type of request that the load generator sends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum LoadVerb {
-    /// Lists the objects of the load's own namespace: the permanent ones, and those created and not yet deleted.
+    /// Lists all objects in the load generator's namespace, both permanent and temporary.
     List,
-    /// Lists the same objects in pages of 20, one after the other.
+    /// Lists the objects in the load generator's namespace in pages of 20.
     ListPaged,
     /// Reads one object.
     Get,
@@ -31,9 +31,9 @@ pub enum LoadVerb {
     Watch,
     /// Creates an object.
     Create,
-    /// Changes a permanent object.
+    /// Updates a permanent object.
     Update,
-    /// Deletes a created object, or requests the deletion of a missing one if none is left.
+    /// Deletes an object that `create` made. If none is left, the request targets a nonexistent object.
     Delete,
 }
 
@@ -47,29 +47,30 @@ impl fmt::Display for LoadVerb {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Ramp {
-    /// Rate of the first step.
+    /// The rate of the first step, for example `10/s`.
     pub from: Frequency,
-    /// Rate of the last step.
+    /// The rate of the last step, for example `500/s`.
     pub to: Frequency,
     /// Number of steps of equal length, at least 2.
     pub steps: u32,
-    /// Searches for the limit: each rate is the same multiple of the one before, and the load ends soon after the first
-    /// step that the cluster cannot serve (default false: equal differences, all steps).
+    /// If `true`, searches for the saturation point: the rate grows geometrically, and the load stops soon
+    /// after the first step that the cluster cannot serve. By default, the rate grows linearly and all steps
+    /// run.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub find_limit: bool,
 }
 
-/// `load:` sends requests to the API servers at a fixed rate, without waiting for responses. The time of a delayed request
-/// counts from when it was due.
+/// `load:` sends requests to the API servers at a fixed rate, without waiting for responses. Latency is
+/// measured from each request's scheduled send time.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LoadStep {
-    /// Kinds of requests with their weights.
+    /// The request types and their weights, for example `{get: 8, list: 1, update: 1}`.
     pub mix: BTreeMap<LoadVerb, u32>,
-    /// A constant rate. Give either this or `ramp`.
+    /// A constant rate, for example `200/s`. Set either `rate` or `ramp`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rate: Option<Frequency>,
-    /// A rate that grows in steps.
+    /// A rate that grows in steps, for example `{from: 10/s, to: 500/s, steps: 5}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ramp: Option<Ramp>,
     /// Number of keep-alive connections, spread over the API servers (default 12).
@@ -78,17 +79,19 @@ pub struct LoadStep {
     /// Size of each object (default 1Ki).
     #[serde(default = "object_size")]
     pub size: Bytes,
-    /// Number of permanent objects (default 32).
+    /// The number of permanent objects, which exist for the entire load (default 32).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub objects: Option<u32>,
-    /// The user whom the requests impersonate (default: none; they are the administrator's). It needs its own RBAC roles.
+    /// The user to impersonate, who needs RBAC permissions for the requests (default: send them as the
+    /// administrator).
     #[serde(default, rename = "as", skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// The API servers must refuse some of the requests with 429. Otherwise the load was no flood, and the experiment is
-    /// inconclusive (default false).
+    /// If `true`, the experiment is inconclusive unless the API servers reject some requests with HTTP 429
+    /// (default false).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub floods: bool,
-    /// Time from the creation of its objects to its first request. The next step does not wait for it (default none).
+    /// The delay between creating the objects and sending the first request, for example `10s` (default: no
+    /// delay). The next step does not wait for this delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub after: Option<Span>,
     /// Time limit of a request (default 10s).
@@ -104,7 +107,7 @@ fn object_size() -> Bytes {
 }
 
 impl LoadStep {
-    /// The highest rate; none if the settings are incomplete.
+    /// The highest rate, or `None` if the settings are incomplete.
     pub fn top(&self) -> Option<Frequency> {
         self.ramp.map(|ramp| ramp.to).or(self.rate)
     }
@@ -120,7 +123,7 @@ impl Fault for LoadStep {
     }
 
     fn needs_real(&self) -> Option<&'static str> {
-        (self.user.is_some() || self.floods).then_some("users and their priorities")
+        (self.user.is_some() || self.floods).then_some("users or API Priority and Fairness")
     }
 
     fn effects(&self) -> Vec<Effect> {
@@ -136,7 +139,7 @@ impl Fault for LoadStep {
         let rate = match (self.rate, self.ramp) {
             (Some(rate), _) => rate.to_string(),
             (None, Some(ramp)) => {
-                let ends = if ramp.find_limit { ", until the first that cannot be served" } else { "" };
+                let ends = if ramp.find_limit { ", until the cluster cannot keep up" } else { "" };
                 format!("{} to {} in {} steps{ends}", ramp.from, ramp.to, ramp.steps)
             }
             (None, None) => "nothing".into(),
@@ -154,27 +157,31 @@ impl Fault for LoadStep {
     }
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(self.mix.values().all(|weight| *weight == 0), ".mix", "no request has a weight above 0");
+        refuse(
+            self.mix.values().all(|weight| *weight == 0),
+            ".mix",
+            "needs a request type with a weight above 0",
+        );
         match (self.rate, self.ramp) {
             (Some(rate), None) => refuse(rate.0 == 0, ".rate", "must be more than 0/s"),
             (None, Some(ramp)) => {
                 let grows = ramp.from.0 > 0 && ramp.to > ramp.from;
-                refuse(!grows, ".ramp", "must grow, starting above 0/s");
+                refuse(!grows, ".ramp", "must grow: `from` must be above 0/s, and `to` above `from`");
                 refuse(ramp.steps < 2, ".ramp.steps", "must be at least 2");
                 let short = u64::from(ramp.steps) > self.duration.0.as_secs().max(2);
                 refuse(short, ".ramp.steps", "each step must last at least 1 s");
             }
-            _ => refuse(true, "", "one of `rate` and `ramp` is needed"),
+            _ => refuse(true, "", "needs either `rate` or `ramp`"),
         }
         let objects = u64::from(self.objects.unwrap_or(1));
         refuse(objects == 0, ".objects", "must be at least 1");
         refuse(
             objects * self.size.0 > MOST_DATA.0,
             ".objects",
-            &format!("take more than {MOST_DATA} together"),
+            &format!("the objects exceed {MOST_DATA} in total: reduce `objects` or `size`"),
         );
         let is_user = self.user.as_deref().is_none_or(crate::cluster::objects::is_name);
-        refuse(!is_user, ".as", "is no user's name: use letters, digits and -._:@");
+        refuse(!is_user, ".as", "is not a valid user name: use letters, digits and -._:@");
         refuse(self.connections == 0, ".connections", "must be at least 1");
         refuse(self.timeout.0.is_zero(), ".timeout", "must be longer than 0 s");
     }

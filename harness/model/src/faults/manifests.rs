@@ -1,12 +1,13 @@
-//! What recoup reads from manifests: which object each is, and when it is created.
+//! Validates manifests, identifies their objects, and sorts them into creation order.
 
 use serde_json::{Value, json};
 
 use crate::cluster::objects::{ObjectRef, is_name};
 
-/// The built-in kinds that Helm's order does not name. Pods may need them, as they do a RuntimeClass.
+/// The position of all other built-in kinds. They precede pods, which may need them, for example a
+/// RuntimeClass.
 const OTHER: &str = "*";
-/// The order in which Helm creates built-in kinds.
+/// The creation order of built-in kinds, which follows Helm. See <https://helm.sh/docs/intro/using_helm/>.
 const ORDER: [&str; 33] = [
     "PriorityClass",
     "Namespace",
@@ -42,7 +43,7 @@ const ORDER: [&str; 33] = [
     "MutatingWebhookConfiguration",
     "ValidatingWebhookConfiguration",
 ];
-/// The API server's own groups below `k8s.io`. Others there, such as the Gateway API's, come from CRDs.
+/// The built-in API groups under `k8s.io`. Other groups there, such as the Gateway API's, come from CRDs.
 const BUILT_IN: [&str; 16] = [
     "admissionregistration",
     "apiextensions",
@@ -73,7 +74,7 @@ fn group(manifest: &Value) -> &str {
 /// Checks that a document is the manifest of one object.
 ///
 /// # Errors
-/// What it lacks.
+/// Fails if a required field is missing or a name is invalid.
 pub fn validate_manifest(manifest: &Value) -> Result<(), String> {
     if text(manifest, "/metadata/name").is_empty() && !text(manifest, "/metadata/generateName").is_empty() {
         return Err("`generateName` is not supported, because recoup must know what to remove: write `name`"
@@ -94,7 +95,7 @@ pub fn validate_manifest(manifest: &Value) -> Result<(), String> {
 }
 
 impl ObjectRef {
-    /// The object of a manifest. `namespace` is for one that names none; it is none for a kind without namespaces.
+    /// The object of a manifest. `namespace` is the default namespace, or `None` for a cluster-scoped kind.
     pub fn of_manifest(manifest: &Value, namespace: Option<&str>) -> ObjectRef {
         let own = Some(text(manifest, "/metadata/namespace")).filter(|own| !own.is_empty());
         let kind = match group(manifest) {
@@ -114,7 +115,7 @@ pub fn rank(manifest: &Value) -> usize {
     built_in.filter(|_| !is_custom(manifest)).unwrap_or(ORDER.len())
 }
 
-/// The part of a manifest that names its object.
+/// Reduces a manifest to its API version, kind, name and namespace.
 pub(super) fn header(manifest: &Value) -> Value {
     let metadata =
         json!({ "name": manifest["metadata"]["name"], "namespace": manifest["metadata"]["namespace"] });
@@ -127,12 +128,12 @@ pub fn is_custom(manifest: &Value) -> bool {
     group.contains('.') && !group.strip_suffix(".k8s.io").is_some_and(|name| BUILT_IN.contains(&name))
 }
 
-/// True for what needs pods that serve it: an APIService, a webhook or a custom resource.
+/// Whether the object depends on running pods: an APIService, a webhook configuration or a custom resource.
 pub(super) fn needs_back_end(manifest: &Value) -> bool {
     ORDER[..rank(manifest)].contains(&"Ingress")
 }
 
-/// True for what Kubernetes puts into every namespace.
+/// Whether Kubernetes creates the object automatically in every namespace.
 pub fn is_automatic(object: &ObjectRef) -> bool {
     matches!(
         (&*object.kind, &*object.name),
@@ -140,19 +141,20 @@ pub fn is_automatic(object: &ObjectRef) -> bool {
     )
 }
 
-/// The events at which Helm creates the object, as in `pre-install`; none unless it is a hook.
+/// The object's Helm hook events, for example `pre-install`. Empty if it is not a hook. See
+/// <https://helm.sh/docs/topics/charts_hooks/>.
 pub fn hook_events(manifest: &Value) -> Vec<String> {
     let events = text(manifest, "/metadata/annotations/helm.sh~1hook").split(',');
     events.map(|event| event.trim().to_lowercase()).filter(|event| !event.is_empty()).collect()
 }
 
-/// False for a hook of another event than the installation: of a deletion, test, upgrade or rollback.
+/// Whether an installation creates the object. It does not create delete, test, upgrade or rollback hooks.
 pub fn is_installed(manifest: &Value) -> bool {
     let events = hook_events(manifest);
     events.is_empty() || events.iter().any(|event| event.ends_with("-install"))
 }
 
-/// Whether the manifest's kind has namespaces, if one of `all` defines it.
+/// Whether the manifest's kind is namespaced, or `None` if no CRD in `all` defines the kind.
 pub(super) fn is_namespaced_by(manifest: &Value, all: &[&Value]) -> Option<bool> {
     let definition = all.iter().find(|other| {
         text(other, "/kind") == "CustomResourceDefinition"

@@ -1,10 +1,10 @@
 //! The steps of an experiment, one file each.
 //!
-//! A fault is data: its file has the settings that users write, the [effects](Effect), and the [`Injection`], which the engine
-//! carries out. Evidence, quorum arithmetic, predictions, invariants and bystanders follow from the effects. So a new fault
-//! needs a file here and a line in the list below.
+//! Each file defines a step's YAML settings, its [effects](Effect), and the [`Injection`] that the engine
+//! runs. Evidence, quorum checks, predictions, invariants and side effect detection are all derived from the
+//! effects. To add a fault, add a file here and a line to the list below.
 
-/// The methods `on` and `duration` of a [`Fault`] with fields of these names.
+/// Implements `on` and `duration` for a [`Fault`] that has fields with those names.
 macro_rules! target_and_duration {
     () => {
         fn on(&self) -> Option<&Target> {
@@ -125,7 +125,8 @@ use crate::{
 /// Defines `Step` from a list: key in YAML, variant, settings.
 macro_rules! step_enum {
     ($($(#[$doc:meta])* $key:ident: $variant:ident($settings:ty),)*) => {
-        /// A step. Steps begin one after the other; `for:` continues in the background, `wait:` delays the next step.
+        /// A step of an experiment. Steps start in order. A fault with `for:` continues in the background, so
+        /// use `wait:` to delay the next step.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
         #[serde(rename_all = "camelCase")]
         pub enum Step {
@@ -180,47 +181,47 @@ macro_rules! steps {
 steps! {
     /// Sends a signal to a component's process.
     signal: Signal(SignalFault),
-    /// Ends a static pod's process and keeps it from being started again.
+    /// Terminates a static pod's process and prevents its restart.
     staticPod: StaticPod(StaticPodFault),
-    /// Moves a static pod's manifest aside.
+    /// Moves a static pod's manifest out of the kubelet's manifest directory.
     manifestRemoved: ManifestRemoved(ManifestFault),
-    /// Kills a component's process in a container and keeps it from being started again.
+    /// Kills kube-proxy or the CNI daemon and prevents its restart.
     containerDown: ContainerDown(ContainerDown),
     /// Stops a systemd unit.
     unit: Unit(UnitFault),
     /// Freezes a node.
     pause: Pause(PauseFault),
-    /// Switches a node off.
+    /// Powers a node off.
     stopNode: StopNode(StopNode),
     /// Drops packets.
     drop: Drop(DropFault),
-    /// Cuts a component off from the API server while it runs.
+    /// Disconnects a running component from the API server.
     disconnect: Disconnect(Disconnect),
-    /// Changes what one client sees of the API.
+    /// Fails or delays one client's API requests and watches.
     requests: Requests(RequestsStep),
-    /// Kills a container of the workload.
+    /// Kills the container of one of recoup's canary pods (`workload`).
     killContainer: KillContainer(KillContainer),
     /// Deletes pods through the API, or signals their containers.
     killPods: KillPods(KillPods),
-    /// Deletes pods of the workload through the API.
+    /// Deletes recoup's canary pods (`workload`) through the API.
     deletePods: DeletePods(DeletePods),
-    /// Makes a pod of the workload fail its readiness probe while it still serves.
+    /// Makes a canary pod (`workload`) fail its readiness probe while it still serves requests.
     unready: Unready(Unready),
-    /// Delays or loses packets, or limits the bandwidth.
+    /// Adds network delay, packet loss or a bandwidth limit.
     slow: Slow(SlowFault),
     /// Limits a component's CPU time, disk I/O and memory.
     limit: Limit(LimitFault),
-    /// Replaces a certificate by one that has expired.
+    /// Replaces a certificate with an expired one.
     expireCertificate: ExpireCertificate(ExpireCertificate),
-    /// Uses up etcd's quota.
+    /// Exhausts etcd's storage quota.
     fillEtcd: FillEtcd(FillEtcd),
-    /// Saves a snapshot of etcd, lets the cluster go on, and restores all members from it.
+    /// Saves an etcd snapshot, makes more writes, and then restores all members from the snapshot.
     restoreEtcd: RestoreEtcd(RestoreEtcd),
-    /// Takes an etcd member's data away, and replaces the member.
+    /// Removes an etcd member's data and replaces the member.
     replaceMember: ReplaceMember(ReplaceMember),
     /// Defragments all etcd members.
     defragment: Defragment(Defragment),
-    /// Replaces the key that signs the tokens of service accounts.
+    /// Rotates the signing key of service account tokens.
     rotateKeys: RotateKeys(RotateKeys),
     /// Upgrades Kubernetes with kubeadm.
     upgrade: Upgrade(Upgrade),
@@ -228,7 +229,7 @@ steps! {
     load: Load(LoadStep),
     /// Creates many Services.
     services: Services(ServicesStep),
-    /// Sends requests that the workload answers later than the ingress controller waits.
+    /// Sends requests that exceed the ingress controller's upstream timeout.
     slowRequests: SlowRequests(SlowRequestsStep),
     /// Creates objects from manifests.
     apply: Apply(Apply),
@@ -238,49 +239,49 @@ steps! {
     delete: Delete(Delete),
     /// Changes the number of an object's replicas.
     scale: Scale(Scale),
-    /// Closes a node for new pods.
+    /// Marks a node as unschedulable.
     cordon: Cordon(Cordon),
     /// Cordons a node and evicts its pods.
     drain: Drain(Drain),
     /// Adds slow pods to a Deployment's Service.
     clone: Clone(CloneStep),
-    /// Asks the cluster's vendor for an operation of its own.
+    /// Runs a vendor-specific operation through the vendor's driver.
     operation: Operation(Operation),
-    /// Creates, changes and deletes objects as users do, and checks what follows.
+    /// Creates, changes and deletes objects as a user would, and checks the results.
     exercise: Exercise(Exercise),
-    /// Delays the next step.
+    /// Delays the next step, for example `wait: 10s`.
     wait: Wait(Wait),
     /// Delays the next step until a milestone is reached.
     waitFor: WaitFor(WaitFor),
     @yaml_only
-    /// Changes canaries as a user would.
+    /// Changes canaries as a user would, for example `change: [deployment/roll-out]`.
     change: Change(ChangeCanaries),
 }
 
 /// The common interface of all steps.
 pub trait Fault: Sync {
-    /// The nodes that it hits, if any.
+    /// The target nodes, if any.
     fn on(&self) -> Option<&Target> {
         None
     }
 
-    /// The number of nodes that it hits; ignored if [`Target::is_all`].
+    /// The number of target nodes. Ignored if [`Target::is_all`].
     fn count(&self) -> u32 {
         1
     }
 
-    /// Its duration; none if it needs no undo.
+    /// The duration of the fault, or `None` if it needs no undo.
     fn duration(&self) -> Option<Span> {
         None
     }
 
-    /// The shortest time that it can last. It is less than [`Fault::duration`] if that is only a time limit. A procedure
-    /// has no duration, and gives what it takes on a fast machine.
+    /// The minimum time that the step takes. This is less than [`Fault::duration`] if the duration is only a
+    /// timeout. A procedure returns its running time on a fast host.
     fn shortest_duration(&self) -> Span {
         self.duration().unwrap_or_default()
     }
 
-    /// Maximum time for its injection, in addition to `duration`.
+    /// The maximum time that the injection takes, in addition to `duration`.
     fn set_up(&self) -> Span {
         Span::default()
     }
@@ -290,18 +291,19 @@ pub trait Fault: Sync {
         Span::default()
     }
 
-    /// Its effects on each node that it hits; none for steps that break nothing and need no evidence.
+    /// The effects on each target node. Empty for steps that break nothing and need no evidence.
     fn effects(&self) -> Vec<Effect>;
 
-    /// What the provider must be able to do.
+    /// The capabilities that the cluster provider must have.
     fn needs(&self) -> Vec<Capability> {
         Vec::new()
     }
 
-    /// A description for people; `nodes` are the nodes that it hits.
+    /// A human-readable description. `nodes` describes the target nodes.
     fn describe(&self, nodes: &str) -> String;
 
-    /// Validates the settings. `refuse` takes a condition, the field (`.times`; empty for the step) and a message.
+    /// Validates the settings. The callback takes an error condition, a field path such as `.times` (empty
+    /// for the step itself) and a message.
     fn check(&self, _refuse: &mut dyn FnMut(bool, &str, &str)) {}
 
     /// The component whose processes are needed for [`Fault::injection`].
@@ -309,44 +311,45 @@ pub trait Fault: Sync {
         None
     }
 
-    /// What it acts on that only a real cluster has, if anything.
+    /// If the step needs a real cluster, names the feature that the simulation lacks.
     fn needs_real(&self) -> Option<&'static str> {
         None
     }
 
-    /// The number of its phases. Each is injected on all nodes, and shown to have taken effect, before the next begins.
+    /// The number of phases. Each phase is injected and verified on all nodes before the next begins.
     fn phases(&self) -> u32 {
         1
     }
 
-    /// Its phases, if it is a procedure: each has nodes of its own, and the first one without evidence is the last.
-    /// The site has no node.
+    /// The phases of a maintenance procedure, each with its own nodes. The procedure stops at the first phase
+    /// whose evidence check fails. [`Site::node`] is empty.
     fn procedure(&self, _site: &Site<'_>) -> Vec<ProcedurePhase> {
         Vec::new()
     }
 
-    /// What becomes of the cluster, if the step changes it for good.
+    /// If the step changes the cluster permanently, says whether the cluster can be reused.
     fn rebuilds(&self) -> Option<Rebuild> {
         None
     }
 
-    /// What must be read from the API for [`Fault::injection`]. The site has no answers yet.
+    /// The API reads that [`Fault::injection`] needs. [`Site::found`] is still empty.
     fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
         Vec::new()
     }
 
-    /// Its injection at a site; empty for waits, request loads and rules of the proxy, which the engine carries out by itself.
+    /// Builds the injection for a site. It is empty for waits, request loads and proxy rules, which the
+    /// engine implements directly.
     ///
     /// # Errors
-    /// Why there is nothing to inject it into.
+    /// Fails if the target does not exist or cannot be changed safely.
     fn injection(&self, _site: &Site<'_>) -> Result<Injection, String> {
         Ok(Injection::default())
     }
 
-    /// Its injections by node, for a fault that finds its nodes by what it has read.
+    /// Builds an injection for each node. A fault overrides this if its API reads determine the nodes.
     ///
     /// # Errors
-    /// As [`Fault::injection`].
+    /// See [`Fault::injection`].
     fn injections(&self, site: &Site<'_>) -> Result<Vec<(String, Injection)>, String> {
         Ok(vec![(site.node.to_owned(), self.injection(site)?)])
     }
@@ -363,24 +366,24 @@ impl Step {
         self.has(|effect| *effect != Effect::RequestLoad)
     }
 
-    /// True if it ends pods that go on running for their grace period.
+    /// Whether the step deletes pods that keep running for their grace period.
     #[doc(hidden)]
     pub fn ends_pods_gracefully(&self) -> bool {
         matches!(self, Step::Drain(_)) || matches!(self, Step::KillPods(kill) if kill.has_grace())
     }
 
-    /// True if one of its effects matches.
+    /// Whether any effect of the step matches the predicate.
     pub fn has(&self, wanted: impl Fn(&Effect) -> bool) -> bool {
         self.fault().effects().iter().any(wanted)
     }
 
-    /// Visits the Lease of each `holderOf` in it, wherever the step has a selector of pods.
+    /// Returns a copy of the step, after calling `visit` on the Lease name of every `holderOf` pod selector.
     pub(crate) fn with_leases(&self, visit: &mut dyn FnMut(&mut String)) -> Step {
         fn walk(value: &mut serde_json::Value, visit: &mut dyn FnMut(&mut String)) {
             for (key, field) in value.as_object_mut().into_iter().flatten() {
                 match field {
                     serde_json::Value::String(lease) if key == "holderOf" => visit(lease),
-                    // Manifests and patches are not recoup's to read.
+                    // Skip the user's manifests and patches.
                     _ if key == "with" || key == "create" => {}
                     _ => walk(field, visit),
                 }
@@ -398,7 +401,8 @@ impl Step {
         self.fault().on()
     }
 
-    /// The longest time from its beginning to its end: its duration and, for a rule of the proxy, the wait for a hit.
+    /// The maximum time that the step takes: its duration plus, for a proxy rule, the wait for a matching
+    /// request.
     pub fn longest(&self) -> Span {
         let wait = if let Step::Requests(rule) = self { rule.limit() } else { Span::default() };
         Span(wait.0 + self.duration().unwrap_or_default().0)
@@ -410,15 +414,16 @@ impl Step {
     }
 }
 
-/// True for steps from which times are counted: faults, and request load if nothing else is broken.
+/// Whether recovery times are measured from `step`. That holds for faults, and for request load if no step
+/// breaks anything.
 pub fn counts(steps: &[Step], step: &Step) -> bool {
     step.breaks() || (step.is_fault() && !steps.iter().any(Step::breaks))
 }
 
-/// What the simulation lacks for steps on objects.
+/// The result of [`Fault::needs_real`] for steps that act on arbitrary objects.
 const OBJECTS: &str = "objects other than recoup's own";
 
-/// ` for 30s`; nothing for a fault without a duration.
+/// A suffix such as ` for 30 s`, or an empty string for a fault without a duration.
 fn lasting(duration: Option<Span>) -> String {
     duration.map(|duration| format!(" for {duration}")).unwrap_or_default()
 }
@@ -433,7 +438,7 @@ fn capability_of(process: Process) -> Option<Capability> {
     }
 }
 
-/// As in `packets on TCP ports 2380 between cp1 and the other control planes`.
+/// Describes traffic, for example `packets on TCP port 2380 between cp1 and all other nodes`.
 fn describe_packets(ports: &[u16], nodes: &str, peers: Option<Peers>) -> String {
     let packets = match ports {
         [] => "all packets".to_owned(),
@@ -444,8 +449,8 @@ fn describe_packets(ports: &[u16], nodes: &str, peers: Option<Peers>) -> String 
         ),
     };
     let peers = match peers {
-        None => "all others",
-        Some(Peers::ControlPlanes) => "the other control planes",
+        None => "all peers",
+        Some(Peers::ControlPlanes) => "the other control plane nodes",
         Some(Peers::Nodes) => "all other nodes",
     };
     format!("{packets} between {nodes} and {peers}")

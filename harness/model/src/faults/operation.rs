@@ -10,23 +10,23 @@ use crate::{
     time::Span,
 };
 
-/// `operation:` asks the cluster's vendor for something that only it can do, as a failover of etcd. The vendor's driver
-/// carries it out (docs/guides/acceptance.md).
+/// `operation:` runs an operation that only the cluster's vendor can perform, such as an etcd failover.
+/// recoup calls the vendor's driver, which you pass with `--driver`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Operation {
-    /// The operation's name, as its driver knows it.
+    /// The name of the operation, as defined by the driver.
     pub name: String,
-    /// Duration, if it lasts until it is undone.
+    /// The duration of an operation that stays in effect until it is undone, for example `1m`.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
-    /// Time limit for carrying it out (default 2m).
+    /// Time limit for the driver to run the operation (default 2m).
     #[serde(default = "seconds::<120>")]
     pub within: Span,
-    /// Say here if the step may lose writes or replace etcd members. That then does not fail the experiment.
+    /// Effects of the step that should not fail the experiment, for example `[writesLost, membersReplaced]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
-    /// The driver's path; recoup fills it in from its command line.
+    /// The path of the driver. recoup sets this from `--driver`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub driver: Option<String>,
 }
@@ -45,12 +45,12 @@ impl Fault for Operation {
     }
 
     fn needs_real(&self) -> Option<&'static str> {
-        Some("a vendor's operations")
+        Some("vendor operations")
     }
 
     fn describe(&self, _nodes: &str) -> String {
         let duration = super::lasting(self.duration);
-        format!("operation {} of the vendor{duration}", self.name)
+        format!("vendor operation {}{duration}", self.name)
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -64,11 +64,11 @@ impl Fault for Operation {
         let shows = |check: &str, within| {
             EvidenceCheck::new(site.node, check, ask(DriverCommand::Evidence), within, |seen| seen.changed)
         };
-        let last = shows("the vendor's driver says that it still lasts", Duration::ZERO);
+        let last = shows("the vendor's driver reports that the operation is still in effect", Duration::ZERO);
         Ok(Injection {
             undo: all([ask(DriverCommand::Undo)]),
             actions: all([ask(DriverCommand::Inject)]),
-            checks: vec![shows("the vendor's driver says that it took effect", self.within.0)],
+            checks: vec![shows("the vendor's driver reports that the operation took effect", self.within.0)],
             final_checks: self.duration.map(|_| last).into_iter().collect(),
             ..Injection::default()
         })

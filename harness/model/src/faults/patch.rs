@@ -9,30 +9,30 @@ use crate::{
     time::Span,
 };
 
-/// `patch:` changes fields of an object, and restores them afterwards. A field that somebody else has changed meanwhile
-/// keeps its new value.
+/// `patch:` changes fields of an object, and restores them afterwards. If another client changes a field in
+/// the meantime, that field keeps its new value.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Patch {
-    /// The object.
+    /// The object to patch, for example `shop/deployment/web`.
     pub object: ObjectRef,
-    /// The patch, as in `{spec: {paused: true}}`.
+    /// The patch, for example `{spec: {paused: true}}`.
     pub with: Value,
-    /// The kind of the patch (default `strategic`).
+    /// The patch type: `strategic` (default), `merge` or `json`.
     #[serde(default, rename = "type")]
     pub kind: PatchKind,
-    /// Duration of the fault (default: to the end of the experiment).
+    /// Duration of the fault (default: until the experiment ends).
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
-    /// Allows it although it may destroy data that recoup did not create (default false).
+    /// Allows the step even if it may destroy data that recoup did not create (default false).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_destroy_data: bool,
-    /// Say here if the step may lose writes or replace etcd members. That then does not fail the experiment.
+    /// Effects of the step that should not fail the experiment, for example `[writesLost, membersReplaced]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
 }
 
-/// A patch of an object or of its scale, which several steps consist of.
+/// A patch of an object or its scale subresource. Several steps are built on it.
 pub(super) struct Patching {
     pub object: ObjectRef,
     pub part: Part,
@@ -46,12 +46,13 @@ impl Patching {
         ApiAction::Patch { object: object.clone(), part: *part, patch: patch.clone(), kind: *kind, dry_run }
     }
 
-    /// The read from which the undo follows.
+    /// The dry run from which the undo is computed.
     pub fn dry_run(&self) -> ApiAction {
         self.action(true)
     }
 
-    /// The injection, given the answer to the dry run. `state` is what the object is then, as in `cordoned`.
+    /// Builds the injection from the dry run's response. `state` describes the patched object, for example
+    /// `cordoned`.
     pub fn injection(&self, site: &Site<'_>, tried: &ApiReport, state: &str) -> Result<Injection, String> {
         let object = self.object.clone();
         let part = self.part;
@@ -76,7 +77,8 @@ impl Patching {
         })
     }
 
-    /// The same for an object of the user's, whose controller may delete data unless the step is refused.
+    /// Like [`Patching::injection`], but reports a [`Hazard`], because patching a user's object may make its
+    /// controller delete data.
     pub fn guarded(&self, site: &Site<'_>, state: &str, may_destroy_data: bool) -> Result<Injection, String> {
         let tried = site.answer()?;
         let versions = tried.found.now.clone().zip(tried.found.after.clone()).filter(|_| !may_destroy_data);
@@ -116,7 +118,7 @@ impl Fault for Patch {
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
         let is_list = self.kind == PatchKind::Json;
         refuse(is_list && !self.with.is_array(), ".with", "must be a list of operations with `type: json`");
-        refuse(!is_list && !self.with.is_object(), ".with", "must be a mapping; a list needs `type: json`");
+        refuse(!is_list && !self.with.is_object(), ".with", "must be a map; a list needs `type: json`");
     }
 
     fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
@@ -124,11 +126,11 @@ impl Fault for Patch {
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        self.patching().guarded(site, "as the patch says", self.may_destroy_data)
+        self.patching().guarded(site, "in the patched state", self.may_destroy_data)
     }
 }
 
-/// The part of a set-up that gives a field its value back after a stream has changed it.
+/// A setup step that saves a field which a stream will change, and restores it afterwards.
 pub struct KeepField {
     /// The object.
     pub object: ObjectRef,
@@ -142,7 +144,7 @@ impl Fault for KeepField {
     }
 
     fn describe(&self, _nodes: &str) -> String {
-        format!("{} of {} noted", self.field, self.object)
+        format!("original value of {} in {} saved", self.field, self.object)
     }
 
     fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {

@@ -7,13 +7,13 @@ use crate::{
     time::Span,
 };
 
-/// `pause:` freezes a whole node, and thaws it.
+/// `pause:` freezes all processes of a node, and resumes them afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct PauseFault {
-    /// The node.
+    /// The target node, for example `worker`.
     pub on: Target,
-    /// Duration of the fault.
+    /// Duration of the fault, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
 }

@@ -1,4 +1,4 @@
-//! Maintenance procedures as data: phases across nodes, as in "stop all, restore all, start all".
+//! Maintenance procedures: sequences of phases across nodes, for example "stop all, restore all, start all".
 
 use std::time::Duration;
 
@@ -8,35 +8,36 @@ use crate::{maintenance::Task, time::Span};
 /// The time limit for a static pod to serve: the kubelet's file check, its restart back-off, and the start itself.
 pub(super) const BACK_LIMIT: Duration = Duration::from_secs(150);
 
-/// An API server sends its clients away as soon as it gets SIGTERM, and answers their requests within this time.
+/// How long an API server may finish in-flight requests after SIGTERM. Its clients move to other servers
+/// immediately.
 pub(super) const API_GRACE: Span = Span::seconds(3);
 
 const API_READY: &str = "the API server is ready";
-pub(super) const UPGRADED: &str = "kubeadm has upgraded the node";
+pub(super) const UPGRADED: &str = "kubeadm upgraded the node";
 pub(super) const NEW_VERSION: &str = "the node runs the new version";
-pub(super) const OLD_KUBELET: &str = "only its kubelet still runs the old version";
-pub(super) const WORKLOAD_READY: &str = "the workload is ready";
-pub(super) const RESTORED: &str = "the member serves the restored data";
-pub(super) const REPLACED: &str = "another member votes in its place";
+pub(super) const OLD_KUBELET: &str = "only the kubelet still runs the old version";
+pub(super) const WORKLOAD_READY: &str = "the canary pods are ready";
+pub(super) const RESTORED: &str = "the etcd member serves the restored data";
+pub(super) const REPLACED: &str = "a new voting member replaced the old etcd member";
 
-/// A phase of a procedure. Its injections are carried out at once. Their undos are needed only if the procedure is not
-/// completed.
+/// A phase of a procedure. Its injections run concurrently, and are undone only if the procedure does not
+/// complete.
 #[derive(Clone, Default)]
 pub struct ProcedurePhase {
-    /// What it does, for people.
+    /// A human-readable description of the phase.
     pub what: String,
-    /// Its injections, by node.
+    /// The injection for each node.
     pub injections: Vec<(String, Injection)>,
-    /// The time between its evidence and the next phase.
+    /// The pause between verifying this phase and starting the next.
     pub pause: Duration,
 }
 
-/// What becomes of a cluster that a step changes for good.
+/// Whether recoup can reuse a cluster that a step changed permanently.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rebuild {
-    /// It is used again if the experiment passes.
+    /// The cluster is reused if the experiment passes.
     Reusable,
-    /// It is never used again, because it differs from its profile or its image.
+    /// The cluster is never reused, because it differs from its profile or node image.
     Spent,
 }
 
@@ -62,12 +63,12 @@ impl ProcedurePhase {
     }
 }
 
-/// An injection of nothing but these tasks.
+/// An injection that runs these tasks, without an undo or evidence checks.
 pub(super) fn doing(tasks: impl IntoIterator<Item = Task>) -> Injection {
     Injection { actions: all(tasks), ..Injection::default() }
 }
 
-/// Marks the cluster on the step's nodes, before anything is changed for good.
+/// Marks the cluster as dirty on the target nodes. This must precede any permanent change.
 pub(super) fn doubt(site: &Site<'_>, why: &str) -> ProcedurePhase {
     ProcedurePhase::of_task(site.hit, &Task::Doubt { why: why.to_owned() })
 }

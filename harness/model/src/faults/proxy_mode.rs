@@ -1,8 +1,7 @@
-//! kube-proxy's mode on all nodes. Its DaemonSet reads a changed copy of its settings meanwhile; the settings themselves stay
-//! as they are.
+//! Changes kube-proxy's mode on all nodes by pointing its DaemonSet at a modified copy of its ConfigMap.
 //!
-//! When kube-proxy starts, it removes its rules of other modes, with one exception: in iptables mode, those of ipvs
-//! stay. So there is no clean undo from ipvs.
+//! On startup, kube-proxy removes the rules of other modes. However, iptables mode does not remove ipvs
+//! rules, so a switch to ipvs could not be undone cleanly.
 
 use std::time::Duration;
 
@@ -16,21 +15,21 @@ use crate::{
     time::Span,
 };
 
-/// kubeadm's name for the DaemonSet, its ConfigMap, and the volume with that.
+/// kubeadm's name for the DaemonSet, the ConfigMap and the ConfigMap's volume.
 const OWN: &str = "kube-proxy";
 /// The ConfigMap with the changed settings.
 const CHANGED: &str = "recoup-kube-proxy";
-/// Time limit for each node's kube-proxy to work in another mode. They restart one after the other.
+/// The timeout per node for kube-proxy to switch modes. The pods restart one at a time.
 const LIMIT: Duration = Duration::from_secs(30);
 
-/// The part of a set-up that changes the mode.
+/// A setup step that changes kube-proxy's mode.
 pub struct ProxyModeChange(pub KubeProxyMode);
 
 fn object(kind: &str, name: &str) -> ObjectRef {
     ObjectRef::namespaced("kube-system", kind, name)
 }
 
-/// The fields of a DaemonSet that reads this ConfigMap.
+/// The DaemonSet fields that mount the ConfigMap `name`.
 fn reading(name: &str) -> Value {
     json!({ "spec": { "template": { "spec": { "volumes": [{ "name": OWN, "configMap": { "name": name } }] } } } })
 }
@@ -45,7 +44,7 @@ fn patching() -> Patching {
 }
 
 impl ProxyModeChange {
-    /// The undo of a change by release 0.1.0, which noted neither the DaemonSet's state nor a mark.
+    /// Undoes a change made by release 0.1.0, which recorded neither the DaemonSet's state nor a label.
     pub(crate) fn former_undo() -> Vec<ApiAction> {
         let change = Change::between(&reading(OWN), &reading(CHANGED));
         vec![
@@ -58,7 +57,7 @@ impl ProxyModeChange {
         let within: Duration = site.nodes.iter().map(|_| LIMIT).sum();
         let check = |node: &str| {
             let mode = self.0.to_string();
-            let check = format!("kube-proxy on {node} works in {mode} mode");
+            let check = format!("kube-proxy on {node} runs in {mode} mode");
             EvidenceCheck::new(node, check, NodeAction::ReadProxyStatus, within, move |seen| {
                 seen.proxy
                     .as_ref()

@@ -14,22 +14,22 @@ impl released::Step {
         Step::from(self).breaks()
     }
 
-    /// Whether one of its effects matches.
+    /// Whether any effect of the step matches the predicate.
     pub fn has(&self, wanted: impl Fn(&Effect) -> bool) -> bool {
         Step::from(self).has(wanted)
     }
 
-    /// The nodes that it affects.
+    /// The target nodes of the step.
     pub fn on(&self) -> Option<&Target> {
         self.fault().on()
     }
 
-    /// The longest time from its start to its end.
+    /// The maximum time that the step takes.
     pub fn longest(&self) -> Span {
         Step::from(self).longest()
     }
 
-    /// Its duration, or `None` if it needs no undo.
+    /// The duration of the step, or `None` if it needs no undo.
     pub fn duration(&self) -> Option<Span> {
         self.fault().duration()
     }

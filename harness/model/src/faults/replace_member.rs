@@ -12,27 +12,28 @@ use crate::{
     time::Span,
 };
 
-/// `replaceMember:` stops an etcd member, takes its data away, and brings a member back at the same address. It changes
-/// the cluster for good.
+/// `replaceMember:` stops an etcd member, removes its data, and starts a replacement at the same address.
+/// This changes the cluster permanently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReplaceMember {
-    /// The member's node.
+    /// The node of the etcd member, for example `raftFollower`.
     pub on: Target,
-    /// How a member is brought back.
+    /// How to replace the member: `learner` or `restart`.
     pub by: Replacement,
-    /// Time from the loss of the data until that begins (default 5s).
+    /// The delay between removing the data and starting the replacement (default 5s).
     #[serde(default = "seconds::<5>")]
     pub after: Span,
 }
 
-/// How a member without data is brought back.
+/// How to replace an etcd member that lost its data.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Replacement {
-    /// It is removed; a learner is added, and promoted when it has caught up. The node's API server is stopped meanwhile.
+    /// Removes the member, adds a learner, and promotes the learner when it has caught up. The node's API
+    /// server is stopped in the meantime.
     Learner,
-    /// It is started again with an empty folder, which etcd does not support.
+    /// Restarts the member with an empty data directory, which etcd does not support.
     Restart,
 }
 
@@ -64,9 +65,9 @@ impl Fault for ReplaceMember {
     fn describe(&self, nodes: &str) -> String {
         let how = match self.by {
             Replacement::Learner => "removed, added as a learner and promoted",
-            Replacement::Restart => "started again with an empty folder",
+            Replacement::Restart => "restarted with an empty data directory",
         };
-        format!("data of etcd on {nodes} lost; after {}, the member is {how}", self.after)
+        format!("etcd data on {nodes} removed; after {}, the member is {how}", self.after)
     }
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
@@ -78,7 +79,7 @@ impl Fault for ReplaceMember {
                 | Target::LeaseHolder(_)
                 | Target::Node(_)
         );
-        refuse(!is_one, ".on", "must be one control plane, as in raftFollower");
+        refuse(!is_one, ".on", "must be one control plane node, for example raftFollower");
     }
 
     fn procedure(&self, site: &Site<'_>) -> Vec<ProcedurePhase> {

@@ -9,74 +9,82 @@ use crate::{
     time::Span,
 };
 
-/// The statuses whose answers recoup knows, by who sends them.
+/// The HTTP status codes that recoup can imitate for each [`Sender`].
 const OF_API_SERVERS: [u16; 7] = [401, 403, 409, 429, 500, 503, 504];
 const OF_LOAD_BALANCERS: [u16; 7] = [401, 403, 429, 500, 502, 503, 504];
 /// The default of `within`.
 const WITHIN: Span = Span::seconds(60);
 
-/// `requests:` changes what one client sees of the API. It sets a rule in recoup's proxy, and the next step begins at once.
-/// Times count from the first request that the rule hits. Give one of `answer`, `delay`, `watches`, `connections`, `view`
-/// and `kill`.
+/// `requests:` fails or delays one client's API requests. It adds a rule to recoup's proxy, and the next step
+/// starts immediately. Times are measured from the first affected request. Set one of `answer`, `delay`,
+/// `watches`, `connections`, `view` and `kill`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RequestsStep {
-    /// The client: a selector of pods, `kube-controller-manager`, `kube-scheduler`, `kubelet`, `kube-proxy`, `coredns` or
-    /// `local`.
+    /// The client: a pod selector such as `{namespace: shop}`, or one of `kube-controller-manager`,
+    /// `kube-scheduler`, `kubelet`, `kube-proxy`, `coredns` and `local`.
     pub of: Client,
-    /// Only the client's instances on this node (default all).
+    /// Affects only the client's instances on this node (default: all instances).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub on: Option<Target>,
-    /// Its requests that may be hit (default all).
+    /// Selects the requests, for example `{verb: create, resource: pods}` (default: all requests).
     #[serde(default, rename = "match", skip_serializing_if = "RequestMatch::is_empty")]
     pub matching: RequestMatch,
-    /// The first match that is hit, counted from 1 (default 1).
+    /// The first matching request to affect. For example, `3` lets two requests pass first (default 1).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub nth: Option<u32>,
-    /// The number of hits. Without this and `for`, it hits one request, or all watches that are open.
+    /// The number of requests to affect. Without `times` and `for`, the rule affects one request, or all open
+    /// watches.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub times: Option<u32>,
-    /// The share of the matches that it hits, chosen by the run's seed (default all).
+    /// The percentage of matching requests to affect, for example `50%`. The run's seed chooses them
+    /// (default: all).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub share: Option<Percent>,
-    /// Duration of the fault, from the first hit.
+    /// Duration of the fault, measured from the first affected request.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
-    /// Time limit for the first hit or, without `for`, for all hits (default 1m).
+    /// How long to wait for the first matching request (default 1m). Without `for`, all affected requests
+    /// must arrive within this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within: Option<Span>,
-    /// The answer: 401, 403, 409, 429, 500, 502, 503 or 504; `never`; or `lost`, after a write was applied. With 200 and a
-    /// `delay`, a write is applied at once, and only its real answer is late.
+    /// The response to inject: 401, 403, 409, 429, 500, 502, 503 or 504. `never` lets the request hang.
+    /// `lost` applies a write and drops its response. 200 with a `delay` applies a write immediately and
+    /// delays its real response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub answer: Option<Answer>,
-    /// Whose headers and body a status has (default `apiServer`, and `loadBalancer` for 502).
+    /// Whose error response to imitate: `apiServer` or `loadBalancer`. The default is `loadBalancer` for 502,
+    /// and `apiServer` otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Sender>,
-    /// Holds each request back for this long. With a status in `answer`, that status comes after this time.
+    /// Delays each request, for example by `5s`. If `answer` is a status code, that response is sent after
+    /// the delay.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub delay: Option<Span>,
-    /// What happens to watches: `cut`, `silent`, `expired`, or `{late: 5s}`.
+    /// The fault to inject into watches: `cut`, `silent`, `expired`, or a delay such as `{late: 5s}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub watches: Option<WatchFault>,
-    /// `dead`: the open connections get no more packets, and new ones work.
+    /// With `dead`, the client's open connections stop receiving packets. New connections work.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub connections: Option<Connections>,
-    /// `old`: lists that accept a cached answer get the objects as they were when the step began or, with
-    /// `fromAction`, right before that action if it is a patch, and else right after it was sent.
+    /// With `old`, list requests that allow a cached response return the objects from the start of the step.
+    /// With `fromAction`, they return the objects from just before that action if it is a patch, and
+    /// otherwise from just after it was sent.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub view: Option<View>,
-    /// `afterWrite`: the client's container is killed once a write was applied, before it gets the answer.
+    /// With `afterWrite`, recoup kills the client's container after the API server applies a write, but
+    /// before the client receives the response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kill: Option<Kill>,
 }
 
-/// The answer that a hit request gets.
+/// The response to an affected request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(untagged, expecting = "expected a status, as in 429, or `never`, or `lost`")]
+#[serde(untagged, expecting = "expected an HTTP status code such as 429, `never` or `lost`")]
 pub enum Answer {
-    /// This status. The request does not reach the API server.
+    /// An HTTP status code. The request does not reach the API server.
     Status(#[serde(deserialize_with = "status")] u16),
-    /// None.
+    /// No response.
     Missing(NoAnswer),
 }
 
@@ -86,53 +94,56 @@ fn status<'de, D: serde::Deserializer<'de>>(deserializer: D) -> Result<u16, D::E
     value.to_string().trim_matches('"').parse().map_err(serde::de::Error::custom)
 }
 
-/// The ways in which an answer can be missing.
+/// The ways in which a request can get no response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum NoAnswer {
     /// The request hangs until the client gives up. It does not reach the API server.
     Never,
-    /// The API server applies the write, and the client's request breaks.
+    /// The API server applies the write, but the client's request is aborted.
     Lost,
 }
 
-/// Who seems to have sent a status.
+/// The server whose error response recoup imitates.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Sender {
-    /// An API server: a `Status` object, or for 429 the text and the `Retry-After` of priority and fairness.
+    /// An API server, which returns a `Status` object. For 429, it returns the text and `Retry-After` header
+    /// of API Priority and Fairness.
+    // See `tooManyRequests` in
+    // <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/filters/priority-and-fairness.go>.
     ApiServer,
-    /// A load balancer: a page of HTML.
+    /// A load balancer, which returns an HTML page.
     LoadBalancer,
 }
 
-/// What happens to a watch.
+/// A fault that affects a watch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum WatchFault {
-    /// It breaks.
+    /// The watch is disconnected.
     Cut,
-    /// It stays open and gets no events. With `for`, it is cut at the end.
+    /// The watch stays open, but receives no events. With `for`, it is disconnected when the fault ends.
     Silent,
-    /// It gets no events during `for`, and then ends with 410 Gone.
+    /// The watch receives no events during `for`, and then fails with 410 Gone.
     Expired,
-    /// Its events are late by this time.
+    /// Watch events are delayed by this duration.
     Late(Span),
 }
 
-/// What happens to connections.
+/// A fault that affects a client's open connections.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Connections {
-    /// They get no more packets, as when a load balancer has forgotten them.
+    /// The connections stop receiving packets, as if a load balancer had dropped them silently.
     Dead,
 }
 
-/// The state that lists show.
+/// The state that list requests return.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum View {
-    /// That of an API server whose cache is behind.
+    /// Stale objects, as from an API server whose watch cache lags behind.
     Old,
 }
 
@@ -140,11 +151,11 @@ pub enum View {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Kill {
-    /// Between a write and its answer.
+    /// After a write is applied, but before the client receives the response.
     AfterWrite,
 }
 
-/// What a rule does to what it hits: the one field of [`RequestsStep`] that is given.
+/// The fault that a [`RequestsStep`] injects into matching requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "as the fields of the step")]
 pub enum Harm {
@@ -158,30 +169,30 @@ pub enum Harm {
 }
 
 impl Harm {
-    /// True if it hits only writes that the API server has applied.
+    /// Whether the fault affects only writes that the API server has applied.
     pub fn follows_write(self) -> bool {
         matches!(self, Harm::NoAnswer(NoAnswer::Lost) | Harm::Kill)
     }
 
-    /// True if a watch that it hits must be opened again.
+    /// Whether the client must reopen an affected watch.
     pub fn ends_watch(self) -> bool {
         !matches!(self, Harm::Delay(_) | Harm::Watches(WatchFault::Late(_)))
     }
 
-    /// What a hit request gets, for people.
+    /// Describes what happens to an affected request, for example `rejected with 429`.
     pub fn describe(self) -> String {
         match self {
-            Harm::Status(status, Sender::ApiServer) => format!("answered with {status}"),
-            Harm::Status(status, Sender::LoadBalancer) => format!("answered with a load balancer's {status}"),
-            Harm::NoAnswer(NoAnswer::Never) => "never answered".to_owned(),
-            Harm::NoAnswer(NoAnswer::Lost) => "applied, and the answer lost".to_owned(),
+            Harm::Status(status, Sender::ApiServer) => format!("rejected with {status}"),
+            Harm::Status(status, Sender::LoadBalancer) => format!("rejected with a load balancer's {status}"),
+            Harm::NoAnswer(NoAnswer::Never) => "left without a response".to_owned(),
+            Harm::NoAnswer(NoAnswer::Lost) => "applied, but the response dropped".to_owned(),
             Harm::Delay(delay) => format!("delayed by {delay}"),
-            Harm::Watches(WatchFault::Cut) => "cut".to_owned(),
-            Harm::Watches(WatchFault::Silent) => "silent".to_owned(),
-            Harm::Watches(WatchFault::Expired) => "ended with 410 Gone".to_owned(),
-            Harm::Watches(WatchFault::Late(delay)) => format!("late by {delay}"),
-            Harm::DeadConnections => "dead".to_owned(),
-            Harm::OldView => "answered with an older view".to_owned(),
+            Harm::Watches(WatchFault::Cut) => "disconnected".to_owned(),
+            Harm::Watches(WatchFault::Silent) => "stalled".to_owned(),
+            Harm::Watches(WatchFault::Expired) => "expired with 410 Gone".to_owned(),
+            Harm::Watches(WatchFault::Late(delay)) => format!("delayed by {delay}"),
+            Harm::DeadConnections => "silently dropped".to_owned(),
+            Harm::OldView => "served from a stale cache".to_owned(),
             Harm::Kill => "applied, and the client killed".to_owned(),
         }
     }
@@ -206,28 +217,28 @@ impl RequestsStep {
         answer.into_iter().chain(others.into_iter().flatten())
     }
 
-    /// True if its delay begins when the API server has applied a write.
+    /// Whether the step delays the response to an applied write, instead of delaying the request.
     pub fn delays_answer(&self) -> bool {
         self.answer == Some(Answer::Status(200)) && self.delay.is_some()
     }
 
-    /// What it does; none only for a step that its check refuses.
+    /// The fault to inject, or `None` if the step is invalid.
     pub fn harm(&self) -> Option<Harm> {
         self.harms().next()
     }
 
-    /// The time limit for its first hit.
+    /// How long to wait for the first matching request.
     pub fn limit(&self) -> Span {
         self.within.unwrap_or(WITHIN)
     }
 
-    /// True if it hits all that is open when it begins, and nothing later.
+    /// Whether the step affects exactly the watches or connections that are open when it starts.
     pub fn hits_all_open(&self) -> bool {
         let is_of_open = self.watches.is_some() || self.connections.is_some();
         is_of_open && self.times.is_none() && self.nth.is_none() && self.duration.is_none()
     }
 
-    /// What it hits, in the singular.
+    /// The singular noun for the affected traffic, for example `watch` or `write`.
     pub fn noun(&self) -> &'static str {
         match self.harm() {
             Some(Harm::Watches(_)) => "watch",
@@ -239,7 +250,7 @@ impl RequestsStep {
         }
     }
 
-    /// That many of what it hits, as in `2 watches`.
+    /// A count with [`RequestsStep::noun`], for example `2 watches`.
     pub fn counted(&self, number: u32) -> String {
         if number == 1 { format!("1 {}", self.noun()) } else { format!("{number} {}", self.plural()) }
     }
@@ -282,12 +293,12 @@ impl Fault for RequestsStep {
         };
         let on = if self.on.is_some() { format!(" on {nodes}") } else { String::new() };
         let mut which = Vec::from_iter((!self.matching.is_empty()).then(|| self.matching.to_string()));
-        which.extend(self.nth.map(|nth| format!("from match {nth}")));
+        which.extend(self.nth.map(|nth| format!("starting at match {nth}")));
         which.extend(self.share.map(|share| format!("{share} of them")));
         let which = if which.is_empty() { String::new() } else { format!(" ({})", which.join(", ")) };
         let mut harm = self.harm().map(Harm::describe).unwrap_or_default();
         if self.delays_answer() {
-            "applied, and answered".clone_into(&mut harm);
+            "applied, and the response sent".clone_into(&mut harm);
         }
         harm.extend(self.answer.and(self.delay).map(|delay| format!(" after {delay}")));
         format!("{how_many} of {}{on}{which} {harm}{}", self.of, lasting(self.duration))
@@ -304,16 +315,24 @@ impl Fault for RequestsStep {
         refuse(outside, ".share", "must be above 0% and at most 100%");
         let is_open_ended = self.times.is_none() && self.duration.is_none() && !self.hits_all_open();
         refuse(self.share.is_some() && is_open_ended, ".share", "needs `for` or `times`");
-        let message = "cannot be combined with `for`: a rule ends after its hits or after its time";
+        let message = "cannot be combined with `for`: set either a number of requests or a duration";
         refuse(self.times.is_some() && self.duration.is_some(), ".times", message);
         for (field, span) in [(".within", self.within), (".delay", self.delay)] {
             refuse(span.is_some_and(|span| span.0.is_zero()), field, "must be longer than 0 s");
         }
         let is_local = self.of == Client::LOCAL;
-        refuse(is_local && self.on.is_some(), ".on", "is not for `local`, which runs on no node");
+        refuse(
+            is_local && self.on.is_some(),
+            ".on",
+            "cannot be used with the client `local`, which does not run on a node",
+        );
 
         let has_status = matches!(self.answer, Some(Answer::Status(_)));
-        refuse(self.from.is_some() && !has_status, ".from", "is only for an `answer` with a status");
+        refuse(
+            self.from.is_some() && !has_status,
+            ".from",
+            "applies only if `answer` is an HTTP status code",
+        );
         let verbs: &[&str] = match self.harm() {
             Some(Harm::Status(status, sender)) => {
                 let known = if sender == Sender::ApiServer { OF_API_SERVERS } else { OF_LOAD_BALANCERS };
@@ -325,15 +344,19 @@ impl Fault for RequestsStep {
                 refuse(
                     !self.matching.is_empty(),
                     ".match",
-                    "is not for `connections`, which carry all requests",
+                    "cannot be combined with `connections`, because a connection carries all requests",
                 );
-                return refuse(self.duration.is_some(), ".for", "is not for `connections`: they stay dead");
+                return refuse(
+                    self.duration.is_some(),
+                    ".for",
+                    "cannot be combined with `connections`, because dead connections never recover",
+                );
             }
             Some(Harm::Watches(fault)) => {
                 refuse(
                     matches!(fault, WatchFault::Late(_)) && self.duration.is_none(),
                     "",
-                    "late events need `for`",
+                    "`late` needs `for`, the duration of the fault",
                 );
                 &["watch"]
             }
@@ -343,7 +366,7 @@ impl Fault for RequestsStep {
             }
             _ => return,
         };
-        let message = format!("can never match, because this fault hits only {}", self.plural());
+        let message = format!("can never match, because this fault affects only {}", self.plural());
         refuse(!verbs.iter().any(|verb| self.matching.allows(verb)), ".match.verb", &message);
     }
 }

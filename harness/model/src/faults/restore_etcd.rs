@@ -12,24 +12,25 @@ use crate::{
     time::Span,
 };
 
-/// The number that etcd's guide to disaster recovery suggests: more than a busy cluster writes in a week.
+/// The revision bump that etcd suggests for a snapshot up to a week old. See
+/// <https://etcd.io/docs/v3.6/op-guide/recovery/#restoring-with-revision-bump>.
 const BUMP: u64 = 1_000_000_000;
-/// At most so many writes are made within the time limit of their task.
+/// The maximum number of writes that fit into the task's timeout.
 const MOST_WRITES: u32 = 2000;
 
-/// `restoreEtcd:` saves a snapshot, lets the cluster go on, stops all API servers and members, and restores each member
-/// from the snapshot. Nothing on the workers is restarted. Exactly the writes after the snapshot must be lost. It
-/// changes the cluster for good.
+/// `restoreEtcd:` saves a snapshot, makes more writes, stops all API servers and etcd members, and restores
+/// each member from the snapshot. Nothing on the workers is restarted. All writes after the snapshot must be
+/// lost, and no others. This changes the cluster permanently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RestoreEtcd {
-    /// Restore with `--bump-revision` and `--mark-compacted`, so that every watcher lists again. Without them, revisions
-    /// go back, and watchers miss changes.
+    /// If `true`, restores with `--bump-revision` and `--mark-compacted`, so that every informer relists. If
+    /// `false`, the revision goes backwards and informers miss changes.
     pub bump_revision: bool,
-    /// Writes after the snapshot, in addition to the cluster's own (default 1000).
+    /// The number of writes that recoup makes after the snapshot, from 1 to 2000 (default 1000).
     #[serde(default = "number::<1000>")]
     pub writes: u32,
-    /// Time from these writes to the stop (default 5s).
+    /// The delay between the last of these writes and stopping the API servers (default 5s).
     #[serde(default = "seconds::<5>")]
     pub after: Span,
 }
@@ -37,7 +38,7 @@ pub struct RestoreEtcd {
 fn stop(node: &str, pod: StaticPod) -> Injection {
     let process = pod.process();
     let read = NodeAction::Inspect { process };
-    let none = EvidenceCheck::new(node, format!("no {process} runs"), read, AT_ONCE, |seen| {
+    let none = EvidenceCheck::new(node, format!("{process} is not running"), read, AT_ONCE, |seen| {
         seen.processes.is_empty()
     });
     let actions = all([NodeAction::StaticPodHold { pod, kill: true, by: HoldMethod::Manifest }]);

@@ -14,13 +14,13 @@ use crate::{
 /// Two restarts of three API servers, each within its time limit.
 const LONGEST: Span = Span::seconds(1000);
 
-/// `rotateKeys:` replaces the key that signs the tokens of service accounts, and restarts one API server at a time. It
-/// changes the cluster for good.
+/// `rotateKeys:` rotates the signing key of service account tokens, and restarts one API server at a time.
+/// This changes the cluster permanently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RotateKeys {
-    /// All API servers first verify with both keys, and then sign with the new one; the old public key stays. Otherwise
-    /// each server changes both keys in one step.
+    /// If `true`, all API servers accept both keys before any signs with the new key, and old tokens stay
+    /// valid. If `false`, each API server replaces its signing and verification keys in one step.
     pub overlap: bool,
 }
 
@@ -60,7 +60,7 @@ impl Fault for RotateKeys {
 
     fn describe(&self, nodes: &str) -> String {
         let how = if self.overlap { "verifying with both keys first" } else { "in one step" };
-        format!("the key of service accounts replaced on {nodes}, {how}")
+        format!("the service account signing key rotated on {nodes}, {how}")
     }
 
     fn procedure(&self, site: &Site<'_>) -> Vec<ProcedurePhase> {

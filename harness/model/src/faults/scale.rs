@@ -9,21 +9,21 @@ use crate::{
     time::Span,
 };
 
-/// `scale:` changes the number of replicas of anything that `kubectl scale` takes, and restores it afterwards.
+/// `scale:` changes the replicas of any object that supports `kubectl scale`, and restores them afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Scale {
-    /// The object.
+    /// The object to scale, for example `shop/deployment/web`.
     pub object: ObjectRef,
-    /// The number of its replicas during the fault.
+    /// The number of replicas during the fault.
     pub replicas: u32,
-    /// Duration of the fault (default: to the end of the experiment).
+    /// Duration of the fault (default: until the experiment ends).
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
-    /// Allows it although it may destroy data that recoup did not create (default false).
+    /// Allows the step even if it may destroy data that recoup did not create (default false).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub may_destroy_data: bool,
-    /// Say here if the step may lose writes or replace etcd members. That then does not fail the experiment.
+    /// Effects of the step that should not fail the experiment, for example `[writesLost, membersReplaced]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
 }

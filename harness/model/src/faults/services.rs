@@ -10,32 +10,33 @@ use crate::{
     time::Span,
 };
 
-/// Time limit for the first answer. kube-proxy reports itself as unhealthy when a change has been pending for this long (twice
-/// its `iptables.syncPeriod` of 30 s).
+/// The timeout for a new Service's first response. kube-proxy reports itself as unhealthy when a change is
+/// pending for this long: twice its `iptables.syncPeriod` of 30 s. See
+/// <https://kubernetes.io/docs/reference/networking/virtual-ips/#external-traffic-policy>.
 pub const ANSWER_LIMIT: Span = Span::seconds(60);
 
-/// The shortest time for the measurements with one number of Services: nine of 3 s.
+/// The minimum duration of one round of measurements: nine samples of 3 s each.
 const MEASURING: Duration = Duration::from_secs(27);
 
-/// `services:` creates Services in equal parts. Before the first part and after each one, it measures how long a new
-/// Service, with a pod of the workload as its endpoint, takes to answer requests from every node. If the workload has an
-/// `ingress`, so has each Service: requests go through the ingress controller, and times count from a change of the new
-/// Ingress.
+/// `services:` creates Services in equal batches. Before the first batch and after each batch, it measures
+/// how long a new Service takes to respond from every node. The new Service's endpoint is a canary pod. If
+/// `workload.ingress` is set, each Service also has an Ingress. Requests then go through the ingress
+/// controller, and times are measured from a change to the new Ingress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ServicesStep {
-    /// Number of Services, a multiple of `parts`. A machine with two cores creates about 10 per second.
-    /// Removing them takes as long, and may continue after the experiment.
+    /// The number of Services, which must be a multiple of `parts`. A host with two cores creates about 10
+    /// per second. Deleting them takes equally long, and may continue after the experiment.
     pub count: u32,
-    /// Number of parts (default 4).
+    /// The number of batches (default 4).
     #[serde(default = "number::<4>")]
     pub parts: u32,
-    /// Endpoints of each Service (default 1, a pod of the workload). If there are several, they are addresses without
-    /// pods.
+    /// The number of endpoints per Service (default 1). A single endpoint is a canary pod. Multiple endpoints
+    /// are IP addresses without pods.
     #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
     pub endpoints: u32,
-    /// Time limit for creating and measuring; then all Services are removed. For each number of Services, 0 included, nine new
-    /// ones are measured, which takes about 3 s each.
+    /// Time limit for creating and measuring the Services, after which recoup deletes them. Allow about 27 s
+    /// (nine samples of 3 s) for the measurements before the first batch, and again after each batch.
     #[serde(rename = "for")]
     pub duration: Span,
 }
@@ -65,7 +66,7 @@ impl Fault for ServicesStep {
         let endpoints =
             if self.endpoints == 1 { "one endpoint" } else { &format!("{} endpoints", self.endpoints) };
         let ServicesStep { count, parts, duration, .. } = self;
-        let parts = if *parts == 1 { String::new() } else { format!(" in {parts} parts") };
+        let parts = if *parts == 1 { String::new() } else { format!(" in {parts} batches") };
         format!("{count} Services with {endpoints} each, created{parts} within {duration}")
     }
 
@@ -74,6 +75,6 @@ impl Fault for ServicesStep {
         refuse(unequal, ".count", "must be a multiple of `parts`");
         refuse(self.endpoints == 0, ".endpoints", "must be at least 1");
         let short = self.duration < self.shortest_duration();
-        refuse(short, ".for", "is too short: the measurements alone take 27 s for each number of Services");
+        refuse(short, ".for", "is too short: the measurements take 27 s at the start and after each batch");
     }
 }

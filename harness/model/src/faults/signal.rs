@@ -11,27 +11,28 @@ use crate::{
     time::Span,
 };
 
-/// Time limit for a process to end after SIGTERM: kube-apiserver finishes requests for up to a minute.
+/// The timeout for a process to exit after SIGTERM. kube-apiserver drains requests for up to a minute. See
+/// `ShutdownTimeout` in <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/config.go>.
 const TERM_LIMIT: Duration = Duration::from_secs(75);
 
 /// `signal:` sends a signal to a component's process on the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SignalFault {
-    /// The component.
+    /// The component, for example `kube-apiserver`.
     pub process: Process,
-    /// The node.
+    /// The target node, for example `controlPlane`.
     pub on: Target,
-    /// KILL, TERM or STOP, or as kill(1) takes them: `SIGKILL`, `kill`, `9`.
+    /// `KILL`, `TERM` or `STOP`. The spellings of kill(1) also work, for example `SIGKILL`, `kill` or `9`.
     #[serde(deserialize_with = "as_for_kill")]
     pub signal: Signal,
-    /// Only with STOP: duration of the fault.
+    /// How long the process stays frozen, for example `30s`. Required for `STOP`, and not allowed otherwise.
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
-    /// Number of signals (default 1). Each one is sent when the process runs again.
+    /// How many times to send the signal (default 1). recoup waits for the process to restart in between.
     #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
     pub times: u32,
-    /// Pause between the return of the process and the next signal (default none).
+    /// The pause between a restart and the next signal, for example `5s` (default: no pause).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub every: Option<Span>,
 }
@@ -56,8 +57,8 @@ impl SignalFault {
     fn freeze(&self, site: &Site<'_>) -> Injection {
         let process = self.process;
         let hit = site.processes.to_vec();
-        // In a container, short-lived scripts and health checks get the signal too, but only the oldest process has to
-        // stay.
+        // In a container, short-lived scripts and health checks receive the signal too. They may exit first,
+        // so only the oldest process must still exist.
         let is_container = !process.containers().is_empty();
         let only: Vec<_> = if is_container { vec![None] } else { hit.iter().cloned().map(Some).collect() };
         let each = |signal| {
@@ -74,13 +75,13 @@ impl SignalFault {
         };
         let frozen = EvidenceCheck::new(
             site.node,
-            format!("the {process} is stopped"),
+            format!("the {process} process is stopped"),
             NodeAction::Inspect { process },
             AT_ONCE,
             move |seen| hit.iter().all(|id| stopped(seen, id)),
         );
         let final_checks =
-            vec![frozen.again(format!("the {process} is still stopped at the end of the fault"))];
+            vec![frozen.again(format!("the {process} process is still stopped at the end of the fault"))];
         Injection { undo, actions, checks: vec![frozen], final_checks, ..Injection::default() }
     }
 }
@@ -123,7 +124,7 @@ impl Fault for SignalFault {
             text += &format!(", {} times", self.times);
         }
         if let Some(every) = self.every {
-            text += &format!(", each {every} after the process has returned");
+            text += &format!(", {every} after each restart");
         }
         text
     }
@@ -132,15 +133,15 @@ impl Fault for SignalFault {
         match self.signal {
             Signal::Stop => {
                 refuse(self.duration.is_none(), "", "STOP needs `for`, the duration of the fault");
-                let message = "STOP is sent only once, because a frozen process does not return by itself";
+                let message = "STOP is sent only once, because a frozen process does not resume by itself";
                 refuse(self.duration.is_some() && self.times != 1, ".times", message);
             }
             Signal::Kill | Signal::Term => {
-                let message = format!("belongs to STOP only, not to {}", self.signal.name());
+                let message = format!("applies only to STOP, not to {}", self.signal.name());
                 refuse(self.duration.is_some(), ".for", &message);
             }
             Signal::Cont => {
-                refuse(true, ".signal", "CONT breaks nothing: use KILL, TERM, or STOP with `for`");
+                refuse(true, ".signal", "CONT is not a fault: use KILL, TERM, or STOP with `for`");
             }
         }
         refuse(self.times == 0, ".times", "must be at least 1");
@@ -160,9 +161,9 @@ impl Fault for SignalFault {
         if signal == Signal::Stop {
             return Ok(self.freeze(site));
         }
-        // Wait for the earlier processes to end: they would still run if the signal had hit the wrong process.
+        // Wait for the original processes to exit, which proves that the signal reached them.
         let within = if signal == Signal::Term { TERM_LIMIT } else { AT_ONCE };
-        let gone = site.gone(process, format!("the {process} that received {signal} has ended"), within);
+        let gone = site.gone(process, format!("the {process} process exited after {signal}"), within);
         let actions = vec![NodeAction::Signal { process, signal, only: None }.into()];
         Ok(Injection { actions, checks: vec![gone], ..Injection::default() })
     }

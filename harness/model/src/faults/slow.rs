@@ -19,62 +19,64 @@ use crate::{
     time::Span,
 };
 
-/// Handshakes are repeated for this long until they have the expected delay, because a busy machine delays some of them.
+/// How long to retry until handshakes show the expected delay. A busy host adds delays of its own.
 const HANDSHAKE_LIMIT: Duration = Duration::from_secs(10);
 
-/// Number of handshakes for a median …
+/// The maximum number of handshakes from which a median is computed.
 const HANDSHAKES: u32 = 11;
 
-/// … or fewer, so that they take no longer than this in total.
+/// The time budget for the handshakes of one median. With a long delay, fewer handshakes are made.
 const HANDSHAKES_TAKE: Duration = Duration::from_secs(3);
 
 /// The total time for the final handshakes, which delay the undo.
 const LAST_HANDSHAKES_TAKE: Duration = Duration::from_millis(400);
 
-/// A handshake has a time limit of 5 s. With a longer delay than this, a busy machine loses all of them.
+/// The longest delay that handshakes can verify. With more, they exceed their 5 s timeout on a busy host.
 const LONGEST_HANDSHAKE: Duration = Duration::from_secs(4);
 
 /// Time limit for the rule to count a packet.
 const TRAFFIC_LIMIT: Duration = Duration::from_secs(30);
 
-/// Ports on control planes only.
+/// Ports on which only control plane nodes listen.
 const CONTROL_PLANE_PORTS: [u16; 3] = [ETCD_CLIENT_PORT, ETCD_PEER_PORT, API_PORT];
 
 /// The kubelet's port on every node.
 const KUBELET_PORT: u16 = 10250;
 
-/// Allowed deviation of a handshake, whatever the delay: the scheduling of a busy machine …
+/// The fixed part of the tolerance for a handshake's duration, for scheduling delays on a busy host.
 const SLACK: Duration = Duration::from_millis(2);
 
-/// … and this part of the delay.
+/// The proportional part of the tolerance is the delay divided by this number.
 const SHARE: u32 = 5;
 
-/// `slow:` delays packets between a node and others, loses some, or limits their bandwidth. Only one direction is affected, so
-/// a round trip takes longer by the delay once.
+/// `slow:` adds delay, packet loss or a bandwidth limit between a node and its peers. It affects one
+/// direction, so a delay of 100ms adds 100 ms to a round trip.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SlowFault {
-    /// The node.
+    /// The target node, for example `worker`.
     pub on: Target,
-    /// The other parties (default all but the node itself and its own pods).
+    /// Affects only traffic with these peers: `controlPlanes` or `nodes` (default: everything except the node
+    /// and its own pods).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub peers: Option<Peers>,
-    /// TCP ports on either side (default all packets): 2380 is etcd's for its peers, 6443 the API server's.
+    /// TCP source or destination ports, for example `[2380]` for etcd peers or `[6443]` for the API server
+    /// (default: all packets).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub ports: Vec<u16>,
-    /// Delay of each packet (default none).
+    /// The delay of each packet, for example `100ms` (default none).
     #[serde(default)]
     pub delay: Span,
-    /// Random variation of the delay in both directions (default none).
+    /// Random variation of the delay. For example, `10ms` means ±10 ms (default none).
     #[serde(default)]
     pub jitter: Span,
-    /// Share of the packets that is lost (default none).
+    /// The percentage of packets to drop, for example `5%` (default none).
     #[serde(default)]
     pub loss: Percent,
-    /// Limit for the bandwidth (default none).
+    /// The bandwidth limit, for example `10Mbit` (default none).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth: Option<Bitrate>,
-    /// Duration of the fault.
+    /// Duration of the fault, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
 }
@@ -110,10 +112,10 @@ impl Fault for SlowFault {
 
     fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
         let nothing = self.delay.0.is_zero() && self.loss.0 == 0 && self.bandwidth.is_none();
-        refuse(nothing, "", "has no effect: give a `delay`, a `loss` or a `bandwidth`");
+        refuse(nothing, "", "has no effect: set `delay`, `loss` or `bandwidth`");
         let message = format!("{} is more than the delay, {}", self.jitter, self.delay);
         refuse(self.jitter > self.delay, ".jitter", &message);
-        refuse(self.loss.0 > 1_000_000, ".loss", &format!("{} is more than all packets", self.loss));
+        refuse(self.loss.0 > 1_000_000, ".loss", &format!("{} is more than 100%", self.loss));
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
@@ -135,7 +137,8 @@ impl Fault for SlowFault {
             final_checks.push(handshakes_still_late(path, &rule));
         }
         if let Some(counts) = counter(site.node, &rule, path.is_some(), self.duration.0 / 2) {
-            final_checks.push(counts.again("the rule also had packets in the second half of the fault"));
+            final_checks
+                .push(counts.again("the network rule also matched packets in the second half of the fault"));
             checks.push(counts);
         }
         let tag = rule.tag.clone();
@@ -156,7 +159,7 @@ fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCh
     let tolerance = path.tolerance(rule);
     EvidenceCheck {
         node: path.from.clone(),
-        check: format!("handshakes of {} with {} are late", path.from, path.to),
+        check: format!("TCP handshakes from {} to {} are delayed", path.from, path.to),
         read: path.handshakes(rule, HANDSHAKES_TAKE).into(),
         within,
         is_outcome: false,
@@ -171,11 +174,12 @@ fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCh
     }
 }
 
-/// Evidence that the delay still applies before the undo, from too few handshakes to check its upper bound.
+/// Evidence that the delay still applies before the undo. There are too few handshakes to check an upper
+/// bound.
 fn handshakes_still_late(path: &Path, rule: &SlowRule) -> EvidenceCheck {
     let least = path.delay(rule.delay.0).saturating_sub(path.tolerance(rule));
     EvidenceCheck {
-        check: format!("handshakes with {} are still late at the end of the fault", path.to),
+        check: format!("TCP handshakes with {} are still delayed at the end of the fault", path.to),
         read: path.handshakes(rule, LAST_HANDSHAKES_TAKE).into(),
         shows: Arc::new(move |before, now| {
             let (before, now) = medians(before, now)?;
@@ -194,12 +198,12 @@ fn medians(before: Option<&Reading>, now: &Reading) -> Result<(Duration, Duratio
     Ok((before, median(now).ok_or("no handshake succeeded")?))
 }
 
-/// Evidence by the rule's own counters; none if handshakes already show every effect of the rule.
+/// Evidence from the rule's packet counters, or `None` if handshakes already verify every effect of the rule.
 fn counter(node: &str, rule: &SlowRule, handshakes: bool, half: Duration) -> Option<EvidenceCheck> {
     let check = match (rule.loss.0 > 0, handshakes) {
-        (true, _) => "the rule loses packets",
+        (true, _) => "the network rule drops packets",
         (false, true) if rule.bandwidth.is_none() => return None,
-        (false, _) => "packets pass the rule",
+        (false, _) => "the network rule matches packets",
     };
     let counted = rule.clone();
     Some(EvidenceCheck {
@@ -217,7 +221,8 @@ fn counter(node: &str, rule: &SlowRule, handshakes: bool, half: Duration) -> Opt
     })
 }
 
-/// How many packets the rule has lost, or delayed if it loses none; and whether the delay was long enough, if it is measured.
+/// Returns the number of dropped packets, or of delayed packets if the rule has no loss. The flag is false if
+/// the measured delay is too short.
 fn count(rule: &SlowRule, seen: &ActionReport) -> (u64, bool) {
     let Some(slowed) = &seen.slowed else { return (0, false) };
     if rule.loss.0 > 0 {
@@ -239,7 +244,7 @@ struct Path {
 }
 
 impl Path {
-    /// Reads as many handshakes as fit into a time.
+    /// The action that times as many handshakes as fit into `total`.
     fn handshakes(&self, rule: &SlowRule, total: Duration) -> NodeAction {
         let each = self.delay(rule.delay.0 + rule.jitter.0).max(Duration::from_millis(1));
         let times = u32::try_from(total.as_micros() / each.as_micros()).unwrap_or(HANDSHAKES);
@@ -251,14 +256,14 @@ impl Path {
         packet * self.times
     }
 
-    /// Allowed deviation from that.
+    /// The allowed deviation from the expected handshake delay.
     fn tolerance(&self, rule: &SlowRule) -> Duration {
         SLACK + self.delay(rule.jitter.0) + self.delay(rule.delay.0) / SHARE
     }
 }
 
-/// A handshake that passes the rule on `node`, one of the `slowed` nodes; none if the rule has no port on which a node is known
-/// to listen.
+/// Chooses a handshake that matches the rule on `node`, which is one of the `slowed` nodes. Returns `None` if
+/// no node is known to listen on the rule's ports.
 ///
 /// A packet is delayed once at each slowed end, because a rule affects one direction. Preferably, a node that is not slowed
 /// connects to the slowed one, as clients do; otherwise the slowed node connects.
@@ -275,7 +280,8 @@ fn path(nodes: &[Node], node: &str, slowed: &[String], rule: &SlowRule) -> Optio
     paths.next()
 }
 
-/// A port of the rule on which that node listens. The kubelet comes first, because it depends least on anything else.
+/// A port of the rule on which `node` listens. The kubelet is preferred because it has the fewest
+/// dependencies.
 fn port(node: &Node, ports: &[u16]) -> Option<u16> {
     let control_plane = CONTROL_PLANE_PORTS.into_iter().filter(|_| node.role == NodeRole::ControlPlane);
     let mut listens = [KUBELET_PORT].into_iter().chain(control_plane);
@@ -299,7 +305,7 @@ mod tests {
         }
     }
 
-    /// Three control planes, `n1` to `n3`, and a worker, `n4`.
+    /// Chooses a path among three control plane nodes, `n1` to `n3`, and the worker `n4`.
     fn found(slowed: &[&str], rule: &SlowRule) -> Option<(String, String, u32)> {
         let node = |number: u8| Node {
             name: format!("n{number}"),
@@ -319,14 +325,14 @@ mod tests {
             (&["n2"][..], rule(&[1, 3], &[2380]), "n1", "172.18.0.2:2380", 1),
             (all, rule(&[], &[6443]), "n4", "172.18.0.1:6443", 1),
             (all, rule(&[2, 3], &[2380]), "n2", "172.18.0.1:2380", 2),
-            // Only control planes listen on this port.
+            // Only control plane nodes listen on this port.
             (&["n4"][..], rule(&[], &[6443]), "n4", "172.18.0.1:6443", 1),
             (&["n4"][..], rule(&[], &[]), "n1", "172.18.0.4:10250", 1),
         ] {
             assert_eq!(found(slowed, &rule), Some((from.into(), to.into(), times)), "{slowed:?}");
         }
         assert_eq!(found(&["n2"], &rule(&[], &[12380])), None, "nobody is known to listen there");
-        assert_eq!(found(&["n2"], &rule(&[9], &[2380])), None, "the peer is no node");
+        assert_eq!(found(&["n2"], &rule(&[9], &[2380])), None, "the peer is not a node");
     }
 
     #[test]

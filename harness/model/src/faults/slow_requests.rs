@@ -8,18 +8,19 @@ use crate::{
     time::Span,
 };
 
-/// `slowRequests:` sends requests through the ingress controller, all at once, which the workload answers later than
-/// the controller waits. It needs `ingress` in the workload.
+/// `slowRequests:` sends concurrent requests through the ingress controller. The canary pods respond only
+/// after the controller's upstream timeout. Requires `workload.ingress`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SlowRequestsStep {
     /// Number of requests (default 20).
     #[serde(default = "number::<20>")]
     pub count: u32,
-    /// Time until the workload answers, at most 20s (the default). recoup asks controllers to wait for 5 s.
+    /// How long the canary pods take to respond (default and maximum 20s). recoup requests an upstream
+    /// timeout of 5 s from the controller.
     #[serde(default = "seconds::<20>")]
     pub takes: Span,
-    /// Time limit until the controller has given up on all of them.
+    /// Time limit for the ingress controller to give up on all requests, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
 }
@@ -39,7 +40,7 @@ impl Fault for SlowRequestsStep {
 
     fn describe(&self, _nodes: &str) -> String {
         format!(
-            "{} requests through the ingress controller that the workload answers after {}",
+            "{} requests through the ingress controller, to which the canary pods respond after {}",
             self.count, self.takes
         )
     }

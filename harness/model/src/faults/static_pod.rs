@@ -10,34 +10,37 @@ use crate::{
     time::Span,
 };
 
-/// Ending by SIGTERM may take the pod's grace period and the interval of the kubelet's file check (20 s).
+/// The timeout for a graceful exit: the pod's grace period plus the kubelet's 20 s manifest check interval.
+/// See `FileCheckFrequency` in
+/// <https://github.com/kubernetes/kubernetes/blob/master/pkg/kubelet/apis/config/v1beta1/defaults.go>.
 const GONE_LIMIT: Duration = Duration::from_secs(60);
 
-/// `staticPod:` ends a static pod's process and keeps it from being started again, like a program that cannot start.
+/// `staticPod:` terminates a static pod's process and prevents its restart, as if the binary failed to start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StaticPodFault {
-    /// The static pod.
+    /// The static pod: `etcd`, `kube-apiserver`, `kube-controller-manager` or `kube-scheduler`.
     pub pod: StaticPod,
-    /// The nodes.
+    /// The target nodes, for example `controlPlane` or `raftLeader`.
     pub on: Target,
     /// Number of nodes, or `majority` (default 1).
     #[serde(default, skip_serializing_if = "is_one")]
     pub count: Count,
-    /// Duration of the fault.
+    /// Duration of the fault, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
-    /// End it by SIGKILL (default), otherwise by SIGTERM.
+    /// Sends SIGKILL if `true` (default), and SIGTERM if `false`.
     #[serde(default = "yes")]
     pub kill: bool,
 }
 
-/// `manifestRemoved:` moves a static pod's manifest aside, like an operator's mistake; the kubelet then ends the pod.
+/// `manifestRemoved:` moves a static pod's manifest away, as an administrator might by mistake. The kubelet
+/// then terminates the pod.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct ManifestFault(pub StaticPodFault);
 
-/// With fewer control planes, losing a majority means losing all members.
+/// With fewer control plane nodes, losing a majority means losing all members.
 const SMALLEST_QUORUM: usize = 3;
 
 fn is_one(count: &Count) -> bool {
@@ -53,14 +56,14 @@ pub(super) fn down_signs(site: &Site<'_>, process: Process, duration: Span) -> [
     let wait = ProcessWait { process, change: ProcessChange::NoneLeft, within: LONGEST_WAIT };
     let none_runs = EvidenceCheck::new(
         site.node,
-        format!("no {process} runs during the fault"),
+        format!("{process} is not running during the fault"),
         NodeAction::AwaitProcess(wait),
         GONE_LIMIT.min(duration.0),
         |seen| seen.waited.is_some_and(|waited| waited.happened()),
     );
     let last = EvidenceCheck::new(
         site.node,
-        format!("still no {process} runs at the end of the fault"),
+        format!("{process} is still not running at the end of the fault"),
         NodeAction::Inspect { process },
         Duration::ZERO,
         |seen| seen.processes.is_empty(),

@@ -7,13 +7,13 @@ use crate::{
     time::Span,
 };
 
-/// `stopNode:` switches a whole node off, as in a power cut, and on again.
+/// `stopNode:` powers a node off without a graceful shutdown, and powers it on afterwards.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct StopNode {
-    /// The node.
+    /// The target node, for example `worker`.
     pub on: Target,
-    /// Duration of the fault.
+    /// Duration of the fault, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
 }
@@ -30,11 +30,11 @@ impl Fault for StopNode {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("{nodes} switched off for {}", self.duration)
+        format!("{nodes} powered off for {}", self.duration)
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        let check = "the node is switched off";
+        let check = "the node is powered off";
         let stopped =
             EvidenceCheck::new(site.node, check, NodeAction::InspectNode, AT_ONCE, |seen| seen.stopped);
         Ok(Injection {

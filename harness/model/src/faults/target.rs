@@ -1,4 +1,4 @@
-//! The nodes and pods that a step hits.
+//! Selects the target nodes of a step.
 
 use std::fmt;
 
@@ -10,47 +10,51 @@ use crate::cluster::{
     topology::{Node, NodeRole},
 };
 
-/// The nodes that a step hits. They are determined when the step begins.
+/// The target nodes of a step. recoup resolves them when the step starts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Target {
-    /// The node of the raft leader.
+    /// The node of etcd's raft leader.
     RaftLeader,
-    /// A node of a raft follower.
+    /// The node of an etcd raft follower.
     RaftFollower,
-    /// The node whose component holds that Lease.
+    /// The node of a Lease's holder, for example `{leaseHolder: kube-scheduler}`.
     LeaseHolder(String),
-    /// A control-plane node, chosen by the run's seed.
+    /// A control plane node, chosen by the run's seed.
     ControlPlane,
-    /// All control-plane nodes.
+    /// All control plane nodes.
     ControlPlanes,
-    /// A worker, chosen by the run's seed. In an experiment with canaries, it is their node.
+    /// A worker, chosen by the run's seed. If the experiment has `canaries`, this is the node on which they
+    /// run.
     Worker,
-    /// A worker that runs a pod of the workload.
+    /// A worker that runs one of recoup's canary pods (`workload`).
     WorkloadNode,
-    /// All nodes, including control planes, of a zone (`topology.kubernetes.io/zone`) in which the workload runs.
+    /// All workers and control plane nodes of a zone (`topology.kubernetes.io/zone`) that runs a canary pod
+    /// (`workload`).
     WorkloadZone,
-    /// A node of that zone (`topology.kubernetes.io/zone`), chosen by the run's seed. Case is ignored, and a `*` at the end
-    /// stands for any text.
+    /// A node in a zone (`topology.kubernetes.io/zone`), chosen by the run's seed, for example `{zone:
+    /// zone-a}`. The match ignores case, and a trailing `*` is a wildcard.
     Zone(String),
     /// All nodes of two zones.
     #[serde(skip)]
     Zones([String; 2]),
-    /// The node with that name.
+    /// A node by name, for example `{node: worker-1}`.
     Node(String),
-    /// The nodes that an earlier step of this variant hit, counted from 1.
+    /// The target nodes of an earlier step of this variant. For example, `{sameAs: 1}` refers to the first
+    /// step.
     SameAs(u32),
-    /// A node that runs one of these pods while it is ready, chosen by the run's seed.
+    /// The node of a ready pod, chosen by the run's seed, for example `{nodeOf: {namespace: shop, deployment:
+    /// web}}`.
     NodeOf(PodSelector),
 }
 
 impl Target {
-    /// True if it always means all of its nodes.
+    /// Whether the target selects all matching nodes, regardless of `count`.
     pub fn is_all(&self) -> bool {
         matches!(self, Target::ControlPlanes | Target::WorkloadZone | Target::Zones(_) | Target::SameAs(_))
     }
 
-    /// True if a control plane may be among its nodes. The caller must look up `SameAs`.
+    /// Whether the target may include a control plane node. The caller must resolve `SameAs` first.
     pub fn has_control_plane(&self, nodes: &[Node]) -> bool {
         let mut planes = nodes.iter().filter(|node| node.role == NodeRole::ControlPlane);
         match self {
@@ -69,12 +73,12 @@ impl fmt::Display for Target {
         match self {
             Target::RaftLeader => f.write_str("the raft leader"),
             Target::RaftFollower => f.write_str("a raft follower"),
-            Target::LeaseHolder(lease) => write!(f, "the holder of the lease {lease}"),
-            Target::ControlPlane => f.write_str("a control plane, chosen by the seed"),
-            Target::ControlPlanes => f.write_str("all control planes"),
+            Target::LeaseHolder(lease) => write!(f, "the holder of the Lease {lease}"),
+            Target::ControlPlane => f.write_str("a control plane node, chosen by the seed"),
+            Target::ControlPlanes => f.write_str("all control plane nodes"),
             Target::Worker => f.write_str("a worker, chosen by the seed"),
-            Target::WorkloadNode => f.write_str("a worker that runs the workload"),
-            Target::WorkloadZone => f.write_str("all nodes of a zone that runs the workload"),
+            Target::WorkloadNode => f.write_str("a worker that runs a canary pod"),
+            Target::WorkloadZone => f.write_str("all nodes of a zone that runs a canary pod"),
             Target::Zone(zone) => write!(f, "a node of the zone {zone}, chosen by the seed"),
             Target::Zones([one, other]) => write!(f, "all nodes of {one} and {other}"),
             Target::Node(name) => write!(f, "the node {name}"),
@@ -84,13 +88,13 @@ impl fmt::Display for Target {
     }
 }
 
-/// The number of nodes that a step hits.
+/// The number of target nodes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(untagged, expecting = "expected a whole number, or `majority`")]
+#[serde(untagged, expecting = "expected an integer or `majority`")]
 pub enum Count {
-    /// So many.
+    /// A fixed number of nodes.
     Number(u32),
-    /// `majority`: as many control planes as leave no majority of etcd's members.
+    /// `majority`: enough control plane nodes for etcd to lose quorum.
     Share(Majority),
 }
 
@@ -98,12 +102,12 @@ pub enum Count {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Majority {
-    /// 2 of 3 control planes, 3 of 5.
+    /// For example, 2 of 3 control plane nodes, or 3 of 5.
     Majority,
 }
 
 impl Count {
-    /// The number on a cluster with this number of control planes.
+    /// The number of target nodes in a cluster with this many control plane nodes.
     pub fn of(self, control_planes: usize) -> u32 {
         match self {
             Count::Number(number) => number,
@@ -118,11 +122,11 @@ impl Default for Count {
     }
 }
 
-/// The other parties of a node's connections.
+/// The peers whose traffic with the target node is affected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Peers {
-    /// The other control-plane nodes.
+    /// The other control plane nodes.
     ControlPlanes,
     /// All other nodes.
     Nodes,

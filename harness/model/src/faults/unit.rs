@@ -9,18 +9,18 @@ use crate::{
     time::Span,
 };
 
-/// `systemctl stop` returns when the main process has ended.
+/// A short timeout is enough, because `systemctl stop` waits for the main process to exit.
 const GONE_LIMIT: Duration = Duration::from_secs(10);
 
 /// `unit:` stops a systemd unit and starts it again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct UnitFault {
-    /// The unit.
+    /// The systemd unit: `kubelet` or `containerd`.
     pub unit: Unit,
-    /// The node.
+    /// The target node, for example `worker`.
     pub on: Target,
-    /// Duration of the fault.
+    /// Duration of the fault, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
 }
@@ -43,14 +43,16 @@ impl Fault for UnitFault {
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
         let unit = self.unit;
         let process = self.unit.process();
-        let check = format!("no {process} runs on the node");
+        let check = format!("{process} is not running on the node");
         let read = NodeAction::Inspect { process };
         let stopped =
             EvidenceCheck::new(site.node, check, read, GONE_LIMIT, |seen| seen.processes.is_empty());
         Ok(Injection {
             undo: all([NodeAction::UnitStart { unit }]),
             actions: all([NodeAction::UnitStop { unit }]),
-            final_checks: vec![stopped.again(format!("still no {process} runs at the end of the fault"))],
+            final_checks: vec![
+                stopped.again(format!("{process} is still not running at the end of the fault")),
+            ],
             checks: vec![stopped],
             ..Injection::default()
         })

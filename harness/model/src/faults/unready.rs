@@ -9,17 +9,17 @@ use crate::{
     time::Span,
 };
 
-/// The kubelet probes a pod of the workload every second.
+/// The timeout for the first dropped packet. The kubelet probes a canary pod every second.
 const PROBED_WITHIN: Duration = Duration::from_secs(10);
 
-/// `unready:` makes a pod of the workload fail its readiness probe while it still serves other nodes: packets from its
-/// own node to it are dropped.
+/// `unready:` drops the packets from a node to one of its canary pods (`workload`). The pod fails its
+/// readiness probe, but still serves requests from other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Unready {
-    /// The pod's node.
+    /// The node of the pod, for example `workloadNode`.
     pub on: Target,
-    /// Duration of the fault.
+    /// Duration of the fault, for example `30s`.
     #[serde(rename = "for")]
     pub duration: Span,
 }
@@ -36,7 +36,7 @@ impl Fault for Unready {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("a pod of the workload on {nodes} unready for {}", self.duration)
+        format!("a canary pod on {nodes} made unready for {}", self.duration)
     }
 
     fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {

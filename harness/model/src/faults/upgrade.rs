@@ -19,30 +19,30 @@ use crate::{
 
 /// kubeadm itself waits five minutes for each of the static pods.
 const KUBEADM_LIMIT: Duration = Duration::from_secs(900);
-/// kind's load balancers notice a change of a server within three checks, 2 s apart.
+/// kind's load balancer detects a backend change within three health checks, 2 s apart.
 const BALANCER: Duration = Duration::from_secs(7);
-/// A kubelet of another version restarts its static pods within this time, because their hashes differ. Checks before
-/// that would see the old ones, and the next control plane would go down beside this one.
+/// An upgraded kubelet restarts its static pods within this time, because their hashes change. An earlier
+/// check would see the old pods, and two control plane nodes would then be down at once.
 const RESTARTS: Duration = Duration::from_secs(20);
-/// Three control planes, each within the limit of kubeadm.
+/// Allows [`KUBEADM_LIMIT`] for each of three control plane nodes and for the workers.
 const LONGEST: Span = Span::seconds(3600);
 
-/// `upgrade:` runs `kubeadm upgrade` on one control plane after the other, then on the workers, and then replaces each
-/// kubelet. No node is drained. After each node, its API server, its versions and the workload are checked. The target
-/// comes from `--upgrade-to`. It changes the cluster for good.
+/// `upgrade:` runs `kubeadm upgrade` on each control plane node in turn, then on the workers, and then
+/// upgrades each kubelet. No node is drained. After each node, recoup checks the API server, the versions and
+/// the canary pods. Pass the new release with `--upgrade-to`. This changes the cluster permanently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Upgrade {
-    /// Before kubeadm restarts a node's etcd member, its API server is taken out of the load balancer and stopped by
-    /// SIGTERM, so that its clients move to the others.
+    /// If `true`, recoup removes each API server from the load balancer and sends it SIGTERM before kubeadm
+    /// restarts the node's etcd member. Clients then move to the other API servers.
     pub graceful: bool,
-    /// The node image with the new release; recoup fills it in from its command line.
+    /// The node image of the new release. Do not set this in a suite; recoup sets it from `--upgrade-to`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub to: Option<String>,
 }
 
-/// Evidence after a stage on a node. That kubelets come last is Kubernetes' rule of skew: none may be newer than any
-/// API server.
+/// The checks after one upgrade stage on a node. Kubelets are upgraded last, because they must not be newer
+/// than the API servers. See <https://kubernetes.io/releases/version-skew-policy/>.
 fn stage_checks(node: &String, is_control_plane: bool, kubelet: bool) -> ProcedurePhase {
     let check = match kubelet {
         true => NEW_VERSION,
@@ -55,7 +55,7 @@ fn stage_checks(node: &String, is_control_plane: bool, kubelet: bool) -> Procedu
         EvidenceCheck::of_api(node, WORKLOAD_READY, workload, BACK_LIMIT, |_| Ok(String::new())).outcome(),
     ];
     let checks: Vec<_> = is_control_plane.then(|| api_ready(node)).into_iter().chain(checks).collect();
-    ProcedurePhase::on("checking API, versions and workload", [node], |_| Injection {
+    ProcedurePhase::on("checking the API server, versions and canary pods", [node], |_| Injection {
         checks: checks.clone(),
         ..Injection::default()
     })
@@ -77,8 +77,10 @@ impl Upgrade {
         let close = Injection { undo: all([Task::OpenApi]), ..doing([Task::CloseApi]) };
         let stop =
             Injection { checks: vec![api_ready(node)], ..doing([Task::RestartApi { grace: API_GRACE }]) };
-        let before =
-            [on(Task::CloseApi.name(), close).then_pause(BALANCER), on("sending its clients away", stop)];
+        let before = [
+            on(Task::CloseApi.name(), close).then_pause(BALANCER),
+            on("moving clients to other API servers", stop),
+        ];
         let open = ProcedurePhase::of_task([node], &Task::OpenApi).then_pause(BALANCER);
         before.into_iter().chain(upgrade).chain([open]).collect()
     }
@@ -122,7 +124,7 @@ impl Fault for Upgrade {
         refuse(
             self.to.is_some(),
             ".to",
-            "is not for a suite, because its programs are run: give --upgrade-to instead",
+            "cannot be set in a suite, because recoup runs the image's binaries: pass --upgrade-to instead",
         );
     }
 
@@ -131,8 +133,12 @@ impl Fault for Upgrade {
         let (planes, workers): (Vec<&String>, Vec<&String>) =
             names().partition(|node| site.hit.contains(node));
         let fetch = |node: &String| {
-            let fits =
-                EvidenceCheck::of_task(node, "kubeadm can upgrade to it", Task::CheckRelease, Duration::ZERO);
+            let fits = EvidenceCheck::of_task(
+                node,
+                "kubeadm can upgrade to the new release",
+                Task::CheckRelease,
+                Duration::ZERO,
+            );
             let image = self.to.clone().unwrap_or_default();
             Injection { checks: vec![fits], ..doing([Task::FetchRelease { image }]) }
         };

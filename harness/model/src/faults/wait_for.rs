@@ -4,12 +4,12 @@ use serde::{Deserialize, Serialize};
 use super::{Effect, Fault};
 use crate::{defaults::seconds, time::Span};
 
-/// `waitFor:` delays the next step until a milestone is reached. If it is not reached in time, the later steps are left
-/// out, and the experiment does not pass.
+/// `waitFor:` delays the next step until a milestone is reached. If the wait times out, the remaining steps
+/// are skipped and the experiment does not pass.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct WaitFor {
-    /// The milestone's name. It must count from an earlier step.
+    /// The name of the milestone, for example `new leader`. It must be measured from an earlier step.
     pub milestone: String,
     /// Time limit of the wait (default 2m).
     #[serde(default = "seconds::<120>")]

@@ -1,6 +1,8 @@
-//! An `apply` with a Helm chart, in three phases: what the release needs, the release, and what needs the release.
+//! Applies a Helm chart in three phases: its prerequisites, the release, and objects that depend on the
+//! release.
 //!
-//! Helm never removes a release's namespace or the CRDs in `crds/`, so recoup creates these itself, each with its undo.
+//! Helm never deletes a release's namespace or the CRDs in `crds/`, so recoup creates them itself and records
+//! an undo for each. See <https://helm.sh/docs/chart_best_practices/custom_resource_definitions/>.
 
 use serde_json::Value;
 
@@ -14,7 +16,7 @@ use crate::{
     },
 };
 
-/// One for each [`ChartPart`].
+/// One phase for each [`ChartPart`].
 pub(super) const PHASES: u32 = 3;
 /// Objects of these kinds may exist although the application has never been installed.
 const SHARED_KINDS: [&str; 2] = ["Namespace", "CustomResourceDefinition"];
@@ -42,7 +44,7 @@ impl Chart<'_> {
         Some(Chart { apply, helm: apply.helm.as_ref()?, release: apply.release()? })
     }
 
-    /// The last read of a phase.
+    /// Renders the chart for the current phase. This must be the last read of the phase.
     pub fn read(&self, site: &Site<'_>) -> ApiAction {
         ApiAction::Render {
             helm: Box::new(self.helm.clone()),
@@ -51,7 +53,7 @@ impl Chart<'_> {
         }
     }
 
-    /// `own` are the manifests beside the chart.
+    /// Builds the injection of the current phase. `own` holds the step's manifests that are not in the chart.
     pub fn injection(&self, site: &Site<'_>, own: &[Wanted<'_>]) -> Result<Injection, String> {
         let rendered = &site.found.last().ok_or("the chart was not read")?.rendered;
         let mut of_chart: Vec<Wanted<'_>> =
@@ -66,7 +68,7 @@ impl Chart<'_> {
                 });
                 let wanted = [of_chart, early].concat();
                 let mut injection = self.apply.creation(site, &wanted)?;
-                // Helm must find their kinds.
+                // The CRDs must be established before Helm looks up their kinds.
                 let definitions = wanted.iter().filter(|one| one.0["kind"] == "CustomResourceDefinition");
                 let objects = definitions.map(named).collect();
                 injection.actions.extend(all([ApiAction::AwaitReady { objects, within: self.apply.within }]));
@@ -105,7 +107,7 @@ impl Chart<'_> {
                 format!("{release} exists, and recoup leaves it alone; choose another `release`, or leave the chart out: {why}")
             });
         }
-        // Helm would refuse, adopt or replace such an object, and delete it in the end.
+        // Helm would reject, adopt or replace an existing object, and delete it on uninstall.
         let is_taken = |one: &Wanted<'_>| {
             let is_prepared = |now: &Value| {
                 release.owns(now) && !is_hook(one) && now["metadata"]["labels"][MARK] == site.mark
@@ -126,7 +128,7 @@ impl Chart<'_> {
         if let Some(refusal) = &rendered.refusal {
             return Err(refusal.clone());
         }
-        // The kind of a hook may be defined only by what an earlier hook does.
+        // A hook's kind may still be unknown, because an earlier hook installs its CRD.
         let object = |one: &Wanted<'_>| apply.object(*one, &crds).ok();
         let objects = wanted.iter().filter(|one| one.1.now.is_none()).filter_map(object).collect();
         let hooks = wanted.iter().filter(|one| is_hook(one)).filter_map(object).collect();

@@ -47,9 +47,9 @@ impl Fault for Apply {
             && self.objects.is_empty()
             && self.kustomize.is_none()
             && self.helm.is_none();
-        refuse(nothing, "", "one of `files`, `objects`, `kustomize` and `helm` is needed");
+        refuse(nothing, "", "needs at least one of `files`, `objects`, `kustomize` and `helm`");
         refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
-        refuse(!is_name(self.namespace()), ".namespace", "is no namespace's name");
+        refuse(!is_name(self.namespace()), ".namespace", "is not a valid namespace name");
         refuse(
             self.helm.as_ref().is_some_and(|helm| !Release::is_name(&helm.release)),
             ".helm.release",
@@ -65,7 +65,7 @@ impl Fault for Apply {
             refuse(
                 awaited.condition().is_some_and(|(kind, status)| kind.is_empty() || !is_status(status)),
                 &format!(".until[{n}].condition"),
-                "must be the type of a condition, as in `Available` or `Degraded=False`",
+                "must be a condition type, for example `Available` or `Degraded=False`",
             );
         }
         for (n, manifest) in self.objects.iter().enumerate() {
@@ -81,7 +81,7 @@ impl Fault for Apply {
 
     fn reads(&self, site: &Site<'_>) -> Vec<ApiAction> {
         let find = |manifest: &Value| ApiAction::Find {
-            // What the first phase has created is not compared again.
+            // Objects that the first phase created are not compared again.
             manifest: if site.phase == 0 || needs_back_end(manifest) {
                 manifest.clone()
             } else {

@@ -18,45 +18,49 @@ use crate::{
     time::Span,
 };
 
-/// `apply:` creates objects, waits until they are ready, and removes them afterwards. An object that exists is left as
-/// it is if it matches its manifest, and ends the experiment otherwise.
+/// `apply:` creates objects, waits until they are ready, and deletes them afterwards. An existing object is
+/// left unchanged if it matches its manifest. If it differs, recoup aborts the experiment.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Apply {
-    /// Files of manifests, and folders whose `.yaml`, `.yml` and `.json` files are read; not their subfolders.
+    /// Manifest files or directories, for example `[deploy/]`. In a directory, recoup reads the `.yaml`,
+    /// `.yml` and `.json` files, but no subdirectories.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub files: Vec<String>,
-    /// Manifests, inline. They become part of the record, so keep secrets in files.
+    /// Inline manifests. They are stored in the run's record, so put Secrets in `files` instead.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub objects: Vec<Value>,
-    /// A folder that `kubectl kustomize` renders. It needs `--allow-programs`.
+    /// A directory to render with `kubectl kustomize`, for example `config/default`. Requires
+    /// `--allow-programs`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kustomize: Option<String>,
-    /// A chart that `helm install` installs. It needs `--allow-programs`.
+    /// A chart to install with `helm install`, for example `{chart: ./chart, release: shop}`. Requires
+    /// `--allow-programs`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub helm: Option<Helm>,
-    /// The namespace of manifests that name none, and of a release (default `default`).
+    /// The namespace for the Helm release and for manifests without a namespace (default `default`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
     /// Whether to wait until the objects are ready (default true).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ready: Option<bool>,
-    /// More to wait for afterwards: conditions, and objects that a controller creates.
+    /// Additional conditions or controller-created objects to wait for, for example `[{object:
+    /// shop/deployment/web, condition: Available}]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub until: Vec<Awaited>,
     /// Time limit of each wait (default 2m).
     #[serde(default = "seconds::<120>")]
     pub within: Span,
-    /// Duration of the fault, from when the objects are ready (default: to the end of the experiment).
+    /// Duration of the fault, from when the objects are ready (default: until the experiment ends).
     #[serde(default, rename = "for", skip_serializing_if = "Option::is_none")]
     pub duration: Option<Span>,
-    /// Say here if the step may lose writes or replace etcd members. That then does not fail the experiment.
+    /// Effects of the step that should not fail the experiment, for example `[writesLost, membersReplaced]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub effects: Vec<Declared>,
-    /// The manifests of `files` and `kustomize`, once they are read. No record has them.
+    /// The manifests of `files` and `kustomize`, once loaded. They are never recorded.
     #[serde(skip)]
     pub loaded: Option<Vec<Value>>,
-    /// The manifests of `helm`, if the chart renders without a cluster. Those of the release may differ.
+    /// The manifests of `helm`, if the chart renders without a cluster. The installed manifests may differ.
     #[serde(skip)]
     pub previewed: Vec<Value>,
 }
@@ -67,12 +71,12 @@ impl Apply {
         Apply { files, within: seconds::<120>(), ..Apply::default() }
     }
 
-    /// The namespace of manifests that name none.
+    /// The namespace for manifests that do not specify one.
     pub fn namespace(&self) -> &str {
         self.namespace.as_deref().unwrap_or("default")
     }
 
-    /// Its paths on this machine.
+    /// The step's paths on the local host.
     pub fn paths_mut(&mut self) -> Vec<&mut String> {
         let mut paths: Vec<&mut String> = self.files.iter_mut().chain(&mut self.kustomize).collect();
         if let Some(Helm { chart, values, .. }) = &mut self.helm {
@@ -81,27 +85,27 @@ impl Apply {
         paths
     }
 
-    /// The release of its chart.
+    /// The Helm release, if the step has a chart.
     pub fn release(&self) -> Option<Release> {
         self.helm
             .as_ref()
             .map(|helm| Release { namespace: self.namespace().to_owned(), name: helm.release.clone() })
     }
 
-    /// All manifests that it installs, with those of [`Apply::previewed`].
+    /// All manifests that the step installs, including [`Apply::previewed`].
     pub fn manifests(&self) -> Vec<&Value> {
         let of_chart = self.previewed.iter().filter(|manifest| is_installed(manifest));
         self.own_manifests().into_iter().chain(of_chart).collect()
     }
 
-    /// The objects that it leaves out, because they are Helm hooks of another event than the installation.
+    /// The objects that the step skips because they are Helm hooks for events other than installation.
     pub fn left_out(&self) -> Vec<ObjectRef> {
         let hooks =
             self.loaded.iter().flatten().chain(&self.objects).filter(|manifest| !is_installed(manifest));
         hooks.map(|manifest| ObjectRef::of_manifest(manifest, None)).collect()
     }
 
-    /// The manifests beside the chart, in the order in which they are created.
+    /// The manifests that are not part of the chart, in creation order.
     pub(super) fn own_manifests(&self) -> Vec<&Value> {
         let mut all: Vec<&Value> = self.loaded.iter().flatten().chain(&self.objects).collect();
         all.retain(|manifest| is_installed(manifest));
@@ -122,7 +126,7 @@ impl Apply {
         Ok(ObjectRef::of_manifest(manifest, namespaced.then(|| self.namespace())))
     }
 
-    /// Creates those objects that do not exist.
+    /// Creates the objects that do not exist yet.
     pub(super) fn creation(&self, site: &Site<'_>, wanted: &[Wanted<'_>]) -> Result<Injection, String> {
         let mut injection = Injection::default();
         let mut seen = BTreeMap::new();
@@ -150,7 +154,7 @@ impl Apply {
         Ok(injection)
     }
 
-    /// The wait until the objects are ready, unless the suite wants none.
+    /// The action that waits until the objects are ready, or `None` with `ready: false`.
     pub(super) fn readiness(&self, wanted: &[Wanted<'_>]) -> Result<Option<Action>, String> {
         let crds = crds_of(wanted);
         let objects = wanted.iter().map(|one| self.object(*one, &crds)).collect::<Result<_, _>>()?;
@@ -168,7 +172,7 @@ impl Apply {
     }
 }
 
-/// A manifest, and what the cluster has of it.
+/// A manifest and the current state of its object in the cluster.
 pub(super) type Wanted<'a> = (&'a Value, &'a Found);
 
 /// The CustomResourceDefinitions among the manifests.
@@ -180,7 +184,8 @@ pub(super) fn crds_of<'a>(manifests: &[Wanted<'a>]) -> Vec<&'a Value> {
         .collect()
 }
 
-/// The patch of an object that differs from its manifest, and its undo. Only what nobody can create is patched.
+/// Returns a patch and its undo for an object that differs from its manifest. Only objects that Kubernetes
+/// creates automatically may be patched.
 fn amend(object: &ObjectRef, now: &Value, after: &Value) -> Result<(Action, Action), String> {
     if !is_automatic(object) {
         return Err(format!(
@@ -197,12 +202,13 @@ fn amend(object: &ObjectRef, now: &Value, after: &Value) -> Result<(Action, Acti
     Ok((patch.into(), ApiAction::Restore { object: object.clone(), part, uid, change }.into()))
 }
 
-/// Evidence that a step has created an object. A Job that removes itself may be gone.
+/// Evidence that a step created an object. A Job with `ttlSecondsAfterFinished: 0` is exempt, because it may
+/// already be gone.
 pub(super) fn evidence(site: &Site<'_>, object: &ObjectRef, manifest: &Value) -> Option<EvidenceCheck> {
     (!site.is_setup && manifest["spec"]["ttlSecondsAfterFinished"] != 0).then(|| exists(site, object))
 }
 
-/// The creation of an object with the step's mark, and its undo.
+/// Returns the action that creates an object with the step's [`MARK`] label, and its undo.
 pub(crate) fn create(
     site: &Site<'_>,
     object: &ObjectRef,
@@ -216,7 +222,8 @@ pub(crate) fn create(
         metadata["labels"] = Value::Null;
     }
     metadata["labels"][MARK] = site.mark.into();
-    // The pods of a set-up must be gone before the next experiment, but the end of a fault is measured.
+    // Setup pods must be gone before the next experiment. A fault's undo does not wait for pods, because
+    // recovery is measured from it.
     let undo = ApiAction::Remove {
         object: object.clone(),
         mark: Some(site.mark.to_owned()),
