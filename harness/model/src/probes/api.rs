@@ -3,8 +3,8 @@
 use super::{Layout, Probe, Rate, Stream};
 use crate::cluster::observation::{Conn, Freshness, Observation};
 
-// With three control planes, these are twelve streams. At ten attempts per second they used 0.6 of a core, more than the
-// idle cluster (0.5), and a machine with two cores had nothing left for the recovery.
+// Three control plane nodes result in twelve streams. At ten attempts per second, they use 0.6 cores, which
+// is more than the idle cluster (0.5) and leaves a two-core host no CPU for the recovery.
 pub(super) const PROBE: Probe = Probe {
     key: "api",
     enabled: true,

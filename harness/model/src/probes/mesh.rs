@@ -3,7 +3,7 @@
 use super::{Layout, Probe, Rate, Stream};
 use crate::cluster::observation::Observation;
 
-// The timeout is 3 s because TCP resends a lost packet only after 1 s (RFC 6298).
+// The timeout is 3 s because TCP retransmits a lost packet only after 1 s (RFC 6298).
 pub(super) const PROBE: Probe = Probe {
     key: "mesh",
     enabled: false,
@@ -25,8 +25,8 @@ fn pairs(nodes: impl Iterator<Item = String>) -> Vec<(String, String)> {
     all.filter(|(from, to)| from != to).collect()
 }
 
-/// With more than eight nodes, the period is this many times longer, so that the total rate stays the same. The factor is
-/// at most 4 (15 nodes): otherwise, a fault of 30 s would have too few requests per pair for a median.
+/// The multiplier for the period, which keeps the total request rate constant above eight nodes. It is capped
+/// at 4 (15 nodes), because a 30 s fault would otherwise have too few requests per pair for a median.
 pub(super) fn period_factor(layout: &Layout) -> u32 {
     let count_pairs = |nodes: usize| nodes * nodes.saturating_sub(1);
     let pairs = count_pairs(layout.nodes.len()) + count_pairs(layout.workers().count());

@@ -1,7 +1,7 @@
-//! The probes, one file each.
+//! The probes, one file each. A probe is a group of built-in streams.
 //!
-//! A probe's file has its default rate and the streams that it runs on a cluster. A new probe needs a file here and a line
-//! in the list below. Providers make the [observations](crate::cluster::observation::Observation).
+//! Each file defines a probe's default rate and its streams. To add a probe, add a file here and a line to
+//! the list below. Providers implement the [observations](crate::cluster::observation::Observation).
 
 mod api;
 mod convergence;
@@ -28,10 +28,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::{cluster::topology::Node, time::Span};
 
-/// The list of probes, by the names of their files.
+/// Defines `ProbeSpecs` from a list of probe modules.
 macro_rules! probes {
     ($($(#[$doc:meta])* $probe:ident,)*) => {
-        /// Changes to the probes of an experiment.
+        /// Overrides for the built-in probes of an experiment.
         #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
         #[serde(rename_all = "camelCase", deny_unknown_fields)]
         pub struct ProbeSpecs {
@@ -40,13 +40,13 @@ macro_rules! probes {
 
         impl ProbeSpecs {
             $(
-                /// The rate of this probe; none if it is off.
+                /// The rate of this probe, or `None` if it is off.
                 pub fn $probe(&self) -> Option<Rate> {
                     $probe::PROBE.rate_with(self.$probe)
                 }
             )*
 
-            /// All probes, each with its changes.
+            /// All probes with their overrides.
             pub(crate) fn all(&self) -> Vec<(&'static Probe, RateSpec)> {
                 vec![$((&$probe::PROBE, self.$probe)),*]
             }
@@ -61,7 +61,8 @@ macro_rules! probes {
 probes! {
     /// Reads (from etcd and from the cache) and writes on keep-alive connections, to each API server and to the load balancer.
     api,
-    /// Reads of the last acknowledged write, from each API server and the load balancer, which must never be stale.
+    /// Reads the last acknowledged write from each API server and the load balancer. The result must never be
+    /// stale.
     read_back,
     /// Reads on new connections, to each API server and to the load balancer. Expensive, because each needs a TLS handshake.
     new_connections,
@@ -69,19 +70,19 @@ probes! {
     etcd,
     /// Lease holders of controller-manager and scheduler.
     leases,
-    /// Node conditions, and the workload's pods.
+    /// Node conditions, and the state of recoup's canary pods (`workload`).
     nodes,
     /// The revision of each node's own Lease, which shows whether its kubelet renews it. It is read from etcd if possible.
     node_leases,
-    /// The workload, requested from each worker: the pod on it, and the Service.
+    /// Requests from each worker to its local canary pod and to the canary pods' Service.
     workload,
-    /// The workload, requested from each worker through the ingress controller: on new connections, on a keep-alive HTTP
-    /// connection, and by pings on an open WebSocket (off by default). It needs `ingress` in the workload.
+    /// Requests from each worker to the canary pods through the ingress controller (off by default). It uses
+    /// new connections, a keep-alive HTTP connection, and pings on an open WebSocket. Requires
+    /// `workload.ingress`.
     ingress,
     /// Health checks of kubelet and kube-proxy on every worker.
     health,
-    /// Requests from every node to every other node, and over the pod network from pods of the workload to those on
-    /// other workers (off by default).
+    /// Requests between every pair of nodes, and between canary pods on different workers (off by default).
     mesh,
     /// Metrics of etcd, API servers, controller-managers and schedulers.
     metrics,
@@ -91,7 +92,8 @@ probes! {
     scheduling,
 }
 
-/// Slower probes use hardly any CPU time, and fewer attempts would be too few for a baseline.
+/// Probes with at least this period are never slowed down. They use little CPU, and the baseline needs all of
+/// their attempts.
 const SLOW: Span = Span::millis(500);
 
 impl ProbeSpecs {
@@ -104,15 +106,15 @@ impl ProbeSpecs {
         enabled.flat_map(|(probe, rate)| (probe.streams)(&layout, rate)).collect()
     }
 
-    /// The duration of a baseline on a cluster with these nodes: longer than `wanted` if a probe is slower there.
+    /// Extends the configured baseline duration if the size of the cluster makes a probe run less often.
     pub fn baseline(&self, wanted: Span, nodes: &[Node]) -> Span {
         let layout = Layout { nodes, unrouted: &[] };
         let of_mesh = self.mesh().map_or(1, |_| mesh::period_factor(&layout));
         Span(wanted.0 * of_mesh.max(self.nodes().map_or(1, |_| node_list_factor(layout.nodes.len()))))
     }
 
-    /// The same probes at half the rate, for a machine with few processors. Slow probes and periods that the suite sets
-    /// stay as they are.
+    /// Halves the probe rates for a host with few CPUs. Slow probes and periods that the suite sets are
+    /// unchanged.
     fn halved(&self) -> ProbeSpecs {
         self.map(|probe, spec| {
             let halved = (probe.rate.period < SLOW).then(|| Span(probe.rate.period.0 * 2));
@@ -120,12 +122,13 @@ impl ProbeSpecs {
         })
     }
 
-    /// The same probes, all switched on.
+    /// A copy with every probe enabled.
     pub(crate) fn all_on(&self) -> ProbeSpecs {
         self.map(|_, spec| RateSpec { enabled: Some(true), ..spec })
     }
 
-    /// The key and rate of the probe that has this stream or pattern; those of `nodes` if no single probe has it.
+    /// The key and rate of the probe that owns a stream or pattern. Falls back to `nodes` if no single probe
+    /// owns it.
     pub(crate) fn find(&self, stream: &str) -> (&'static str, Option<Rate>) {
         let (probe, spec) = self.probe_of(stream);
         (probe.key, probe.rate_with(spec))
@@ -207,7 +210,7 @@ mod tests {
         assert_eq!((count("mesh/"), count("podmesh/")), (6, 2));
     }
 
-    /// With fewer, the result was always inconclusive.
+    /// With too few requests, the result is always inconclusive.
     #[test]
     fn a_median_of_each_pair_of_the_mesh_has_enough_requests_on_large_clusters() {
         let plans = builtin().unwrap();
@@ -219,7 +222,7 @@ mod tests {
             let nodes: Vec<Node> = planes.chain(workers).collect();
             let all = plan.probes.streams(&nodes, &[]);
             let period = all.iter().find(|stream| stream.name == "mesh/cp1/w1").unwrap().rate.period.0;
-            // One that is sent at the end of the baseline does not count.
+            // A request that is sent at the end of the baseline does not count.
             assert!(
                 plan.probes.baseline(plan.baseline, &nodes).0 >= period * 7 && duration.0 >= period * 6,
                 "{}",

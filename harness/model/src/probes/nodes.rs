@@ -1,4 +1,4 @@
-//! The nodes and the workload's pods, as the API shows them.
+//! Lists the nodes and the canary pods through the API.
 
 use super::{Layout, Probe, Rate, Stream};
 use crate::{cluster::observation::Observation, time::Span};
@@ -11,7 +11,7 @@ pub(super) const PROBE: Probe = Probe {
     streams,
 };
 
-/// A list of so many nodes has about 2 MB.
+/// A list of this many nodes is about 2 MB.
 const NODES_PER_PERIOD: usize = 200;
 
 fn streams(layout: &Layout, rate: Rate) -> Vec<Stream> {
@@ -20,7 +20,8 @@ fn streams(layout: &Layout, rate: Rate) -> Vec<Stream> {
     vec![Stream::new(Observation::Nodes, of_nodes), Stream::new(Observation::Pods, rate)]
 }
 
-/// On a large cluster, nodes are listed this many times less often: the lists would be a load of their own.
+/// The multiplier for the period of node lists, so that listing a large cluster does not add significant
+/// load.
 pub fn node_list_factor(nodes: usize) -> u32 {
     u32::try_from(nodes.div_ceil(NODES_PER_PERIOD)).unwrap_or(u32::MAX).max(1)
 }

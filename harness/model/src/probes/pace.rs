@@ -1,4 +1,5 @@
-//! How often each stream asks: at its probe's full rate if the verdict needs that, and otherwise slowly until it fails.
+//! Chooses the rate of each stream. A stream runs at its probe's full rate if the verdict depends on it.
+//! Other streams run slowly until they fail.
 
 use crate::{
     action::{Process, StaticPod},
@@ -13,23 +14,23 @@ use crate::{
     time::Span,
 };
 
-/// For what a fault may disturb. A request that hangs has failed within the 2 s that the evidence of a lost quorum leaves
-/// out, and the start of an outage is known to half a second.
+/// The period of streams that a fault may disturb. It locates the start of an outage to within half a second.
+/// A hanging request also fails within the 2 s that the quorum loss check ignores.
 const EXPOSED: Span = Span::seconds(1);
-/// For states of bystanders. The invariant of leadership needs an answer about each Lease every 5 s.
+/// The period of streams that detect side effects. The leadership invariant must read each Lease every 5 s.
 const STATE: Span = Span::seconds(2);
-/// For what leaves a lasting trace, or is asked by another stream as well.
+/// The period of streams whose failures remain visible afterwards, or that another stream also covers.
 const BACKGROUND: Span = Span::seconds(5);
-/// For the megabytes of an API server's metrics.
+/// The period for scraping an API server, whose metrics are several megabytes.
 const METRICS: Span = Span::seconds(30);
 
 impl ResolvedPlan {
-    /// Sets the probes' streams and the baseline for a cluster. `unrouted` are workers whose route to the Service does not
-    /// work, and `processors` those that the nodes share with recoup, if they do.
+    /// Sets the probes' streams and the baseline for a cluster. `unrouted` lists workers that cannot reach
+    /// the Service. `processors` is the number of CPUs, if the nodes share them with recoup.
     pub fn resolve_probes(&mut self, nodes: &[Node], unrouted: &[String], processors: Option<u32>) {
         let written = self.probes;
         let control_planes = nodes.iter().filter(|node| node.role == NodeRole::ControlPlane).count();
-        // On two processors, three control planes at the full rate leave nothing idle.
+        // Probing three control plane nodes at the full rate saturates two CPUs.
         if processors.is_some_and(|number| (number as usize) < control_planes) {
             self.probes = written.halved();
         }
@@ -45,14 +46,15 @@ impl ResolvedPlan {
     }
 }
 
-/// What a plan needs to see of a cluster. Its targets are not chosen yet, so every node may be one.
+/// Determines which observations a plan needs. Targets are not resolved yet, so any node may be a target.
 struct Needs<'a> {
     plan: &'a Plan,
     nodes: &'a [Node],
 }
 
 impl Needs<'_> {
-    /// True if anything may happen, or if the probes are also the load under which a shortage or a metric shows.
+    /// Whether all streams need the full rate. They do if the effects are unpredictable, or if the probes
+    /// also provide the load that makes throttling or a metric change visible.
     fn everything(&self) -> bool {
         use Effect::{EtcdFull, Impaired, Operation, Short};
         self.plan.gameday.is_some()
@@ -70,7 +72,8 @@ impl Needs<'_> {
         }
     }
 
-    /// The period that is enough for evidence, invariants and bystanders; none if they need the full rate.
+    /// The period that suffices for evidence, invariants and side effects, or `None` if they need the full
+    /// rate.
     fn slow_period(&self, observation: &Observation) -> Option<Span> {
         let is_exposed = self.exposes_api();
         let unless = |is_needed: bool, period: Span| (!is_needed).then_some(period);
@@ -78,12 +81,13 @@ impl Needs<'_> {
         let counts_writes = self.asserts(|one| matches!(one, Assertion::NoLostWrites(_)));
         let writes = exposed_or(if counts_writes { STATE } else { BACKGROUND });
         match observation {
-            // Reports give its outage as that of the API.
+            // Reports present this stream's outage as the API outage.
             Observation::ApiWrite { via: Endpoint::Lb, .. } => unless(is_exposed, EXPOSED),
             Observation::ApiWrite { .. } => Some(writes),
-            // The writes just before a member fails are those that it may lose.
+            // A member is most likely to lose the writes just before it fails.
             Observation::EtcdPut { .. } => unless(self.silences(Process::Etcd), writes),
-            // The cheapest request to an API server: evidence of its silence, and an alarm for its other streams.
+            // The cheapest API request. Its failure proves that the server is down, and speeds up the
+            // server's other streams.
             Observation::ApiRead { via: Endpoint::Node(_), conn: Conn::Reused, from: Freshness::Cache } => {
                 unless(self.silences(Process::KubeApiserver), STATE)
             }
@@ -100,23 +104,25 @@ impl Needs<'_> {
             }
             Observation::NodeLease { .. } => unless(self.hits(Process::Kubelet), BACKGROUND),
             Observation::Health { component, .. } => unless(self.hits(component.process()), STATE),
-            // A node may be not ready for a moment only, and that leaves no trace.
+            // A node may be NotReady only briefly, which leaves no trace.
             Observation::Nodes => {
                 unless(self.hits(Process::Kubelet) || self.hits(Process::KubeControllerManager), EXPOSED)
             }
             Observation::Pods => unless(self.involves_workload(), BACKGROUND),
             Observation::Workload { to: Route::Service, .. } => unless(self.involves_workload(), EXPOSED),
-            // Metrics also show when a component has restarted. Only an API server's restart always raises an alarm.
+            // Metrics also reveal restarts. Only the API server can be scraped slowly, because its other
+            // streams always detect a restart.
             Observation::Metrics { component: StaticPod::KubeApiserver, .. } => {
                 let is_loaded = self.causes(|one| *one == Effect::RequestLoad);
                 unless(is_loaded || self.silences(Process::KubeApiserver), METRICS)
             }
-            // Requests to the pod on a node show whether the whole node has stalled. Other probes run on demand.
+            // Requests to a node's local pod reveal whether the entire node stalled. The remaining probes are
+            // opt-in.
             _ => None,
         }
     }
 
-    /// True if a milestone or an assertion may select the stream. `noLostWrites` measures no time.
+    /// Whether a milestone or an assertion may select the stream. `noLostWrites` measures no time.
     fn names(&self, stream: &str) -> bool {
         let asserted = self.plan.assertions.iter().filter(|one| !matches!(one, Assertion::NoLostWrites(_)));
         let timed = self.plan.milestones.iter().filter_map(Milestone::pattern);
@@ -126,7 +132,7 @@ impl Needs<'_> {
         patterns.any(|pattern| Pattern(pattern.0.replace("@others", "@target")).fits(stream, &targets, &[]))
     }
 
-    /// True unless every fault is known to leave API servers and etcd alone.
+    /// Whether any fault may affect the API servers or etcd.
     fn exposes_api(&self) -> bool {
         use Effect::{ContainerEnds, Cordoned, Drained, PodUnready, PodsEnd, PodsHang, Requests};
         self.on_control_plane(|effect| match effect.process() {
@@ -138,7 +144,7 @@ impl Needs<'_> {
         })
     }
 
-    /// True if steps act on the workload's pods or routes, or assertions read them without naming their streams.
+    /// Whether steps affect the canary pods or their routes, or assertions use their streams implicitly.
     fn involves_workload(&self) -> bool {
         use Assertion::{Balance, Growth, NoReplacementDuringFault};
         let deletes =
@@ -153,7 +159,8 @@ impl Needs<'_> {
             || self.plan.probes.mesh().is_some()
     }
 
-    /// True if a fault takes a component of the control plane by surprise. A procedure has evidence of its own.
+    /// Whether a fault disrupts this control plane component. Procedures are excluded because they have their
+    /// own evidence checks.
     fn silences(&self, process: Process) -> bool {
         self.on_control_plane(|one| one.hits(process.program()) && !matches!(one, Effect::Maintained { .. }))
     }

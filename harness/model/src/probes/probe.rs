@@ -1,4 +1,4 @@
-//! The parts of a probe: its rate, and the streams that it has on a cluster.
+//! The definition of a probe, its rate and its streams.
 
 use std::time::Duration;
 
@@ -16,20 +16,20 @@ use crate::{
 
 /// The definition of a probe.
 pub(crate) struct Probe {
-    /// Its key in YAML.
+    /// The probe's key in YAML.
     pub key: &'static str,
-    /// Whether it runs by default.
+    /// Whether the probe runs by default.
     pub enabled: bool,
-    /// Its default rate.
+    /// The default rate.
     pub rate: Rate,
     /// Whether a stream's name or pattern, split at `/`, belongs to this probe.
     pub has_stream: fn(&[&str]) -> bool,
-    /// Its streams on a cluster.
+    /// Builds the probe's streams for a cluster.
     pub streams: fn(&Layout, Rate) -> Vec<Stream>,
 }
 
 impl Probe {
-    /// Its rate with a suite's changes; none if it is off.
+    /// The rate with a suite's overrides, or `None` if the probe is disabled.
     pub fn rate_with(&self, spec: RateSpec) -> Option<Rate> {
         spec.enabled.unwrap_or(self.enabled).then(|| Rate {
             period: spec.period.unwrap_or(self.rate.period),
@@ -69,20 +69,21 @@ impl Layout<'_> {
     }
 }
 
-/// Changes to the rate of a probe.
+/// Overrides for the rate of a probe.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RateSpec {
     /// Whether the probe runs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub enabled: Option<bool>,
-    /// Time from the start of an attempt to the start of the next.
+    /// The interval between the starts of two attempts, for example `250ms`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub period: Option<Span>,
-    /// Time limit of an attempt.
+    /// The timeout of each attempt, for example `1s`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timeout: Option<Span>,
-    /// A slower response counts as an outage from the request to the response.
+    /// A latency threshold, for example `500ms`. A slower attempt counts as an outage from its request to its
+    /// response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub slow: Option<Span>,
 }
@@ -128,7 +129,7 @@ pub struct Stream {
     pub name: String,
     pub observation: Observation,
     pub rate: Rate,
-    /// For a slow stream, its shorter period while a stream with the same [`Stream::subject`] fails.
+    /// The shorter period that a slowed stream uses while any stream with the same [`Stream::subject`] fails.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub period_in_outage: Option<Span>,
 }
@@ -139,17 +140,17 @@ impl Stream {
         Stream { name: observation.stream(), observation, rate, period_in_outage: None }
     }
 
-    /// Its period at the full rate.
+    /// The period at the full rate.
     pub fn shortest_period(&self) -> Span {
         self.period_in_outage.unwrap_or(self.rate.period)
     }
 
-    /// True if it reads a component's metrics. Its failures are missing data, not outages.
+    /// Whether the stream scrapes metrics. Failed scrapes count as missing data instead of outages.
     pub fn reads_metrics(&self) -> bool {
         matches!(self.observation, Observation::Metrics { .. })
     }
 
-    /// A key that the streams to one API server or etcd member have in common. Any other stream has its own.
+    /// A key that groups the streams to one API server or etcd member. Every other stream has a unique key.
     pub fn subject(&self) -> String {
         match &self.observation {
             Observation::ApiRead { via, .. }

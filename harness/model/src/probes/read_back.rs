@@ -1,4 +1,4 @@
-//! Quorum reads of what was just written, for the invariant of linearizable reads.
+//! Quorum reads of the latest write, for the linearizability invariant.
 
 use super::{Layout, Probe, Rate, Stream};
 use crate::cluster::observation::Observation;

@@ -1,9 +1,9 @@
-//! Requests to the workload from each worker: to the pod on it, and to the Service.
+//! Requests from each worker to its local canary pod and to the canary pods' Service.
 
 use super::{Layout, Probe, Rate, Stream};
 use crate::cluster::observation::{Observation, Route};
 
-// The timeout is 3 s because TCP resends a lost packet only after 1 s (RFC 6298).
+// The timeout is 3 s because TCP retransmits a lost packet only after 1 s (RFC 6298).
 pub(super) const PROBE: Probe = Probe {
     key: "workload",
     enabled: true,

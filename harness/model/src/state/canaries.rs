@@ -11,13 +11,15 @@ use crate::{suite::yaml, time::Span};
 
 /// The namespace of the canaries, and a second one that a change may delete.
 pub const NAMESPACES: [&str; 2] = ["recoup-canaries", "recoup-canaries-2"];
-/// The label of a namespace of canaries that stays from one experiment to the next. Its value is `true`.
+/// The label of a canary namespace that is reused across experiments. Its value is `true`.
 pub const REUSED: &str = "recoup.dev/reused";
-/// The label of a canary pod that does not have to find room on a node. Its value is `true`.
+/// The label of a canary pod that is allowed to stay Pending. Its value is `true`.
 pub const MAY_STAY_PENDING: &str = "recoup.dev/may-stay-pending";
 /// The label of a canary pod that has a probe which never passes. Its value is `true`.
 pub const NEVER_READY: &str = "recoup.dev/never-ready";
-/// The oldest minor version of Kubernetes that runs the canaries, because it enables sidecar containers.
+/// The oldest minor version of Kubernetes that can run the canaries. They need `SidecarContainers`, which is
+/// enabled by default from 1.29. See
+/// <https://kubernetes.io/docs/reference/command-line-tools-reference/feature-gates/>.
 pub const OLDEST_MINOR: u32 = 29;
 
 /// A canary.

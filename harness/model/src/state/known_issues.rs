@@ -34,7 +34,8 @@ pub struct KnownIssue {
     /// The affected versions.
     #[serde(default)]
     pub versions: VersionRange,
-    /// The experiments that reliably show the bug. They report it if the bug does not appear on an affected version.
+    /// The experiments that reliably reproduce the bug. They report when it does not appear on an affected
+    /// version.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub reproduced_by: Vec<String>,
 }
@@ -47,7 +48,7 @@ pub enum Trigger {
     Restart(Process),
     /// The component's watches were delayed or interrupted.
     StaleCache(Process),
-    /// The node was switched off and on.
+    /// The node was powered off and on.
     NodeReboot,
 }
 

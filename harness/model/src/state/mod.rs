@@ -1,4 +1,4 @@
-//! The settings of the checks of a cluster's state: canaries, rules and known issues.
+//! Settings for checking a cluster's state: canaries, rules and known issues.
 
 pub mod canaries;
 pub mod known_issues;

@@ -11,7 +11,8 @@ pub struct Placement {
     pub node: String,
     /// A second worker, or the same one if there is only one.
     pub other_node: String,
-    /// A pod of recoup's workload. It has the image, and the tolerations that this cluster needs.
+    /// A pod of recoup's `workload` Deployment, which supplies the image and the tolerations for this
+    /// cluster.
     pub template: Value,
     /// Whether the nodes have the directory of the journal.
     pub has_journal: bool,

@@ -58,9 +58,9 @@ impl fmt::Display for RuleName {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Level {
-    /// The Kubernetes documentation promises it.
+    /// The Kubernetes documentation guarantees the rule.
     Guaranteed,
-    /// Users rely on it, but the documentation does not promise it.
+    /// Users rely on the rule, but the documentation does not guarantee it.
     Expected,
 }
 

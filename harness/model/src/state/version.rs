@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[serde(try_from = "String", into = "String")]
 pub struct Version(pub u32, pub u32, pub u32);
 
-/// A text that is not a version.
+/// A string could not be parsed as a [`Version`].
 #[derive(Debug, thiserror::Error)]
 #[error("{0:?} is not a Kubernetes version: write \"1.34\" or \"1.34.3\"")]
 pub struct InvalidVersion(String);

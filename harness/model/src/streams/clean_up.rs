@@ -1,4 +1,4 @@
-//! Whether the controllers that need discovery still clean up.
+//! Checks the namespace controller and the garbage collector, which both depend on API discovery.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,20 +6,22 @@ use serde::{Deserialize, Serialize};
 use super::Kind;
 use crate::probes::Rate;
 
-/// What each attempt creates and deletes.
+/// The object that each attempt creates and deletes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum CleanUp {
     /// The empty namespace `recoup-deleted`, which must then disappear.
     Namespace,
-    /// A ConfigMap in recoup's namespace; the garbage collector must then delete the one that it owns.
+    /// A ConfigMap in recoup's namespace that owns a second ConfigMap. The garbage collector must then delete
+    /// the dependent.
     Owner,
 }
 
 impl Kind for CleanUp {
     fn rate(&self) -> Rate {
         match self {
-            // The namespace controller waits for 5 s before it begins.
+            // The namespace controller waits 5 s before it starts. See `namespaceDeletionGracePeriod` in
+            // <https://github.com/kubernetes/kubernetes/blob/master/pkg/controller/namespace/namespace_controller.go>.
             CleanUp::Namespace => Rate::millis(3000, 180_000).slow_after(15_000),
             CleanUp::Owner => Rate::millis(1000, 180_000).slow_after(5000),
         }
@@ -34,8 +36,8 @@ impl Kind for CleanUp {
 
     fn outage(&self) -> &'static str {
         match self {
-            CleanUp::Namespace => "a deleted namespace stayed",
-            CleanUp::Owner => "garbage was not collected",
+            CleanUp::Namespace => "a deleted namespace stayed in Terminating",
+            CleanUp::Owner => "garbage collection stalled",
         }
     }
 

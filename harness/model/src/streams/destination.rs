@@ -1,9 +1,9 @@
-//! What `http`, `grpc` and `tcp` streams connect to, and from where.
+//! The destination and origin of `http`, `grpc` and `tcp` streams.
 
 use super::{Connection, Namespaced, Origin, Port, Refuse};
 use crate::{cluster::objects::PodSelector, credentials::hide_in_urls};
 
-/// A Service, pods or an address; exactly one of them if its stream is valid.
+/// The destination of a stream. A valid stream sets exactly one of `service`, `pods` and `address`.
 #[derive(Clone, Debug)]
 pub struct Destination {
     /// A Service.
@@ -14,12 +14,12 @@ pub struct Destination {
     pub address: Option<String>,
     /// The port of the Service or the pods.
     pub port: Option<Port>,
-    /// Who connects, if the suite says so.
+    /// The origin of the connections, if the suite sets it.
     pub from: Option<Origin>,
 }
 
 impl Destination {
-    /// True if each worker connects.
+    /// Whether each worker connects.
     pub fn is_from_workers(&self) -> bool {
         self.from.map_or(self.address.is_none(), |from| from == Origin::Workers)
     }
@@ -34,7 +34,7 @@ impl Destination {
         port.parse().ok().filter(|port| is_host && *port > 0).map(|port| (host, port))
     }
 
-    /// Validates all but the address, whose field has the name `key`.
+    /// Validates everything except the address. `key` is the name of the address field.
     pub(super) fn check(&self, key: &str, refuse: &mut Refuse<'_>) {
         let targets = [self.service.is_some(), self.pods.is_some(), self.address.is_some()];
         let count = targets.iter().filter(|given| **given).count();
@@ -46,19 +46,23 @@ impl Destination {
     pub(super) fn check_with_address(&self, refuse: &mut Refuse<'_>) {
         self.check("address", refuse);
         if self.address.is_some() {
-            refuse(self.host_and_port().is_none(), ".address", "write HOST:PORT, as in db.example.com:5432");
-            refuse(self.port.is_some(), ".port", "belongs into the address");
+            refuse(
+                self.host_and_port().is_none(),
+                ".address",
+                "write HOST:PORT, for example db.example.com:5432",
+            );
+            refuse(self.port.is_some(), ".port", "must be part of `address` instead");
         }
     }
 
-    /// As in `the Service shop/web from each worker`.
+    /// A description, for example `the Service shop/web from each worker`.
     pub(super) fn describe(&self, connection: Connection) -> String {
         let target = match (&self.service, &self.pods) {
             (Some(service), _) => format!("the Service {service}"),
             (_, Some(pods)) => format!("the {pods}"),
             _ => hide_in_urls(self.address.as_deref().unwrap_or_default()).into_owned(),
         };
-        let from = if self.is_from_workers() { "each worker" } else { "this machine" };
+        let from = if self.is_from_workers() { "each worker" } else { "this host" };
         let kept = if connection == Connection::Kept { ", on a keep-alive connection" } else { "" };
         format!("{target} from {from}{kept}")
     }
@@ -67,6 +71,6 @@ impl Destination {
 /// Validates the pods of a stream, in the field `at`.
 pub(super) fn check_pods(pods: &PodSelector, at: &str, refuse: &mut Refuse<'_>) {
     pods.check(at, refuse);
-    let message = "selects pods only in steps: use labels or a Deployment";
+    let message = "is supported only in steps: select a stream's pods by labels or by Deployment";
     refuse(pods.holder_of.is_some(), &format!("{at}.holderOf"), message);
 }

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::{Kind, Refuse};
 use crate::probes::Rate;
 
-/// A name with all of its domains, as in `web.shop.svc.cluster.local`.
+/// A fully qualified domain name, for example `web.shop.svc.cluster.local`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct Dns(pub String);
@@ -19,7 +19,7 @@ impl Kind for Dns {
                 && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
         };
         let is_full = name.len() < 254 && name.contains('.') && name.split('.').all(is_label);
-        refuse(!is_full, "", "must be a full name, as in web.shop.svc.cluster.local");
+        refuse(!is_full, "", "must be a fully qualified name, for example web.shop.svc.cluster.local");
     }
 
     fn rate(&self) -> Rate {

@@ -14,30 +14,31 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Exec {
-    /// The pods; the ready ones take turns, or else those that run.
+    /// The pods to run the command in, for example `{namespace: db}`. Attempts rotate through the ready pods,
+    /// or through the running pods if none is ready.
     #[serde(rename = "in")]
     pub pods: PodSelector,
-    /// Their container (default: the one that `kubectl exec` chooses).
+    /// The container name (default: the container that `kubectl exec` chooses).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub container: Option<String>,
-    /// The program and its arguments. No shell reads them.
+    /// The command and its arguments, for example `[pg_isready, -h, pg]`. It does not run in a shell.
     pub command: Vec<String>,
-    /// What counts as an answer.
+    /// The result that counts as success, for example `{output: accepting}`.
     #[serde(default)]
     pub expect: ExpectedEnd,
-    /// The user allows it on clusters that recoup did not create. No file can say so.
+    /// Whether the user allowed the command on clusters that recoup did not create. A file cannot set this.
     #[serde(skip)]
     pub is_allowed: bool,
 }
 
-/// The end of a command that counts as an answer.
+/// The result of a command that counts as success.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExpectedEnd {
-    /// Its exit status, or a list of them (default 0).
+    /// The expected exit code, or a list such as `[0, 1]` (default 0).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<Statuses>,
-    /// A text that the first 64 KiB of its standard output must contain.
+    /// A string that the first 64 KiB of standard output must contain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub output: Option<String>,
 }
@@ -47,7 +48,7 @@ impl Exec {
     pub const AT_ONCE: u32 = 10;
 }
 
-/// Notes that the user allows the commands of these streams on any cluster.
+/// Allows the commands of these streams to run on any cluster.
 pub fn allow_commands(streams: &mut Streams) {
     streams.values_mut().filter_map(|stream| stream.exec.as_mut()).for_each(|exec| exec.is_allowed = true);
 }
@@ -55,20 +56,20 @@ pub fn allow_commands(streams: &mut Streams) {
 impl Kind for Exec {
     fn check(&self, refuse: &mut Refuse<'_>) {
         check_pods(&self.pods, ".in", refuse);
-        refuse(!self.container.as_deref().is_none_or(is_name), ".container", "is no container's name");
+        refuse(!self.container.as_deref().is_none_or(is_name), ".container", "is not a valid container name");
         refuse(
             self.command.first().is_none_or(String::is_empty),
             ".command",
-            "needs a program and its arguments, as in [pg_isready, -h, pg]",
+            "needs a command and its arguments, for example [pg_isready, -h, pg]",
         );
         let are_statuses = |all: &[u16]| !all.is_empty() && all.iter().all(|one| *one <= 255);
         let is_wrong = self.expect.status.as_ref().is_some_and(|status| !are_statuses(status.all()));
-        refuse(is_wrong, ".expect.status", "needs exit statuses from 0 to 255");
+        refuse(is_wrong, ".expect.status", "needs exit codes from 0 to 255");
         let is_empty = self.expect.output.as_deref() == Some("");
-        refuse(is_empty, ".expect.output", "is empty, which every output contains");
+        refuse(is_empty, ".expect.output", "must not be empty, because that matches any output");
     }
 
-    // Each attempt starts processes on the node, whose CPU the application needs.
+    // The rate is low because each attempt starts processes that compete with the application for CPU.
     fn rate(&self) -> Rate {
         Rate::millis(500, 5000)
     }

@@ -6,7 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-/// A field of an object, as in `.spec.size`, `.spec.ports[0].port` or `.metadata.annotations['example.com/size']`.
+/// A field path, for example `.spec.size`, `.spec.ports[0].port` or
+/// `.metadata.annotations['example.com/size']`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 #[schemars(with = "String")]
@@ -22,7 +23,8 @@ impl Field {
     }
 }
 
-/// A field's value as a text, so that `"2"` equals `2`. Kubernetes leaves out fields that are zero.
+/// Converts a field's value to a string, so that `"2"` equals `2`. Zero values equal a missing field, because
+/// Kubernetes omits them.
 pub fn as_text(value: Option<&Value>) -> String {
     let text = value.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
     text.filter(|text| !["0", "false", "null"].contains(&text.as_str())).unwrap_or_default()

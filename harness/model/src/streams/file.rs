@@ -20,7 +20,8 @@ struct Spec {
 /// Adds the streams of a file to `all`. The file is a map of streams, or a suite.
 ///
 /// # Errors
-/// All problems of the file; one is that it has no stream, another that a name is taken by a different stream.
+/// Returns all problems in the file. A file without streams is an error, and so is a name that a different
+/// stream already uses.
 pub fn load(file: &str, text: &str, all: &mut Streams) -> Result<(), SuiteError> {
     let mut problems = Vec::new();
     let mut count = 0;
@@ -37,13 +38,18 @@ pub fn load(file: &str, text: &str, all: &mut Streams) -> Result<(), SuiteError>
         count += streams.len();
         for (name, stream) in streams {
             let differs = all.get(&name).is_some_and(|other| *other != stream);
-            found.refuse(differs, format!("{at}{name}"), "an earlier stream has this name too");
+            found.refuse(
+                differs,
+                format!("{at}{name}"),
+                "an earlier stream has this name too: rename one of them",
+            );
             all.insert(name, stream);
         }
         problems.extend(found.into_problems());
     }
     if count == 0 {
-        let message = "it has no stream: write entries like `shop: {http: {url: https://shop.example.com}}`";
+        let message =
+            "the file has no stream: add an entry such as `shop: {http: {url: https://shop.example.com}}`";
         problems.push(Problem::of_file(file, message));
     }
     SuiteError::check(problems)

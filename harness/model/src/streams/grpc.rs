@@ -1,4 +1,4 @@
-//! Health checks by gRPC's standard protocol.
+//! Streams that use the gRPC health checking protocol.
 
 use std::collections::BTreeMap;
 
@@ -14,37 +14,38 @@ const CHECK: &str = "/grpc.health.v1.Health/Check";
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Grpc {
-    /// A Service: `NAMESPACE/NAME`.
+    /// A Service as `NAMESPACE/NAME`, for example `shop/orders`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<Namespaced>,
-    /// Pods; the ready ones are requested in turn, by their own addresses.
+    /// A pod selector, for example `{namespace: shop}`. Checks rotate through the IPs of the ready pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<PodSelector>,
-    /// `HOST:PORT`.
+    /// An address as `HOST:PORT`, for example `orders.example.com:443`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// The port of the Service or the pods, by number or name (default: the only one).
+    /// The number or name of the Service or container port. You can omit it if there is only one port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<Port>,
-    /// The gRPC service whose health is checked, as in `shop.Orders` (default: the whole server).
+    /// The gRPC service to check, for example `shop.Orders` (default: the server's overall health).
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
-    /// Who sends the checks (default: `here` for an address, otherwise `workers`).
+    /// Where the checks are sent from (default: `here` for an address, otherwise `workers`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Origin>,
-    /// Whether each check opens a connection (default `new`).
+    /// `new` opens a connection for each check (default), and `kept` uses a keep-alive connection.
     #[serde(default)]
     pub connection: Connection,
-    /// Metadata: each a text, which is recorded, or a secret from the environment, as in `{env: TOKEN}`.
+    /// gRPC metadata. String values are stored in the run's record. Read secrets from the environment
+    /// instead, for example `{authorization: {env: TOKEN}}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, HeaderValue>,
-    /// Uses TLS, and says which certificate is accepted.
+    /// Enables TLS and configures certificate verification, for example `{ca: ca.pem}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
 }
 
 impl Grpc {
-    /// Where its checks go.
+    /// The destination of the health checks.
     pub fn destination(&self) -> Destination {
         let Grpc { service, pods, address, port, from, .. } = self.clone();
         Destination { service, pods, address, port, from }

@@ -12,40 +12,42 @@ use crate::{cluster::objects::PodSelector, probes::Rate};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Http {
-    /// A Service: `NAMESPACE/NAME`.
+    /// A Service as `NAMESPACE/NAME`, for example `shop/web`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<Namespaced>,
-    /// Pods; the ready ones are requested in turn, by their own addresses.
+    /// A pod selector, for example `{namespace: shop}`. Requests rotate through the IPs of the ready pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<PodSelector>,
-    /// A URL, with its port and path.
+    /// A URL that includes any port and path, for example `https://shop.example.com/healthz`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub url: Option<String>,
-    /// The port of the Service or the pods, by number or name (default: the only one).
+    /// The number or name of the Service or container port. You can omit it if there is only one port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<Port>,
     /// The path and query for a Service or pods (default `/`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub path: Option<String>,
-    /// Who sends the requests (default: `here` for a URL, otherwise `workers`).
+    /// Where the requests are sent from (default: `here` for a URL, otherwise `workers`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Origin>,
-    /// Whether each request opens a connection (default `new`).
+    /// `new` opens a connection for each request (default), and `kept` uses a keep-alive connection.
     #[serde(default)]
     pub connection: Connection,
-    /// The method (default `GET`).
+    /// The HTTP method (default `GET`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub method: Option<String>,
-    /// Headers: each a text, which is recorded, or a secret from the environment, as in `{env: TOKEN}`.
+    /// Request headers. String values are stored in the run's record. Read secrets from the environment
+    /// instead, for example `{Authorization: {env: TOKEN}}`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub headers: BTreeMap<String, HeaderValue>,
     /// The body of each request.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<String>,
-    /// Requests a Service or pods by HTTPS, and says which certificate is accepted.
+    /// Enables HTTPS for a Service or pods, and configures certificate verification, for example `{ca:
+    /// ca.pem}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tls: Option<Tls>,
-    /// What counts as an answer.
+    /// The response that counts as success, for example `{status: 200, body: ok}`.
     #[serde(default)]
     pub expect: Expect,
 }
@@ -54,9 +56,9 @@ pub struct Http {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(untagged, expecting = "expected the number or the name of a port")]
 pub enum Port {
-    /// Its number.
+    /// A port number, for example `8080`.
     Number(u16),
-    /// Its name.
+    /// A port name, for example `http`.
     Name(String),
 }
 
@@ -69,13 +71,13 @@ impl fmt::Display for Port {
     }
 }
 
-/// Who sends the requests of a stream.
+/// Where a stream's requests are sent from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Origin {
-    /// Each worker, from its own network.
+    /// Each worker node, from the node's own network.
     Workers,
-    /// The machine that recoup runs on. A Service is requested by its load balancer or its node port.
+    /// The host that runs recoup. A Service is reached through its load balancer or NodePort.
     Here,
 }
 
@@ -83,42 +85,44 @@ pub enum Origin {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Connection {
-    /// A new one, which is closed after the response.
+    /// A new connection, which is closed after the response.
     #[default]
     New,
-    /// A keep-alive connection; for `http`, it speaks HTTP/1.1. If it is closed or still busy, another one is opened.
+    /// A keep-alive connection, which uses HTTP/1.1 for `http` streams. If it is closed or busy, recoup opens
+    /// another.
     Kept,
 }
 
 /// The value of a header.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(untagged, expecting = "expected a text, with quotes if it is a number, or {{env: NAME}}")]
+#[serde(untagged, expecting = "expected a string (quote numbers) or {{env: NAME}}")]
 pub enum HeaderValue {
-    /// A text.
+    /// A literal value.
     Text(String),
-    /// A secret.
+    /// A secret from an environment variable.
     Secret(Secret),
 }
 
-/// A value from the environment, which recoup writes nowhere.
+/// A value from an environment variable. recoup never stores or prints it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Secret {
-    /// The name of the variable.
+    /// The name of the environment variable, for example `TOKEN`.
     pub env: String,
-    /// A text before its value, as in `"Bearer "`.
+    /// A prefix for the value, for example `"Bearer "`.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub prefix: String,
 }
 
-/// The certificate that an HTTPS server must have. By default, this machine's CAs must have signed it.
+/// How to verify the server's certificate. By default, recoup trusts the CAs of the local host.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Tls {
-    /// A PEM file with the CAs to trust instead.
+    /// A PEM file with the CAs to trust instead of the host's CAs, for example `ca.pem`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca: Option<String>,
-    /// The name that it must be for (default: the URL's host, `NAME.NAMESPACE.svc` of a Service, a pod's address).
+    /// The name that the certificate must be valid for (default: the URL's host, `NAME.NAMESPACE.svc` for a
+    /// Service, or a pod's IP).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub server_name: Option<String>,
     /// Accept any certificate (default false).
@@ -126,30 +130,31 @@ pub struct Tls {
     pub insecure: bool,
 }
 
-/// The response that counts as an answer.
+/// The response that counts as success.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Expect {
-    /// Its status, or a list of them (default: 200 to 299). Redirects are not followed.
+    /// The expected status code, or a list such as `[200, 404]` (default: 200 to 299). Redirects are not
+    /// followed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub status: Option<Statuses>,
-    /// A text that the first MiB of its body must contain.
+    /// A string that the first MiB of the response body must contain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub body: Option<String>,
 }
 
-/// One status, or several.
+/// One or more accepted status codes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(untagged, expecting = "expected a status, as in 200, or a list of them")]
+#[serde(untagged, expecting = "expected a status code such as 200, or a list of status codes")]
 pub enum Statuses {
-    /// This one.
+    /// A single status code.
     One(u16),
-    /// Any of these.
+    /// A list of status codes.
     Any(Vec<u16>),
 }
 
 impl Statuses {
-    /// All of them.
+    /// The accepted status codes.
     pub fn all(&self) -> &[u16] {
         match self {
             Statuses::One(status) => std::slice::from_ref(status),
@@ -158,19 +163,19 @@ impl Statuses {
     }
 }
 
-/// True if it can be a method or the name of a header.
+/// Whether `text` is valid as a method or header name.
 fn is_token(text: &str) -> bool {
     !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-_.".contains(c))
 }
 
 impl Http {
-    /// Where its requests go.
+    /// The destination of the requests.
     pub fn destination(&self) -> Destination {
         let Http { service, pods, url: address, port, from, .. } = self.clone();
         Destination { service, pods, address, port, from }
     }
 
-    /// The variables that it sends, each after a comma.
+    /// Lists the environment variables that the stream sends, for example `, with $TOKEN`.
     pub(super) fn describe_secrets(&self) -> String {
         let secrets = self.headers.values().filter_map(|value| match value {
             HeaderValue::Secret(secret) => Some(format!(", with ${}", secret.env)),
@@ -179,27 +184,31 @@ impl Http {
         secrets.collect()
     }
 
-    /// Validates all but its target.
+    /// Validates everything except the destination.
     pub(super) fn check_message(&self, refuse: &mut Refuse<'_>) {
         let is_method = |method: &str| is_token(method) && method == method.to_uppercase();
-        refuse(!self.method.as_deref().is_none_or(is_method), ".method", "write it in capitals, as in POST");
+        refuse(
+            !self.method.as_deref().is_none_or(is_method),
+            ".method",
+            "must be an upper-case HTTP method, for example POST",
+        );
         for (name, value) in &self.headers {
             let at = format!(".headers.{name}");
-            refuse(!is_token(name), &at, "is no header's name: use letters, digits and dashes");
+            refuse(!is_token(name), &at, "is not a valid header name: use letters, digits and dashes");
             let (HeaderValue::Text(text) | HeaderValue::Secret(Secret { prefix: text, .. })) = value;
             refuse(text.contains(char::is_control), &at, "must be one line");
             let is_unnamed = matches!(value, HeaderValue::Secret(secret) if !is_token(&secret.env));
-            refuse(is_unnamed, &at, "needs the name of a variable, without $");
+            refuse(is_unnamed, &at, "needs the name of an environment variable, without $");
         }
         let is_both = self.tls.as_ref().is_some_and(|tls| tls.insecure && tls.ca.is_some());
-        refuse(is_both, ".tls.ca", "has no effect with `insecure`: leave one of them out");
+        refuse(is_both, ".tls.ca", "has no effect with `insecure`: remove `ca` or `insecure`");
         let are_statuses = |all: &[u16]| !all.is_empty() && all.iter().all(|one| (200..600).contains(one));
         let is_wrong = self.expect.status.as_ref().is_some_and(|status| !are_statuses(status.all()));
-        refuse(is_wrong, ".expect.status", "needs statuses from 200 to 599");
+        refuse(is_wrong, ".expect.status", "needs status codes from 200 to 599");
         refuse(
             self.expect.body.as_deref() == Some(""),
             ".expect.body",
-            "is empty, which every body contains",
+            "must not be empty, because that matches any body",
         );
     }
 
@@ -209,19 +218,23 @@ impl Http {
         refuse(
             !self.path.as_deref().is_none_or(is_path),
             ".path",
-            "must begin with /, and have no spaces: write %20",
+            "must begin with / and contain no spaces (write a space as %20)",
         );
         let Some(url) = &self.url else { return };
         let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
         let server = rest.and_then(|rest| rest.split(['/', '?']).next()).unwrap_or_default();
-        refuse(server.is_empty(), ".url", "write it as in https://shop.example.com/healthz");
+        refuse(
+            server.is_empty(),
+            ".url",
+            "must be an HTTP or HTTPS URL, for example https://shop.example.com/healthz",
+        );
         refuse(
             server.contains('@'),
             ".url",
-            "has a user: send the header Authorization from {env: NAME} instead",
+            "must not contain credentials: set the Authorization header to {env: NAME} instead",
         );
-        refuse(self.port.is_some(), ".port", "belongs into the URL");
-        refuse(self.path.is_some(), ".path", "belongs into the URL");
+        refuse(self.port.is_some(), ".port", "must be part of `url` instead");
+        refuse(self.path.is_some(), ".path", "must be part of `url` instead");
         refuse(self.tls.is_some() && url.starts_with("http://"), ".tls", "needs a URL with https://");
     }
 }
@@ -232,7 +245,7 @@ impl Kind for Http {
         self.check_message(refuse);
     }
 
-    // The timeout is 3 s because TCP resends a lost packet only after 1 s (RFC 6298).
+    // The timeout is 3 s because TCP retransmits a lost packet only after 1 s (RFC 6298).
     fn rate(&self) -> Rate {
         Rate::millis(100, 3000).slow_after(1000)
     }

@@ -1,30 +1,31 @@
-//! What a kind of declared stream says about itself.
+//! The interface of all stream types that a suite can declare.
 
 use crate::probes::Rate;
 
-/// Takes a condition, the field that it is about (empty, or as in `.port`), and the message if it holds.
+/// A validation callback. It takes an error condition, a field path such as `.port` (or an empty string), and
+/// a message.
 pub(super) type Refuse<'a> = dyn FnMut(bool, &str, &str) + 'a;
 
-/// A kind of declared stream, with its settings.
+/// Implemented by the settings of each stream type.
 pub trait Kind {
     /// Validates the settings.
     fn check(&self, _refuse: &mut Refuse<'_>) {}
 
-    /// Its default rate.
+    /// The default rate.
     fn rate(&self) -> Rate;
 
-    /// What an attempt does, as in `GET /healthz of the Service shop/web`.
+    /// Describes one attempt, for example `GET /healthz of the Service shop/web`.
     fn describe(&self) -> String;
 
-    /// What an outage means, as a clause that `for 3 s` can follow.
+    /// Describes an outage, for example `requests failed`. Callers append a duration such as `for 3 s`.
     fn outage(&self) -> &'static str;
 
-    /// True if each worker sends its own requests.
+    /// Whether each worker sends its own requests.
     fn is_from_workers(&self) -> bool {
         false
     }
 
-    /// True if an attempt is a long operation, and the next one waits for it.
+    /// Whether each attempt is a long operation that must finish before the next attempt starts.
     fn is_operation(&self) -> bool {
         false
     }

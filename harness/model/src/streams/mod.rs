@@ -1,6 +1,7 @@
-//! The streams that a suite declares, one file for each kind.
+//! The streams that a suite declares, one file for each type.
 //!
-//! A new kind needs a file here and a line in the list below, and the same in `clusters/kubernetes/observe/declared/`.
+//! To add a type, add a file here and a line to the list below. Then do the same in
+//! `clusters/kubernetes/observe/declared/`.
 
 mod clean_up;
 mod destination;
@@ -52,29 +53,32 @@ use crate::{limits, probes::Rate, suite::yaml::Findings, time::Span};
 /// Declared streams, by their names.
 pub type Streams = BTreeMap<String, StreamSpec>;
 
-/// The list of kinds, by their keys in YAML.
+/// Defines `StreamSpec` and `Settings` from a list of YAML keys and stream types.
 macro_rules! kinds {
     ($($(#[$doc:meta])* $key:ident: $kind:ident,)*) => {
-        /// A stream of your own: exactly one kind, and changes to its rate.
+        /// A request or check that recoup repeats at a fixed rate. Set exactly one stream type, such as
+        /// `http`, and optionally override its rate.
         #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
         #[serde(rename_all = "camelCase", deny_unknown_fields)]
         pub struct StreamSpec {
             $($(#[$doc])* #[serde(default, skip_serializing_if = "Option::is_none")] pub $key: Option<$kind>,)*
-            /// Time from the start of an attempt to the start of the next.
+            /// The interval between the starts of two attempts, for example `250ms`.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub period: Option<Span>,
-            /// Time limit of an attempt.
+            /// The timeout of each attempt, for example `1s`.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub timeout: Option<Span>,
-            /// A slower response counts as an outage from the request to the response.
+            /// A latency threshold, for example `500ms`. A slower attempt counts as an outage from its
+            /// request to its response.
             #[serde(default, skip_serializing_if = "Option::is_none")]
             pub slow: Option<Span>,
-            /// For `http`, `grpc`, `tcp`, `exec`, `object` and `pods`: it fails until a step creates what it asks for (default false).
+            /// Set to `true` if the stream is expected to fail until a step creates its target (default
+            /// false). Applies to `http`, `grpc`, `tcp`, `exec`, `object` and `pods`.
             #[serde(default, skip_serializing_if = "std::ops::Not::not")]
             pub fails_at_first: bool,
         }
 
-        /// The settings of a stream, by its kind.
+        /// The type-specific settings of a stream.
         #[derive(Clone, Copy, Debug)]
         pub enum Settings<'a> {
             $($(#[$doc])* $kind(&'a $kind),)*
@@ -83,12 +87,12 @@ macro_rules! kinds {
         impl StreamSpec {
             const KEYS: &[&str] = &[$(stringify!($key)),*];
 
-            /// The kinds that are given, with their keys.
+            /// The stream types that are set, with their YAML keys.
             fn given(&self) -> Vec<(&'static str, &dyn Kind)> {
                 [$(self.$key.as_ref().map(|kind| (stringify!($key), kind as &dyn Kind))),*].into_iter().flatten().collect()
             }
 
-            /// Its settings; none only if it is invalid.
+            /// The type-specific settings, or `None` if the stream is invalid.
             pub fn settings(&self) -> Option<Settings<'_>> {
                 None$(.or(self.$key.as_ref().map(Settings::$kind)))*
             }
@@ -97,41 +101,43 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// HTTP requests to a Service, to pods or to a URL.
+    /// Sends HTTP requests to a Service, pods or a URL, for example `{service: shop/web}`.
     http: Http,
-    /// Looks up a full name in the cluster's DNS, from each worker.
+    /// Resolves a fully qualified name in the cluster DNS from each worker, for example
+    /// `web.shop.svc.cluster.local`.
     dns: Dns,
-    /// Opens a TCP connection, or exchanges bytes on a new or a keep-alive one.
+    /// Opens a TCP connection, and optionally exchanges bytes on it.
     tcp: Tcp,
-    /// Asks a gRPC server for its health.
+    /// Sends gRPC health checks.
     grpc: Grpc,
     /// Runs a command in a pod.
     exec: Exec,
     /// Checks a field or a condition of any object.
     object: ObjectState,
-    /// Reads who holds a Lease: `NAMESPACE/NAME`.
+    /// Reads the holder of a Lease, given as `NAMESPACE/NAME`.
     lease: Lease,
     /// Counts ready pods.
     pods: ReadyPods,
-    /// Changes a field of an object, and waits until its status follows.
+    /// Changes a field of an object, and waits until the controller updates the status.
     reconcile: Reconcile,
-    /// Sends a change of an object as a dry run, which passes admission and stores nothing.
+    /// Updates an object in a server-side dry run, which goes through admission but stores nothing. The value
+    /// is the object, for example `shop/configmap/settings`.
     write: Write,
-    /// Asks the API servers whether they accept a token of a service account.
+    /// Checks that the API servers accept a service account token.
     token: Token,
-    /// Creates a Service or a pod, and waits until each worker has acted on it.
+    /// Creates a Service or pods, and waits until each worker routes the Service or starts its pod.
     create: OnWorkers,
     /// Deletes a namespace or the owner of an object, and waits until Kubernetes has cleaned up.
     delete: CleanUp,
 }
 
 impl StreamSpec {
-    /// Its kind; none only if it is invalid.
+    /// The stream type, or `None` if the stream is invalid.
     pub fn kind(&self) -> Option<&dyn Kind> {
         self.given().first().map(|(_, kind)| *kind)
     }
 
-    /// Its rate, with the defaults of its kind.
+    /// The rate, with the defaults of the stream type filled in.
     pub fn rate(&self) -> Rate {
         let usual = self.kind().map(Kind::rate).unwrap_or_default();
         let period = self.period.unwrap_or(usual.period);
@@ -139,12 +145,12 @@ impl StreamSpec {
         Rate { period, timeout, slow: self.slow.or(usual.slow) }
     }
 
-    /// True if each worker sends its own requests.
+    /// Whether each worker sends its own requests.
     pub fn is_from_workers(&self) -> bool {
         self.kind().is_some_and(Kind::is_from_workers)
     }
 
-    /// Where it connects to, if it is an `http`, `grpc` or `tcp` stream.
+    /// The destination of an `http`, `grpc` or `tcp` stream.
     pub fn destination(&self) -> Option<Destination> {
         self.request().as_ref().map(Http::destination).or_else(|| self.tcp.as_ref().map(Tcp::destination))
     }
@@ -164,11 +170,12 @@ impl StreamSpec {
         let message = "is only for `http`, `grpc`, `tcp`, `exec`, `object` and `pods`";
         refuse(self.fails_at_first && !may_fail, ".failsAtFirst", message);
         let must_fail = self.object.as_ref().is_some_and(|object| object.changed == Some(true));
-        let message = "cannot hold before a step: add `failsAtFirst: true` beside `object`";
+        let message = "cannot be true before the first step: add `failsAtFirst: true` next to `object`";
         refuse(must_fail && !self.fails_at_first, ".object.changed", message);
         let (Rate { period, timeout, .. }, most) = (self.rate(), Exec::AT_ONCE);
         let message = format!(
-            "could run more than {most} commands at once: its `timeout` of {timeout} must be at most {most} times its `period` of {period}"
+            "could run more than {most} commands at once: its `timeout` of {timeout} must be at most {most} \
+             times its `period` of {period}"
         );
         refuse(self.exec.is_some() && timeout.0 / most > period.0, "", &message);
         for (key, kind) in given {
@@ -197,7 +204,7 @@ pub(crate) fn check(streams: &Streams, at: &str, found: &mut Findings<'_>) {
         found.refuse(
             !is_declared(name),
             &at,
-            format!("{name:?} is the name of built-in streams: choose another"),
+            format!("{name:?} is reserved for built-in streams: choose another name"),
         );
         stream
             .check(&mut |condition, field, message| found.refuse(condition, format!("{at}{field}"), message));
@@ -208,7 +215,7 @@ pub(crate) fn check(streams: &Streams, at: &str, found: &mut Findings<'_>) {
     }
 }
 
-/// Makes the paths in the streams relative to the folder from which their `file` was named.
+/// Resolves the paths in the streams against the directory of `file`.
 pub(crate) fn resolve_paths(streams: &mut Streams, file: &str) {
     let files = streams.values_mut().filter_map(|StreamSpec { http, grpc, .. }| {
         let tls = http.as_mut().map(|http| &mut http.tls).or(grpc.as_mut().map(|grpc| &mut grpc.tls));

@@ -1,4 +1,4 @@
-//! Names of declared streams, and of the objects that they ask about.
+//! Names of declared streams and of the objects that they refer to.
 
 use std::fmt;
 
@@ -27,20 +27,20 @@ const BUILT_IN: [&str; 16] = [
     "workload",
 ];
 
-/// True if a stream's name is not that of a built-in stream or Lease.
+/// Whether a stream's name is not that of a built-in stream or Lease.
 pub fn is_declared(stream: &str) -> bool {
     let first = stream.split('/').next().unwrap_or_default();
     !BUILT_IN.contains(&first) && !LEASES.contains(&first)
 }
 
-/// An object of a known kind: `NAMESPACE/NAME`.
+/// A reference to an object as `NAMESPACE/NAME`, for example `shop/web`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String", into = "String")]
 #[schemars(with = "String")]
 pub struct Namespaced {
-    /// Its namespace.
+    /// The namespace of the object.
     pub namespace: String,
-    /// Its name.
+    /// The name of the object.
     pub name: String,
 }
 

@@ -11,33 +11,36 @@ use crate::{cluster::objects::ObjectRef, probes::Rate};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ObjectState {
-    /// The object.
+    /// The object to read, for example `shop/deployment/web`.
     pub of: ObjectRef,
-    /// The field, as in `.status.phase`. Without a comparison, it must exist.
+    /// The field to check, for example `.status.phase`. Without a comparison, the field only has to exist.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub field: Option<Field>,
-    /// The type of an entry of `.status.conditions`, as in `Ready`. Without a comparison, its status must be `True`.
+    /// The condition type to check in `.status.conditions`, for example `Ready`. Without a comparison, its
+    /// status must be `True`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub condition: Option<String>,
-    /// It has this value. A missing field equals 0, false and the empty text, which the API leaves out.
+    /// The expected value, for example `Running`. A missing field equals 0, false and the empty string,
+    /// because the API server omits those values.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub equals: Option<Value>,
-    /// It exists, and has another value.
+    /// The field must exist and differ from this value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub not_equals: Option<Value>,
-    /// It is this number or a higher one. A missing field counts as 0.
+    /// The minimum value of the field, inclusive. A missing field counts as 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_least: Option<Number>,
-    /// It is this number or a lower one. A missing field counts as 0.
+    /// The maximum value of the field, inclusive. A missing field counts as 0.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_most: Option<Number>,
-    /// With `false`, it has the value that it had before the baseline. With `true`, it exists and has another one.
+    /// If `false`, the field must keep its value from before the baseline. If `true`, it must exist and have
+    /// a different value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub changed: Option<bool>,
 }
 
 impl ObjectState {
-    /// What is compared, as in `.status.phase` or `the condition Ready`.
+    /// Names the compared value, for example `.status.phase` or `the condition Ready`.
     pub fn subject(&self) -> String {
         let condition = || format!("the condition {}", self.condition.as_deref().unwrap_or_default());
         self.field.as_ref().map_or_else(condition, Field::to_string)
@@ -60,7 +63,7 @@ impl ObjectState {
 
     /// Each comparison in words, and whether it holds.
     fn comparisons(&self, value: Option<&Value>, first: Option<&Value>) -> Vec<(String, bool)> {
-        // YAML reads `True` as a boolean, and the status of a condition is a text.
+        // YAML parses `True` as a boolean, but a condition's status is a string.
         let is = |wanted: &Value| match (wanted, value) {
             (Value::Bool(wanted), Some(Value::String(text))) => {
                 text.eq_ignore_ascii_case(&wanted.to_string())
@@ -91,14 +94,18 @@ impl ObjectState {
         }
     }
 
-    /// What is wrong with the object, if anything. `first` is the value before the baseline. No value of a Secret is quoted.
+    /// Describes the first failed comparison, if any. `first` is the value before the baseline. Values of
+    /// Secrets are never included.
+    ///
+    /// A condition with an older `observedGeneration` is out of date. See `Condition` in
+    /// <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/apis/meta/v1/types.go>.
     pub fn violation(&self, object: &Value, first: Option<&Value>) -> Option<String> {
         let subject = self.subject();
         let value = self.value(object);
         let entry = self.entry(object);
         let seen = entry.and_then(|entry| entry["observedGeneration"].as_i64());
         if seen.is_some() && seen < object["metadata"]["generation"].as_i64() {
-            return Some(format!("{subject} is about an earlier generation"));
+            return Some(format!("{subject} is stale: it refers to an earlier generation"));
         }
         let (wanted, _) = self.comparisons(value, first).into_iter().find(|(_, holds)| !holds)?;
         if object["kind"] == "Secret" {
@@ -107,7 +114,7 @@ impl ObjectState {
         let shown = value.map_or_else(|| "missing".to_owned(), Value::to_string);
         let why = entry.and_then(|entry| entry["message"].as_str().or(entry["reason"].as_str()));
         let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-        Some(format!("{subject} is {shown}, and should be {wanted}{why}"))
+        Some(format!("{subject} is {shown}, but should be {wanted}{why}"))
     }
 }
 
@@ -116,7 +123,7 @@ impl Kind for ObjectState {
         refuse(self.field.is_some() == self.condition.is_some(), "", "needs exactly one of field, condition");
         let [least, most] =
             [&self.at_least, &self.at_most].map(|limit| limit.as_ref().and_then(Number::as_f64));
-        let message = "has a status, which is no number: compare it with `equals`";
+        let message = "a condition's status is not a number: compare it with `equals`";
         refuse(self.condition.is_some() && least.or(most).is_some(), ".condition", message);
         refuse(most.is_some() && least > most, ".atLeast", "is more than `atMost`");
     }
@@ -127,10 +134,10 @@ impl Kind for ObjectState {
 
     fn describe(&self) -> String {
         let wanted: Vec<String> = self.comparisons(None, None).into_iter().map(|(words, _)| words).collect();
-        format!("read whether {} of {} is {}", self.subject(), self.of, wanted.join(" and "))
+        format!("check that {} of {} is {}", self.subject(), self.of, wanted.join(" and "))
     }
 
     fn outage(&self) -> &'static str {
-        "its condition did not hold"
+        "the object was not in the expected state"
     }
 }

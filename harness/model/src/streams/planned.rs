@@ -11,8 +11,11 @@ use crate::{
     probes::Stream,
 };
 
-/// The streams on a cluster with these nodes: `NAME`, or `NAME/NODE` for each worker. Without workers, the control planes
-/// send. `unrouted` workers, whose route to Services did not work beforehand, send only if no other does.
+/// Expands declared streams for a cluster into `NAME`, or into `NAME/NODE` for each worker.
+///
+/// - If there are no workers, the control plane nodes send the requests.
+/// - `unrouted` workers could not reach Services before the experiment. They send only if there is no other
+///   worker.
 pub fn streams(declared: &Streams, nodes: &[Node], unrouted: &[String]) -> Vec<Stream> {
     let rank = |node: &Node| (node.role != NodeRole::Worker, unrouted.contains(&node.name));
     let best = nodes.iter().map(rank).min();
@@ -39,7 +42,7 @@ impl Plan {
         all.map(|one| (one.object.clone(), one.change.pointer().to_owned())).collect()
     }
 
-    /// What an outage of a declared stream means; none for a built-in one.
+    /// Describes an outage of a declared stream. Returns `None` for a built-in stream.
     pub fn outage_of(&self, observation: &Observation) -> Option<&'static str> {
         let Observation::Declared { name, .. } = observation else { return None };
         Some(self.declared.get(name)?.kind()?.outage())

@@ -12,18 +12,18 @@ use crate::{cluster::objects::PodSelector, defaults::number, probes::Rate};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReadyPods {
-    /// Their namespace.
+    /// The namespace of the pods.
     pub namespace: String,
-    /// Their labels, as in `{app: web}`.
+    /// Labels that the pods must have, for example `{app: web}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub labels: Option<BTreeMap<String, String>>,
-    /// A label selector as kubectl takes it, as in `app in (web, api), !canary`.
+    /// A label selector in kubectl syntax, for example `app in (web, api), !canary`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
-    /// The name of their Deployment.
+    /// The name of the Deployment that owns the pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deployment: Option<String>,
-    /// An attempt fails if fewer are ready (default 1). Pods that are being deleted do not count.
+    /// The minimum number of ready pods (default 1). Terminating pods do not count.
     #[serde(default = "number::<1>")]
     pub at_least: u32,
 }

@@ -1,4 +1,4 @@
-//! The round trip of a controller.
+//! Measures how long a controller takes to reconcile a change.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -11,14 +11,16 @@ use crate::{cluster::objects::ObjectRef, probes::Rate};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Reconcile {
-    /// The object.
+    /// The object to change, for example `shop/widget/a`.
     pub object: ObjectRef,
-    /// The field that each attempt changes, as in `.spec.size`. It must exist, and is restored afterwards.
+    /// The field that each attempt changes, for example `.spec.size`. It must exist, and is restored
+    /// afterwards.
     pub change: Field,
-    /// The field that must then get the same value, as in `.status.size`. A field named `observedGeneration` must reach
-    /// the object's generation instead.
+    /// The field that the controller must set to the same value, for example `.status.size`. A field named
+    /// `observedGeneration` must reach the object's generation instead.
     pub until: Field,
-    /// The two values that the field gets in turn (default: its own and the next higher number, or true and false).
+    /// The two values to alternate between, for example `[1, 2]` (default: the current number and that number
+    /// plus one, or true and false).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub values: Option<Vec<Value>>,
 }
@@ -28,13 +30,13 @@ impl Kind for Reconcile {
         refuse(
             self.change == self.until,
             ".until",
-            "is the field that is changed: name the one that follows it",
+            "must differ from `change`: use the field that the controller updates",
         );
         let is_wrong = |values: &Vec<Value>| !matches!(&values[..], [one, other] if one != other);
         refuse(
             self.values.as_ref().is_some_and(is_wrong),
             ".values",
-            "needs two different values, as in [1, 2]",
+            "needs two different values, for example [1, 2]",
         );
     }
 
@@ -43,11 +45,11 @@ impl Kind for Reconcile {
     }
 
     fn describe(&self) -> String {
-        format!("change {} of {}, and wait until {} follows", self.change, self.object, self.until)
+        format!("change {} of {}, and wait until {} is updated", self.change, self.object, self.until)
     }
 
     fn outage(&self) -> &'static str {
-        "a change waited"
+        "a change was not reconciled"
     }
 
     fn is_operation(&self) -> bool {

@@ -10,50 +10,52 @@ use crate::{cluster::objects::PodSelector, probes::Rate};
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Tcp {
-    /// A Service: `NAMESPACE/NAME`.
+    /// A Service as `NAMESPACE/NAME`, for example `db/redis`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub service: Option<Namespaced>,
-    /// Pods; the ready ones are requested in turn, by their own addresses.
+    /// A pod selector, for example `{namespace: db}`. Attempts rotate through the IPs of the ready pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pods: Option<PodSelector>,
-    /// `HOST:PORT`.
+    /// An address as `HOST:PORT`, for example `db.example.com:5432`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub address: Option<String>,
-    /// The port of the Service or the pods, by number or name (default: the only one).
+    /// The number or name of the Service or container port. You can omit it if there is only one port.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub port: Option<Port>,
-    /// Who connects (default: `here` for an address, otherwise `workers`).
+    /// Where the connections are opened from (default: `here` for an address, otherwise `workers`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<Origin>,
-    /// Whether each attempt opens a connection (default `new`). `kept` needs `send` and `expect`.
+    /// `new` opens a connection for each attempt (default). `kept` uses a keep-alive connection, and requires
+    /// `send` and `expect`.
     #[serde(default)]
     pub connection: Connection,
-    /// What is sent first on each new connection, such as the start of a session.
+    /// Data to send once on each new connection, such as a protocol handshake.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hello: Option<Payload>,
-    /// What each attempt sends.
+    /// Data to send in each attempt, for example `"PING\r\n"` or `{hex: '00 ff'}`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub send: Option<Payload>,
-    /// What the first 64 KiB of the answer must contain. Without it, an open connection is the answer.
+    /// Data that the first 64 KiB of the response must contain, for example `PONG`. If omitted, an open
+    /// connection counts as success.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expect: Option<Payload>,
 }
 
-/// Bytes on a connection.
+/// Data to send or expect on a TCP connection.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(untagged, deny_unknown_fields, expecting = "expected a text, or bytes as in {{hex: '00 ff'}}")]
+#[serde(untagged, deny_unknown_fields, expecting = "expected a string, or bytes such as {{hex: '00 ff'}}")]
 pub enum Payload {
-    /// A text, in UTF-8.
+    /// A UTF-8 string.
     Text(String),
-    /// Any bytes.
+    /// Arbitrary bytes.
     Bytes {
-        /// Two hexadecimal digits for each; spaces are ignored.
+        /// Two hexadecimal digits per byte, for example `00 ff`. Spaces are ignored.
         hex: String,
     },
 }
 
 impl Payload {
-    /// Its bytes; none only if it is invalid.
+    /// The decoded bytes, or `None` if the payload is empty or invalid.
     pub fn bytes(&self) -> Option<Vec<u8>> {
         let bytes = match self {
             Payload::Text(text) => text.clone().into_bytes(),
@@ -69,7 +71,7 @@ impl Payload {
 }
 
 impl Tcp {
-    /// Where its connections go.
+    /// The destination of the connections.
     pub fn destination(&self) -> Destination {
         let Tcp { service, pods, address, port, from, .. } = self.clone();
         Destination { service, pods, address, port, from }
@@ -81,7 +83,7 @@ impl Kind for Tcp {
         self.destination().check_with_address(refuse);
         for (field, payload) in [(".hello", &self.hello), (".send", &self.send), (".expect", &self.expect)] {
             let is_wrong = payload.as_ref().is_some_and(|payload| payload.bytes().is_none());
-            refuse(is_wrong, field, "needs a text, or pairs of hexadecimal digits as in {hex: '00 ff'}");
+            refuse(is_wrong, field, "needs a string, or pairs of hexadecimal digits such as {hex: '00 ff'}");
         }
         refuse(
             self.connection == Connection::Kept && (self.send.is_none() || self.expect.is_none()),

@@ -6,14 +6,15 @@ use serde::{Deserialize, Serialize};
 use super::{Kind, Namespaced};
 use crate::probes::Rate;
 
-/// The settings of a `token` stream. Each attempt asks another API server, and the next one if that does not answer.
+/// The settings of a `token` stream. Attempts rotate through the API servers, and skip any that do not
+/// respond.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Token {
-    /// The service account: `NAMESPACE/NAME`.
+    /// The service account as `NAMESPACE/NAME`, for example `shop/default`.
     pub of: Namespaced,
-    /// Each attempt gets a new token from one API server and shows it to another. Otherwise all use one token from
-    /// before the baseline, as a running pod does (default false).
+    /// If `true`, each attempt requests a new token from one API server and presents it to another. By
+    /// default, all attempts use one token from before the baseline, like a running pod.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub renew: bool,
 }
@@ -24,10 +25,14 @@ impl Kind for Token {
     }
 
     fn describe(&self) -> String {
-        format!("check {} token of the service account {}", if self.renew { "a new" } else { "one" }, self.of)
+        format!(
+            "check {} token of the service account {}",
+            if self.renew { "a new" } else { "an existing" },
+            self.of
+        )
     }
 
     fn outage(&self) -> &'static str {
-        "a valid token was refused"
+        "a valid token was rejected"
     }
 }

@@ -1,4 +1,4 @@
-//! Writes that pass admission and change nothing.
+//! Dry-run writes, which go through admission but change nothing.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::Kind;
 use crate::{cluster::objects::ObjectRef, probes::Rate};
 
-/// The object, as in `shop/configmap/settings`.
+/// The object to update, for example `shop/configmap/settings`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct Write(pub ObjectRef);

@@ -16,14 +16,16 @@ use crate::{
     time::Span,
 };
 
-/// Selects streams by name. Names have segments separated by `/`; `*` matches any segment, `@target` a node that a fault hits,
-/// and `@others` a node that none hits. `NAME` and `NAME/*` both select all of a declared stream.
+/// Selects streams by name, for example `api/write/@others/*`. Names consist of segments separated by `/`.
+/// `*` matches any segment, `@target` matches a fault's target node, and `@others` matches any other node.
+/// For a stream that you declare, `NAME` and `NAME/*` both select all of its instances.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(transparent)]
 pub struct Pattern(pub String);
 
 impl Pattern {
-    /// True if `stream` matches. `targets` are the nodes that faults hit, `nodes` all nodes of the cluster.
+    /// Whether `stream` matches. `targets` are the faults' target nodes, and `nodes` are all nodes of the
+    /// cluster.
     pub fn fits(&self, stream: &str, targets: &[String], nodes: &[String]) -> bool {
         if self.names_all_of(stream) {
             return true;
@@ -43,7 +45,7 @@ impl Pattern {
         }
     }
 
-    /// True if the stream is a declared one, and this is `NAME` or `NAME/*` with its name.
+    /// Whether `stream` is a declared stream that this pattern selects as `NAME` or `NAME/*`.
     pub(crate) fn names_all_of(&self, stream: &str) -> bool {
         stream.split('/').next() == Some(self.0.strip_suffix("/*").unwrap_or(&self.0)) && is_declared(stream)
     }
@@ -53,7 +55,7 @@ impl Pattern {
         Pattern(if is_declared(lease) { lease.to_owned() } else { format!("lease/{lease}") })
     }
 
-    /// True if it selects requests that recoup's pods on the nodes send.
+    /// Whether the pattern selects requests that recoup's prober pods send.
     pub fn is_from_nodes(&self) -> bool {
         ["workload/", "ingress/", "health/", "mesh/", "podmesh/"]
             .iter()
@@ -61,33 +63,33 @@ impl Pattern {
     }
 }
 
-/// An event whose time is measured: from the injection of the first fault, or from what `since` names.
+/// An event whose time recoup measures, by default from the injection of the first fault.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Milestone {
-    /// Its name in reports, as in `new leader`.
+    /// The name to show in reports, for example `new leader`.
     pub name: String,
-    /// The event.
+    /// The event, for example `newLeader` or `{stable: api/write/lb/reused}`.
     pub when: When,
     /// The start of the measurement: `fault` (default), `undo` or `{step: N}`.
     #[serde(default)]
     pub since: Since,
-    /// The budget: a later event fails the experiment. The default is `predicted` if there is a formula for this milestone,
-    /// otherwise `none`.
+    /// The budget, for example `30s`. The experiment fails if the event happens later. The default is
+    /// `predicted` if recoup can compute a budget from the cluster's settings, and `none` otherwise.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub within: Option<Within>,
-    /// An earlier event fails the experiment as well.
+    /// A lower bound, for example `10s`. The experiment fails if the event happens earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_least: Option<Span>,
 }
 
 impl Milestone {
-    /// True if it has a budget. Other milestones are for information.
+    /// Whether the milestone has a budget. Other milestones are only informational.
     pub fn decides(&self) -> bool {
         matches!(self.within, Some(Within::Predicted | Within::Span(_))) || self.at_least.is_some()
     }
 
-    /// The streams that it is read from.
+    /// The streams in which the event is detected.
     pub fn pattern(&self) -> Option<Pattern> {
         let stream: &str = match &self.when {
             When::Fails(pattern)
@@ -108,9 +110,10 @@ impl Milestone {
 /// The budget of a milestone: `predicted`, `none`, or a duration.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Within {
-    /// The interval computed from the cluster's settings: a later event fails, an earlier one is inconclusive.
+    /// The interval computed from the cluster's settings. A later event fails, and an earlier event is
+    /// inconclusive.
     Predicted,
-    /// No budget, for information.
+    /// No budget. The time is only reported.
     Unlimited,
     /// A time limit.
     Span(Span),
@@ -156,7 +159,8 @@ impl JsonSchema for Within {
 
     fn json_schema(generator: &mut SchemaGenerator) -> Schema {
         json_schema!({
-            "description": "A milestone's budget: a duration; `predicted`, the interval computed from the cluster's settings; or `none`, for information.",
+            "description": "A milestone's budget: a duration such as `30s`, `predicted` to compute it from the \
+                            cluster's settings, or `none` to only report the time.",
             "anyOf": [{"enum": ["predicted", "none"]}, generator.subschema_for::<Span>()]
         })
     }
@@ -171,8 +175,8 @@ pub enum Since {
     Fault,
     /// The undo of the last fault, or its injection if it needs no undo.
     Undo,
-    /// The injection of that step of the variant, counted from 1, as in `{step: 3}`. The milestone's target nodes are those
-    /// that this step and later ones hit.
+    /// The injection of a step, counted from 1, for example `{step: 3}`. The milestone's target nodes are
+    /// then the targets of this step and later steps.
     Step(u32),
 }
 
@@ -191,33 +195,33 @@ impl fmt::Display for Since {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum When {
-    /// The first failed attempt in any of the streams.
+    /// The first failed attempt in any of the selected streams, for example `{fails: etcd/put/*}`.
     Fails(Pattern),
-    /// The first successful attempt after a failure, in the slowest of the streams.
+    /// Every selected stream has had a successful attempt after its failure.
     Succeeds(Pattern),
-    /// The start of the first period without failures that lasts as long as the experiment's `stable`, in the slowest of the
-    /// streams.
+    /// Every selected stream has recovered, for example `{stable: etcd/put/*}`. A stream recovers at the
+    /// start of its first failure-free period that lasts for the experiment's `stable` duration.
     Stable(Pattern),
-    /// The last response of a pod that does not belong to the Service, in any of the streams. It has the address of a
-    /// deleted pod.
+    /// The last response, in any selected stream, from a pod that does not belong to the Service but reuses a
+    /// deleted pod's IP.
     LastWrongAnswer(Pattern),
-    /// That Lease has another holder than before the fault: `kube-controller-manager`, `kube-scheduler`, or the name of a
-    /// `lease` stream.
+    /// A Lease has a different holder than before the fault. The value is `kube-controller-manager`,
+    /// `kube-scheduler` or the name of a `lease` stream.
     NewHolder(String),
-    /// A majority of the etcd members follows a leader of a later term than before the fault. This may be the old leader, if it
-    /// has returned soon.
+    /// A majority of etcd members follows a leader in a later term than before the fault. The old leader may
+    /// be re-elected if it restarts quickly.
     NewLeader,
-    /// No etcd member that responds knows a leader.
+    /// None of the responding etcd members has a leader.
     NoLeader,
-    /// A target node is not ready, according to the API.
+    /// The API server reports a target node as NotReady.
     NotReady,
-    /// Every target node is ready again, according to the API.
+    /// The API server reports every target node as Ready again.
     Ready,
     /// A target node has a NoExecute taint because it is not ready or unreachable.
     Tainted,
-    /// A pod of the workload on a target node is marked for deletion.
+    /// A canary pod (`workload`) on a target node is marked for deletion.
     Evicted,
-    /// A new pod of the workload is ready, and as many are ready as before the fault.
+    /// A new canary pod (`workload`) is ready, and as many pods are ready as before the fault.
     Replaced,
     /// The replaced pods on target nodes no longer respond.
     StaleGone,
@@ -225,81 +229,87 @@ pub enum When {
     CaughtUp,
     /// The API accepted the deletion of a `deletePods` step, or the last eviction of a `drain`.
     Deleted,
-    /// The pods that a `drain` has evicted, or that `killPods` has deleted with a grace period, have ended.
+    /// The pods that `drain` evicted, or that `killPods` deleted with a grace period, have terminated.
     Gone,
 }
 
-/// A condition for the whole experiment.
+/// A condition that must hold for the experiment to pass.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Assertion {
-    /// No outage in any of the streams is longer than a maximum.
+    /// No outage of the selected streams exceeds a maximum, for example `{of: shop, max: 3s}`.
     Gap(Gap),
-    /// Attempts fail during the fault.
+    /// Attempts of the selected streams fail during the fault, for example `{of: etcd/put/*}`.
     Fails(Share),
-    /// A share of the attempts succeeds during the fault or, if no fault has a duration, until observation ends.
+    /// A minimum fraction of attempts succeeds during the fault, for example `{of: shop, share: 0.99}`. If no
+    /// fault has a duration, attempts count until observation ends.
     Succeeds(Share),
-    /// The raft leader does not change.
+    /// etcd's raft leader does not change.
     SameLeader(Nothing),
     /// Every acknowledged write can be read at the end, through each API server and each etcd member.
     NoLostWrites(Nothing),
-    /// After that Lease has got a new holder, the old one never holds it again.
+    /// After the named Lease gets a new holder, the old holder never acquires it again.
     OldHolderStaysOut(String),
-    /// The processes that the fault hit no longer run at the end. (`comesBack` checks whether others run instead.)
+    /// The targeted processes have exited by the end of the experiment. Use `comesBack` to check that they
+    /// were restarted.
     OldProcessGone(Nothing),
-    /// None of the workload's pods was replaced during the fault.
+    /// No canary pod (`workload`) is replaced during the fault.
     NoReplacementDuringFault(Nothing),
-    /// Response times grow at most by these factors, compared with those before the fault.
+    /// Latency grows by at most a factor over the baseline, for example `{of: shop, p99: 3x}`.
     Slowdown(Slowdown),
-    /// A component's metric has increased, so that an operator could have noticed the fault.
+    /// A component's metric increases, so that monitoring could detect the fault.
     MetricMoves(MetricMoves),
-    /// The holder of that Lease does not change.
+    /// The holder of the named Lease does not change, for example `sameHolder: kube-scheduler`.
     SameHolder(String),
-    /// The cluster serves a `load` step at least up to that rate.
+    /// The cluster keeps up with a `load` step up to a given rate.
     HoldsUpTo(HoldsUpTo),
-    /// Every component that was ended by KILL or TERM runs again in time after each signal, and at the end.
+    /// Every component that receives KILL or TERM restarts in time after each signal, and is running at the
+    /// end.
     ComesBack(ComesBack),
-    /// Connections between nodes change during the fault only as `expect` says: `onlyZones` (default), those between
-    /// the two zones of a `drop` step; `onlyTarget`, those of nodes that a fault hits; `unchanged`, none. Needs the
-    /// probe `mesh`.
+    /// The fault affects only the expected connections between nodes. Set `expect` to `onlyZones` (default),
+    /// `onlyTarget` or `unchanged`. Requires the `mesh` probe.
     Mesh(Mesh),
-    /// The Service leads new connections to the pods that the workload's `routing` names, and spreads them evenly if there are
-    /// several, in each of these streams (`workload/service/*`).
+    /// The Service spreads new connections evenly over the pods that `workload.routing` selects. The value
+    /// selects the streams to check, for example `workload/service/*`.
     Balance(Pattern),
-    /// The Service soon stops sending new connections to pods that are not ready or are being deleted.
+    /// The Service stops sending new connections to unready or terminating pods within a time limit.
     Drained(Drained),
-    /// From every node, a new Service answers in time while all Services of a `services` step exist; through the
-    /// ingress controller if the workload has an Ingress.
+    /// A new Service responds in time from every node while all Services of a `services` step exist. If
+    /// `workload.ingress` is set, the requests go through the ingress controller.
     Growth(Growth),
-    /// The ingress controller sends no request of a `slowRequests` step to the workload again.
+    /// The ingress controller does not retry any request of a `slowRequests` step.
     NoRetries(Nothing),
-    /// The clients behind the proxy open every watch again that a fault has ended. A replacement pod or a new leader may
-    /// do that in their place.
+    /// The clients behind recoup's proxy reopen every watch that a fault closed. A watch from a replacement
+    /// pod or a new leader also counts.
     WatchesReturn(WatchesReturn),
-    /// No client behind the proxy repeats a failed request faster than a maximum.
+    /// No client behind recoup's proxy retries a failed request faster than a maximum rate, for example
+    /// `{max: 10/s}`.
     NoRetryStorm(NoRetryStorm),
-    /// A client behind the proxy sends no write after another one has taken this Lease from it, except for Leases and
-    /// Events. The Lease is `NAMESPACE/NAME`, the name of a `lease` stream, `kube-controller-manager` or `kube-scheduler`.
-    /// Another lock is `NAMESPACE/RESOURCE/NAME`.
+    /// A client behind recoup's proxy stops writing after another instance acquires its Lease. Writes to
+    /// Leases and Events are allowed. The value is `NAMESPACE/NAME`, the name of a `lease` stream,
+    /// `kube-controller-manager` or `kube-scheduler`. For a lock that is not a Lease, write
+    /// `NAMESPACE/RESOURCE/NAME`.
     NoWritesWithoutLease(String),
-    /// After the faults, the clients behind the proxy have a watch open, or send a regular request with success. It does not
-    /// matter what has interrupted them.
+    /// After the faults, the clients behind recoup's proxy have a matching watch open, or succeed with a
+    /// periodic request. The cause of the interruption does not matter.
     Resumes(Resumes),
     /// The objects that exist before the first step have the same content at the end.
     Unchanged(Unchanged),
-    /// The clients behind the proxy have at most so many requests carried out. This shows harm that heals, such as surplus pods.
+    /// The API server executes at most `count` matching requests from the clients behind recoup's proxy. This
+    /// detects temporary failures, such as surplus pods that are deleted later.
     AtMost(AtMost),
-    /// No pod behind the proxy logs a panic of Go's runtime, such as a nil pointer dereference, even if it recovers from that.
+    /// No pod behind recoup's proxy logs a Go runtime panic, such as a nil pointer dereference. Recovered
+    /// panics count too.
     NoPanic(Nothing),
 }
 
-/// No settings: `{}`, or the word by itself, as in `- noLostWrites`.
+/// This entry has no settings. Write `{}` or only the keyword, for example `- noLostWrites`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct Nothing {}
 
 impl<'de> Deserialize<'de> for Nothing {
-    /// Also takes no value, as in `- noLostWrites:`.
+    /// Also accepts a null value, for example `- noLostWrites:`.
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Nothing, D::Error> {
         #[derive(Deserialize)]
         #[serde(deny_unknown_fields)]
@@ -312,23 +322,23 @@ impl<'de> Deserialize<'de> for Nothing {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Mesh {
-    /// What may change (default `onlyZones`).
+    /// The connections that the fault may affect (default `onlyZones`).
     #[serde(default)]
     pub expect: MeshChange,
 }
 
-/// Which connections between nodes, and between pods on them, may change during a fault: fail, or take at least three
-/// times as long.
+/// The connections between nodes, and between their pods, that a fault may affect. A connection is affected
+/// if it fails or takes at least three times as long.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum MeshChange {
-    /// While a `drop` step with `between` lasts, the nodes of its two zones cannot reach each other, and all other nodes
-    /// can.
+    /// During a `drop` step with `between`, the nodes of the two zones cannot reach each other. All other
+    /// connections work.
     #[default]
     OnlyZones,
-    /// Only connections from or to a node that a fault hits.
+    /// Only connections from or to a target node may be affected.
     OnlyTarget,
-    /// None.
+    /// No connection may be affected.
     Unchanged,
 }
 
@@ -336,10 +346,10 @@ pub enum MeshChange {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Gap {
-    /// Which streams.
+    /// The streams to check, for example `api/write/*/reused`.
     pub of: Pattern,
-    /// The longest allowed outage. With `0s`, only requests without any response count. For `converge` and `schedule`, an
-    /// outage is as long as the operation took.
+    /// The longest allowed outage, for example `3s`. With `0s`, only requests without any response count. For
+    /// `converge` and `schedule`, an outage lasts as long as the operation took.
     pub max: Span,
     /// The longest allowed outage during which a pod of the application restarts or is replaced (default `max`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -360,46 +370,47 @@ impl Gap {
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Share {
-    /// Which streams.
+    /// The streams to check, for example `workload/service/*`.
     pub of: Pattern,
-    /// Attempts are counted from this long after the injection of the last fault until the first undo.
+    /// The delay after the last fault injection before attempts count, for example `2s` (default 0s).
+    /// Counting stops at the first undo.
     #[serde(default)]
     pub after: Span,
-    /// Minimum share of these attempts, from 0 to 1.
+    /// The minimum fraction of the counted attempts, from 0 to 1 (default 1).
     #[serde(default = "all")]
     pub share: f64,
 }
 
-/// The settings of `slowdown`. Response times count from when the attempt was due.
+/// The settings of `slowdown`. Latency is measured from each attempt's scheduled start.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Slowdown {
-    /// The streams, each of which is checked by itself.
+    /// The streams to check, for example `etcd/put/*`. Each stream is checked separately.
     pub of: Pattern,
     /// The part of the experiment that is compared with the baseline (default `during`).
     #[serde(default)]
     pub during: Window,
-    /// Maximum for the median.
+    /// The maximum growth of the median latency, for example `2x`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p50: Option<Factor>,
-    /// Maximum for the 90th percentile.
+    /// The maximum growth of the 90th percentile, for example `3x`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p90: Option<Factor>,
-    /// Maximum for the 99th percentile.
+    /// The maximum growth of the 99th percentile, for example `5x`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub p99: Option<Factor>,
 }
 
-/// A part of an experiment.
+/// A time window of an experiment.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Window {
-    /// The baseline.
+    /// The baseline, before the first step.
     Before,
     /// From the last injection to the first undo.
     #[default]
     During,
-    /// From the end of the first stable period after the last undo to the end.
+    /// The rest of the experiment, after the first stable period that follows the last undo.
     After,
 }
 
@@ -407,22 +418,22 @@ pub enum Window {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct MetricMoves {
-    /// The component.
+    /// The component that exposes the metric, for example `etcd`.
     pub component: StaticPod,
-    /// The metric's name, from the table of metrics in the reference.
+    /// A name from the reference's table of metrics, for example `leaderChanges`.
     pub metric: String,
-    /// The side: `target` (default), `others` or `any`.
+    /// The instances to check: `target` (default), `others` or `any`.
     #[serde(default)]
     pub on: Side,
-    /// Minimum increase from before the fault to during the fault.
+    /// The minimum growth during the fault compared with the baseline, for example `3x`.
     pub at_least: Factor,
 }
 
-/// Selects instances by their nodes; one of them is enough.
+/// Selects component instances by their nodes. One matching instance is enough.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Side {
-    /// Instances on nodes that a fault hits.
+    /// Instances on a fault's target nodes.
     #[default]
     Target,
     /// Instances on other nodes.
@@ -435,7 +446,7 @@ pub enum Side {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct HoldsUpTo {
-    /// The cluster must serve this rate and every lower one of the ramp.
+    /// The cluster must serve every rate of the ramp up to this one, for example `100/s`.
     pub rate: Frequency,
     /// Time limit for a changed Deployment to converge (needs the probe `convergence`).
     pub convergence: Span,
@@ -445,9 +456,10 @@ pub struct HoldsUpTo {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Drained {
-    /// Which streams (`workload/service/*`).
+    /// The streams to check, for example `workload/service/*`.
     pub of: Pattern,
-    /// Maximum time from when the API shows it to the last new connection.
+    /// How long a pod may still receive new connections after the API server reports it as unready or
+    /// terminating, for example `3s`.
     pub within: Span,
 }
 
@@ -455,7 +467,7 @@ pub struct Drained {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Growth {
-    /// Maximum of the median time from the creation of a Service to its first answer.
+    /// The maximum median time from the creation of a Service to its first response, for example `5s`.
     pub within: Span,
 }
 
@@ -463,7 +475,7 @@ pub struct Growth {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ComesBack {
-    /// Time limit after each signal.
+    /// Time limit for the restart after each signal, for example `30s`.
     pub within: Span,
 }
 
@@ -474,7 +486,7 @@ fn all() -> f64 {
 }
 
 impl Assertion {
-    /// The streams that it is read from.
+    /// The streams that the assertion evaluates.
     pub fn patterns(&self) -> Vec<Pattern> {
         let pattern = |name: &str| Pattern(name.to_owned());
         match self {
@@ -516,7 +528,8 @@ impl Assertion {
 }
 
 impl When {
-    /// True if it is a failure. Such a milestone is missed if it is not seen, unlike a recovery, and a later one is no worse.
+    /// Whether the event is a failure instead of a recovery. Such a milestone is missed if the failure never
+    /// happens, and a later failure is not a regression.
     pub fn is_failure(&self) -> bool {
         matches!(self, When::Fails(_) | When::NoLeader)
     }
@@ -534,7 +547,7 @@ mod tests {
         assert!(fits("api/write/@target/reused", "api/write/cp1/reused"));
         assert!(!fits("api/write/@target/reused", "api/write/cp2/reused"));
         assert!(fits("api/*/@others/*", "api/read/cp2/new"));
-        assert!(!fits("api/*/@others/*", "api/read/lb/new"), "the load balancer is no node");
-        assert!(!fits("etcd/put", "etcd/put/cp1"), "a pattern fits whole names only");
+        assert!(!fits("api/*/@others/*", "api/read/lb/new"), "the load balancer is not a node");
+        assert!(!fits("etcd/put", "etcd/put/cp1"), "a pattern must match the entire name");
     }
 }

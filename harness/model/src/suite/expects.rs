@@ -1,4 +1,4 @@
-//! Changes that an experiment expects in components that no fault hits.
+//! Expected side effects: changes to components that no fault targets.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -6,20 +6,21 @@ use serde::{Deserialize, Serialize};
 use super::{Side, variant_key, yaml::Findings};
 use crate::similar::choices;
 
-/// An expected change of a bystander: something that no fault hits, but that depends on what is hit. The value says where:
-/// `target` (on a node that a fault hits), `others` (on another node) or `any`.
+/// An expected side effect: a change to a component that depends on a fault's target. The value says where it
+/// may happen: `target` (on a target node), `others` (on any other node) or `any`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Expected {
-    /// A node becomes not ready, although no fault hits its kubelet or what the kubelet depends on.
+    /// A node becomes NotReady although no fault targets its kubelet or the kubelet's dependencies, for
+    /// example `nodeNotReady: others`.
     NodeNotReady(Side),
-    /// A Lease gets another holder, although no fault hits the process of the old one. `target`: the old holder is on a node
-    /// that a fault hits.
+    /// A Lease gets a new holder although no fault targets the old holder's process. `leaseMoves: target`
+    /// allows this if the old holder runs on a target node.
     LeaseMoves(Side),
-    /// etcd elects another leader, although no fault hits the old one. `target`: the old leader is on a node that a fault
-    /// hits.
+    /// etcd elects a new leader although no fault targets the old leader. `leaderMoves: target` allows this
+    /// if the old leader runs on a target node.
     LeaderMoves(Side),
-    /// Containers are restarted, although no fault ends them.
+    /// Containers restart although no fault terminates them.
     ContainerRestarts(ContainerRestarts),
 }
 
@@ -27,10 +28,10 @@ pub enum Expected {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ContainerRestarts {
-    /// Names of containers, as in `[kube-scheduler]` (default all).
+    /// Container names, for example `[kube-scheduler]` (default: all containers).
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub of: Vec<String>,
-    /// The side: `target` (default), `others` or `any`.
+    /// The nodes on which restarts are expected: `target` (default), `others` or `any`.
     #[serde(default)]
     pub on: Side,
 }
@@ -47,14 +48,14 @@ pub const CONTAINERS: [&str; 7] = [
 ];
 
 impl Side {
-    /// True if it includes the other side.
+    /// Whether this selection includes `other`.
     pub fn covers(self, other: Side) -> bool {
         self == Side::Any || self == other
     }
 }
 
 impl Expected {
-    /// True if it includes everything that `other` expects.
+    /// Whether this entry includes everything that `other` expects.
     fn covers(&self, other: &Expected) -> bool {
         match (self, other) {
             (Expected::NodeNotReady(one), Expected::NodeNotReady(two))
@@ -70,7 +71,8 @@ impl Expected {
     }
 }
 
-/// Checks that the containers exist and that nothing is expected twice. `common` are the entries above the variant.
+/// Checks that the containers exist and that no entry is redundant. `common` holds the entries that all
+/// variants share.
 pub(crate) fn check(common: &[Expected], own: &[Expected], at: &str, found: &mut Findings<'_>) {
     for (n, one) in own.iter().enumerate() {
         let at = format!("{at}[{n}].{}", variant_key(one));
@@ -84,6 +86,6 @@ pub(crate) fn check(common: &[Expected], own: &[Expected], at: &str, found: &mut
             }
         }
         let repeated = common.iter().chain(&own[..n]).any(|earlier| earlier.covers(one));
-        found.refuse(repeated, &at, "an earlier entry includes this one");
+        found.refuse(repeated, &at, "an earlier entry includes this one: remove the duplicate");
     }
 }

@@ -42,12 +42,12 @@ use crate::{
 /// The value of `apiVersion` that this version reads.
 pub const API_VERSION: &str = "recoup/v1";
 
-/// True if `profile` is the path of a kind configuration, and not the name of a built-in profile.
+/// Whether `profile` is the path of a kind configuration, and not the name of a built-in profile.
 pub fn is_kind_config(profile: &str) -> bool {
     profile.contains('/') || profile.ends_with(".yaml") || profile.ends_with(".yml")
 }
 
-/// The key in YAML of an enum's variant.
+/// The YAML key of an enum variant.
 pub(crate) fn variant_key(variant: &impl Serialize) -> String {
     match serde_json::to_value(variant).unwrap_or_default() {
         serde_json::Value::String(key) => key,
@@ -55,7 +55,7 @@ pub(crate) fn variant_key(variant: &impl Serialize) -> String {
     }
 }
 
-/// The file of an experiment: suites/AREA/EXPERIMENT.yaml.
+/// An Experiment file, for example suites/AREA/EXPERIMENT.yaml.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ExperimentFile {
@@ -63,7 +63,7 @@ pub struct ExperimentFile {
     pub api_version: String,
     /// `Experiment`.
     pub kind: String,
-    /// Its name.
+    /// The name of the experiment.
     pub metadata: Metadata,
     /// The experiment.
     pub spec: ExperimentSpec,
@@ -73,7 +73,8 @@ pub struct ExperimentFile {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Metadata {
-    /// `area/experiment`, as in the file's path; one word for an application.
+    /// An experiment's name has the form `AREA/EXPERIMENT`, like its file path, for example `shop/node-loss`.
+    /// An application's name is one word, for example `shop`.
     pub name: String,
     /// Labels, for other tools; recoup ignores them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -89,37 +90,41 @@ pub struct Metadata {
 pub struct ExperimentSpec {
     /// The expected behaviour of the cluster, in one or two sentences.
     pub hypothesis: String,
-    /// The cluster: a profile of clusters/profiles, as in `ha`, or a kind configuration, as in `./kind.yaml`. Paths in a
-    /// suite are relative to its file.
+    /// The cluster to run on: a built-in profile such as `ha`, or a kind configuration file such as
+    /// `./kind.yaml`. All paths in a suite are relative to the suite file.
     pub profile: String,
-    /// Images and objects that are put in place before the baseline. The objects are removed afterwards.
+    /// Images and objects to install before the baseline, for example `[{apply: {files: [deploy/]}}]`. The
+    /// objects are removed afterwards.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub setup: Vec<SetupStep>,
-    /// The workload.
+    /// The settings of recoup's canary pods, a small HTTP server that the probes call, for example
+    /// `{replicas: 4}`.
     #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     pub workload: WorkloadSpec,
-    /// Canaries that run during the experiment, for example `[probes, job]`. Every rule is enforced on them.
+    /// Additional canary workloads for the state rules, for example `[probes, job]`. Every rule is enforced
+    /// on them.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub canaries: Vec<String>,
     /// Rules that are also enforced on your own objects, for example `[containers-keep-running]`. A violation of any other
     /// rule is only reported.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub rules: Vec<RuleName>,
-    /// Changes to the default probes.
+    /// Overrides for the built-in probes, for example `{mesh: {enabled: true}}`.
     #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     pub probes: ProbeSpecs,
-    /// Streams of your own, by their names, as in `shop: {http: {service: shop/web}}`.
+    /// Your own named streams: requests or checks that recoup repeats at a fixed rate, for example `shop:
+    /// {http: {service: shop/web}}`.
     #[serde(
         default,
         skip_serializing_if = "BTreeMap::is_empty",
         deserialize_with = "crate::defaults::if_empty"
     )]
     pub streams: Streams,
-    /// Clients of the API whose requests are recorded, as in `[kubelet, {namespace: db}]`. Those of `requests` steps need
-    /// no entry.
+    /// API clients whose requests recoup records through its proxy, for example `[kubelet, {namespace: db}]`.
+    /// The clients of `requests` steps are included automatically.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub clients: Vec<Client>,
-    /// Flags of static pods that are changed on every control plane during the experiment, as in
+    /// Static pod flags to override on every control plane node during the experiment, for example
     /// `kube-controller-manager: {leader-elect-lease-duration: 30s}`.
     #[serde(
         default,
@@ -127,34 +132,36 @@ pub struct ExperimentSpec {
         deserialize_with = "crate::defaults::if_empty"
     )]
     pub flags: Flags,
-    /// Duration of the baseline: probing before the first step (default 10s).
+    /// How long recoup probes the undisturbed cluster before the first step (default 10s).
     #[serde(default = "seconds::<10>")]
     pub baseline: Span,
     /// The cluster has recovered when nothing fails for this long (default 3s).
     #[serde(default = "seconds::<3>")]
     pub stable: Span,
-    /// Maximum observation after the last undo (default 1m). It ends earlier when every milestone was reached.
+    /// How long to observe the cluster after the last undo (default 1m). Observation stops earlier once every
+    /// milestone is reached.
     #[serde(default = "seconds::<60>")]
     pub observe: Span,
-    /// Undo faults once every milestone that counts from the fault was reached (default false). They last for at least half of
-    /// their `for`.
+    /// If `true`, recoup undoes faults early, once every milestone that is measured from the fault is reached
+    /// (default false). Each fault still lasts for at least half of its `for`.
     #[serde(default)]
     pub until_reached: bool,
-    /// Milestones of every variant.
+    /// Events to time in every variant, for example `[{name: new leader, when: newLeader, within: 10s}]`.
     #[serde(default)]
     pub milestones: Vec<Milestone>,
-    /// Assertions of every variant.
+    /// Conditions that must hold in every variant, for example `[noLostWrites]`.
     #[serde(default)]
     pub assertions: Vec<Assertion>,
-    /// Expected changes of bystanders in every variant. Any other change of something that no fault hits fails the
-    /// experiment.
+    /// Side effects that are expected in every variant, for example `[{leaseMoves: any}]`. Any other change
+    /// to an untargeted component fails the experiment.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub expects: Vec<Expected>,
-    /// At least one variant. The name `default` of a single one is not part of the id.
+    /// One or more variants, each with its own steps and verdict. If the only variant is named `default`, the
+    /// experiment's ID omits that name.
     pub variants: Vec<Variant>,
 }
 
-/// The workload of an experiment: recoup's own HTTP server, as a Deployment with a Service.
+/// recoup's canary pods: a Deployment and Service of recoup's own HTTP server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct WorkloadSpec {
@@ -164,28 +171,28 @@ pub struct WorkloadSpec {
     /// `tolerationSeconds` for nodes that are not ready or unreachable (default 300).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub toleration_seconds: Option<u32>,
-    /// The pods to which the Service leads a node's connections: all of them (`even`, the default), always the same one
-    /// (`sessionAffinity`), those on the node (`local`, from Kubernetes 1.22 on), or, with connections to the node port
-    /// of the next worker, those on that worker (`external`).
+    /// How the Service routes a node's connections. `even` (default) uses all pods. `sessionAffinity` always
+    /// uses the same pod. `local` uses the node's own pods, and requires Kubernetes 1.22. `external` connects
+    /// to the next worker's NodePort, which uses that worker's pods.
     #[serde(default)]
     pub routing: Routing,
-    /// The workload also has an Ingress. On clusters that recoup created and that have no ingress controller, a
-    /// stand-in serves it: use `reload`. The other values make the stand-in do what a good controller avoids: `restart`
-    /// drops connections, and `retry` repeats slow requests.
+    /// Adds an Ingress for the canary pods. Normally, set this to `reload`. If recoup created the cluster and
+    /// it has no ingress controller, a stand-in controller serves the Ingress. The other values make the
+    /// stand-in misbehave: `restart` drops connections, and `retry` retries slow requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ingress: Option<IngressMode>,
 }
 
-/// What recoup's stand-in for an ingress controller does with its proxy.
+/// The behaviour of recoup's stand-in ingress controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[schemars(rename = "ProxyMode")]
 pub enum IngressMode {
     /// For each change, the proxy loads the new routes and keeps its connections.
     Reload,
-    /// For each change, the proxy ends and starts again.
+    /// For each change, the proxy restarts and drops its connections.
     Restart,
-    /// As `reload`, and the proxy sends requests again that take too long.
+    /// Like `reload`, but the proxy also retries requests that time out.
     Retry,
 }
 
@@ -200,7 +207,7 @@ impl Default for WorkloadSpec {
     }
 }
 
-/// The pods to which the workload's Service leads a node's connections.
+/// The canary pods to which the Service routes a node's connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Routing {
@@ -211,26 +218,26 @@ pub enum Routing {
     SessionAffinity,
     /// The pods on the node: `internalTrafficPolicy: Local`.
     Local,
-    /// The pods on the next worker, whose node port is requested: `externalTrafficPolicy: Local`.
+    /// The pods on the next worker, through that worker's NodePort: `externalTrafficPolicy: Local`.
     External,
 }
 
-/// Values of flags, by static pod and by flag without dashes.
+/// Flag values by static pod and flag name. Names have no leading dashes.
 pub type Flags = BTreeMap<StaticPod, BTreeMap<String, String>>;
 
-/// A variant of an experiment, usually another fault.
+/// A variant of an experiment. Variants usually differ in their faults.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Variant {
-    /// Its name: lower-case letters, digits and `-`.
+    /// The name of the variant, for example `kill-leader`. Use lower-case letters, digits and `-`.
     pub name: String,
-    /// Belongs to the quick set.
+    /// Includes the variant in the quick set that `--smoke` selects (default false).
     #[serde(default)]
     pub smoke: bool,
-    /// Its own set-up, after the common one.
+    /// Additional setup for this variant, which runs after `spec.setup`.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub setup: Vec<SetupStep>,
-    /// Its own workload, in place of the common one.
+    /// Replaces `spec.workload` for this variant.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub workload: Option<WorkloadSpec>,
     /// More canaries for this variant.
@@ -242,28 +249,30 @@ pub struct Variant {
     /// More rules for this variant.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub rules: Vec<RuleName>,
-    /// Its own flags, which have precedence over the common ones.
+    /// Static pod flags for this variant. They take precedence over `spec.flags`.
     #[serde(
         default,
         skip_serializing_if = "BTreeMap::is_empty",
         deserialize_with = "crate::defaults::if_empty"
     )]
     pub flags: Flags,
-    /// The mode of kube-proxy during the experiment: `nftables` (default: as the cluster has it).
+    /// Set to `nftables` to switch kube-proxy to that mode during the experiment (default: keep the cluster's
+    /// mode).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kube_proxy_mode: Option<KubeProxyMode>,
-    /// The steps.
+    /// The steps, which start in order, for example `[{pause: {on: worker, for: 30s}}]`.
     pub steps: Vec<Step>,
-    /// Its own milestones. They replace common ones with the same name.
+    /// Additional milestones for this variant. Each replaces any entry of `spec.milestones` with the same
+    /// name.
     #[serde(default)]
     pub milestones: Vec<Milestone>,
-    /// Its own assertions.
+    /// Additional assertions for this variant.
     #[serde(default)]
     pub assertions: Vec<Assertion>,
-    /// Makes it the scenario of a game day.
+    /// Turns the variant into a game day scenario.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gameday: Option<GameDay>,
-    /// Its own expected changes of bystanders.
+    /// Additional expected side effects for this variant.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub expects: Vec<Expected>,
 }

@@ -10,7 +10,7 @@ pub(crate) fn name(name: &str, path: &str, found: &mut Findings<'_>) {
     found.refuse(bad, path, format!("{name:?}: use lower-case letters, digits and dashes"));
 }
 
-/// A path in a suite, as seen from the folder from which the suite's `file` was named.
+/// Resolves `path` against the directory of the suite `file`.
 pub fn beside(file: &str, path: &str) -> String {
     let joined = Path::new(".").join(Path::new(file).parent().unwrap_or(Path::new(""))).join(path);
     joined.components().collect::<PathBuf>().display().to_string()

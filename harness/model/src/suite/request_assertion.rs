@@ -14,9 +14,9 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct WatchesReturn {
-    /// Time limit, from the end of the last fault.
+    /// Time limit for reopening the watches after the last fault ends, for example `1m`.
     pub within: Span,
-    /// The watches that must return (default all).
+    /// The watches that must be reopened, for example `{resource: pods}` (default: all watches).
     #[serde(default, rename = "match", skip_serializing_if = "RequestMatch::is_empty")]
     pub matching: RequestMatch,
 }
@@ -25,7 +25,8 @@ pub struct WatchesReturn {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct NoRetryStorm {
-    /// The highest rate at which one instance may repeat one request, over any 5 s, as in `10/s`.
+    /// The maximum rate at which one instance may retry the same request in any 5 s window, for example
+    /// `10/s`.
     pub max: Frequency,
 }
 
@@ -33,12 +34,13 @@ pub struct NoRetryStorm {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct AtMost {
-    /// The requests, as in `{verb: create, resource: pods}`.
+    /// The requests to count, for example `{verb: create, resource: pods}`.
     #[serde(rename = "match")]
     pub matching: RequestMatch,
-    /// The most of them that the API server may carry out.
+    /// The maximum number of matching requests that the API server may execute.
     pub count: u32,
-    /// Only those during this action of the first `exercise`, counted from 1 (default: all since the baseline).
+    /// Counts only requests during this action of the first `exercise`, numbered from 1 (default: all
+    /// requests since the baseline).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub in_action: Option<u32>,
 }
@@ -47,34 +49,34 @@ pub struct AtMost {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Resumes {
-    /// The watches, as in `{verb: watch, resource: widgets}`, or the requests that the clients send regularly.
+    /// The watches or periodic requests that must resume, for example `{verb: watch, resource: widgets}`.
     #[serde(rename = "match")]
     pub matching: RequestMatch,
-    /// Time limit, from the end of the last fault.
+    /// Time limit for resuming after the last fault ends, for example `1m`.
     pub within: Span,
     /// The number of different watches that must be open, or of instances that must send the request (default 1).
     #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
     pub count: u32,
-    /// A client opens the watch only when it needs it, so only a container that had it and still runs must have it again
-    /// (default false).
+    /// Set to `true` if the client opens the watch lazily (default false). Then only containers that had the
+    /// watch and are still running must reopen it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub on_demand: bool,
 }
 
 impl Resumes {
-    /// True if it is about watches.
+    /// Whether the assertion applies to watches.
     pub fn is_of_watches(&self) -> bool {
         self.matching.allows("watch")
     }
 
-    /// As in `watch widgets`, or `patch pods/status web`.
+    /// Names the requests, for example `watch widgets` or `patch pods/status web`.
     pub fn title(&self) -> String {
         self.matching.title()
     }
 }
 
 impl RequestMatch {
-    /// As in `watch widgets`, or `patch pods/status web`.
+    /// Names the requests, for example `watch widgets` or `patch pods/status web`.
     pub fn title(&self) -> String {
         let words =
             |field: &Option<AnyOf>| field.as_ref().map(|any| any.words().join(" or ")).unwrap_or_default();

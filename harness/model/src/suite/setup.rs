@@ -1,4 +1,4 @@
-//! What is put in place before an experiment's baseline, and removed afterwards.
+//! The setup of an experiment, which is installed before the baseline and removed afterwards.
 
 use std::collections::BTreeMap;
 
@@ -13,23 +13,28 @@ use crate::{
     remedy::command_line,
 };
 
-/// A step of the set-up.
+/// A setup step.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum SetupStep {
-    /// Copies an image from this machine's Docker into the nodes of a kind cluster, where it stays. The nodes of other
-    /// clusters must be able to pull it. On recoup's own clusters, the containers of manifests then use it without a pull.
+    /// Loads an image from the local Docker daemon into the nodes of a kind cluster, for example `loadImage:
+    /// shop:dev`. The image is not removed afterwards. On clusters that recoup created, containers in the
+    /// manifests then use it without a pull. Clusters other than kind must be able to pull the image.
     LoadImage(String),
     /// Creates objects, and waits until they are ready.
     Apply(Box<Apply>),
-    /// The same for something that the application needs, such as cert-manager. Its pods are neither watched nor checked.
+    /// Like `apply`, but for a dependency of the application, such as cert-manager. recoup does not watch or
+    /// check the dependency's pods.
     Prerequisite(Box<Apply>),
-    /// Puts another image into the manifests, without changing their files. A chart needs its own values for that.
+    /// Replaces an image in the manifests without changing their files, for example `{name: shop, with:
+    /// shop:dev}`. For a Helm chart, set the image through the chart's values instead.
     ReplaceImage(ReplaceImage),
-    /// Starts a controller on this machine, and again whenever it ends. It is the client `local`, with an administrator's
-    /// rights. It needs `--allow-programs`, and a cluster that recoup has created.
+    /// Runs a controller on the local host with administrator permissions, and restarts it whenever it exits.
+    /// Steps refer to it as the client `local`. Requires `--allow-programs` and a cluster that recoup
+    /// created.
     Process(LocalProcess),
-    /// Lets the pods that an operator creates become ready without running them. It needs a cluster that recoup has created.
+    /// Marks the pods that an operator creates as ready without running them. Requires a cluster that recoup
+    /// created.
     SimulateOperands(Nothing),
 }
 
@@ -37,15 +42,17 @@ pub enum SetupStep {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct LocalProcess {
-    /// The program and its arguments. It must use the kubeconfig in `KUBECONFIG`.
+    /// The command and its arguments, for example `[./bin/manager]`. It must use the kubeconfig in
+    /// `KUBECONFIG`.
     pub command: Vec<String>,
-    /// Its working directory, relative to this file (default the folder of this file).
+    /// The working directory, relative to this file (default: the directory of this file).
     #[serde(default = "LocalProcess::default_dir")]
     pub dir: String,
-    /// Environment variables, in addition to those of recoup. The record does not have those that are named like passwords.
+    /// Additional environment variables, for example `{ENABLE_WEBHOOKS: "false"}`. Values are redacted in the
+    /// run's record if their names suggest a secret.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub env: BTreeMap<String, String>,
-    /// The command line allows it. No file can set this.
+    /// Whether the command line allowed the process to run. A file cannot set this.
     #[serde(skip)]
     pub is_allowed: bool,
 }
@@ -55,19 +62,19 @@ impl LocalProcess {
         ".".to_owned()
     }
 
-    /// Its command, as a shell takes it.
+    /// The command, quoted for a shell.
     pub fn line(&self) -> String {
         command_line(&self.command)
     }
 
-    /// The same for a text that is stored.
+    /// Like [`LocalProcess::line`], but with secrets redacted so that it can be stored.
     pub fn line_without_secrets(&self) -> String {
         let mut shown = self.clone();
         shown.hide_secrets();
         shown.line()
     }
 
-    /// Replaces what looks like a password in its arguments and variables.
+    /// Redacts arguments and environment variables that look like secrets.
     pub fn hide_secrets(&mut self) {
         let secrets = Secrets::default();
         let hide = |name: &str, value: &str| {
@@ -93,14 +100,14 @@ impl LocalProcess {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ReplaceImage {
-    /// The image in the manifests. Without a tag, it stands for all tags.
+    /// The image to replace, for example `shop`. A name without a tag matches all tags.
     pub name: String,
-    /// The image to use, with its tag.
+    /// The replacement image with its tag, for example `shop:dev`.
     pub with: String,
 }
 
 impl SetupStep {
-    /// What it applies, as a part of the application or as a prerequisite.
+    /// The settings of an `apply` or `prerequisite` step.
     pub fn applied(&self) -> Option<&Apply> {
         match self {
             SetupStep::Apply(apply) | SetupStep::Prerequisite(apply) => Some(apply),
@@ -108,7 +115,7 @@ impl SetupStep {
         }
     }
 
-    /// As [`SetupStep::applied`].
+    /// The mutable version of [`SetupStep::applied`].
     pub fn applied_mut(&mut self) -> Option<&mut Apply> {
         match self {
             SetupStep::Apply(apply) | SetupStep::Prerequisite(apply) => Some(apply),
@@ -116,7 +123,7 @@ impl SetupStep {
         }
     }
 
-    /// The process that it starts.
+    /// The settings of a `process` step.
     pub fn process(&self) -> Option<&LocalProcess> {
         match self {
             SetupStep::Process(process) => Some(process),
@@ -124,7 +131,7 @@ impl SetupStep {
         }
     }
 
-    /// As [`SetupStep::process`].
+    /// The mutable version of [`SetupStep::process`].
     pub fn process_mut(&mut self) -> Option<&mut LocalProcess> {
         match self {
             SetupStep::Process(process) => Some(process),
@@ -132,7 +139,7 @@ impl SetupStep {
         }
     }
 
-    /// A description for people.
+    /// A human-readable description.
     pub fn describe(&self) -> String {
         match self {
             SetupStep::LoadImage(image) => format!("the image {image} loaded"),
@@ -140,20 +147,24 @@ impl SetupStep {
             SetupStep::Prerequisite(apply) => format!("{} as a prerequisite", apply.describe("")),
             SetupStep::ReplaceImage(image) => format!("the image {} replaced by {}", image.name, image.with),
             SetupStep::Process(process) => {
-                format!("`{}` started on this machine", process.line_without_secrets())
+                format!("`{}` started on this host", process.line_without_secrets())
             }
-            SetupStep::SimulateOperands(_) => "the pods of operands SIMULATED".to_owned(),
+            SetupStep::SimulateOperands(_) => "operand pods SIMULATED".to_owned(),
         }
     }
 
-    /// Validates the step. `refuse` takes a condition, the field and a message.
+    /// Validates the step. The callback takes an error condition, a field path and a message.
     pub(crate) fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
         match self {
             SetupStep::LoadImage(image) => refuse(!is_image(image), ".loadImage", NO_IMAGE),
             SetupStep::Apply(apply) => check_apply(apply, ".apply", refuse),
             SetupStep::Prerequisite(apply) => check_apply(apply, ".prerequisite", refuse),
             SetupStep::Process(process) => {
-                refuse(process.command.is_empty(), ".process.command", "needs a program");
+                refuse(
+                    process.command.is_empty(),
+                    ".process.command",
+                    "needs a command, for example [./bin/manager]",
+                );
                 refuse(process.has_hidden_secrets(), ".process", NOT_KEPT);
             }
             SetupStep::SimulateOperands(_) => {}
@@ -161,7 +172,7 @@ impl SetupStep {
                 refuse(
                     !is_image(&image.name) && !image.name.contains('$'),
                     ".replaceImage.name",
-                    "must be the name of an image, as in shop",
+                    "must be an image name, for example shop",
                 );
                 refuse(!crate::cluster::image::is_reference(&image.with), ".replaceImage.with", NO_IMAGE);
             }
@@ -169,15 +180,15 @@ impl SetupStep {
     }
 }
 
-const NO_IMAGE: &str = "must be the name of an image with its tag, as in shop:dev";
+const NO_IMAGE: &str = "must be an image name with a tag, for example shop:dev";
 
 fn check_apply(apply: &Apply, at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
     let mut refuse =
         |condition, field: &str, message: &str| refuse(condition, &format!("{at}{field}"), message);
     apply.check(&mut refuse);
-    let message = "is for a step: what the set-up applies stays to the end of the experiment";
+    let message = "is allowed only in `steps`: setup objects remain until the experiment ends";
     refuse(apply.duration.is_some(), ".for", message);
-    refuse(!apply.effects.is_empty(), ".effects", "is for a step: the set-up is not judged");
+    refuse(!apply.effects.is_empty(), ".effects", "is allowed only in `steps`: the setup is not judged");
 }
 
 #[cfg(test)]

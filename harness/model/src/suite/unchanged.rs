@@ -18,25 +18,25 @@ use crate::{
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Unchanged {
-    /// The kinds of the objects, as in `[shop/secrets]`.
+    /// The resources to check, for example `[shop/secrets]`.
     pub of: Vec<Collection>,
-    /// Objects that may change, as in `[shop/secrets/token]`.
+    /// Objects that may change, for example `[shop/secrets/token]`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub except: Vec<ObjectRef>,
-    /// The time in which an object may return to its former state, from the end of observation (default 30s).
+    /// How long an object may take to return to its original state after observation ends (default 30s).
     #[serde(default = "seconds::<30>")]
     pub within: Span,
 }
 
 impl Unchanged {
-    /// The objects of a listing that it is about. Those that are being deleted are left out.
+    /// The objects in `listing` that the assertion covers. Terminating objects are skipped.
     pub fn selected<'a>(&self, listing: &'a Listing) -> impl Iterator<Item = (&'a ObjectRef, &'a Digest)> {
         listing.iter().filter(|(object, digest)| {
             self.of.contains(&Collection::of(object)) && !self.except.contains(object) && !digest.is_deleted
         })
     }
 
-    /// Everything that has changed between two listings. A field that was added is no change.
+    /// All changes between two listings. Added fields are ignored.
     pub fn differences(&self, before: &Listing, now: &Listing) -> Vec<Difference> {
         let exists = |uid: &String| now.values().any(|digest| digest.uid == *uid);
         let mut differences = Vec::new();
@@ -50,7 +50,7 @@ impl Unchanged {
                         }
                     }
                 }
-                // It may have gone with its owner.
+                // The object may have been garbage-collected with its owner.
                 _ if !old.owners.iter().all(exists) => {}
                 Some(_) => differences.push(Difference::CreatedAgain { object: object.clone() }),
                 None => differences.push(Difference::Missing { object: object.clone() }),
@@ -60,7 +60,8 @@ impl Unchanged {
     }
 }
 
-/// Its content, and its goal if it has reached that. The rest of a status may keep a trace of the fault.
+/// The fields that must not change: the object's content, plus its phase and conditions if it was fully
+/// reconciled. Other status fields may legitimately reflect the fault.
 fn lasting_fields(digest: &Digest) -> Fields {
     let mut fields = digest.fields.clone();
     fields.retain(|path, _| !path.starts_with(".status") && !path.starts_with(Digest::ANNOTATIONS));

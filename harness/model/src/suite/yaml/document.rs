@@ -1,4 +1,4 @@
-//! The documents of a file, which know the place of each of their fields.
+//! YAML documents with the source location of every field.
 
 use std::{collections::BTreeMap, fmt::Display, ops::Range};
 
@@ -13,9 +13,9 @@ use super::{
 };
 use crate::{limits, remedy::Remedy, similar::similar};
 
-/// What makes a field without settings of a word.
+/// The suffix that turns a bare keyword into a field with empty settings.
 const NO_SETTINGS: &str = ": {}";
-/// Characters at each end of a message that are kept. It may quote a value of any length.
+/// How many characters to keep at each end of a long message. A message may quote a value of any length.
 const MESSAGE_END: usize = 300;
 
 /// Reads one YAML document, up to the first problem. Empty documents around it are ignored.
@@ -23,9 +23,14 @@ pub fn parse<T: DeserializeOwned>(file: &str, text: &str) -> Result<T, SuiteErro
     Ok(only_document(file, text)?.read()?)
 }
 
-/// Reads the documents of a file of manifests, and passes each to `check`. The limits on values hold for each document
-/// by itself, and as for kubectl, `0644` is octal, the last of two equal keys counts, and a quoted text may continue
-/// without indentation.
+/// Parses a file of manifests, and validates each manifest with `check`. Size limits apply to each document
+/// separately.
+///
+/// The parser is as lenient as kubectl:
+///
+/// - `0644` is an octal number.
+/// - The last of two duplicate keys wins.
+/// - A quoted string may continue on an unindented line.
 pub fn parse_manifests(
     file: &str,
     text: &str,
@@ -44,7 +49,9 @@ pub fn parse_manifests(
         }
         total += weight.bytes;
         if total > 2 * limits::MANIFEST_BYTES {
-            return Err(document.problem("", "the file is too large with its aliases written out").into());
+            return Err(document
+                .problem("", "the file is too large after expanding its YAML aliases")
+                .into());
         }
         if document.nodes.first().is_none_or(|root| root.shape == Shape::Empty) {
             continue;
@@ -61,12 +68,12 @@ pub fn parse_manifests(
     Ok(all)
 }
 
-/// The document of a file that must not have several.
+/// Returns the only document of a file. Fails if there are several.
 pub(crate) fn only_document<'a>(file: &'a str, text: &str) -> Result<Document<'a>, SuiteError> {
     let mut all = documents(file, text)?;
     match all.get(1) {
         Some(second) => {
-            Err(second.problem("", "a second document begins here; write it to a file of its own").into())
+            Err(second.problem("", "a second document begins here; move it to a separate file").into())
         }
         None => Ok(all.swap_remove(0)),
     }
@@ -105,12 +112,12 @@ pub(crate) fn documents<'a>(file: &'a str, text: &str) -> Result<Vec<Document<'a
     Ok(all)
 }
 
-/// A document with a correct syntax.
+/// A syntactically valid YAML document.
 #[derive(Default)]
 pub(crate) struct Document<'a> {
     file: &'a str,
     lines_before: usize,
-    /// Its text as it is in the file, and as it is read. Both have the same lines.
+    /// The original text. `text` is the normalized version that is parsed, and has the same line numbers.
     written: String,
     text: String,
     /// Where [`NO_SETTINGS`] was inserted, in the order of the text.
@@ -134,7 +141,7 @@ impl Document<'_> {
         Ok(())
     }
 
-    /// Reads a word in one of these lists as a field without settings: `- noLostWrites` as `- noLostWrites: {}`.
+    /// Allows bare keywords in these lists, so that `- noLostWrites` is parsed as `- noLostWrites: {}`.
     pub(crate) fn allow_bare_words(&mut self, lists: &[&str]) -> Result<(), Problem> {
         let is_bare = |node: &&Node| {
             let list =
@@ -162,8 +169,8 @@ impl Document<'_> {
         self.nodes.get(*self.by_path.get(path)?)
     }
 
-    /// Refuses a document of another kind, whose fields would all be unknown. A mistyped kind is reported with the other
-    /// problems.
+    /// Rejects a document of a different kind early, because all of its fields would be unknown. A misspelled
+    /// kind is reported later, with the other problems.
     pub(crate) fn expect_kind(&self, expected: &str) -> Result<(), Problem> {
         let Some(Shape::Single(kind)) = self.node("kind").map(|node| &node.shape) else { return Ok(()) };
         let is_name = kind.chars().all(|c| c.is_ascii_alphanumeric()) && !kind.is_empty();
@@ -172,9 +179,9 @@ impl Document<'_> {
         }
         let article = |kind: &str| if kind.starts_with(['A', 'E', 'I', 'O', 'U']) { "an" } else { "a" };
         let cure = match kind.as_str() {
-            "Acceptance" => format!(": `{}` takes it", Remedy::Accept(self.file.into())),
-            "Experiment" => format!(": `{}` takes it", Remedy::RunFile(self.file.into())),
-            "Application" => ": name it with --app, and name experiments beside it".to_owned(),
+            "Acceptance" => format!(": run it with `{}`", Remedy::Accept(self.file.into())),
+            "Experiment" => format!(": run it with `{}`", Remedy::RunFile(self.file.into())),
+            "Application" => ": pass it with --app, together with the experiments to run".to_owned(),
             "KnownIssues" => ": pass it with --known-issues".to_owned(),
             _ => String::new(),
         };
@@ -193,7 +200,8 @@ impl Document<'_> {
         })
     }
 
-    /// A character that only looks like YAML's syntax. It explains every other problem of a document that cannot be read.
+    /// Finds a Unicode look-alike of a YAML syntax character. If parsing fails, this is reported as the root
+    /// cause.
     pub(crate) fn cause(&self) -> Option<Problem> {
         (1..).zip(self.written.lines()).find_map(|(line, source)| {
             let (column, what) = text::look_alike_in_syntax(source)?;
@@ -216,13 +224,13 @@ impl Document<'_> {
             0 | 1 => (node.value_at.0, column + before - indent),
             _ => (node.value_at.0 + line - 1, column),
         };
-        // The syntax is correct in its context, where aliases are known.
+        // Ignore errors that come from parsing the field alone, such as an alias whose anchor is elsewhere.
         let needs_context = matches!(error, Error::UnknownAnchor { .. } | Error::ExternalMessage { .. });
         (!needs_context).then(|| self.explain(&error, at))
     }
 
-    /// The problems of all fields of this name that have a word of `T` without the value that belongs to it. The library
-    /// would take the next field's name for the value.
+    /// Reports each field named `key` that selects a variant of `T` but omits the variant's value. The YAML
+    /// library would use the next field's name as the value.
     pub(crate) fn words_without_value<T: DeserializeOwned>(&self, key: &str) -> Vec<Problem> {
         let named = self.nodes.iter().filter(|node| node.path.rsplit('.').next() == Some(key));
         let lacking = named.filter_map(|node| {
@@ -230,13 +238,13 @@ impl Document<'_> {
             let is_word = word.chars().all(|c| c.is_ascii_alphabetic());
             let takes_one =
                 || ["1", "1s"].iter().any(|value| deserialize::<T>(&format!("{{{word}: {value}}}")).is_ok());
-            let message = || format!("`{word}` needs a value, as in `{key}: {{{word}: …}}`");
+            let message = || format!("`{word}` needs a value: write `{key}: {{{word}: …}}`");
             (is_word && takes_one()).then(|| self.placed(node.value_at, node.path.clone(), message()))
         });
         lacking.take(limits::PROBLEMS + 1).collect()
     }
 
-    /// True if it has the field of that path.
+    /// Whether the document has a field at `path`.
     pub(crate) fn has(&self, path: &str) -> bool {
         self.node(path).is_some()
     }
@@ -257,14 +265,15 @@ impl Document<'_> {
         (0..).take_while(|n| self.node(&format!("{path}[{n}]")).is_some()).count()
     }
 
-    /// A problem with the field of that path, placed at the nearest enclosing field in the file.
+    /// Creates a problem for the field at `path`. If the field is missing, the location is its nearest
+    /// ancestor.
     pub(crate) fn problem(&self, path: &str, message: impl Display) -> Problem {
         let enclosing = path.rmatch_indices(['.', '[']).map(|(cut, _)| &path[..cut]);
         let found = std::iter::once(path).chain(enclosing).find_map(|known| self.node(known));
         self.placed(found.map_or((0, 0), |node| node.at), path.to_owned(), message.to_string())
     }
 
-    /// A problem at a place of `text`, as it is in the file.
+    /// Creates a problem, and maps its location from the normalized text back to the file.
     fn placed(&self, (line, mut column): Place, field: String, mut message: String) -> Problem {
         for (_, inserted) in self.inserted.iter().filter(|(other, _)| *other == line) {
             column -= column.saturating_sub(*inserted).min(NO_SETTINGS.len());
@@ -275,7 +284,8 @@ impl Document<'_> {
                 all[..MESSAGE_END].iter().chain(&['…']).chain(&all[all.len() - MESSAGE_END..]).collect();
         }
         let source = line.checked_sub(1).and_then(|n| self.written.lines().nth(n)).unwrap_or_default();
-        // Messages quote the offending value, some with escapes; that of a syntax error has none.
+        // Mention a look-alike only if the message quotes it, possibly escaped. Syntax errors quote nothing,
+        // so any nearby look-alike counts.
         let is_involved = |c: &char| {
             let is_quoted = message.contains(*c) || message.contains(&c.escape_debug().to_string());
             !c.is_ascii() && (field.is_empty() || is_quoted)
@@ -288,7 +298,7 @@ impl Document<'_> {
         Problem { file: self.file.to_owned(), line, column, field, message, source: source.to_owned() }
     }
 
-    /// Turns the library's error at that place into a problem.
+    /// Converts an error of the YAML library at the location `at` into a problem.
     fn explain(&self, error: &Error, at: Place) -> Problem {
         let is_inside =
             |node: &&Node| node.at == at || node.value_at == at || (node.at <= at && at < node.end);
@@ -335,7 +345,7 @@ fn place(error: &Error) -> Place {
     error.location().map_or((0, 0), |location| (number(location.line()), number(location.column())))
 }
 
-/// The text with these parts replaced, which are in its order.
+/// Applies `edits` to `text`. The edits must be sorted by position.
 fn replaced(text: &str, edits: &[(Range<usize>, String)]) -> String {
     let mut new = String::new();
     let mut done = 0;

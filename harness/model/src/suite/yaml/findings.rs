@@ -1,4 +1,4 @@
-//! Collects the problems of a document that was read.
+//! Collects the validation problems of a parsed document.
 
 use std::{collections::BTreeSet, fmt::Display};
 
@@ -8,7 +8,7 @@ use crate::{limits, suite::API_VERSION};
 /// The problems of a document so far.
 pub(crate) struct Findings<'a> {
     document: &'a Document<'a>,
-    /// Common settings are checked once per variant, and reported once.
+    /// Deduplicates problems, because shared settings are validated once per variant.
     known: BTreeSet<(String, String)>,
     problems: Vec<Problem>,
 }
@@ -32,7 +32,7 @@ impl<'a> Findings<'a> {
         }
     }
 
-    /// True if it has more problems than are listed.
+    /// Whether there are more problems than recoup will display.
     pub(crate) fn is_full(&self) -> bool {
         self.problems.len() > limits::PROBLEMS
     }

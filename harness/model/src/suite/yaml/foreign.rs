@@ -1,4 +1,4 @@
-//! Files of other programs: read without a schema, and written.
+//! Reads and writes the YAML files of other tools, without a schema.
 
 use std::collections::BTreeMap;
 
@@ -6,12 +6,12 @@ use serde_json::Value;
 
 use super::{SuiteError, documents};
 
-/// A document of any form.
+/// A YAML document with arbitrary content.
 #[derive(Clone, Debug, Default)]
 pub struct Untyped {
-    /// Its content.
+    /// The parsed content.
     pub value: Value,
-    /// The line of each field, by its path, as in `steps[0].wait`.
+    /// The line number of each field, keyed by a path such as `steps[0].wait`.
     pub lines: BTreeMap<String, usize>,
 }
 

@@ -1,8 +1,8 @@
-//! Writes YAML as the manual has it: short, with each value on one line.
+//! Writes compact flow-style YAML, like the examples in the manual.
 
 use serde_json::{Value, json};
 
-/// Keys that come first, in this order. The others follow by the alphabet.
+/// Keys that come first, in this order. Other keys follow alphabetically.
 const FIRST: [&str; 14] = [
     "apiVersion",
     "kind",
@@ -20,7 +20,7 @@ const FIRST: [&str; 14] = [
     "on",
 ];
 
-/// A text as a name: lower-case letters, digits and single dashes.
+/// Converts `text` to a name of lower-case letters, digits and single dashes.
 pub fn slug(text: &str) -> String {
     let lower = text.to_lowercase();
     let words: Vec<&str> =
@@ -28,7 +28,7 @@ pub fn slug(text: &str) -> String {
     words.join("-")
 }
 
-/// A value on one line.
+/// Formats a value on one line, in flow style.
 pub fn flow(value: &Value) -> String {
     match value {
         Value::Array(items) => format!("[{}]", items.iter().map(flow).collect::<Vec<_>>().join(", ")),
@@ -45,7 +45,7 @@ pub fn flow(value: &Value) -> String {
     }
 }
 
-/// A text, in quotes unless it cannot be taken for anything else.
+/// Formats a string, and quotes it if YAML could parse it as anything else.
 pub fn scalar(text: &str) -> String {
     const KEYWORDS: [&str; 11] =
         ["true", "false", "null", "yes", "no", "on", "off", "y", "n", ".inf", ".nan"];
@@ -58,7 +58,7 @@ pub fn scalar(text: &str) -> String {
     if is_plain { text.to_owned() } else { json!(text).to_string() }
 }
 
-/// An entry of a list. One with a single key is written without braces.
+/// Formats a list entry. A mapping with a single key is written without braces.
 pub fn entry(value: &Value) -> String {
     let text = flow(value);
     let is_single = value.as_object().is_some_and(|fields| fields.len() == 1);

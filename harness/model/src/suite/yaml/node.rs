@@ -1,4 +1,4 @@
-//! The values of a document, and their places.
+//! The values of a document and their source locations.
 
 use std::ops::Range;
 
@@ -8,25 +8,25 @@ pub(super) type Place = (usize, usize);
 /// A value, with its key if it has one.
 pub(super) struct Node {
     pub path: String,
-    /// The place of the entry: of its key, or of a list item's value.
+    /// The location of the key, or of the value for a list item.
     pub at: Place,
-    /// The place of the value, and its bytes.
+    /// The location of the value. `bytes` is its byte range.
     pub value_at: Place,
     pub bytes: Range<usize>,
-    /// The place of the entry's end.
+    /// The location of the end of the entry.
     pub end: Place,
     pub shape: Shape,
 }
 
-/// What a value is.
+/// The YAML type of a value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Shape {
     /// Nothing, `~` or `null`.
     Empty,
-    /// A word, a number or a text.
+    /// A scalar.
     Single(String),
     List,
     Fields,
-    /// An alias, or a single value with a tag.
+    /// An alias or a tagged scalar.
     Other,
 }

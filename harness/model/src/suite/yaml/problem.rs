@@ -4,7 +4,7 @@ use std::{collections::BTreeSet, fmt};
 
 use crate::limits;
 
-/// Characters of a line that are shown on each side of a problem. Programs write JSON as one line.
+/// How many characters to show on each side of a problem. Generated JSON is often one long line.
 const AROUND: usize = 120;
 
 /// A problem with a file.
@@ -16,7 +16,8 @@ pub struct Problem {
     pub line: usize,
     /// Column, from 1; 0 if it is not known.
     pub column: usize,
-    /// The field's path, as in `spec.variants[0].steps[1].signal`; empty for the whole file.
+    /// The field's path, for example `spec.variants[0].steps[1].signal`. Empty if the problem concerns the
+    /// entire file.
     pub field: String,
     /// What is wrong, and what is expected.
     pub message: String,
@@ -25,7 +26,7 @@ pub struct Problem {
 }
 
 impl Problem {
-    /// A problem of the whole file.
+    /// A problem that concerns the entire file.
     pub fn of_file(file: &str, message: impl Into<String>) -> Problem {
         let file = file.to_owned();
         let message = message.into();
@@ -53,7 +54,7 @@ impl fmt::Display for Problem {
     }
 }
 
-/// Why a suite, profile or version file was refused: all problems, sorted by line.
+/// All problems of an invalid suite, profile or version file, sorted by line.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{}", .0.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))]
 pub struct SuiteError(pub Vec<Problem>);
@@ -68,7 +69,7 @@ impl SuiteError {
     /// Fails if there are problems.
     pub(crate) fn check(mut problems: Vec<Problem>) -> Result<(), SuiteError> {
         problems.sort_by(|a, b| (&a.file, a.line, a.column).cmp(&(&b.file, b.line, b.column)));
-        // A part is read both by itself and with the whole file.
+        // Fields are parsed both separately and with the entire file, so a problem can appear twice.
         let mut known = BTreeSet::new();
         problems.retain(|one| known.insert((one.file.clone(), one.line, one.column, one.message.clone())));
         if let Some(next) = problems.get(limits::PROBLEMS) {

@@ -1,4 +1,4 @@
-//! One pass over a document, before it is read: checks its syntax and its limits, and finds the place of each field.
+//! Scans a document before deserialization, to check its syntax and size limits and to locate each field.
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -11,10 +11,11 @@ use super::{
 };
 use crate::{figure, limits};
 
-/// Fields below a longer path get that path: every one of them holds a copy.
+/// A field with a longer path uses its parent's path. This bounds memory use, because every node stores its
+/// path.
 const LONGEST_PATH: usize = 300;
 
-/// How much there is when aliases are written out.
+/// The size of a document after expanding its aliases.
 #[derive(Clone, Copy, Default)]
 pub(super) struct Weight {
     values: usize,
@@ -22,13 +23,13 @@ pub(super) struct Weight {
 }
 
 impl Weight {
-    /// True if it is beyond a limit.
+    /// Whether the size exceeds a limit.
     pub fn is_excessive(self) -> bool {
         excess(self, 0).is_some()
     }
 }
 
-/// The result of the pass.
+/// The result of scanning a document.
 #[derive(Default)]
 pub(super) struct Scan {
     /// All values, in the order of the text.
@@ -41,7 +42,7 @@ pub(super) struct Scan {
 struct Open {
     node: usize,
     anchor: usize,
-    /// The weight of everything before it.
+    /// The size of everything before this mapping or list.
     before: Weight,
     count: usize,
     key: Option<(String, Place)>,
@@ -82,7 +83,9 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Stri
             }
             Event::Alias(anchor) => match anchors.get(anchor) {
                 Some(own) => (Shape::Other, 0, *own),
-                None => return Err((start, "this alias is part of what it stands for".to_owned())),
+                None => {
+                    return Err((start, "this alias is recursive: it is inside its own anchor".to_owned()));
+                }
             },
             Event::SequenceEnd | Event::MappingEnd => {
                 if let Some(Open { node, anchor, before, .. }) = open.pop() {
@@ -137,11 +140,11 @@ fn quote_overflow(scalar: &str) -> Option<String> {
     overflows.then(|| format!("\"{scalar}\""))
 }
 
-/// The text with those lines indented that continue a quoted text too far to the left. That changes no value. Where
-/// this does not mend the syntax, a quote is probably missing, and the text stays as it is.
+/// Indents the continuation lines of quoted strings, which does not change any value. If the syntax is still
+/// invalid, a quote is probably missing, and the original text is returned.
 pub(super) fn indent_quoted(text: &str) -> String {
     let mut lines: Vec<String> = text.split_inclusive('\n').map(str::to_owned).collect();
-    // Each line costs a pass.
+    // Each fixed line requires another parse, so limit the total work.
     let mut read = 0;
     while read < 4 * limits::MANIFEST_BYTES {
         let indented = lines.concat();
@@ -167,5 +170,5 @@ fn excess(weight: Weight, depth: usize) -> Option<String> {
     } else {
         return None;
     };
-    Some(format!("with its aliases written out, the file has more than the limit of {limit}: split it"))
+    Some(format!("with its YAML aliases expanded, the file has more than the limit of {limit}: split it"))
 }

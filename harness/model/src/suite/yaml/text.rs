@@ -1,4 +1,4 @@
-//! From a file's bytes to the texts of its documents: encodings, line ends, and what copying from elsewhere leaves.
+//! Decodes a file and splits it into documents. Handles encodings, line endings and copy-and-paste artifacts.
 
 use super::{Problem, SuiteError};
 use crate::{figure, limits};
@@ -8,14 +8,14 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 /// The text of a file in one of YAML's encodings: UTF-8, UTF-16 or UTF-32, with or without a byte-order mark.
 ///
 /// # Errors
-/// If it has more than [`limits::FILE_BYTES`], or another encoding.
+/// Fails if the file exceeds [`limits::FILE_BYTES`] or has a different encoding.
 pub fn decode(file: &str, bytes: &[u8]) -> Result<String, SuiteError> {
     if bytes.len() as u64 > limits::FILE_BYTES {
         let limit = figure::bytes(limits::FILE_BYTES);
-        let message = format!("the file is larger than the limit of {limit}: split it, or name another one");
+        let message = format!("the file is larger than the limit of {limit}: split it, or check the path");
         return Err(Problem::of_file(file, message).into());
     }
-    // Without a mark, the first character is taken to be ASCII (YAML 1.2, section 5.2).
+    // Without a byte-order mark, the first character must be ASCII (YAML 1.2, section 5.2).
     let text = match bytes {
         [0, 0, 0xfe, 0xff, ..] | [0, 0, 0, _, ..] => utf32(bytes, u32::from_be_bytes),
         [0xff, 0xfe, 0, 0, ..] | [_, 0, 0, 0, ..] => utf32(bytes, u32::from_le_bytes),
@@ -39,7 +39,7 @@ fn utf32(bytes: &[u8], number: fn([u8; 4]) -> u32) -> Option<String> {
     units.iter().copied().map(number).map(char::from_u32).collect()
 }
 
-/// The place of the first byte that is not UTF-8. Which character a code page means by it can only be guessed.
+/// Reports the first invalid UTF-8 byte. It shows the byte's value, because the file's code page is unknown.
 fn not_utf8(file: &str, bytes: &[u8], valid: usize) -> Problem {
     let before = String::from_utf8_lossy(&bytes[..valid]);
     let message = format!("this is not UTF-8 text (byte 0x{:02X}): save the file as UTF-8", bytes[valid]);
@@ -50,11 +50,11 @@ fn not_utf8(file: &str, bytes: &[u8], valid: usize) -> Problem {
 
 /// The text of each document that is not empty, with the number of lines before it.
 ///
-/// `---` at the start of a line separates documents whatever is around it, so that an error in one hides nothing in the
-/// next.
+/// `---` at the start of a line always separates documents, so that an error in one document does not hide
+/// errors in the next.
 pub(super) fn split(text: &str) -> Vec<(usize, String)> {
     let text = text.replace("\r\n", "\n").replace('\r', "\n");
-    // Files that were joined have a mark each, and web pages end lines with no-break spaces.
+    // Concatenated files each have a byte-order mark, and text from web pages has trailing no-break spaces.
     let lines = text.split_inclusive('\n').map(|line| {
         let (line, end) = line.strip_suffix('\n').map_or((line, ""), |line| (line, "\n"));
         let (line, trimmed) = (line.trim_start_matches(BYTE_ORDER_MARK), line.trim_end_matches(is_space));
@@ -69,7 +69,7 @@ pub(super) fn split(text: &str) -> Vec<(usize, String)> {
         let after = |marker| {
             line.strip_prefix(marker).filter(|rest| rest.is_empty() || rest.starts_with([' ', '\t']))
         };
-        // Markdown's code fence, which YAML allows nowhere else.
+        // A Markdown code fence also terminates a document. It is never valid YAML.
         let ends = after("...").is_some_and(is_blank) || line.starts_with("```");
         if ends || after("---").is_some() {
             let done = std::mem::take(&mut current);
@@ -94,12 +94,13 @@ fn is_space(c: char) -> bool {
     c == ' ' || c == '\t' || is_odd_space(c)
 }
 
-/// True for spaces, visible or not, that YAML takes for letters.
+/// Whether `c` is a Unicode space that YAML does not treat as whitespace.
 fn is_odd_space(c: char) -> bool {
     (!c.is_ascii() && c.is_whitespace()) || matches!(c, '\u{200b}' | '\u{2060}' | BYTE_ORDER_MARK)
 }
 
-/// Describes a character that word processors, web pages and input methods put in place of one of ASCII.
+/// Describes a Unicode look-alike that word processors, web pages or input methods substitute for an ASCII
+/// character.
 pub(super) fn look_alike(c: char) -> Option<String> {
     let (name, cure) = match c {
         '\u{a0}' | '\u{202f}' => ("a no-break space", "type a plain space"),
@@ -107,7 +108,7 @@ pub(super) fn look_alike(c: char) -> Option<String> {
         _ if is_odd_space(c) => ("a special space", "type a plain space"),
         '‘' | '’' | '‚' | '“' | '”' | '„' => ("a typographic quote", "type a straight one"),
         '\u{2010}'..='\u{2015}' | '\u{2212}' => ("a typographic dash", "type `-`"),
-        '\u{ff01}'..='\u{ff5e}' => ("a full-width character", "type the plain one"),
+        '\u{ff01}'..='\u{ff5e}' => ("a full-width character", "type its ASCII equivalent"),
         _ => return None,
     };
     Some(format!("{name} (U+{:04X}): {cure}", u32::from(c)))
@@ -128,7 +129,8 @@ pub(super) fn look_alike_in_syntax(line: &str) -> Option<(usize, String)> {
     look_alike(c).filter(|_| misplaced).map(|what| (at + 1, what))
 }
 
-/// The text in straight quotes, if it is in typographic ones.
+/// Replaces the typographic quotes around `value` with straight quotes. Returns `None` if that is not
+/// applicable.
 pub(super) fn straightened(value: &str) -> Option<String> {
     const QUOTES: [char; 6] = ['‘', '’', '‚', '“', '”', '„'];
     let inner = value.strip_prefix(QUOTES)?.strip_suffix(QUOTES)?;
