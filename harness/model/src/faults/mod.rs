@@ -96,7 +96,12 @@ pub use pause::PauseFault;
 pub use procedure::{ProcedurePhase, Rebuild};
 pub use proxy_mode::ProxyModeChange;
 pub use replace_member::{ReplaceMember, Replacement};
-pub use requests::{Answer, Connections, Harm, Kill, NoAnswer, RequestsStep, Sender, View, WatchFault};
+pub use requests::{
+    Answer, Connections, Kill, NoAnswer, RequestFault, RequestsStep, Sender, View, WatchFault,
+};
+// The released name. Unlike a type alias, a re-export also supports `use Harm::*`.
+#[doc(hidden)]
+pub use requests::RequestFault as Harm;
 pub use restore_etcd::RestoreEtcd;
 pub use rotate_keys::RotateKeys;
 pub use scale::Scale;
@@ -459,6 +464,16 @@ fn describe_packets(ports: &[u16], nodes: &str, peers: Option<Peers>) -> String 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn request_fault_keeps_its_released_name() {
+        use crate::faults::Harm::Kill;
+
+        let step: RequestsStep = serde_json::from_str(r#"{"of": "kubelet", "kill": "afterWrite"}"#).unwrap();
+        let fault: Option<Harm> = step.harm();
+        assert_eq!(fault, Some(RequestFault::Kill));
+        assert!(matches!(fault, Some(Kill)));
+    }
 
     #[test]
     fn step_keys_match_the_schema() {

@@ -158,7 +158,7 @@ pub enum Kill {
 /// The fault that a [`RequestsStep`] injects into matching requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "as the fields of the step")]
-pub enum Harm {
+pub enum RequestFault {
     Status(u16, Sender),
     NoAnswer(NoAnswer),
     Delay(Span),
@@ -168,51 +168,53 @@ pub enum Harm {
     Kill,
 }
 
-impl Harm {
+impl RequestFault {
     /// Whether the fault affects only writes that the API server has applied.
     pub fn follows_write(self) -> bool {
-        matches!(self, Harm::NoAnswer(NoAnswer::Lost) | Harm::Kill)
+        matches!(self, RequestFault::NoAnswer(NoAnswer::Lost) | RequestFault::Kill)
     }
 
     /// Whether the client must reopen an affected watch.
     pub fn ends_watch(self) -> bool {
-        !matches!(self, Harm::Delay(_) | Harm::Watches(WatchFault::Late(_)))
+        !matches!(self, RequestFault::Delay(_) | RequestFault::Watches(WatchFault::Late(_)))
     }
 
     /// Describes what happens to an affected request, for example `rejected with 429`.
     pub fn describe(self) -> String {
         match self {
-            Harm::Status(status, Sender::ApiServer) => format!("rejected with {status}"),
-            Harm::Status(status, Sender::LoadBalancer) => format!("rejected with a load balancer's {status}"),
-            Harm::NoAnswer(NoAnswer::Never) => "left without a response".to_owned(),
-            Harm::NoAnswer(NoAnswer::Lost) => "applied, but the response dropped".to_owned(),
-            Harm::Delay(delay) => format!("delayed by {delay}"),
-            Harm::Watches(WatchFault::Cut) => "disconnected".to_owned(),
-            Harm::Watches(WatchFault::Silent) => "stalled".to_owned(),
-            Harm::Watches(WatchFault::Expired) => "expired with 410 Gone".to_owned(),
-            Harm::Watches(WatchFault::Late(delay)) => format!("delayed by {delay}"),
-            Harm::DeadConnections => "silently dropped".to_owned(),
-            Harm::OldView => "served from a stale cache".to_owned(),
-            Harm::Kill => "applied, and the client killed".to_owned(),
+            RequestFault::Status(status, Sender::ApiServer) => format!("rejected with {status}"),
+            RequestFault::Status(status, Sender::LoadBalancer) => {
+                format!("rejected with a load balancer's {status}")
+            }
+            RequestFault::NoAnswer(NoAnswer::Never) => "left without a response".to_owned(),
+            RequestFault::NoAnswer(NoAnswer::Lost) => "applied, but the response dropped".to_owned(),
+            RequestFault::Delay(delay) => format!("delayed by {delay}"),
+            RequestFault::Watches(WatchFault::Cut) => "disconnected".to_owned(),
+            RequestFault::Watches(WatchFault::Silent) => "stalled".to_owned(),
+            RequestFault::Watches(WatchFault::Expired) => "expired with 410 Gone".to_owned(),
+            RequestFault::Watches(WatchFault::Late(delay)) => format!("delayed by {delay}"),
+            RequestFault::DeadConnections => "silently dropped".to_owned(),
+            RequestFault::OldView => "served from a stale cache".to_owned(),
+            RequestFault::Kill => "applied, and the client killed".to_owned(),
         }
     }
 }
 
 impl RequestsStep {
-    fn harms(&self) -> impl Iterator<Item = Harm> {
+    fn harms(&self) -> impl Iterator<Item = RequestFault> {
         let answer = if self.delays_answer() { None } else { self.answer };
         let answer = answer.map(|answer| match answer {
-            Answer::Status(502) => Harm::Status(502, self.from.unwrap_or(Sender::LoadBalancer)),
-            Answer::Status(status) => Harm::Status(status, self.from.unwrap_or(Sender::ApiServer)),
-            Answer::Missing(how) => Harm::NoAnswer(how),
+            Answer::Status(502) => RequestFault::Status(502, self.from.unwrap_or(Sender::LoadBalancer)),
+            Answer::Status(status) => RequestFault::Status(status, self.from.unwrap_or(Sender::ApiServer)),
+            Answer::Missing(how) => RequestFault::NoAnswer(how),
         });
-        let delay = if matches!(answer, Some(Harm::Status(..))) { None } else { self.delay };
+        let delay = if matches!(answer, Some(RequestFault::Status(..))) { None } else { self.delay };
         let others = [
-            delay.map(Harm::Delay),
-            self.watches.map(Harm::Watches),
-            self.connections.map(|_| Harm::DeadConnections),
-            self.view.map(|_| Harm::OldView),
-            self.kill.map(|_| Harm::Kill),
+            delay.map(RequestFault::Delay),
+            self.watches.map(RequestFault::Watches),
+            self.connections.map(|_| RequestFault::DeadConnections),
+            self.view.map(|_| RequestFault::OldView),
+            self.kill.map(|_| RequestFault::Kill),
         ];
         answer.into_iter().chain(others.into_iter().flatten())
     }
@@ -223,7 +225,7 @@ impl RequestsStep {
     }
 
     /// The fault to inject, or `None` if the step is invalid.
-    pub fn harm(&self) -> Option<Harm> {
+    pub fn harm(&self) -> Option<RequestFault> {
         self.harms().next()
     }
 
@@ -241,9 +243,9 @@ impl RequestsStep {
     /// The singular noun for the affected traffic, for example `watch` or `write`.
     pub fn noun(&self) -> &'static str {
         match self.harm() {
-            Some(Harm::Watches(_)) => "watch",
-            Some(Harm::DeadConnections) => "connection",
-            Some(Harm::OldView) => "list",
+            Some(RequestFault::Watches(_)) => "watch",
+            Some(RequestFault::DeadConnections) => "connection",
+            Some(RequestFault::OldView) => "list",
             Some(harm) if harm.follows_write() => "write",
             _ if self.delays_answer() => "write",
             _ => "request",
@@ -296,7 +298,7 @@ impl Fault for RequestsStep {
         which.extend(self.nth.map(|nth| format!("starting at match {nth}")));
         which.extend(self.share.map(|share| format!("{share} of them")));
         let which = if which.is_empty() { String::new() } else { format!(" ({})", which.join(", ")) };
-        let mut harm = self.harm().map(Harm::describe).unwrap_or_default();
+        let mut harm = self.harm().map(RequestFault::describe).unwrap_or_default();
         if self.delays_answer() {
             "applied, and the response sent".clone_into(&mut harm);
         }
@@ -334,13 +336,13 @@ impl Fault for RequestsStep {
             "applies only if `answer` is an HTTP status code",
         );
         let verbs: &[&str] = match self.harm() {
-            Some(Harm::Status(status, sender)) => {
+            Some(RequestFault::Status(status, sender)) => {
                 let known = if sender == Sender::ApiServer { OF_API_SERVERS } else { OF_LOAD_BALANCERS };
                 let message =
                     "must be 401, 403, 429, 500, 503 or 504, an API server's 409, or a load balancer's 502";
                 return refuse(!known.contains(&status), ".answer", message);
             }
-            Some(Harm::DeadConnections) => {
+            Some(RequestFault::DeadConnections) => {
                 refuse(
                     !self.matching.is_empty(),
                     ".match",
@@ -352,7 +354,7 @@ impl Fault for RequestsStep {
                     "cannot be combined with `connections`, because dead connections never recover",
                 );
             }
-            Some(Harm::Watches(fault)) => {
+            Some(RequestFault::Watches(fault)) => {
                 refuse(
                     matches!(fault, WatchFault::Late(_)) && self.duration.is_none(),
                     "",
@@ -360,7 +362,7 @@ impl Fault for RequestsStep {
                 );
                 &["watch"]
             }
-            Some(Harm::OldView) => &["list"],
+            Some(RequestFault::OldView) => &["list"],
             Some(harm) if harm.follows_write() || self.delays_answer() => {
                 &["create", "update", "patch", "delete", "deletecollection"]
             }
