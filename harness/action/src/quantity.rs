@@ -7,6 +7,49 @@ use std::{fmt, str::FromStr};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
+/// A string could not be parsed as a quantity or a duration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ParseQuantityError {
+    /// The number or its unit is missing, malformed or out of range.
+    Invalid {
+        /// The input.
+        text: String,
+        /// The expected type of quantity, for example `a duration`.
+        expected: &'static str,
+        /// Examples of valid input.
+        examples: &'static str,
+    },
+    /// A bandwidth has a unit such as `Mbps`, which can mean either bits or bytes.
+    AmbiguousUnit {
+        /// The input.
+        text: String,
+    },
+}
+
+// Implemented by hand, because the node agent is compiled without thiserror.
+impl fmt::Display for ParseQuantityError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ParseQuantityError::Invalid { text, expected, examples } => {
+                write!(f, "{text:?} is not {expected}: write a number with its unit, for example {examples}")
+            }
+            ParseQuantityError::AmbiguousUnit { text } => write!(
+                f,
+                "{text:?} means bytes for tc, but bits for most other tools: use bits, for example 10Mbit"
+            ),
+        }
+    }
+}
+
+impl std::error::Error for ParseQuantityError {}
+
+/// Lets library users apply `?` to a parsed quantity in a function whose error type is `String`.
+impl From<ParseQuantityError> for String {
+    fn from(error: ParseQuantityError) -> String {
+        error.to_string()
+    }
+}
+
 /// Defines a quantity that is stored as an integer count of its smallest unit. The optional last argument is
 /// a function that parses alternative spellings.
 macro_rules! quantity {
@@ -16,9 +59,9 @@ macro_rules! quantity {
         pub struct $name(pub $number);
 
         impl FromStr for $name {
-            type Err = String;
+            type Err = ParseQuantityError;
 
-            fn from_str(text: &str) -> Result<$name, String> {
+            fn from_str(text: &str) -> Result<$name, ParseQuantityError> {
                 let units: &[(&str, u64)] = &[$(($suffix, $size)),+];
                 let read = read(text.trim(), units);
                 $(let read = match read {
@@ -26,8 +69,10 @@ macro_rules! quantity {
                     read => read,
                 };)?
                 let read = read.and_then(|number| <$number>::try_from(number).ok());
-                read.map($name).ok_or_else(|| {
-                    format!(concat!("{:?} is not ", $what, ": write a number with its unit, as in ", $example), text)
+                read.map($name).ok_or_else(|| ParseQuantityError::Invalid {
+                    text: text.to_owned(),
+                    expected: $what,
+                    examples: $example,
                 })
             }
         }
@@ -111,13 +156,11 @@ fn prefix(prefix: &str) -> Option<u64> {
 
 /// Parses bits per second in the case-insensitive format of tc(8) (`1mbit`), or in the format of pod
 /// bandwidth annotations (`10M`).
-fn as_for_tc(text: &str) -> Result<Option<u64>, String> {
+fn as_for_tc(text: &str) -> Result<Option<u64>, ParseQuantityError> {
     let (number, unit) = split(text);
     let lower = unit.to_ascii_lowercase();
     if lower.ends_with("bps") {
-        return Err(format!(
-            "{text:?} means bytes for tc, and bits for most others: write bits, as in 10Mbit"
-        ));
+        return Err(ParseQuantityError::AmbiguousUnit { text: text.to_owned() });
     }
     let size = match lower.strip_suffix("/s").unwrap_or(&lower).strip_suffix("bit") {
         Some(letters) => prefix(&letters.to_ascii_uppercase().replace('I', "i")),
@@ -127,13 +170,13 @@ fn as_for_tc(text: &str) -> Result<Option<u64>, String> {
 }
 
 /// Parses bytes in the Kubernetes format (`1024`, `1k`, `1Ti`), with an optional `B` (`1MB`, `1MiB`).
-fn as_for_kubernetes(text: &str) -> Result<Option<u64>, String> {
+fn as_for_kubernetes(text: &str) -> Result<Option<u64>, ParseQuantityError> {
     let (number, unit) = split(text);
     Ok(prefix(unit.strip_suffix('B').unwrap_or(unit)).and_then(|size| times(number, size)))
 }
 
 /// Parses a number of cores, such as `0.5`, into millicores.
-fn as_cores(text: &str) -> Result<Option<u64>, String> {
+fn as_cores(text: &str) -> Result<Option<u64>, ParseQuantityError> {
     let (number, unit) = split(text);
     Ok(times(number, 1_000).filter(|_| unit.is_empty()))
 }
@@ -209,7 +252,7 @@ mod tests {
         assert!("1.5m".parse::<Millicores>().is_err());
         assert!("10m".parse::<Bitrate>().is_err() && "10m".parse::<Bytes>().is_err(), "m is a thousandth");
         assert!("10".parse::<Bitrate>().is_err());
-        assert!("10Mbps".parse::<Bitrate>().unwrap_err().contains("bytes for tc"));
+        assert!("10Mbps".parse::<Bitrate>().unwrap_err().to_string().contains("bytes for tc"));
     }
 
     #[test]

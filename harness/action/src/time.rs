@@ -6,7 +6,10 @@ use std::{fmt, str::FromStr, time::Duration};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
-use crate::{figure, quantity};
+use crate::{
+    figure,
+    quantity::{self, ParseQuantityError},
+};
 
 /// Microseconds since the run's start, on a monotonic clock, so that a change of the system's clock cannot affect a
 /// measurement.
@@ -74,11 +77,13 @@ impl Span {
 }
 
 impl FromStr for Span {
-    type Err = String;
+    type Err = ParseQuantityError;
 
-    fn from_str(text: &str) -> Result<Span, String> {
-        read(text).map(Span).ok_or_else(|| {
-            format!("{text:?} is not a duration: write a number with its unit, as in 100ms, 30s or 1m30s")
+    fn from_str(text: &str) -> Result<Span, ParseQuantityError> {
+        read(text).map(Span).ok_or_else(|| ParseQuantityError::Invalid {
+            text: text.to_owned(),
+            expected: "a duration",
+            examples: "100ms, 30s or 1m30s",
         })
     }
 }

@@ -70,33 +70,84 @@ pub struct Objective {
     window: Span,
 }
 
-impl FromStr for Objective {
-    type Err = String;
+/// Why a string is not a valid [`Objective`].
+#[derive(Debug, thiserror::Error)]
+pub enum ParseObjectiveError {
+    /// The string has no `over` clause.
+    #[error(
+        "the objective needs a percentage and a window, for example '99% over 24h' or \
+         'slo/pod-heal=99% within 30s over 24h'"
+    )]
+    MissingWindow,
+    /// The target is not a percentage.
+    #[error(transparent)]
+    InvalidTarget(<Percent as FromStr>::Err),
+    /// The value after `within` or `over` is not a duration.
+    #[error(transparent)]
+    InvalidDuration(<Span as FromStr>::Err),
+    /// The target is 0 %, or above 100 %.
+    #[error("the percentage must be above 0% and at most 100%")]
+    TargetOutOfRange,
+    /// The window is shorter than a minute.
+    #[error("the window after `over` must be at least 1m")]
+    WindowTooShort,
+    /// The objective names a milestone, but has no `within` clause.
+    #[error("an objective for a milestone needs a time limit, for example '99% within 30s over 24h'")]
+    MissingTimeLimit,
+}
 
-    fn from_str(text: &str) -> Result<Objective, String> {
-        let form = || "write it as in '99% over 24h', or 'slo/pod-heal=99% within 30s over 24h'".to_owned();
+/// Why no round of the selected experiments can count towards an [`Objective`].
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum UnmatchedObjectiveError {
+    /// The objective covers none of the experiments.
+    #[error("use one of the selected experiments: {}", known.join(", "))]
+    UnknownExperiment {
+        /// The ids of the selected experiments.
+        known: Vec<String>,
+    },
+    /// The objective has a time limit, but its experiments measure no time.
+    #[error("remove `within`, because the experiments have no milestone and no `gap` assertion")]
+    NothingTimed,
+    /// None of the experiments has the objective's milestone.
+    #[error("use one of these milestones: {}", known.join(", "))]
+    UnknownMilestone {
+        /// The names of the experiments' milestones and `gap` assertions.
+        known: Vec<String>,
+    },
+}
+
+impl FromStr for Objective {
+    type Err = ParseObjectiveError;
+
+    fn from_str(text: &str) -> Result<Objective, ParseObjectiveError> {
         let (of, goal) = text.rsplit_once('=').map_or((None, text), |(of, goal)| (Some(of), goal));
         let (experiment, milestone) = match of.map(|of| of.split_once(':').ok_or(of)) {
             Some(Ok((experiment, milestone))) => (Some(experiment), Some(milestone)),
             Some(Err(experiment)) => (Some(experiment), None),
             None => (None, None),
         };
-        let (goal, window) = goal.split_once("over").ok_or_else(form)?;
+        let (goal, window) = goal.split_once("over").ok_or(ParseObjectiveError::MissingWindow)?;
         let (target, within) =
             goal.split_once("within").map_or((goal, None), |(target, within)| (target, Some(within)));
         let owned = |text: &str| text.trim().to_owned();
         let objective = Objective {
             experiment: experiment.map(owned),
             milestone: milestone.map(owned),
-            target: target.replace(' ', "").parse()?,
-            within: within.map(str::parse).transpose()?,
-            window: window.parse()?,
+            target: target.replace(' ', "").parse::<Percent>().map_err(ParseObjectiveError::InvalidTarget)?,
+            within: within
+                .map(str::parse::<Span>)
+                .transpose()
+                .map_err(ParseObjectiveError::InvalidDuration)?,
+            window: window.parse::<Span>().map_err(ParseObjectiveError::InvalidDuration)?,
         };
-        if objective.target.0 == 0 || objective.target.0 > ALL || objective.window < Span::seconds(60) {
-            return Err("its share must be above 0% and at most 100%, and its window at least 1m".to_owned());
+        if objective.target.0 == 0 || objective.target.0 > ALL {
+            return Err(ParseObjectiveError::TargetOutOfRange);
+        }
+        if objective.window < Span::seconds(60) {
+            return Err(ParseObjectiveError::WindowTooShort);
         }
         if objective.milestone.is_some() && objective.within.is_none() {
-            return Err("a milestone needs a time, for example '99% within 30s over 24h'".to_owned());
+            return Err(ParseObjectiveError::MissingTimeLimit);
         }
         Ok(objective)
     }
@@ -152,16 +203,16 @@ impl Objective {
     }
 
     /// Checks that rounds of at least one of `plans` can count towards the objective.
-    pub fn check(&self, plans: &[Plan]) -> Result<(), String> {
+    pub fn check(&self, plans: &[Plan]) -> Result<(), UnmatchedObjectiveError> {
         let covered: Vec<&Plan> = plans.iter().filter(|plan| self.covers(&plan.id)).collect();
         let names: Vec<String> = covered.iter().flat_map(|plan| time_names(plan)).collect();
         if covered.is_empty() {
-            let ids: Vec<&str> = plans.iter().map(|plan| plan.id.as_str()).collect();
-            Err(format!("the experiments are: {}", ids.join(", ")))
+            let known: Vec<String> = plans.iter().map(|plan| plan.id.clone()).collect();
+            Err(UnmatchedObjectiveError::UnknownExperiment { known })
         } else if self.within.is_some() && names.is_empty() {
-            Err("its experiments have no milestone and no `gap`: leave out `within`".to_owned())
+            Err(UnmatchedObjectiveError::NothingTimed)
         } else if self.milestone.as_ref().is_some_and(|name| !names.contains(name)) {
-            Err(format!("the milestones are: {}", names.join(", ")))
+            Err(UnmatchedObjectiveError::UnknownMilestone { known: names })
         } else {
             Ok(())
         }

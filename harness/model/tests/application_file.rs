@@ -42,7 +42,7 @@ fn it_fits_under_every_experiment_and_no_client_on_a_lost_node_judges_it() {
         assert!(plan.observe > Span::seconds(1200), "an outage can outlast its limit");
         let own = &plan.assertions[plan.app.clone().unwrap().assertions];
         without_target.extend((own[0].patterns()[0].0 == "shop/@others").then(|| plan.id.clone()));
-        assert!(app.put_under(&mut plan).unwrap_err().contains("has a stream of this name too"));
+        assert!(app.put_under(&mut plan).unwrap_err().to_string().contains("has a stream of this name too"));
     }
     assert!(without_target.iter().any(|id| id == "cni/node-restart"));
     assert!(!without_target.iter().any(|id| id.starts_with("kube-proxy/")), "{without_target:?}");

@@ -67,7 +67,9 @@ impl Options {
             plan.state.strict = self.strict;
             plan.state.known_issues.clone_from(&self.known_issues);
             plan.setup.splice(..0, given[0].setup.clone());
-            app.iter().try_for_each(|app| app.put_under(plan)).map_err(RunnerError::Unfit)?;
+            app.iter()
+                .try_for_each(|app| app.put_under(plan))
+                .map_err(|error| RunnerError::Unfit(error.to_string()))?;
         }
         Ok(())
     }

@@ -15,6 +15,19 @@ use crate::{
     time::Span,
 };
 
+/// An application and an experiment declare a stream with the same name.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "the application declares the stream {stream}, but the experiment {experiment} has a stream of this name \
+     too: rename the stream in the Application file"
+)]
+pub struct StreamConflictError {
+    /// The name of the stream.
+    pub stream: String,
+    /// The id of the experiment.
+    pub experiment: String,
+}
+
 impl ApplicationFile {
     /// Parses an Application file, or returns all its problems. Relative paths in the file are resolved
     /// against the directory of `file`.
@@ -48,13 +61,10 @@ impl ApplicationFile {
     ///
     /// # Errors
     /// Fails if the application and the plan declare a stream with the same name.
-    pub fn put_under(&self, plan: &mut Plan) -> Result<(), String> {
+    pub fn put_under(&self, plan: &mut Plan) -> Result<(), StreamConflictError> {
         let ApplicationSpec { setup, streams, assertions, .. } = self.spec.clone();
         if let Some(name) = streams.keys().find(|name| plan.declared.contains_key(*name)) {
-            return Err(format!(
-                "the application has the stream {name}, and {} has a stream of this name too: rename yours",
-                plan.id
-            ));
+            return Err(StreamConflictError { stream: name.clone(), experiment: plan.id.clone() });
         }
         let first = plan.assertions.len();
         plan.app = Some(App {

@@ -21,6 +21,7 @@ pub mod room;
 pub mod shard;
 mod state;
 
+pub use from_application::StreamConflictError;
 pub use images::ImageNodes;
 pub use resolved::{EarlierTry, ResolvedPlan};
 

@@ -6,6 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
+use super::ParseReferenceError;
+
 /// A field path, for example `.spec.size`, `.spec.ports[0].port` or
 /// `.metadata.annotations['example.com/size']`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -43,16 +45,14 @@ fn first_key(path: &str) -> Option<(&str, &str)> {
 }
 
 impl TryFrom<String> for Field {
-    type Error = String;
+    type Error = ParseReferenceError;
 
-    fn try_from(written: String) -> Result<Field, String> {
+    fn try_from(written: String) -> Result<Field, ParseReferenceError> {
         let mut pointer = String::new();
         let mut rest = written.as_str();
         while pointer.is_empty() || !rest.is_empty() {
             let Some((key, after)) = first_key(rest).filter(|(key, _)| !key.is_empty()) else {
-                return Err(format!(
-                    "{written:?} names no field: write it as in .spec.size or .spec.ports[0].port"
-                ));
+                return Err(ParseReferenceError::FieldPath { text: written });
             };
             pointer += &format!("/{}", key.replace('~', "~0").replace('/', "~1"));
             rest = after;

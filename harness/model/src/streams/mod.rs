@@ -6,6 +6,7 @@
 mod clean_up;
 mod destination;
 mod dns;
+mod error;
 mod exec;
 mod field;
 mod file;
@@ -28,6 +29,7 @@ use std::collections::BTreeMap;
 pub use clean_up::CleanUp;
 pub use destination::Destination;
 pub use dns::Dns;
+pub use error::ParseReferenceError;
 pub use exec::{Exec, ExpectedEnd, allow_commands};
 pub use field::{Field, as_text};
 pub use file::load;

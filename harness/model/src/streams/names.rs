@@ -5,6 +5,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use super::ParseReferenceError;
 use crate::cluster::{objects::is_name, observation::LEASES};
 
 /// The first segments of the names of built-in streams.
@@ -45,12 +46,12 @@ pub struct Namespaced {
 }
 
 impl TryFrom<String> for Namespaced {
-    type Error = String;
+    type Error = ParseReferenceError;
 
-    fn try_from(text: String) -> Result<Namespaced, String> {
+    fn try_from(text: String) -> Result<Namespaced, ParseReferenceError> {
         let parts = text.split_once('/').filter(|(namespace, name)| is_name(namespace) && is_name(name));
         let (namespace, name) =
-            parts.ok_or_else(|| format!("{text:?}: write NAMESPACE/NAME, as in shop/web"))?;
+            parts.ok_or_else(|| ParseReferenceError::NamespacedName { text: text.clone() })?;
         Ok(Namespaced { namespace: namespace.to_owned(), name: name.to_owned() })
     }
 }

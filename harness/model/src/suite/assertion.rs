@@ -145,9 +145,9 @@ impl<'de> Deserialize<'de> for Within {
             "predicted" => Ok(Within::Predicted),
             "none" => Ok(Within::Unlimited),
             span => span
-                .parse()
+                .parse::<Span>()
                 .map(Within::Span)
-                .map_err(|error: String| D::Error::custom(format!("{error}; or write predicted, or none"))),
+                .map_err(|error| D::Error::custom(format!("{error}; or write predicted, or none"))),
         }
     }
 }

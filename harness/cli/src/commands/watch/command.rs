@@ -143,7 +143,7 @@ fn check(args: &Args, plans: &mut [Plan], guards: &Guards) -> Result<()> {
 fn check_objectives(args: &Args, plans: &[Plan]) -> Result<(), CliError> {
     args.objective.iter().try_for_each(|objective| {
         let message = format!("--objective '{objective}' applies to none of the rounds");
-        objective.check(plans).map_err(|help| CliError::new(Exit::Usage, message, help))
+        objective.check(plans).map_err(|help| CliError::new(Exit::Usage, message, help.to_string()))
     })
 }
 
