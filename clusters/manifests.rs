@@ -10,7 +10,7 @@ use std::{
 };
 
 use recoup_model::{
-    faults::{Apply, Helm, validate_manifest},
+    faults::{Apply, Helm, check_manifest},
     figure,
     limits::MANIFEST_BYTES,
     plan::Plan,
@@ -244,7 +244,7 @@ fn parse(source: &str, bytes: &[u8]) -> Result<Vec<Value>, SuiteError> {
     }
     let text = str::from_utf8(bytes).map(str::to_owned).or_else(|_| yaml::decode(source, bytes))?;
     let mut manifests = yaml::parse_manifests(source, &text, |manifest| {
-        if is_of_recoup(manifest) { Ok(()) } else { validate_manifest(manifest) }
+        if is_of_recoup(manifest) { Ok(()) } else { check_manifest(manifest) }
     })?;
     // A scaffolded sample has only a comment in `spec`, which parses as null, but its CRD requires a `spec`.
     for spec in manifests.iter_mut().filter_map(|manifest| manifest.get_mut("spec")) {
@@ -273,7 +273,7 @@ async fn preview(
     let text = String::from_utf8_lossy(without_preamble(&output));
     let mut all = yaml::parse_manifests(&format!("the chart {}", helm.chart), &text, |_| Ok(()))?;
     // Drop invalid manifests instead of failing, because a Helm hook need not have a name.
-    all.retain(|manifest| validate_manifest(manifest).is_ok());
+    all.retain(|manifest| check_manifest(manifest).is_ok());
     Ok(all)
 }
 

@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use recoup_model::{
     actions::{Helm, Release},
     cluster::observation::Failure,
-    faults::validate_manifest,
+    faults::check_manifest,
     suite::yaml::parse_manifests,
 };
 use serde_json::Value;
@@ -95,7 +95,7 @@ pub(super) fn failed(why: impl std::fmt::Display) -> Failure {
 pub(super) fn manifests(output: &str) -> Result<Vec<Value>, Failure> {
     let check = |manifest: &Value| match manifest["metadata"]["generateName"] {
         Value::String(_) if !has_name(manifest) => Ok(()),
-        _ => validate_manifest(manifest),
+        _ => check_manifest(manifest),
     };
     parse_manifests("the output of helm", output, check).map_err(failed)
 }

@@ -196,8 +196,9 @@ async fn prepare(
         found.push(answer);
     }
     let mut prepared = Vec::new();
-    for (node, injection) in
-        fault.injections(&Site { found: &found, ..site }).map_err(ExperimentError::NoTarget)?
+    for (node, injection) in fault
+        .build_injections(&Site { found: &found, ..site })
+        .map_err(|error| ExperimentError::NoTarget(error.full_message()))?
     {
         if let Some((hazard, application)) = injection.hazard.as_ref().zip(context.setup.application()) {
             let loss = application.endangered(hazard).await.unwrap_or_else(|failure| {

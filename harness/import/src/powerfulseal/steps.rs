@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use recoup_model::{cluster::objects::ObjectRef, faults::validate_manifest, suite::yaml::parse_manifests};
+use recoup_model::{cluster::objects::ObjectRef, faults::check_manifest, suite::yaml::parse_manifests};
 
 use super::{actions, repeats::Repeats};
 use crate::{
@@ -97,7 +97,7 @@ fn probe(probe: &Field<'_>) -> Read<Item> {
 
 fn kubectl(settings: &Field<'_>) -> Read<Vec<Item>> {
     let payload = settings.at("payload");
-    let objects = parse_manifests("", &payload.text()?.unwrap_or_default(), validate_manifest);
+    let objects = parse_manifests("", &payload.text()?.unwrap_or_default(), check_manifest);
     let objects = objects.map_err(|error| {
         payload.refuse(error.0.first().map(|one| one.message.clone()).unwrap_or_default())
     })?;

@@ -1,13 +1,14 @@
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, time::Duration};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    AT_ONCE, Compare, DEADLINE_GRACE, Effect, EvidenceCheck, Fault, Injection, PodSelector, Reading, Site,
-    all,
+    AT_ONCE, Compare, DEADLINE_GRACE, Effect, Evaluation, EvidenceCheck, Fault, Injection, InjectionError,
+    PodSelector, Reading, Site, all,
     apply::{create, exists},
+    into_shows,
 };
 use crate::{
     action::{Capability, NodeAction},
@@ -51,14 +52,17 @@ impl CloneStep {
         ObjectRef::namespaced(namespace, "Deployment.apps", name)
     }
 
-    fn copy(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn copy(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let original = self.original();
-        let found = site.answer()?.found.now.as_ref().ok_or_else(|| format!("there is no {original}"))?;
+        let found = site
+            .first_report()?
+            .found
+            .now
+            .as_ref()
+            .ok_or_else(|| InjectionError::NotFound(original.clone()))?;
         let mut spec = found["spec"].clone();
         if spec["template"]["spec"]["hostNetwork"] == true {
-            return Err(format!(
-                "the pods of {original} use their nodes' network, which would be slow as a whole"
-            ));
+            return Err(InjectionError::HostNetwork(original));
         }
         (spec["replicas"], spec["paused"]) = (self.replicas.into(), false.into());
         spec["selector"]["matchLabels"][MARK] = site.mark.into();
@@ -107,9 +111,13 @@ impl CloneStep {
     fn is_late(&self, node: &str, pod: &str, address: SocketAddr) -> EvidenceCheck {
         let delay = self.delay;
         let shows = move |_: Option<&Reading>, now: &Reading| match now.report.round_trips.first() {
-            Some(shortest) if *shortest >= delay => Ok(String::new()),
-            Some(shortest) => Err(format!("a handshake took only {}", figure::duration(shortest.0))),
-            None => Err(format!("no response from {address}; check that `port` is the container port")),
+            Some(shortest) if *shortest >= delay => Evaluation::Met(String::new()),
+            Some(shortest) => {
+                Evaluation::Unmet(format!("a handshake took only {}", figure::duration(shortest.0)))
+            }
+            None => Evaluation::Unmet(format!(
+                "no response from {address}; check that `port` is the container port"
+            )),
         };
         EvidenceCheck {
             node: node.to_owned(),
@@ -118,12 +126,14 @@ impl CloneStep {
             within: AT_ONCE.min(self.duration.0 / 2).max(Duration::from_secs(1)),
             is_outcome: false,
             compare: Compare::Nothing,
-            shows: Arc::new(shows),
+            shows: into_shows(shows),
         }
     }
 }
 
 impl Fault for CloneStep {
+    released_injections_override!();
+
     fn duration(&self) -> Option<Span> {
         Some(self.duration)
     }
@@ -174,12 +184,12 @@ impl Fault for CloneStep {
         vec![ApiAction::Pods { of: Some(PodSelector { namespace, selector, ..PodSelector::default() }) }]
     }
 
-    fn injections(&self, site: &Site<'_>) -> Result<Vec<(String, Injection)>, String> {
+    fn build_injections(&self, site: &Site<'_>) -> Result<Vec<(String, Injection)>, InjectionError> {
         if site.phase == 0 {
             return Ok(vec![(site.node.to_owned(), self.copy(site)?)]);
         }
-        let pods = site.answer()?.pods.iter().enumerate();
+        let pods = site.first_report()?.pods.iter().enumerate();
         let slowed: Option<Vec<_>> = pods.map(|(number, pod)| self.slow_down(site, number, pod)).collect();
-        slowed.filter(|all| !all.is_empty()).ok_or_else(|| "a pod of the copy has stopped running".to_owned())
+        slowed.filter(|all| !all.is_empty()).ok_or(InjectionError::CloneStopped)
     }
 }

@@ -1,7 +1,9 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, Fault, Injection, Site, Target, all, capability_of, static_pod::down_signs};
+use super::{
+    Effect, Fault, Injection, InjectionError, Site, Target, all, capability_of, static_pod::down_signs,
+};
 use crate::{
     action::{Capability, NodeAction, Process},
     time::Span,
@@ -45,7 +47,7 @@ impl Fault for ContainerDown {
         );
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let process = self.process;
         let [first, last] = down_signs(site, process, self.duration);
         Ok(Injection {

@@ -2,7 +2,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Effect, Fault, Injection, Site, Target, patch::Patching};
+use super::{Effect, Fault, Injection, InjectionError, Site, Target, patch::Patching};
 use crate::{
     actions::{ApiAction, Part, PatchKind},
     cluster::objects::ObjectRef,
@@ -51,7 +51,7 @@ impl Fault for Cordon {
         vec![cordoning(site).dry_run()]
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        cordoning(site).injection(site, site.answer()?, "cordoned")
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
+        cordoning(site).injection(site, site.first_report()?, "cordoned")
     }
 }

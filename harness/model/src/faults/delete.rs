@@ -3,7 +3,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Hazard, Injection, Site, all, patch::uid, shown,
+    AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Hazard, Injection, InjectionError, Site, all,
+    patch::uid, shown,
 };
 use crate::{
     actions::{ApiAction, Change, Part},
@@ -55,26 +56,34 @@ impl Fault for Delete {
         vec![ApiAction::Get { object: self.object.clone(), part: Part::Whole }]
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let object = self.object.clone();
-        let now = site.answer()?.found.now.as_ref().ok_or_else(|| format!("there is no {object}"))?;
+        let now = site
+            .first_report()?
+            .found
+            .now
+            .as_ref()
+            .ok_or_else(|| InjectionError::NotFound(object.clone()))?;
         let kind = now["kind"].as_str().unwrap_or_default();
         if FOR_GOOD.contains(&kind) {
-            return Err(format!(
-                "{object}: what is deleted with a {kind} cannot be restored, so recoup deletes none"
-            ));
+            return Err(InjectionError::IrreversibleDeletion { object, kind: kind.to_owned() });
         }
         if kind == "Pod" && now["metadata"]["ownerReferences"].is_array() {
-            return Err(format!("{object} has a controller, which replaces it: use `killPods`"));
+            return Err(InjectionError::ControlledPod(object));
         }
         let old = uid(now);
         let delete = ApiAction::Delete { object: object.clone(), uid: old.clone().unwrap_or_default() };
         let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
-        let gone =
-            EvidenceCheck::of_api(site.node, format!("{object} is deleted"), read, AT_ONCE, move |seen| {
+        let gone = EvidenceCheck::of_api_read(
+            site.node,
+            format!("{object} is deleted"),
+            read,
+            AT_ONCE,
+            move |seen| {
                 let stays = |now: &Value| uid(now) == old && now["metadata"]["deletionTimestamp"].is_null();
                 shown(!seen.found.now.as_ref().is_some_and(stays))
-            });
+            },
+        );
         Ok(Injection {
             hazard: (!self.may_destroy_data).then(|| Hazard::Deletion(now.clone())),
             undo: all([ApiAction::Recreate { object, manifest: to_create_again(now) }]),

@@ -1,7 +1,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Deletion, Effect, Fault, Injection, Site};
+use super::{Deletion, Effect, Fault, Injection, InjectionError, Site};
 use crate::{
     action::Capability,
     actions::{ApiAction, Pod},
@@ -55,13 +55,14 @@ impl Fault for DeletePods {
     }
 
     /// Uses the pods that the probes last saw, because the API server may be down.
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let mut pods: Vec<Pod> =
             site.pods.iter().filter(|pod| pod.serves()).cloned().map(Pod::from).collect();
         // Prefer pods on nodes that no earlier step targeted.
         pods.sort_by_key(|pod| pod.state.node.as_ref().is_some_and(|node| site.hit_earlier.contains(node)));
         pods.truncate(self.count as usize);
-        let first = pods.first().ok_or("no ready pod of the workload to delete")?.state.clone();
+        let no_pod = || InjectionError::NoReadyPod { selection: "the canary pods".to_owned() };
+        let first = pods.first().ok_or_else(no_pod)?.state.clone();
         let then = self.reuse_address.then_some(ApiAction::ReuseAddress { pod: first, within: self.within });
         let chosen = Pod::names(&pods);
         let request = ApiAction::DeletePods { pods, grace: Some(self.grace), own_grace: false };

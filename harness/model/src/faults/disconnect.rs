@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, EvidenceCheck, Fault, Injection, Site, Target, all, capability_of};
+use super::{Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target, all, capability_of};
 use crate::{
     action::{Capability, NodeAction, Process},
     time::Span,
@@ -60,7 +60,7 @@ impl Fault for Disconnect {
         refuse(self.duration < SHORTEST, ".for", message);
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let process = self.process;
         let tag = site.tag.to_owned();
         let dropped = EvidenceCheck::new(

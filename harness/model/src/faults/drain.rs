@@ -2,7 +2,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Deletion, Effect, EvidenceCheck, Fault, Hazard, Injection, PodSelector, Site, Target, cordon::cordoning,
+    Deletion, Effect, EvidenceCheck, Fault, Hazard, Injection, InjectionError, PodSelector, Site, Target,
+    cordon::cordoning,
 };
 use crate::{
     actions::{ApiAction, Pod},
@@ -109,11 +110,11 @@ impl Fault for Drain {
         std::iter::once(self.list(site)).chain((site.phase == 0).then(|| cordoning(site).dry_run())).collect()
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let pods: Vec<Pod> =
-            site.answer()?.pods.iter().filter(|pod| self.evicts(pod, site.node)).cloned().collect();
+            site.first_report()?.pods.iter().filter(|pod| self.evicts(pod, site.node)).cloned().collect();
         if pods.is_empty() {
-            return Err(format!("{} has no pod to evict", site.node));
+            return Err(InjectionError::NothingToEvict { node: site.node.to_owned() });
         }
         let with_data = pods.iter().filter(|pod| pod.has_empty_dir).cloned().collect();
         let hazard = self.empty_dir.is_none().then_some(Hazard::Eviction(with_data));

@@ -1,10 +1,11 @@
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
-    Compare, Effect, EvidenceCheck, Fault, Injection, Peers, Site, Target, all, describe_packets, shown,
+    Compare, Effect, EvidenceCheck, Fault, Injection, InjectionError, Peers, Site, Target, all,
+    describe_packets, into_shows, shown,
 };
 use crate::{
     action::{Capability, Direction, DropRule, NodeAction},
@@ -98,9 +99,9 @@ impl Fault for DropFault {
         refuse(same, ".between", "needs two different zones");
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let tag = site.tag.to_owned();
-        let mut peers = site.addresses_of(self.peers)?;
+        let mut peers = site.peer_addresses(self.peers)?;
         let mut only = None;
         if let Some(zones) = zones(&self.between) {
             let own =
@@ -109,7 +110,8 @@ impl Fault for DropFault {
             peers = others.map(|node| node.address.to_string()).collect();
             // A rule without peers would drop all packets.
             if peers.is_empty() {
-                return Err(format!("{} and {} do not both have nodes", zones[0], zones[1]));
+                let [first, second] = zones.clone();
+                return Err(InjectionError::EmptyZone { first, second });
             }
             let sends = own == Some(&zones[0]);
             only = self.one_way.then_some(if sends { Direction::Outgoing } else { Direction::Incoming });
@@ -124,7 +126,7 @@ impl Fault for DropFault {
             is_outcome: false,
             compare: Compare::Since,
             // The counter must grow, which shows that nobody has removed the rules.
-            shows: Arc::new(|earlier, now| {
+            shows: into_shows(|earlier, now| {
                 shown(now.report.packets > earlier.map_or(0, |earlier| earlier.report.packets))
             }),
         });

@@ -90,7 +90,7 @@ impl Effect {
         std::iter::once(self).chain(declared.iter().copied().map(Effect::Declared)).collect()
     }
 
-    /// The affected component, or `None` if the effect is on a node, a network or the whole cluster.
+    /// The affected component, or `None` if the effect is on a node, a network or the entire cluster.
     pub fn process(&self) -> Option<Process> {
         match self {
             Effect::Ends { process, .. }

@@ -5,7 +5,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::{
-    Difference, Effect, Expectation, Fault, Injection, Listings, Site, apply::create, validate_manifest,
+    Difference, Effect, Expectation, Fault, Injection, InjectionError, Listings, Site, apply::create,
+    check_manifest,
 };
 use crate::{
     actions::{ApiAction, Change, Part, PatchKind},
@@ -202,8 +203,9 @@ impl ExerciseAction {
                 refuse(true, "", "needs exactly one of `copy`, `create`, `patch` and `delete`");
                 continue;
             }
-            let invalid = create.as_ref().and_then(|manifest| validate_manifest(manifest).err());
-            refuse(invalid.is_some(), ".create", &invalid.unwrap_or_default());
+            if let Some(Err(error)) = create.as_ref().map(check_manifest) {
+                refuse(true, ".create", &error.to_string());
+            }
             let deleted = all[..n].last().and_then(|last| last.delete.as_ref());
             let was_created = |object: &ObjectRef| {
                 all[..n].iter().any(|earlier| {
@@ -310,11 +312,11 @@ impl Fault for Creation<'_> {
         self.action.copy.iter().map(get).collect()
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let mut manifest = self.action.create.clone().unwrap_or_default();
         if let Some(copy) = &self.action.copy {
-            let original =
-                site.answer()?.found.now.as_ref().ok_or_else(|| format!("there is no {}", copy.of))?;
+            let found = site.first_report()?.found.now.as_ref();
+            let original = found.ok_or_else(|| InjectionError::NotFound(copy.of.clone()))?;
             manifest = copy.manifest(original);
         }
         let (action, undo) = create(site, &self.object, &manifest, self.within);

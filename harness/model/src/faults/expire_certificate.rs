@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, Site, Target};
+use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target};
 use crate::{
     action::{Capability, NodeAction, Process, Signal},
     time::Span,
@@ -63,7 +63,7 @@ impl Fault for ExpireCertificate {
         Some(self.of)
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let process = self.of;
         let undo = vec![NodeAction::CertificateRestore { process }];
         let mut actions = vec![NodeAction::CertificateExpire { process }];

@@ -1,7 +1,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, Site, Target, all};
+use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target, all};
 use crate::{
     action::{Capability, NodeAction},
     time::Span,
@@ -42,7 +42,7 @@ impl Fault for FillEtcd {
         format!("etcd's quota exhausted by writes on {nodes} for {}", self.duration)
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let alarm = |check: &str, raised: bool| {
             EvidenceCheck::new(site.node, check, NodeAction::ReadEtcdSpace, AT_ONCE, move |seen| match &seen
                 .space

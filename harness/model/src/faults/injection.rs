@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use serde_json::Value;
 
-use super::Peers;
+use super::{InjectionError, Peers, Shows, into_shows};
 use crate::{
     action::{ActionReport, NodeAction, Process, ProcessId},
     actions::{Action, ApiAction, ApiReport, Pod},
@@ -59,8 +59,8 @@ pub struct Site<'a> {
 
 impl Site<'_> {
     /// The response to the first of [`super::Fault::reads`].
-    pub fn answer(&self) -> Result<&ApiReport, String> {
-        self.found.first().ok_or_else(|| "nothing was read from the API".to_owned())
+    pub(super) fn first_report(&self) -> Result<&ApiReport, InjectionError> {
+        self.found.first().ok_or(InjectionError::MissingReads)
     }
 
     /// Evidence that the component's original processes have exited.
@@ -73,21 +73,21 @@ impl Site<'_> {
     }
 
     /// A ready canary pod on the node.
-    pub fn ready_pod(&self) -> Result<&PodState, String> {
+    pub(super) fn ready_canary_pod(&self) -> Result<&PodState, InjectionError> {
         let mut there = self.pods.iter().filter(|pod| pod.node.as_deref() == Some(self.node));
         let pod = there.find(|pod| pod.serves());
-        pod.ok_or_else(|| format!("no ready pod of the workload on {}", self.node))
+        pod.ok_or_else(|| InjectionError::NoCanaryPod { node: self.node.to_owned() })
     }
 
     /// The IP addresses of the node's peers, or an empty list if `peers` is `None`. Fails if no node matches
     /// `peers`.
-    pub fn addresses_of(&self, peers: Option<Peers>) -> Result<Vec<String>, String> {
+    pub(super) fn peer_addresses(&self, peers: Option<Peers>) -> Result<Vec<String>, InjectionError> {
         let Some(peers) = peers else { return Ok(Vec::new()) };
         let others = self.nodes.iter().filter(|other| other.name != self.node);
         let meant = others.filter(|other| peers == Peers::Nodes || other.role == NodeRole::ControlPlane);
         let addresses: Vec<String> = meant.map(|other| other.address.to_string()).collect();
         if addresses.is_empty() {
-            return Err(format!("{} has none of the peers that the step names", self.node));
+            return Err(InjectionError::NoPeers { node: self.node.to_owned() });
         }
         Ok(addresses)
     }
@@ -176,8 +176,14 @@ pub struct EvidenceCheck {
     pub is_outcome: bool,
 }
 
-/// See [`EvidenceCheck::shows`].
-pub type Shows = dyn Fn(Option<&Reading>, &Reading) -> Result<String, String> + Send + Sync;
+/// Whether a reading meets the condition of an [`EvidenceCheck`].
+///
+/// Each variant describes the observation for the record. The description may be empty.
+#[derive(Debug)]
+pub(super) enum Evaluation {
+    Met(String),
+    Unmet(String),
+}
 
 /// The earlier reading that a reading is compared with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -202,9 +208,9 @@ pub struct Reading {
     pub api: ApiReport,
 }
 
-/// A result of [`EvidenceCheck::shows`] without details.
-pub(super) fn shown(condition: bool) -> Result<String, String> {
-    if condition { Ok(String::new()) } else { Err(String::new()) }
+/// An [`Evaluation`] without a description.
+pub(super) fn shown(condition: bool) -> Evaluation {
+    if condition { Evaluation::Met(String::new()) } else { Evaluation::Unmet(String::new()) }
 }
 
 impl EvidenceCheck {
@@ -223,7 +229,7 @@ impl EvidenceCheck {
             within,
             compare: Compare::Nothing,
             is_outcome: false,
-            shows: Arc::new(move |_, now| shown(shows(&now.report))),
+            shows: into_shows(move |_, now| shown(shows(&now.report))),
         }
     }
 
@@ -243,15 +249,15 @@ impl EvidenceCheck {
         EvidenceCheck::new(node, check, NodeAction::from(task), within, holds)
     }
 
-    /// A check of an API response. `shows` returns the same values as [`EvidenceCheck::shows`].
-    pub fn of_api(
+    /// A check of an API response.
+    pub(super) fn of_api_read(
         node: &str,
         check: impl Into<String>,
         read: ApiAction,
         within: Duration,
-        shows: impl Fn(&ApiReport) -> Result<String, String> + Send + Sync + 'static,
+        shows: impl Fn(&ApiReport) -> Evaluation + Send + Sync + 'static,
     ) -> EvidenceCheck {
-        let shows = Arc::new(move |_: Option<&Reading>, now: &Reading| shows(&now.api));
+        let shows = into_shows(move |_: Option<&Reading>, now: &Reading| shows(&now.api));
         EvidenceCheck { shows, ..EvidenceCheck::new(node, check, read, within, |_| true) }
     }
 
@@ -261,7 +267,7 @@ impl EvidenceCheck {
         // Allow extra time, because another fault may disconnect the kubelet from the API server.
         let pods = pods.to_vec();
         let within = LONGEST_GRACE.min(grace.0 + Duration::from_secs(120));
-        EvidenceCheck::of_api("", "the pods terminated", list, within, move |seen| {
+        EvidenceCheck::of_api_read("", "the pods terminated", list, within, move |seen| {
             shown(!seen.pods.iter().any(|pod| pods.iter().any(|old| old.is(pod))))
         })
     }

@@ -1,9 +1,10 @@
-use std::sync::Arc;
-
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AT_ONCE, Compare, Effect, EvidenceCheck, Fault, Injection, Reading, Site, Target, all, shown};
+use super::{
+    AT_ONCE, Compare, Effect, EvidenceCheck, Fault, Injection, InjectionError, Reading, Site, Target, all,
+    into_shows, shown,
+};
 use crate::action::{Capability, NodeAction, ProcessId, Signal};
 
 /// `killContainer:` sends SIGKILL to the container of one of recoup's canary pods (`workload`). It acts on
@@ -32,8 +33,8 @@ impl Fault for KillContainer {
         format!("SIGKILL to a canary pod's container on {nodes}")
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        let pod = site.ready_pod()?.name.clone();
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
+        let pod = site.ready_canary_pod()?.name.clone();
         let signal = |signal| NodeAction::SignalPod { pod: pod.clone(), signal };
         let ids = |reading: &Reading| -> Vec<ProcessId> {
             reading.report.processes.iter().map(|process| process.id.clone()).collect()
@@ -46,7 +47,7 @@ impl Fault for KillContainer {
             within: AT_ONCE,
             is_outcome: false,
             compare: Compare::Before,
-            shows: Arc::new(move |before, now| {
+            shows: into_shows(move |before, now| {
                 let before = before.map(ids).unwrap_or_default();
                 let now = ids(now);
                 shown(!before.is_empty() && before.iter().all(|id| !now.contains(id)))

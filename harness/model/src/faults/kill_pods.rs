@@ -1,11 +1,11 @@
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AT_ONCE, Compare, Deletion, Effect, EvidenceCheck, Fault, Injection, PodSelector, Reading, Site, all,
-    shown,
+    AT_ONCE, Compare, Deletion, Effect, Evaluation, EvidenceCheck, Fault, Injection, InjectionError,
+    PodSelector, Reading, Site, all, into_shows, shown,
 };
 use crate::{
     action::{Capability, NodeAction, Signal},
@@ -89,7 +89,7 @@ impl KillPods {
     /// stays Ready until the kubelet notices the exit.
     fn replacement(&self, hit: &[Pod], before: usize) -> EvidenceCheck {
         let hit = hit.to_vec();
-        EvidenceCheck::of_api(
+        EvidenceCheck::of_api_read(
             "",
             "as many pods are ready as before",
             self.list(),
@@ -106,11 +106,11 @@ impl KillPods {
         let hit = pods.clone();
         let has_grace = self.has_grace();
         let check = if has_grace { "the killed pods are terminating" } else { "the killed pods are gone" };
-        let gone = EvidenceCheck::of_api("", check, self.list(), AT_ONCE, move |seen| {
+        let gone = EvidenceCheck::of_api_read("", check, self.list(), AT_ONCE, move |seen| {
             let stays = |pod: &&Pod| hit.iter().any(|old| old.is(pod)) && !(has_grace && pod.state.deleting);
             let left = seen.pods.iter().filter(stays).count();
             let seen = format!("{} of {} pods; {before} were ready before", hit.len() - left, hit.len());
-            if left == 0 { Ok(seen) } else { Err(seen) }
+            if left == 0 { Evaluation::Met(seen) } else { Evaluation::Unmet(seen) }
         });
         let ended = has_grace.then(|| EvidenceCheck::of_ending(&pods, self.grace, self.list()));
         let chosen = Pod::names(&pods);
@@ -147,7 +147,7 @@ fn send(signal: Signal, pod: &Pod) -> (String, Injection) {
         within: if signal == Signal::Term { TERM_LIMIT } else { AT_ONCE },
         is_outcome: false,
         compare: Compare::Before,
-        shows: Arc::new(shows),
+        shows: into_shows(shows),
     };
     let injection = Injection {
         chosen: vec![name.clone()],
@@ -160,6 +160,8 @@ fn send(signal: Signal, pod: &Pod) -> (String, Injection) {
 }
 
 impl Fault for KillPods {
+    released_injections_override!();
+
     fn duration(&self) -> Option<Span> {
         self.duration
     }
@@ -213,14 +215,14 @@ impl Fault for KillPods {
         vec![self.list()]
     }
 
-    fn injections(&self, site: &Site<'_>) -> Result<Vec<(String, Injection)>, String> {
+    fn build_injections(&self, site: &Site<'_>) -> Result<Vec<(String, Injection)>, InjectionError> {
         let mut pods: Vec<Pod> =
-            site.answer()?.pods.iter().filter(|pod| pod.state.serves()).cloned().collect();
+            site.first_report()?.pods.iter().filter(|pod| pod.state.serves()).cloned().collect();
         let before = pods.len();
         pods.truncate(self.count_of(before));
         let replacement = self.duration.is_none().then(|| self.replacement(&pods, before));
         let mut injections = match self.signal {
-            _ if pods.is_empty() => return Err(format!("{}: none is ready", self.selected())),
+            _ if pods.is_empty() => return Err(InjectionError::NoReadyPod { selection: self.selected() }),
             Some(signal) => pods.iter().map(|pod| send(signal, pod)).collect(),
             None => vec![(String::new(), self.delete(pods, before))],
         };

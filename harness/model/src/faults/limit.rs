@@ -1,9 +1,12 @@
-use std::{sync::Arc, time::Duration};
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Compare, Effect, EvidenceCheck, Fault, Injection, Reading, Site, Target, all};
+use super::{
+    Compare, Effect, Evaluation, EvidenceCheck, Fault, Injection, InjectionError, Reading, Site, Target, all,
+    into_shows,
+};
 use crate::{
     action::{Capability, NodeAction, Process},
     impairment::Limit,
@@ -89,7 +92,7 @@ impl Fault for LimitFault {
         }
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let process = self.process;
         let limit = self.to;
         let bites = EvidenceCheck {
@@ -99,9 +102,9 @@ impl Fault for LimitFault {
             within: BITES_LIMIT.min(self.duration.0.mul_f64(0.6)),
             is_outcome: false,
             compare: Compare::Since,
-            shows: Arc::new(move |earlier, now| match earlier {
+            shows: into_shows(move |earlier, now| match earlier {
                 Some(earlier) => slowed(&limit, earlier, now),
-                None => Err("the cgroup counters were read only once".into()),
+                None => Evaluation::Unmet("the cgroup counters were read only once".into()),
             }),
         };
         let in_force = format!("the limit on {process} is active");
@@ -123,12 +126,12 @@ impl Fault for LimitFault {
 }
 
 /// Checks whether the limit throttled the component between two readings, and describes the measurements.
-fn slowed(limit: &Limit, earlier: &Reading, now: &Reading) -> Result<String, String> {
+fn slowed(limit: &Limit, earlier: &Reading, now: &Reading) -> Evaluation {
     let over = now.at.since(earlier.at);
     let first = earlier.report.limited.clone().unwrap_or_default();
     let now = now.report.limited.clone().unwrap_or_default();
     if !now.in_force {
-        return Err("the limit is not active on every process of the component".into());
+        return Evaluation::Unmet("the limit is not active on every process of the component".into());
     }
     let mut why_not = Vec::new();
     let mut why = Vec::new();
@@ -153,11 +156,11 @@ fn slowed(limit: &Limit, earlier: &Reading, now: &Reading) -> Result<String, Str
         let share = rate / per_second(limit, Duration::from_secs(1));
         let said = format!("{rate:.1} {what} per second with a limit of {limit} for each disk");
         if share > EXCEEDED * f64::from(now.disks.max(1)) {
-            return Err(format!("{said}: the limit has no effect"));
+            return Evaluation::Unmet(format!("{said}: the limit has no effect"));
         }
         if share >= SATURATED { &mut why } else { &mut why_not }.push(said);
     }
-    if why.is_empty() { Err(why_not.join(", ")) } else { Ok(why.join(", ")) }
+    if why.is_empty() { Evaluation::Unmet(why_not.join(", ")) } else { Evaluation::Met(why.join(", ")) }
 }
 
 fn per_second(count: u64, over: Duration) -> f64 {
@@ -169,7 +172,7 @@ mod tests {
     use super::*;
     use crate::{action::ActionReport, impairment::Limited, quantity::Millicores, time::Offset};
 
-    fn after(seconds: u64, limit: Limit, now: Limited) -> Result<String, String> {
+    fn after(seconds: u64, limit: Limit, now: Limited) -> Evaluation {
         let reading = |at, limited| Reading {
             api: Default::default(),
             at: Offset(at * 1_000_000),
@@ -182,21 +185,23 @@ mod tests {
     fn an_unused_quota_slows_nothing() {
         let cpu = Limit { cpu: Some(Millicores(50)), ..Limit::default() };
         let limited = |throttled| Limited { in_force: true, periods: 40, throttled, ..Limited::default() };
-        assert!(after(4, cpu, limited(1)).is_ok());
-        assert!(after(4, cpu, limited(0)).is_err());
+        assert!(matches!(after(4, cpu, limited(1)), Evaluation::Met(_)));
+        assert!(matches!(after(4, cpu, limited(0)), Evaluation::Unmet(_)));
         let elsewhere = Limited { in_force: false, ..limited(40) };
-        assert!(after(4, cpu, elsewhere).unwrap_err().contains("not active"));
+        assert!(matches!(after(4, cpu, elsewhere), Evaluation::Unmet(seen) if seen.contains("not active")));
     }
 
     #[test]
     fn writes_far_below_their_limit_are_not_slowed() {
         let limit = Limit { write_iops: Some(20), ..Limit::default() };
         let limited = |writes| Limited { in_force: true, disks: 1, writes, ..Limited::default() };
-        assert!(after(10, limit, limited(200)).is_ok());
-        assert!(after(10, limit, limited(160)).is_ok());
-        assert!(after(10, limit, limited(100)).is_err());
-        assert!(after(10, limit, limited(0)).is_err());
-        assert!(after(10, limit, limited(900)).unwrap_err().contains("no effect"));
-        assert!(after(1, limit, limited(20)).is_err(), "one second is too short");
+        assert!(matches!(after(10, limit, limited(200)), Evaluation::Met(_)));
+        assert!(matches!(after(10, limit, limited(160)), Evaluation::Met(_)));
+        assert!(matches!(after(10, limit, limited(100)), Evaluation::Unmet(_)));
+        assert!(matches!(after(10, limit, limited(0)), Evaluation::Unmet(_)));
+        assert!(
+            matches!(after(10, limit, limited(900)), Evaluation::Unmet(seen) if seen.contains("no effect"))
+        );
+        assert!(matches!(after(1, limit, limited(20)), Evaluation::Unmet(_)), "one second is too short");
     }
 }

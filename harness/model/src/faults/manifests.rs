@@ -2,6 +2,7 @@
 
 use serde_json::{Value, json};
 
+use super::ManifestError;
 use crate::cluster::objects::{ObjectRef, is_name};
 
 /// The position of all other built-in kinds. They precede pods, which may need them, for example a
@@ -75,21 +76,20 @@ fn group(manifest: &Value) -> &str {
 ///
 /// # Errors
 /// Fails if a required field is missing or a name is invalid.
-pub fn validate_manifest(manifest: &Value) -> Result<(), String> {
+pub fn check_manifest(manifest: &Value) -> Result<(), ManifestError> {
     if text(manifest, "/metadata/name").is_empty() && !text(manifest, "/metadata/generateName").is_empty() {
-        return Err("`generateName` is not supported, because recoup must know what to remove: write `name`"
-            .to_owned());
+        return Err(ManifestError::GenerateName);
     }
     for (pointer, field) in
         [("/apiVersion", "apiVersion"), ("/kind", "kind"), ("/metadata/name", "metadata.name")]
     {
         if text(manifest, pointer).is_empty() {
-            return Err(format!("this is no manifest of an object: it has no `{field}`"));
+            return Err(ManifestError::MissingField(field));
         }
     }
     let names = ["/kind", "/metadata/name", "/metadata/namespace"].map(|pointer| text(manifest, pointer));
     match names.into_iter().chain([group(manifest)]).find(|name| !name.is_empty() && !is_name(name)) {
-        Some(name) => Err(format!("{name:?} is no valid name")),
+        Some(name) => Err(ManifestError::InvalidName(name.to_owned())),
         None => Ok(()),
     }
 }

@@ -17,6 +17,9 @@ macro_rules! target_and_duration {
     };
 }
 
+#[macro_use]
+mod released_methods;
+
 mod apply;
 mod change;
 mod clone;
@@ -29,6 +32,7 @@ mod disconnect;
 mod drain;
 mod drop;
 mod effect;
+mod error;
 mod exercise;
 mod expectation;
 mod expire_certificate;
@@ -44,7 +48,6 @@ mod patch;
 mod pause;
 mod procedure;
 mod proxy_mode;
-mod released_methods;
 mod replace_member;
 mod requests;
 mod restore_etcd;
@@ -77,29 +80,35 @@ pub use disconnect::Disconnect;
 pub use drain::{Drain, EmptyDir};
 pub use drop::DropFault;
 pub use effect::{Declared, Effect};
+#[doc(hidden)]
+pub use error::{InjectionError, ManifestError};
 pub use exercise::{CopyObject, Creation, Exercise, ExerciseAction, PatchObject};
 pub use expectation::{Difference, Expectation, Listings};
 pub use expire_certificate::ExpireCertificate;
 pub use fill_etcd::FillEtcd;
-use injection::{AT_ONCE, all, shown};
+use injection::{AT_ONCE, Evaluation, all, shown};
 pub use injection::{
-    Compare, DEADLINE_GRACE, Deletion, EvidenceCheck, Hazard, Injection, LONGEST_GRACE, Reading, Shows, Site,
+    Compare, DEADLINE_GRACE, Deletion, EvidenceCheck, Hazard, Injection, LONGEST_GRACE, Reading, Site,
 };
 pub use kill_container::KillContainer;
 pub use kill_pods::KillPods;
 pub use limit::LimitFault;
 pub use load::{LoadStep, LoadVerb, Ramp};
-pub use manifests::{hook_events, is_automatic, is_custom, is_installed, rank, validate_manifest};
+#[doc(hidden)]
+pub use manifests::check_manifest;
+pub use manifests::{hook_events, is_automatic, is_custom, is_installed, rank};
 pub use operation::Operation;
 pub use patch::{KeepField, Patch};
 pub use pause::PauseFault;
 pub use procedure::{ProcedurePhase, Rebuild};
 pub use proxy_mode::ProxyModeChange;
+use released_methods::into_shows;
+pub use released_methods::{Shows, validate_manifest};
 pub use replace_member::{ReplaceMember, Replacement};
 pub use requests::{
     Answer, Connections, Kill, NoAnswer, RequestFault, RequestsStep, Sender, View, WatchFault,
 };
-// The released name. Unlike a type alias, a re-export also supports `use Harm::*`.
+// The released name. Unlike a type alias, a re-export also lets users import the variants.
 #[doc(hidden)]
 pub use requests::RequestFault as Harm;
 pub use restore_etcd::RestoreEtcd;
@@ -311,7 +320,7 @@ pub trait Fault: Sync {
     /// for the step itself) and a message.
     fn check(&self, _refuse: &mut dyn FnMut(bool, &str, &str)) {}
 
-    /// The component whose processes are needed for [`Fault::injection`].
+    /// The component whose processes are needed to build the injection.
     fn component(&self) -> Option<Process> {
         None
     }
@@ -337,7 +346,7 @@ pub trait Fault: Sync {
         None
     }
 
-    /// The API reads that [`Fault::injection`] needs. [`Site::found`] is still empty.
+    /// The API reads that the injection depends on. [`Site::found`] is still empty.
     fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
         Vec::new()
     }
@@ -347,17 +356,21 @@ pub trait Fault: Sync {
     ///
     /// # Errors
     /// Fails if the target does not exist or cannot be changed safely.
-    fn injection(&self, _site: &Site<'_>) -> Result<Injection, String> {
+    #[doc(hidden)]
+    fn build_injection(&self, _site: &Site<'_>) -> Result<Injection, InjectionError> {
         Ok(Injection::default())
     }
 
     /// Builds an injection for each node. A fault overrides this if its API reads determine the nodes.
     ///
     /// # Errors
-    /// See [`Fault::injection`].
-    fn injections(&self, site: &Site<'_>) -> Result<Vec<(String, Injection)>, String> {
-        Ok(vec![(site.node.to_owned(), self.injection(site)?)])
+    /// See [`Fault::build_injection`].
+    #[doc(hidden)]
+    fn build_injections(&self, site: &Site<'_>) -> Result<Vec<(String, Injection)>, InjectionError> {
+        Ok(vec![(site.node.to_owned(), self.build_injection(site)?)])
     }
+
+    released_injection_methods!();
 }
 
 impl Step {

@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Declared, Effect, EvidenceCheck, Fault, Injection, Site, all};
+use super::{Declared, Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, all};
 use crate::{
     actions::{DriverAction, DriverCommand},
     defaults::seconds,
@@ -53,8 +53,8 @@ impl Fault for Operation {
         format!("vendor operation {}{duration}", self.name)
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        let driver = self.driver.clone().ok_or("no driver of the vendor is given (--driver)")?;
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
+        let driver = self.driver.clone().ok_or(InjectionError::MissingDriver)?;
         let ask = |command| {
             let driver = driver.clone();
             let name = self.name.clone();

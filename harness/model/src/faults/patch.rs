@@ -2,7 +2,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Hazard, Injection, Site, all, shown};
+use super::{
+    AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Hazard, Injection, InjectionError, Site, all, shown,
+};
 use crate::{
     actions::{ApiAction, ApiReport, Change, Found, Part, PatchKind},
     cluster::objects::ObjectRef,
@@ -53,22 +55,30 @@ impl Patching {
 
     /// Builds the injection from the dry run's response. `state` describes the patched object, for example
     /// `cordoned`.
-    pub fn injection(&self, site: &Site<'_>, tried: &ApiReport, state: &str) -> Result<Injection, String> {
+    pub fn injection(
+        &self,
+        site: &Site<'_>,
+        tried: &ApiReport,
+        state: &str,
+    ) -> Result<Injection, InjectionError> {
         let object = self.object.clone();
         let part = self.part;
         let Found { now: Some(before), after: Some(after), .. } = &tried.found else {
-            return Err(format!("there is no {object}"));
+            return Err(InjectionError::NotFound(object));
         };
         let change = Change::between(before, after);
         if change.is_empty() {
-            return Err(format!("{object} is {state} already, so the step would change nothing"));
+            return Err(InjectionError::Unchanged { object, state: state.to_owned() });
         }
         let read = ApiAction::Get { object: object.clone(), part };
         let made = change.clone();
-        let check =
-            EvidenceCheck::of_api(site.node, format!("{object} is {state}"), read, AT_ONCE, move |seen| {
-                shown(seen.found.now.as_ref().is_some_and(|now| made.is_in(now)))
-            });
+        let check = EvidenceCheck::of_api_read(
+            site.node,
+            format!("{object} is {state}"),
+            read,
+            AT_ONCE,
+            move |seen| shown(seen.found.now.as_ref().is_some_and(|now| made.is_in(now))),
+        );
         Ok(Injection {
             undo: all([ApiAction::Restore { object, part, uid: uid(before), change }]),
             actions: all([self.action(false)]),
@@ -79,8 +89,13 @@ impl Patching {
 
     /// Like [`Patching::injection`], but reports a [`Hazard`], because patching a user's object may make its
     /// controller delete data.
-    pub fn guarded(&self, site: &Site<'_>, state: &str, may_destroy_data: bool) -> Result<Injection, String> {
-        let tried = site.answer()?;
+    pub fn guarded(
+        &self,
+        site: &Site<'_>,
+        state: &str,
+        may_destroy_data: bool,
+    ) -> Result<Injection, InjectionError> {
+        let tried = site.first_report()?;
         let versions = tried.found.now.clone().zip(tried.found.after.clone()).filter(|_| !may_destroy_data);
         let hazard =
             versions.map(|(before, after)| Hazard::Change { object: self.object.clone(), before, after });
@@ -125,7 +140,7 @@ impl Fault for Patch {
         vec![self.patching().dry_run()]
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         self.patching().guarded(site, "in the patched state", self.may_destroy_data)
     }
 }
@@ -151,9 +166,14 @@ impl Fault for KeepField {
         vec![ApiAction::Get { object: self.object.clone(), part: Part::Whole }]
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let object = self.object.clone();
-        let now = site.answer()?.found.now.as_ref().ok_or_else(|| format!("there is no {object}"))?;
+        let now = site
+            .first_report()?
+            .found
+            .now
+            .as_ref()
+            .ok_or_else(|| InjectionError::NotFound(object.clone()))?;
         let change = Change::of_field(now, &self.field);
         let undo = all([ApiAction::Restore { object, part: Part::Whole, uid: uid(now), change }]);
         Ok(Injection { undo, ..Injection::default() })

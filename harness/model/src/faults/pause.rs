@@ -1,7 +1,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, Site, Target, all};
+use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target, all};
 use crate::{
     action::{Capability, NodeAction},
     time::Span,
@@ -33,7 +33,7 @@ impl Fault for PauseFault {
         format!("{nodes} paused for {}", self.duration)
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let check = "the node is paused";
         let paused =
             EvidenceCheck::new(site.node, check, NodeAction::InspectNode, AT_ONCE, |seen| seen.paused);

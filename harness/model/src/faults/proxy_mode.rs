@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use super::{Effect, EvidenceCheck, Fault, Injection, Site, apply::create, patch::Patching};
+use super::{Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, apply::create, patch::Patching};
 use crate::{
     action::{KubeProxyMode, NodeAction},
     actions::{ApiAction, Change, Part, PatchKind},
@@ -81,19 +81,19 @@ impl Fault for ProxyModeChange {
         vec![ApiAction::Get { object: object("ConfigMap", OWN), part: Part::Whole }, patching().dry_run()]
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let [settings, tried] = site.found else {
-            return Err("kube-proxy's settings were not read".to_owned());
+            return Err(InjectionError::MissingReads);
         };
         let mut data = settings.found.now.as_ref().map(|map| map["data"].clone()).unwrap_or_default();
-        let config = data["config.conf"].as_str().ok_or("the ConfigMap of kube-proxy has no config.conf")?;
+        let config = data["config.conf"].as_str().ok_or(InjectionError::MissingProxyConfig)?;
         let mode = format!("mode: {}", self.0);
         if config.lines().any(|line| line == mode) {
             return Ok(Injection { checks: self.works(site), ..Injection::default() });
         }
         let reads_own = Change::between(&reading(CHANGED), &reading(OWN));
         if !tried.found.now.as_ref().is_some_and(|daemons| reads_own.is_in(daemons)) {
-            return Err(format!("the DaemonSet {OWN} does not read its settings from the ConfigMap {OWN}"));
+            return Err(InjectionError::UnusedProxyConfig);
         }
         let others: Vec<&str> = config.lines().filter(|line| !line.starts_with("mode:")).collect();
         data["config.conf"] = format!("{}\n{mode}\n", others.join("\n")).into();

@@ -2,7 +2,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::{Declared, Effect, Fault, Injection, Site, patch::Patching};
+use super::{Declared, Effect, Fault, Injection, InjectionError, Site, patch::Patching};
 use crate::{
     actions::{ApiAction, Part, PatchKind},
     cluster::objects::ObjectRef,
@@ -56,7 +56,7 @@ impl Fault for Scale {
         vec![self.patching().dry_run()]
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         self.patching().guarded(site, &format!("scaled to {}", self.replicas), self.may_destroy_data)
     }
 }

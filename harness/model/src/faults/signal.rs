@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
-use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, Site, Target, capability_of};
+use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target, capability_of};
 use crate::{
     action::{ActionReport, Capability, NodeAction, Process, ProcessId, Signal},
     defaults::{is_one, number},
@@ -152,11 +152,11 @@ impl Fault for SignalFault {
         Some(self.process)
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let process = self.process;
         let signal = self.signal;
         if site.processes.is_empty() {
-            return Err(format!("no {process} runs on {}", site.node));
+            return Err(InjectionError::ProcessNotRunning { process, node: site.node.to_owned() });
         }
         if signal == Signal::Stop {
             return Ok(self.freeze(site));
@@ -180,7 +180,7 @@ mod tests {
         let fault = r#"{"process": "pod-network-daemon", "on": "worker", "signal": "STOP", "for": "30s"}"#;
         let fault: SignalFault = serde_json::from_str(fault).unwrap();
         let site = Site { node: "w", processes: &[id(2), id(1)], ..Site::default() };
-        let injection = fault.injection(&site).unwrap();
+        let injection = fault.build_injection(&site).unwrap();
         let shows = |states: &[(u32, char)]| {
             let processes = states.iter().map(|&(pid, state)| ProcessState { id: id(pid), state }).collect();
             let report = ActionReport { processes, ..ActionReport::default() };

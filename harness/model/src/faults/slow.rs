@@ -1,11 +1,11 @@
-use std::{net::SocketAddr, sync::Arc, time::Duration};
+use std::{net::SocketAddr, time::Duration};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Compare, DEADLINE_GRACE, Effect, EvidenceCheck, Fault, Injection, Peers, Reading, Site, Target, all,
-    describe_packets, shown,
+    Compare, DEADLINE_GRACE, Effect, Evaluation, EvidenceCheck, Fault, Injection, InjectionError, Peers,
+    Reading, Site, Target, all, describe_packets, into_shows, shown,
 };
 use crate::{
     action::{ActionReport, Capability, NodeAction},
@@ -118,10 +118,10 @@ impl Fault for SlowFault {
         refuse(self.loss.0 > 1_000_000, ".loss", &format!("{} is more than 100%", self.loss));
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let rule = SlowRule {
             tag: site.tag.to_owned(),
-            peers: site.addresses_of(self.peers)?,
+            peers: site.peer_addresses(self.peers)?,
             ports: self.ports.clone(),
             delay: self.delay,
             jitter: self.jitter,
@@ -164,12 +164,13 @@ fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCh
         within,
         is_outcome: false,
         compare: Compare::Before,
-        shows: Arc::new(move |before, now| {
-            let (before, now) = medians(before, now)?;
-            let [was, is, more] = [before, now, expected].map(figure::duration);
-            let seen = format!("median {was} before, {is} now, {more} more expected");
-            let late = now.saturating_sub(before).abs_diff(expected) <= tolerance;
-            if late { Ok(seen) } else { Err(seen) }
+        shows: into_shows(move |before, now| {
+            compare_medians(before, now, |before, now| {
+                let [was, is, more] = [before, now, expected].map(figure::duration);
+                let seen = format!("median {was} before, {is} now, {more} more expected");
+                let late = now.saturating_sub(before).abs_diff(expected) <= tolerance;
+                if late { Evaluation::Met(seen) } else { Evaluation::Unmet(seen) }
+            })
         }),
     }
 }
@@ -181,21 +182,28 @@ fn handshakes_still_late(path: &Path, rule: &SlowRule) -> EvidenceCheck {
     EvidenceCheck {
         check: format!("TCP handshakes with {} are still delayed at the end of the fault", path.to),
         read: path.handshakes(rule, LAST_HANDSHAKES_TAKE).into(),
-        shows: Arc::new(move |before, now| {
-            let (before, now) = medians(before, now)?;
-            shown(now.saturating_sub(before) >= least)
+        shows: into_shows(move |before, now| {
+            compare_medians(before, now, |before, now| shown(now.saturating_sub(before) >= least))
         }),
         ..handshakes_late(path, rule, Duration::ZERO)
     }
 }
 
-fn medians(before: Option<&Reading>, now: &Reading) -> Result<(Duration, Duration), String> {
+/// Passes the median handshake times of two readings to `compare`, if both readings have handshakes.
+fn compare_medians(
+    before: Option<&Reading>,
+    now: &Reading,
+    compare: impl FnOnce(Duration, Duration) -> Evaluation,
+) -> Evaluation {
     let median = |reading: &Reading| {
         let times = &reading.report.round_trips;
         times.get(times.len() / 2).map(|middle| middle.0)
     };
-    let before = before.and_then(median).ok_or("no handshake succeeded before")?;
-    Ok((before, median(now).ok_or("no handshake succeeded")?))
+    match (before.and_then(median), median(now)) {
+        (Some(before), Some(now)) => compare(before, now),
+        (None, _) => Evaluation::Unmet("no handshake succeeded before the fault".to_owned()),
+        (_, None) => Evaluation::Unmet("no handshake succeeded".to_owned()),
+    }
 }
 
 /// Evidence from the rule's packet counters, or `None` if handshakes already verify every effect of the rule.
@@ -213,7 +221,7 @@ fn counter(node: &str, rule: &SlowRule, handshakes: bool, half: Duration) -> Opt
         within: TRAFFIC_LIMIT.min(half),
         is_outcome: false,
         compare: Compare::Since,
-        shows: Arc::new(move |earlier, now| {
+        shows: into_shows(move |earlier, now| {
             let before = earlier.map_or(0, |earlier| count(&counted, &earlier.report).0);
             let (number, delayed) = count(&counted, &now.report);
             shown(delayed && number > before)

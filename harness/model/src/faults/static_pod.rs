@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Count, Effect, EvidenceCheck, Fault, Injection, Site, Target, all};
+use super::{Count, Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target, all};
 use crate::{
     action::{Capability, HoldMethod, NodeAction, Process, StaticPod},
     await_process::{LONGEST_WAIT, ProcessChange, ProcessWait},
@@ -116,7 +116,7 @@ impl Fault for StaticPodFault {
         format!("static pod {pod} on {nodes} {how} and kept down for {duration}")
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         Ok(self.inject_by(site, HoldMethod::Runtime))
     }
 }
@@ -149,7 +149,7 @@ impl Fault for ManifestFault {
         format!("manifest of {pod} on {nodes} moved aside for {duration}, process {how}")
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         Ok(self.0.inject_by(site, HoldMethod::Manifest))
     }
 }

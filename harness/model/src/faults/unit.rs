@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, EvidenceCheck, Fault, Injection, Site, Target, all};
+use super::{Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target, all};
 use crate::{
     action::{Capability, NodeAction, Unit},
     time::Span,
@@ -40,7 +40,7 @@ impl Fault for UnitFault {
         format!("{}.service on {nodes} stopped for {}", self.unit.process(), self.duration)
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let unit = self.unit;
         let process = self.unit.process();
         let check = format!("{process} is not running on the node");

@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, EvidenceCheck, Fault, Injection, Site, Target, all};
+use super::{Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target, all};
 use crate::{
     action::{Capability, Direction, DropRule, NodeAction},
     time::Span,
@@ -39,9 +39,9 @@ impl Fault for Unready {
         format!("a canary pod on {nodes} made unready for {}", self.duration)
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
-        let pod = site.ready_pod()?;
-        let address = pod.ip.clone().ok_or_else(|| format!("{} has no address", pod.name))?;
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
+        let pod = site.ready_canary_pod()?;
+        let address = pod.ip.clone().ok_or_else(|| InjectionError::NoPodIp { pod: pod.name.clone() })?;
         let tag = site.tag.to_owned();
         let only = Some(Direction::FromNode);
         let rule = DropRule { tag: tag.clone(), peers: vec![address], ports: Vec::new(), only };

@@ -8,6 +8,7 @@ use super::{
     procedure::{
         API_GRACE, BACK_LIMIT, NEW_VERSION, OLD_KUBELET, UPGRADED, WORKLOAD_READY, api_ready, doing, doubt,
     },
+    shown,
 };
 use crate::{
     action::{Capability, Process},
@@ -52,7 +53,7 @@ fn stage_checks(node: &String, is_control_plane: bool, kubelet: bool) -> Procedu
     let workload = ApiAction::AwaitReady { objects, within: Span::seconds(10) };
     let checks = [
         EvidenceCheck::of_task(node, check, Task::CheckVersions { kubelet }, BACK_LIMIT).outcome(),
-        EvidenceCheck::of_api(node, WORKLOAD_READY, workload, BACK_LIMIT, |_| Ok(String::new())).outcome(),
+        EvidenceCheck::of_api_read(node, WORKLOAD_READY, workload, BACK_LIMIT, |_| shown(true)).outcome(),
     ];
     let checks: Vec<_> = is_control_plane.then(|| api_ready(node)).into_iter().chain(checks).collect();
     ProcedurePhase::on("checking the API server, versions and canary pods", [node], |_| Injection {

@@ -11,7 +11,7 @@ use crate::{
     actions::{ApiAction, ChartPart, Helm, MARK, Release, Rendered},
     cluster::objects::ObjectRef,
     faults::{
-        Injection, Site, all,
+        Injection, InjectionError, Site, all,
         manifests::{hook_events, is_installed, needs_back_end},
     },
 };
@@ -54,8 +54,8 @@ impl Chart<'_> {
     }
 
     /// Builds the injection of the current phase. `own` holds the step's manifests that are not in the chart.
-    pub fn injection(&self, site: &Site<'_>, own: &[Wanted<'_>]) -> Result<Injection, String> {
-        let rendered = &site.found.last().ok_or("the chart was not read")?.rendered;
+    pub fn injection(&self, site: &Site<'_>, own: &[Wanted<'_>]) -> Result<Injection, InjectionError> {
+        let rendered = &site.found.last().ok_or(InjectionError::MissingReads)?.rendered;
         let mut of_chart: Vec<Wanted<'_>> =
             rendered.manifests.iter().map(|(manifest, found)| (manifest, found)).collect();
         let (late, early): (Vec<Wanted<'_>>, Vec<Wanted<'_>>) =
@@ -92,7 +92,7 @@ impl Chart<'_> {
         site: &Site<'_>,
         rendered: &Rendered,
         mut wanted: Vec<Wanted<'_>>,
-    ) -> Result<Injection, String> {
+    ) -> Result<Injection, InjectionError> {
         let Chart { apply, helm, release } = self;
         let with_hooks = helm.hooks != Some(false) && !rendered.has_release;
         let runs = |event: &String| with_hooks && (event.ends_with("-install") || event.ends_with("-delete"));
@@ -100,11 +100,12 @@ impl Chart<'_> {
         if rendered.has_release {
             let lacking = wanted.iter().find(|(_, found)| found.now.is_none());
             let used = match lacking {
-                Some((manifest, _)) => Err(format!("it lacks {}", ObjectRef::of_manifest(manifest, None))),
+                Some((manifest, _)) => Err(InjectionError::NotFound(ObjectRef::of_manifest(manifest, None))),
                 None => apply.application(site, &wanted),
             };
-            return used.map_err(|why| {
-                format!("{release} exists, and recoup leaves it alone; choose another `release`, or leave the chart out: {why}")
+            return used.map_err(|source| InjectionError::ReleaseExists {
+                release: release.clone(),
+                source: Box::new(source),
             });
         }
         // Helm would reject, adopt or replace an existing object, and delete it on uninstall.
@@ -126,7 +127,7 @@ impl Chart<'_> {
             return apply.application(site, &wanted);
         }
         if let Some(refusal) = &rendered.refusal {
-            return Err(refusal.clone());
+            return Err(InjectionError::HelmRejected { output: refusal.clone() });
         }
         // A hook's kind may still be unknown, because an earlier hook installs its CRD.
         let object = |one: &Wanted<'_>| apply.object(*one, &crds).ok();

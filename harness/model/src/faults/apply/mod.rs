@@ -7,8 +7,8 @@ pub(super) use objects::{create, exists};
 use serde_json::Value;
 
 use super::{
-    Effect, Fault, Injection, Site, all,
-    manifests::{header, needs_back_end, validate_manifest},
+    Effect, Fault, Injection, InjectionError, Site, all,
+    manifests::{check_manifest, header, needs_back_end},
 };
 use crate::{
     actions::{ApiAction, Helm, Release},
@@ -69,8 +69,8 @@ impl Fault for Apply {
             );
         }
         for (n, manifest) in self.objects.iter().enumerate() {
-            if let Err(why) = validate_manifest(manifest) {
-                refuse(true, &format!(".objects[{n}]"), &why);
+            if let Err(error) = check_manifest(manifest) {
+                refuse(true, &format!(".objects[{n}]"), &error.to_string());
             }
         }
     }
@@ -93,7 +93,7 @@ impl Fault for Apply {
         self.own_manifests().into_iter().map(find).chain(render).collect()
     }
 
-    fn injection(&self, site: &Site<'_>) -> Result<Injection, String> {
+    fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let found = site.found.iter().map(|report| &report.found);
         let own: Vec<Wanted<'_>> = self.own_manifests().into_iter().zip(found).collect();
         let mut injection = match chart::Chart::of(self) {

@@ -11,7 +11,7 @@ use crate::{
     cluster::objects::ObjectRef,
     defaults::seconds,
     faults::{
-        AT_ONCE, Declared, EvidenceCheck, Injection, Site,
+        AT_ONCE, Declared, EvidenceCheck, Injection, InjectionError, Site,
         manifests::{is_automatic, is_installed, is_namespaced_by, rank},
         shown,
     },
@@ -114,20 +114,26 @@ impl Apply {
     }
 
     /// The object of a manifest. Its kind may be defined by one of `crds`.
-    pub(super) fn object(&self, (manifest, found): Wanted<'_>, crds: &[&Value]) -> Result<ObjectRef, String> {
+    pub(super) fn object(
+        &self,
+        (manifest, found): Wanted<'_>,
+        crds: &[&Value],
+    ) -> Result<ObjectRef, InjectionError> {
         let defined = || is_namespaced_by(manifest, crds);
         let Some(namespaced) = found.namespaced.or_else(defined) else {
             let object = ObjectRef::of_manifest(manifest, None);
-            let version = &manifest["apiVersion"];
-            return Err(format!(
-                "{object}: the cluster does not have this kind in {version}; apply its CustomResourceDefinition, too"
-            ));
+            let api_version = manifest["apiVersion"].as_str().unwrap_or_default().to_owned();
+            return Err(InjectionError::UnknownKind { object, api_version });
         };
         Ok(ObjectRef::of_manifest(manifest, namespaced.then(|| self.namespace())))
     }
 
     /// Creates the objects that do not exist yet.
-    pub(super) fn creation(&self, site: &Site<'_>, wanted: &[Wanted<'_>]) -> Result<Injection, String> {
+    pub(super) fn creation(
+        &self,
+        site: &Site<'_>,
+        wanted: &[Wanted<'_>],
+    ) -> Result<Injection, InjectionError> {
         let mut injection = Injection::default();
         let mut seen = BTreeMap::new();
         let crds = crds_of(wanted);
@@ -137,7 +143,7 @@ impl Apply {
             let object = self.object((manifest, found), &crds)?;
             match seen.insert(object.clone(), manifest) {
                 Some(other) if other == manifest => continue,
-                Some(_) => return Err(format!("{object} has two manifests; remove one")),
+                Some(_) => return Err(InjectionError::ConflictingManifests(object)),
                 None => {}
             }
             let (action, undo) = match (&found.now, &found.after) {
@@ -155,17 +161,21 @@ impl Apply {
     }
 
     /// The action that waits until the objects are ready, or `None` with `ready: false`.
-    pub(super) fn readiness(&self, wanted: &[Wanted<'_>]) -> Result<Option<Action>, String> {
+    pub(super) fn readiness(&self, wanted: &[Wanted<'_>]) -> Result<Option<Action>, InjectionError> {
         let crds = crds_of(wanted);
         let objects = wanted.iter().map(|one| self.object(*one, &crds)).collect::<Result<_, _>>()?;
         Ok((self.ready != Some(false)).then(|| ApiAction::AwaitReady { objects, within: self.within }.into()))
     }
 
     /// Creates the objects, and waits until they are ready.
-    pub(super) fn application(&self, site: &Site<'_>, wanted: &[Wanted<'_>]) -> Result<Injection, String> {
+    pub(super) fn application(
+        &self,
+        site: &Site<'_>,
+        wanted: &[Wanted<'_>],
+    ) -> Result<Injection, InjectionError> {
         let mut injection = self.creation(site, wanted)?;
         if injection.actions.is_empty() && !site.is_setup {
-            return Err("all objects exist already, so applying them is no fault".to_owned());
+            return Err(InjectionError::AlreadyApplied);
         }
         injection.actions.extend(self.readiness(wanted)?);
         Ok(injection)
@@ -186,12 +196,9 @@ pub(super) fn crds_of<'a>(manifests: &[Wanted<'a>]) -> Vec<&'a Value> {
 
 /// Returns a patch and its undo for an object that differs from its manifest. Only objects that Kubernetes
 /// creates automatically may be patched.
-fn amend(object: &ObjectRef, now: &Value, after: &Value) -> Result<(Action, Action), String> {
+fn amend(object: &ObjectRef, now: &Value, after: &Value) -> Result<(Action, Action), InjectionError> {
     if !is_automatic(object) {
-        return Err(format!(
-            "{object} exists and differs from its manifest, and recoup overwrites nothing: delete it, leave its \
-             manifest out, or change it with a `patch` step"
-        ));
+        return Err(InjectionError::DiffersFromManifest(object.clone()));
     }
     let change = Change::between(now, after);
     let part = Part::Whole;
@@ -235,7 +242,7 @@ pub(crate) fn create(
 /// Evidence that an object exists.
 pub(crate) fn exists(site: &Site<'_>, object: &ObjectRef) -> EvidenceCheck {
     let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
-    EvidenceCheck::of_api(site.node, format!("{object} exists"), read, AT_ONCE, |seen| {
+    EvidenceCheck::of_api_read(site.node, format!("{object} exists"), read, AT_ONCE, |seen| {
         shown(seen.found.now.is_some())
     })
 }

@@ -8,10 +8,10 @@ use serde_yaml::{DuplicateKeyPolicy, Error};
 use super::{
     Problem, SuiteError,
     node::{Node, Place, Shape},
-    scan::{Weight, indent_quoted, scan},
+    scan::{ScanError, Weight, indent_quoted, scan},
     text, wording,
 };
-use crate::{limits, remedy::Remedy, similar::similar};
+use crate::{faults::ManifestError, limits, remedy::Remedy, similar::similar};
 
 /// The suffix that turns a bare keyword into a field with empty settings.
 const NO_SETTINGS: &str = ": {}";
@@ -34,7 +34,7 @@ pub fn parse<T: DeserializeOwned>(file: &str, text: &str) -> Result<T, SuiteErro
 pub fn parse_manifests(
     file: &str,
     text: &str,
-    check: impl Fn(&serde_json::Value) -> Result<(), String>,
+    check: impl Fn(&serde_json::Value) -> Result<(), ManifestError>,
 ) -> Result<Vec<serde_json::Value>, SuiteError> {
     let mut all = Vec::new();
     let mut total = 0;
@@ -61,7 +61,7 @@ pub fn parse_manifests(
         let is_list = value["kind"].as_str().is_some_and(|kind| kind.ends_with("List"));
         let items = value["items"].as_array().filter(|_| is_list).cloned();
         for manifest in items.unwrap_or_else(|| vec![value]) {
-            check(&manifest).map_err(|why| document.problem("", why))?;
+            check(&manifest).map_err(|error| document.problem("", error))?;
             all.push(manifest);
         }
     }
@@ -130,7 +130,8 @@ pub(crate) struct Document<'a> {
 impl Document<'_> {
     /// Finds the fields of `text`.
     fn scan(&mut self, weight: &mut Weight) -> Result<(), Problem> {
-        let placed = |this: &Self, (at, message)| this.placed(at, String::new(), message);
+        let placed =
+            |this: &Self, (at, error): (Place, ScanError)| this.placed(at, String::new(), error.to_string());
         let mut found = scan(&self.text, weight).map_err(|error| placed(self, error))?;
         if !found.requoted.is_empty() {
             self.text = replaced(&self.text, &found.requoted);

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
-use serde_yaml::granit_parser::{ErrorKind, Event, Options, Parser, ScalarStyle};
+use serde_yaml::granit_parser::{self, ErrorKind, Event, Options, Parser, ScalarStyle};
 
 use super::{
     node::{Node, Place, Shape},
@@ -29,6 +29,29 @@ impl Weight {
     }
 }
 
+/// A document has invalid syntax or exceeds a limit.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ScanError {
+    #[error("{}", wording::syntax(&.0.info()))]
+    Syntax(#[source] Box<granit_parser::ScanError>),
+    #[error("this alias is recursive: it is inside its own anchor")]
+    RecursiveAlias,
+    #[error("{}", wording::KEY)]
+    ComplexKey,
+    #[error("{}", wording::too_deep())]
+    TooDeep,
+    #[error(
+        "with its YAML aliases expanded, the file has more than the limit of {} values: split it",
+        limits::VALUES
+    )]
+    TooManyValues,
+    #[error(
+        "with its YAML aliases expanded, the file has more than the limit of {}: split it",
+        figure::bytes(limits::EXPANDED_BYTES)
+    )]
+    TooLarge,
+}
+
 /// The result of scanning a document.
 #[derive(Default)]
 pub(super) struct Scan {
@@ -49,7 +72,7 @@ struct Open {
 }
 
 /// Scans a document and adds to `weight`, which all documents of a file share.
-pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, String)> {
+pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, ScanError)> {
     let mut found = Scan::default();
     let mut open = Vec::<Open>::new();
     let mut anchors: BTreeMap<usize, Weight> = BTreeMap::new();
@@ -57,7 +80,7 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Stri
     options.set_emit_comments(false);
     for event in Parser::new_from_str_with_options(text, options) {
         let (event, span) = event.map_err(|error| {
-            ((error.marker().line(), error.marker().col() + 1), wording::syntax(&error.info()))
+            ((error.marker().line(), error.marker().col() + 1), ScanError::Syntax(Box::new(error)))
         })?;
         let start = (span.start.line(), span.start.col() + 1);
         let end = (span.end.line(), span.end.col() + 1);
@@ -84,7 +107,7 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Stri
             Event::Alias(anchor) => match anchors.get(anchor) {
                 Some(own) => (Shape::Other, 0, *own),
                 None => {
-                    return Err((start, "this alias is recursive: it is inside its own anchor".to_owned()));
+                    return Err((start, ScanError::RecursiveAlias));
                 }
             },
             Event::SequenceEnd | Event::MappingEnd => {
@@ -115,7 +138,7 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Stri
                 path = if above.is_empty() { key } else { format!("{above}.{key}") };
                 at = key_at;
             } else if opens {
-                return Err((start, wording::KEY.to_owned()));
+                return Err((start, ScanError::ComplexKey));
             } else {
                 parent.key = Some((if let Shape::Single(key) = shape { key } else { "?".to_owned() }, start));
                 continue;
@@ -160,15 +183,14 @@ pub(super) fn indent_quoted(text: &str) -> String {
 }
 
 /// The limit that is exceeded, if any.
-fn excess(weight: Weight, depth: usize) -> Option<String> {
-    let limit = if depth > limits::NESTING {
-        return Some(wording::too_deep());
+fn excess(weight: Weight, depth: usize) -> Option<ScanError> {
+    if depth > limits::NESTING {
+        Some(ScanError::TooDeep)
     } else if weight.values > limits::VALUES {
-        format!("{} values", limits::VALUES)
+        Some(ScanError::TooManyValues)
     } else if weight.bytes > limits::EXPANDED_BYTES {
-        figure::bytes(limits::EXPANDED_BYTES)
+        Some(ScanError::TooLarge)
     } else {
-        return None;
-    };
-    Some(format!("with its YAML aliases expanded, the file has more than the limit of {limit}: split it"))
+        None
+    }
 }
