@@ -132,7 +132,7 @@ pub enum Command {
     Report(Report),
     /// Merge runs into one report that compares Kubernetes versions.
     Merge(Merge),
-    /// Derive recovery time limits for `recoup run --baseline`.
+    /// Derive recovery time limits for `run --baseline`.
     ///
     /// The limits come from repeated experiments. A later run fails if a recovery is slower than its limit.
     #[command(after_help = include_str!("baseline-help.txt"))]

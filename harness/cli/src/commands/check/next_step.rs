@@ -166,7 +166,7 @@ mod tests {
         for (step, consent) in [
             ("apply: {files: [deploy]}", ""),
             ("apply: {kustomize: deploy}", " --allow-programs"),
-            ("process: {command: [manager]}", " --allow-programs"),
+            ("apply: {files: [crds]}\n    - process: {command: [manager]}", " --allow-programs"),
         ] {
             let head = "apiVersion: recoup/v1\nkind: Application\nmetadata: {name: shop}";
             std::fs::write(&file, format!("{head}\nspec:\n  setup:\n    - {step}\n")).unwrap();

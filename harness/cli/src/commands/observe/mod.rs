@@ -166,9 +166,14 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
             format!("\n{}: {}\n", reason.ground.verdict.max(Verdict::Inconclusive), reason.text)
         }));
     }
-    // The verdicts come first. An observation without budgets may have none.
+    // Without a budget, a PASS would mean nothing. The hypothesis then says that no budget was set.
+    let headline = if text.is_empty() && !args.state.strict {
+        plan.hypothesis.clone()
+    } else {
+        format!("Verdict: {}", run.verdict())
+    };
     let measurements: String = run.experiments.iter().map(observation).collect();
-    print(&format!("{text}\n{measurements}"))?;
+    print(&format!("{headline}\n{text}\n{measurements}"))?;
     // An exceeded budget takes precedence over every other exit code.
     Ok(fell_short.filter(|_| run.verdict() != Verdict::Fail).unwrap_or(Exit::of_verdict(run.verdict())))
 }

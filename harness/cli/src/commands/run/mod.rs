@@ -90,7 +90,7 @@ fn run_selection(
         say(&warning);
     }
     if results.experiments.iter().any(needs_rerun) {
-        say(&format!("Next: read the report, then rerun what did not pass: {}", rerun::command(args, &dir)));
+        say(&format!("To rerun what did not pass: {}", rerun::command(args, &dir)));
     }
     Ok(results)
 }
