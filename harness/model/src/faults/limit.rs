@@ -88,7 +88,8 @@ impl Fault for LimitFault {
         ];
         for (key, number, least) in numbers {
             let small = number.is_some_and(|number| number < least);
-            refuse(small, &format!(".to.{key}"), &format!("must be at least {least}"));
+            let unit = if key == "cpu" { "m" } else { "" };
+            refuse(small, &format!(".to.{key}"), &format!("must be at least {least}{unit}"));
         }
     }
 
