@@ -327,10 +327,15 @@ mod tests {
         assert_eq!(judged(failure("refused"), 1600), Err(FailureClass::Refused), "however late");
     }
 
+    #[cfg(target_os = "linux")]
     #[tokio::test]
     async fn an_unreachable_prober_is_not_a_failure_of_the_cluster() {
-        // TEST-NET-1 leads nowhere, and the loopback address has no prober.
-        for from in [[127, 0, 0, 1], [192, 0, 2, 1]] {
+        // The first socket refuses connections, and the second never responds.
+        for (host, listens) in [(77, false), (78, true)] {
+            let from: [u8; 4] = [127, 0, 0, host];
+            let socket = tokio::net::TcpSocket::new_v4().unwrap();
+            socket.bind(SocketAddr::from((from, PROBER_PORT))).unwrap();
+            let _listener = if listens { Some(socket.listen(1).unwrap()) } else { None };
             let target = SocketAddr::from(([127, 0, 0, 1], 80));
             let limit = Duration::from_millis(200);
             let failure =
