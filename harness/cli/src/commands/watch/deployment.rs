@@ -45,6 +45,9 @@ pub async fn manifests(args: &Args, runner: &Runner, image: &str, plans: &[Plan]
         words.extend(own.iter().map(|file| mount(file)).collect::<Result<Vec<_>>>()?);
     }
     words.extend(options.app.as_deref().map(&mut mount).transpose()?.map(|file| format!("--app={file}")));
+    for file in &options.state.known_issues {
+        words.push(format!("--known-issues={}", mount(file)?));
+    }
     words.extend(args.guard.as_deref().map(mount).transpose()?.map(|file| format!("--guard={file}")));
     words.extend(arguments(args));
     let secrets = [("RECOUP_WEBHOOK", &args.webhook), ("RECOUP_PROMETHEUS", &args.prometheus)];
@@ -99,6 +102,7 @@ fn arguments(args: &Args) -> Vec<String> {
     let values = values.filter_map(|(name, value)| Some(format!("{name}={}", value?.replace('$', "$$"))));
     let switches = [
         ("--random", args.random),
+        ("--strict", options.state.strict),
         ("--node-agent", options.node_agent),
         ("--allow-programs", options.allow_programs),
     ];
@@ -129,7 +133,7 @@ mod tests {
     #[test]
     fn the_pod_gets_the_options_that_were_given() {
         let line = "--interval 5s..1m --random --hours 22-2 --days sat-mon --time-zone UTC --max-size 1Gi --stop-if 'up == 0' \
-                    --objective 'slo:a b=99.9% within 5s over 1d' --disrupt c --workload-image w --node-agent --seed 4";
+                    --objective 'slo:a b=99.9% within 5s over 1d' --disrupt c --workload-image w --node-agent --seed 4 --strict";
         let given = parse(shlex::split(line).unwrap());
         let got = parse(arguments(&given));
         let watch = |args: &Args| {
@@ -144,6 +148,7 @@ mod tests {
             )
         };
         assert_eq!(watch(&got), watch(&given));
+        assert!(got.options.state.strict);
         assert_eq!(
             (got.options.node_agent, got.options.seed, got.options.disrupt.as_deref()),
             (true, Some(4), Some("in-cluster"))
