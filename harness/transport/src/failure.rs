@@ -35,9 +35,9 @@ pub fn from_chain(error: &(dyn Error + 'static)) -> Failure {
     Failure { cause: proof, ..Failure::new(class, message) }
 }
 
-/// Linux error numbers for exhausted local resources: open files (of the process, of the system), memory,
+/// Error numbers for exhausted local resources: open files (of the process, of the system), memory,
 /// addresses, buffers. The request was never sent.
-const RUN_OUT: [i32; 5] = [24, 23, 12, 99, 105];
+const RUN_OUT: [i32; 5] = [libc::EMFILE, libc::ENFILE, libc::ENOMEM, libc::EADDRNOTAVAIL, libc::ENOBUFS];
 
 fn classify(error: &(dyn Error + 'static)) -> Option<FailureClass> {
     if let Some(error) = error.downcast_ref::<io::Error>() {
