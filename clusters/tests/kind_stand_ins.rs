@@ -99,7 +99,10 @@ async fn an_unhealthy_cluster_is_deleted_only_after_its_logs_are_kept_if_they_ca
     assert!(printed.contains("\nkind cluster c: node logs: "), "{printed}");
     let (calls, printed) = run_inside(test, |lab| fs::write(lab.join("no-logs"), "").expect("written")).await;
     assert_eq!(calls[..4], ["version", "export", "delete", "create"], "{printed}");
-    assert!(printed.contains("\nkind cluster c: no node logs: `kind export logs"), "{printed}");
+    assert!(
+        printed.contains("\nkind cluster c: could not save the node logs: `kind export logs"),
+        "{printed}"
+    );
 }
 
 /// With too low inotify limits, kubelets crash, and kind reports success all the same.
@@ -111,7 +114,7 @@ async fn what_the_machine_has_too_little_of_is_reported_before_a_cluster_is_crea
     let test = "what_the_machine_has_too_little_of_is_reported_before_a_cluster_is_created";
     let (_, printed) = run_inside(test, |_| ()).await;
     // The engine reports no memory.
-    let warning = "\nWARNING: memory: 0.0 GiB in all; profile single needs about 1.0 GiB";
+    let warning = "\nWARNING: memory: 0.0 GiB in total; profile single needs about 1.0 GiB";
     assert!(printed.contains(warning), "{printed}");
 }
 

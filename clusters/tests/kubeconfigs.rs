@@ -362,7 +362,7 @@ async fn a_credential_plugin_that_never_answers_is_named() {
                 interactiveMode: Never}";
     let options = options(&lab.write(&lab.trusted(), user).unwrap(), None);
     let error = observe(&options, &CancellationToken::new()).await.err().expect("it hangs").to_string();
-    assert!(error.contains("the credential plugin `sleep 9` did not answer"), "{error}");
+    assert!(error.contains("the credential plugin `sleep 9` did not finish"), "{error}");
 }
 
 #[tokio::test]
@@ -558,7 +558,7 @@ async fn api_servers_that_do_not_answer_are_tried_at_the_same_time() {
     lab.served.lock().unwrap().endpoints = Some(json!({ "subsets": [subset] }).to_string());
     let observed = lab.try_out(&lab.trusted(), &format!("token: {TOKEN}")).await.unwrap();
     let unreachable: usize =
-        observed.not_testable.iter().map(|why| why.matches("no answer within").count()).sum();
+        observed.not_testable.iter().map(|why| why.matches("no response within").count()).sum();
     assert_eq!(unreachable, 15, "{:?}", observed.not_testable);
 }
 
@@ -673,7 +673,7 @@ async fn an_unusable_setting_is_refused_with_the_name_of_its_field() {
                    installHint: get it from the shop}";
     for (user, words) in [
         ("username: me, password: secret", ["`username`", "token"]),
-        (prompts, ["`exec.interactiveMode`", "person at the terminal"]),
+        (prompts, ["`exec.interactiveMode`", "needs an interactive terminal"]),
         (missing, ["no-such-plugin", "get it from the shop"]),
     ] {
         let refused = lab.try_out(&lab.trusted(), user).await.err().expect(user).to_string();
@@ -683,12 +683,12 @@ async fn an_unusable_setting_is_refused_with_the_name_of_its_field() {
     let path = lab.directory.path().join("kubeconfig");
     let refused = observe_with(&path, Some("other")).await.err().expect("no such context").to_string();
     assert!(
-        refused.contains("the command line names the context \"other\"")
-            && refused.ends_with("defined are: it"),
+        refused.contains("the command line refers to the context \"other\"")
+            && refused.ends_with("available: it"),
         "{refused}"
     );
     let text = fs::read_to_string(&path).unwrap().replace("user: u,", "user: nobody,");
     fs::write(&path, text).unwrap();
     let refused = observe_with(&path, None).await.err().expect("no such user").to_string();
-    assert!(refused.contains("the user \"nobody\"") && refused.ends_with("defined are: u"), "{refused}");
+    assert!(refused.contains("the user \"nobody\"") && refused.ends_with("available: u"), "{refused}");
 }

@@ -105,7 +105,10 @@ async fn one_control_plane_and_two_workers_run_the_experiments_that_fit() {
         requirements(plan).lacking(&nodes)
     };
     assert_eq!(lacking("kubelet/down"), [""; 0]);
-    assert_eq!(lacking("etcd/leader-loss/kill"), ["it needs 3 control planes and has 1"]);
+    assert_eq!(
+        lacking("etcd/leader-loss/kill"),
+        ["the experiment needs 3 control plane nodes, but the cluster has 1"]
+    );
     assert_serves(&*cluster).await;
 }
 

@@ -86,7 +86,7 @@ fn a_recovery_that_is_slower_than_the_baseline_fails_its_test() {
         test(&project, &[SIM, ("RECOUP_BASELINE", "baseline.yaml")], &["kill"])
     };
     check(with_limit("30s"), true, &["1 passed", "No slower than the baseline"]);
-    check(with_limit("8s"), false, &["1 failed", "in 5 tries, each above the baseline's limit of 8 s"]);
+    check(with_limit("8s"), false, &["1 failed", "in 5 executions, each above the baseline's limit of 8 s"]);
 }
 
 fn without_a_cluster_tests_fail_but_can_be_listed() {
@@ -114,8 +114,8 @@ fn variables_that_cannot_be_followed_are_refused() {
     let project = project(SUITE);
     let disrupt = ("RECOUP_DISRUPT", "staging");
     for (variables, message) in [
-        (&[disrupt, SIM][..], "asks for the simulation"),
-        (&[disrupt, ("RECOUP_ADOPT", "a")], "name two clusters"),
+        (&[disrupt, SIM][..], "selects the simulation"),
+        (&[disrupt, ("RECOUP_ADOPT", "a")], "select different clusters"),
         (&[disrupt, ("RECOUP_NODE_AGENT", "1")], "set RECOUP_WORKLOAD_IMAGE"),
         (&[disrupt], "RECOUP_DISRUPT must name a context"),
         (&[SIM, ("RECOUP_KEEP", "please")], "RECOUP_KEEP: \"please\""),

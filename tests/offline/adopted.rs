@@ -114,7 +114,7 @@ async fn a_cluster_that_another_run_has_taken_is_left_to_it() {
     teardown.tear_down(&progress, pending()).await.unwrap();
     let messages = messages.into_inner().unwrap();
     assert!(
-        messages[0].contains("recoup's objects stay") && messages[0].contains("another run"),
+        messages[0].contains("recoup did not remove its objects") && messages[0].contains("another run"),
         "{messages:?}"
     );
 }
@@ -237,6 +237,6 @@ async fn the_session_reconnects_after_a_node_has_joined() {
     }
     assert_eq!(connections, [1, 1, 2, 2]);
     let is_noted =
-        |event: &Event| matches!(event, Event::Note { message } if message.contains("new-worker has joined"));
+        |event: &Event| matches!(event, Event::Note { message } if message.contains("new-worker joined"));
     assert!(lab.records().iter().any(|record| is_noted(&record.event)));
 }

@@ -66,7 +66,7 @@ impl Application for Shop {
     }
 
     async fn endangered(&self, _: &Hazard) -> Result<Option<String>, Failure> {
-        Ok(self.has_data.then(|| "a claim would be deleted".to_owned()))
+        Ok(self.has_data.then(|| "a PVC would be deleted".to_owned()))
     }
 
     async fn collect(&self, _: &[Component]) -> Collected {
@@ -156,8 +156,9 @@ async fn an_application_that_is_not_whole_at_the_end_fails() {
     ];
     for script in scripts {
         let (result, _) = run(script, false, SCALE).await;
-        let reason = "application: shop/Deployment.apps/web is not healthy at the end: 0 of 1 pods are ready, and web-1 is in \
-                      CrashLoopBackOff; see `kubectl describe -n shop pod/web-1`";
+        let reason = "application: shop/Deployment.apps/web is not healthy at the end of the experiment: \
+                      0 of 1 pods are ready, and web-1 is in CrashLoopBackOff; \
+                      for details, run `kubectl describe -n shop pod/web-1`";
         assert_eq!((result.verdict, result.reasons.concat()), (Verdict::Fail, reason.to_owned()));
     }
 }
@@ -210,7 +211,7 @@ async fn a_step_that_would_destroy_data_changes_nothing_unless_the_suite_allows_
         let (result, shop) = run(HEALTHY, true, step).await;
         assert_eq!((result.verdict, shop.replicas()), (Verdict::Inconclusive, vec![3]));
         assert!(
-            result.reasons[0].ends_with("step 1 was refused: a claim would be deleted"),
+            result.reasons[0].ends_with("recoup did not run step 1: a PVC would be deleted"),
             "{:?}",
             result.reasons
         );

@@ -223,7 +223,7 @@ impl Interceptor for Restarting {
         action: &NodeAction,
     ) -> Result<ActionReport, ClusterError> {
         if self.until.lock().unwrap().is_some_and(|until| Instant::now() < until) {
-            let missing = "docker does not answer".into();
+            let missing = "cannot connect to Docker".into();
             return Err(ClusterError::Missing { missing, remedy: "start it".into() });
         }
         nodes.act(node, action).await
@@ -242,7 +242,7 @@ async fn the_reaper_waits_for_a_docker_restart() {
     *restarting.until.lock().unwrap() = Some(Instant::now() + Duration::from_secs(12));
     let (left, said) = reaped(&lab, &dir).await;
     assert_eq!(left, 0, "{said:?}");
-    assert!(said.iter().any(|line| line.contains("NOT UNDONE: docker does not answer")), "{said:?}");
+    assert!(said.iter().any(|line| line.contains("NOT UNDONE: cannot connect to Docker")), "{said:?}");
     assert!(said.iter().any(|line| line.ends_with(": undone")), "{said:?}");
     assert_eq!(lab.snapshots().await.unwrap(), before);
 }
@@ -267,7 +267,7 @@ async fn a_docker_restart_makes_a_run_inconclusive_without_leftovers() {
     let result = session.experiment(&two_held()).await.unwrap();
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
     assert!(
-        result.reasons.iter().any(|reason| reason.contains("docker does not answer")),
+        result.reasons.iter().any(|reason| reason.contains("cannot connect to Docker")),
         "{:?}",
         result.reasons
     );

@@ -44,7 +44,11 @@ const TEST: &str = "one_experiment_of_the_suites";
 fn in_ci_the_suites_fail_without_a_cluster() {
     let stderr = run_without_docker(TEST, &[("CI", "true")]);
     assert!(stderr.contains("failed: there is no cluster to run on"), "{stderr}");
-    assert!(stderr.contains("docker does not answer") && stderr.contains("does not simulate"), "{stderr}");
+    assert!(
+        stderr.contains("cannot connect to Docker")
+            && stderr.contains("does not fall back to a simulated cluster"),
+        "{stderr}"
+    );
     let asked = run_without_docker(TEST, &[("CI", "true"), ("RECOUP_CLUSTER", "sim")]);
     assert!(asked.contains("ended: Passed"), "{asked}");
 }
@@ -85,5 +89,5 @@ fn the_suites_refuse_an_experiment_that_names_a_program() {
         profile: ha\n  assertions: [{gap: {of: api/read/lb/reused, max: 5s}}]\n  \
         variants: [{name: default, steps: [{operation: {name: x, driver: ./theirs}}]}]\n";
     let refused = Live::from_env(&load("x.yaml", suite).unwrap(), &defaults()).err().unwrap().to_string();
-    assert!(refused.contains("a/b would run the program \"./theirs\""), "{refused}");
+    assert!(refused.contains("a/b would run the executable \"./theirs\""), "{refused}");
 }

@@ -325,7 +325,7 @@ async fn a_quota_that_is_used_up_already_is_not_set() {
     let ran = bed.run(&plan, |_, _| false).await;
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Inconclusive);
-    assert!(result.reasons[0].contains("a larger quota"), "{:?}", result.reasons);
+    assert!(result.reasons[0].contains("raise quota-backend-bytes"), "{:?}", result.reasons);
     assert_eq!(bed.count("set"), 0);
     bed.assert_flags_restored().await;
 }

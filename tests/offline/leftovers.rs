@@ -58,7 +58,7 @@ async fn nodes_are_snapshotted_before_and_after_and_another_tools_delay_is_noted
     assert_eq!(result.verdict, Verdict::Pass, "the queue is as it was: {:?}", result.reasons);
     let records = lab.records();
     let broken = records.iter().position(|record| matches!(record.event, Event::StepStarted { .. })).unwrap();
-    let words = "did not create: queue of eth0";
+    let words = "did not create it: queue of eth0";
     let is_note =
         |record: &&Record| matches!(&record.event, Event::Note { message } if message.contains(words));
     assert_eq!(records[..broken].iter().filter(is_note).count(), 5, "one per node");
@@ -184,7 +184,7 @@ async fn a_kubelets_back_off_does_not_leak_into_the_next_experiment() {
     assert!(away.iter().all(|away| *away < Duration::from_secs(4)), "{away:?}");
     let findings = records.iter().filter(|record| {
         matches!(&record.event, Event::Precondition { finding, remedy }
-            if finding.contains("would delay the next restart") && remedy.contains("works again"))
+            if finding.contains("would delay the next restart") && remedy.contains("which recovered after"))
     });
     assert_eq!(findings.count(), 2, "before the second and the third");
     for result in &ran.run.experiments {

@@ -12,7 +12,8 @@ use std::{
 
 use async_trait::async_trait;
 use recoup_clusters::{
-    Cluster, ClusterError, LoadRequest, LoadSettings, LoadTarget, Objects, Provider, ServiceTarget,
+    Cluster, ClusterError, LoadGenerator, LoadRequest, LoadSettings, LoadTarget, Objects, Provider,
+    ServiceTarget,
 };
 use recoup_engine::undo_log::find;
 use recoup_model::{
@@ -208,7 +209,7 @@ async fn a_ramp_that_searches_for_the_limit_grows_exponentially_and_stops_at_ove
 async fn a_service_that_stops_answering_is_detected() {
     let result = run(&lab(Forgetful), plan("kube-proxy/many-services/one-endpoint").unwrap()).await;
     assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reasons);
-    let found = "worker2: service-3 no longer answered with 0 Services";
+    let found = "worker2: service-3 stopped responding when the cluster had 0 Services";
     assert!(result.assertions.iter().any(|one| one.detail.contains(found)), "{:#?}", result.assertions);
     assert!(result.ended.since(result.started) > DRAINING, "it ended before old connections were closed");
 }

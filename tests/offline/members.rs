@@ -54,9 +54,12 @@ async fn no_etcd_fault_is_injected_if_a_member_has_no_node() {
         let (result, done) = run(&mut lab, id, &[surplus()]).await;
         assert_eq!(result.verdict, Verdict::Inconclusive, "{id}: {:?}", result.reasons);
         let [reason] = &result.reasons[..] else { panic!("{:?}", result.reasons) };
-        for words in
-            ["recoup-ha-control-plane4", "belongs to no node", "with 4 voting members", "a majority is 3"]
-        {
+        for words in [
+            "recoup-ha-control-plane4",
+            "does not belong to any node",
+            "etcd has 4 voting members",
+            "a quorum needs 3",
+        ] {
             assert!(reason.contains(words), "{id}: {reason}");
         }
         let records = lab.records();
@@ -70,7 +73,9 @@ async fn no_etcd_fault_is_injected_if_a_member_has_no_node() {
 async fn a_learner_and_a_member_that_never_started_are_named() {
     let learner = ListedMember { learner: true, ..surplus() };
     let unstarted = ListedMember { name: String::new(), client_urls: Vec::new(), ..surplus() };
-    for (member, words) in [(learner, "belongs to no node"), (unstarted, "was added and never started")] {
+    for (member, words) in
+        [(learner, "does not belong to any node"), (unstarted, "was added but never started")]
+    {
         let (result, _) = run(&mut Lab::new().unwrap(), "etcd/member-loss", &[member]).await;
         assert_eq!(result.verdict, Verdict::Inconclusive);
         assert!(result.reasons[0].contains(words), "{:?}", result.reasons);
@@ -81,7 +86,11 @@ async fn a_learner_and_a_member_that_never_started_are_named() {
 async fn an_experiment_independent_of_quorum_runs_with_a_note() {
     let (result, _) = run(&mut Lab::new().unwrap(), "kubelet/crash-patterns/one", &[surplus()]).await;
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
-    assert!(result.notes.iter().any(|note| note.contains("belongs to no node")), "{:?}", result.notes);
+    assert!(
+        result.notes.iter().any(|note| note.contains("does not belong to any node")),
+        "{:?}",
+        result.notes
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -139,7 +139,7 @@ async fn heal_finds_the_undos_in_the_api_from_another_folder() {
 async fn the_content_of_a_deleted_object_stays_in_no_file() {
     let (lab, api) = lab(Api::default());
     run(&lab, "delete: {object: shop/secret/key, for: 10s}").await;
-    assert!(api.done.lock().unwrap().contains(&"creating shop/secret/key again".to_owned()));
+    assert!(api.done.lock().unwrap().contains(&"recreating shop/secret/key".to_owned()));
     assert!(!format!("{:?}", lab.records()).contains("hunter2"));
     let dir = std::fs::read_dir(lab.runs()).unwrap().next().unwrap().unwrap().path();
     let log = std::fs::read_to_string(dir.join(undo_log::FILE)).unwrap();

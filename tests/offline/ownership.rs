@@ -129,7 +129,10 @@ async fn an_undo_log_without_tokens_deletes_nothing() {
     let line = format!(r#"{{"making":{{"provider":"sim","cluster":"{CLUSTER}","delete":true}}}}"#);
     std::fs::write(dir.join(FILE), format!("{line}\n")).unwrap();
     let report = heal(lab.runs(), &*lab.sim).await.unwrap();
-    assert!(report.healed[0].what.contains("was not created by that run, and is kept"), "{report:?}");
+    assert!(
+        report.healed[0].what.contains("kept, because that run did not create the cluster"),
+        "{report:?}"
+    );
     assert!(lab.sim.cluster(CLUSTER).is_some());
 }
 
@@ -266,7 +269,7 @@ async fn an_undo_log_of_another_version_does_not_block_an_unrelated_run() {
     std::fs::write(dir.join(FILE), armed("another")).unwrap();
     let mut session = lab.session(std::slice::from_ref(&plan), 1, |_| ()).unwrap();
     session.cluster(&plan.profile).await.unwrap();
-    let passed = |record: &Record| matches!(&record.event, Event::Note { message } if message.contains("ignored, because") && message.contains("later/ledger.jsonl:1"));
+    let passed = |record: &Record| matches!(&record.event, Event::Note { message } if message.contains("ignoring an unreadable undo log") && message.contains("later/ledger.jsonl:1"));
     assert!(lab.records().iter().any(passed), "{:?}", lab.records());
     drop(session);
 

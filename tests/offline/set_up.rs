@@ -76,7 +76,7 @@ async fn an_experiment_whose_replacement_has_no_room_is_skipped_with_the_node() 
     let Conducted::Skipped { why: reason } = session.run_or_skip(&plans[0]).await.unwrap() else {
         panic!("it ran")
     };
-    assert!(reason.ends_with("recoup-ha-worker has none (it is cordoned)"), "{reason}");
+    assert!(reason.ends_with("recoup-ha-worker cannot accept pods (it is cordoned)"), "{reason}");
     assert_eq!(count(&lab, |event| matches!(event, Event::StepStarted { .. })), 0);
     assert_eq!(session.run_or_skip(&plans[1]).await.unwrap().verdict(), Verdict::Pass);
     let dir = session.dir().to_owned();

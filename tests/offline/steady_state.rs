@@ -101,11 +101,14 @@ fn only(ran: &FinishedRun) -> &ExperimentResult {
 async fn the_baseline_restarts_until_the_cluster_is_in_steady_state() {
     let (lab, ran) = run_unstable(70, 1).await;
     assert_eq!(only(&ran).verdict, Verdict::Pass, "{:?}", only(&ran).reasons);
-    let begun = |event: &Event| matches!(event, Event::ClusterProgress { message } if message.contains("begins again"));
+    let begun = |event: &Event| matches!(event, Event::ClusterProgress { message } if message.contains("restarting the baseline"));
     let rounds = lab.records().iter().filter(|record| begun(&record.event)).count();
     assert!((3..=5).contains(&rounds), "{rounds}");
     let notes = only(&ran).notes.join("; ");
-    assert!(notes.contains("was in a steady state, the previous one was not"), "{notes}");
+    assert!(
+        notes.contains("reached a steady state") && notes.contains("the previous baseline was disturbed"),
+        "{notes}"
+    );
 }
 
 /// Regression: the result was inconclusive if the cluster never met the service level.
@@ -130,7 +133,7 @@ async fn an_inconclusive_experiment_is_retried_and_both_tries_are_reported() {
     let reading = read_run(&ran.dir, true).unwrap();
     assert_eq!(reading.recorded, ran.run);
     assert_eq!(reading.judged, ran.run);
-    let expected = "try 1 was inconclusive: no fault was injected";
+    let expected = "attempt 1 was inconclusive: no fault was injected";
     let summary = recoup_report::summary(&ran.run);
     assert!(summary.contains(expected), "{summary}");
     let terminal = recoup_report::terminal(&ran.run).split_whitespace().collect::<Vec<_>>().join(" ");

@@ -51,7 +51,7 @@ async fn no_further_fault_hits_a_cluster_that_has_not_recovered_and_nothing_pass
         let (result, between) = run(budget, "2s").await;
         assert_eq!((result.verdict, between), (verdict, None), "{:?}", result.reasons);
         assert!(
-            result.reasons.iter().any(|reason| reason.contains("later steps were left out")),
+            result.reasons.iter().any(|reason| reason.contains("later steps were skipped")),
             "{:?}",
             result.reasons
         );
