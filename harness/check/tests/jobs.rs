@@ -1,4 +1,4 @@
-//! The order of the work, and how several jobs share it.
+//! The order of trials, and how parallel jobs share them.
 
 use recoup_model::{
     record::event::{Event, Stage},
@@ -11,7 +11,7 @@ use crate::{
     verdicts::{BROKEN, LOST, lose_relay, names, outcome},
 };
 
-/// The result of three jobs, and the ids of each one's experiments.
+/// Runs a check with three jobs. Returns its result and the experiment ids of each job.
 fn with_three_jobs(mut first: RecordedLab) -> (CheckResult, Vec<Vec<String>>) {
     let mut others = [first.clone(), first.clone()];
     let result = first.check_with(&mut others);

@@ -1,4 +1,4 @@
-//! A lab that answers each plan with the record of the experiment of that id.
+//! A test environment that replays recorded experiments, which it looks up by the plan's id.
 
 use std::{collections::BTreeMap, future::poll_fn, path::Path, task::Poll, time::Duration};
 
@@ -26,22 +26,22 @@ pub struct RecordedLab {
     pub limits: Limits,
     pub lease_seconds: u32,
     pub seconds_per_run: u64,
-    /// Its samples can be read and patched, so the check derives variations.
+    /// If set, the application's samples can be read and patched, so the check derives variations.
     pub has_samples: bool,
-    /// By id. Any other experiment is skipped.
+    /// The recorded experiments by id. An experiment without a recording is skipped.
     pub experiments: BTreeMap<String, Vec<Record>>,
-    /// What the check has asked for.
+    /// The plans that the check ran, in order.
     pub plans: Vec<Plan>,
-    /// What the check has written, by name.
+    /// The files that the check wrote, by name.
     pub files: BTreeMap<String, String>,
-    /// The experiment that ends with an error.
+    /// The id of an experiment for which `run` returns an error.
     pub fails_at: Option<&'static str>,
     cluster: Fingerprint,
     is_fresh: bool,
 }
 
 impl RecordedLab {
-    /// For the trials with these names or kinds; all if there is none.
+    /// Loads a recording. `only` selects trials by name or fault type; an empty list selects all trials.
     pub fn new(program: Program, only: &[&str]) -> RecordedLab {
         let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recorded").join(program.recording);
         let mut cluster = None;
@@ -76,16 +76,16 @@ impl RecordedLab {
         self.check_with(&mut [])
     }
 
-    /// With a further job for each of the other labs.
+    /// Runs the check with one additional job for each environment in `others`.
     pub fn check_with(&mut self, others: &mut [RecordedLab]) -> CheckResult {
         let known = Knowledge::of(self.file.clone(), self.ownership).unwrap();
         let mut check = Check::new(known, self.limits.clone());
         block_on(check.plan(self)).unwrap();
         let ended = block_on(check.search(self, others.iter_mut().map(|lab| async { Some(lab) }).collect()));
-        check.finish(Duration::ZERO, ended.err().map(|()| "a lab has failed".to_owned()))
+        check.finish(Duration::ZERO, ended.err().map(|()| "a test environment failed".to_owned()))
     }
 
-    /// Lets an experiment go as another one did.
+    /// Reuses the recording of experiment `from` for experiment `to`.
     pub fn copy(&mut self, from: &str, to: &str) {
         self.experiments.insert(to.to_owned(), self.experiments[from].clone());
     }
@@ -94,7 +94,7 @@ impl RecordedLab {
         self.plans.iter().find(|plan| plan.id == id).unwrap()
     }
 
-    /// The records of an experiment, and their verdict under the steps and the assertions of a plan.
+    /// Judges the recording `id` with the steps and assertions of another plan. Also returns the records.
     pub fn judged(&self, id: &str, wanted: &Plan) -> Option<(ExperimentResult, Vec<Record>)> {
         let mut records = self.experiments.get(id)?.clone();
         let Event::ExperimentStarted { plan } = &mut records[0].event else { return None };
@@ -169,7 +169,7 @@ impl Lab for RecordedLab {
         self.is_fresh
     }
 
-    /// Gives every other lab one turn.
+    /// Yields once, so that every other job is polled.
     async fn pause(&self) {
         let mut has_paused = false;
         poll_fn(|context| {

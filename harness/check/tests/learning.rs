@@ -1,4 +1,4 @@
-//! What a check learns, and which trials it plans from that.
+//! The learning phase of a check, and the trials that it plans.
 
 use recoup_check::Ownership;
 use recoup_model::{
@@ -61,7 +61,7 @@ fn a_passing_state_is_not_expected() {
 fn runs_without_faults_that_disagree_prevent_a_pass() {
     let result = RecordedLab::new(FLAKY, &[]).check();
     assert_eq!(result.verdict(), Verdict::Inconclusive);
-    assert!(result.problem.unwrap().contains("disagree on whether it works"));
+    assert!(result.problem.unwrap().contains("behaves inconsistently without faults"));
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn a_renewal_that_hangs_is_checked_for_two_leaders() {
     assert!(lab.plan("check/leader-hanging").assertions.contains(&wanted));
 }
 
-/// The check of an operator that sends no request, with a Role that gives an account one verb.
+/// Prepares the check of an operator that sends no requests, with a Role that grants `verb` to `account`.
 fn cut_off(account: &str, verb: &str) -> RecordedLab {
     let mut lab = RecordedLab::new(CUT_OFF, &["restart"]);
     let SetupStep::Apply(apply) = &mut lab.file.spec.setup[0] else { panic!("no manifests") };

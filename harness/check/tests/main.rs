@@ -1,5 +1,5 @@
-//! Checks of programs whose trials were recorded on kind. The real judge decides on each record, with the assertions that the
-//! check plans now.
+//! Replays checks that were recorded on kind. The real judge evaluates each record against the assertions
+//! that the current code plans.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
 mod jobs;

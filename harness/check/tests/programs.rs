@@ -1,15 +1,16 @@
-//! The programs whose checks are in `recorded`. To record one again, keep the `events.jsonl.zst` of its `recoup check`.
+//! The applications whose checks are in `recorded/`. To update a recording, run `recoup check` on the
+//! application and copy the run's `events.jsonl.zst`.
 
 use recoup_model::suite::ApplicationFile;
 use serde_json::{Value, json};
 
-/// A Deployment with the name `operator`.
+/// A recorded application, which runs as a Deployment named `operator`.
 #[derive(Clone, Copy)]
 pub struct Program {
     pub recording: &'static str,
     pub namespace: &'static str,
     pub replicas: u32,
-    /// The kinds and the names of its custom resources.
+    /// The kind and name of each sample custom resource.
     pub samples: &'static [(&'static str, &'static str)],
 }
 
@@ -17,37 +18,39 @@ const fn operator(recording: &'static str, namespace: &'static str) -> Program {
     Program { recording, namespace, replicas: 1, samples: &[("Widget", "a")] }
 }
 
-/// The thread with its watch dies at the first error.
+/// An operator whose watch thread exits at the first error.
 pub const DEAD_WATCH: Program = operator("dead-watch", "e01");
-/// Sound. A Widget is Provisioning for some time, and then Ready.
+/// A correct operator whose Widgets stay in the phase Provisioning for a while before they become Ready.
 pub const SLOW_OPERATOR: Program = operator("slow-operator", "e02");
-/// A former leader goes on writing while it shuts down.
+/// An operator whose former leader keeps writing while it shuts down.
 pub const TWO_LEADERS: Program = Program { replicas: 2, samples: &[], ..operator("two-leaders", "e03") };
-/// Sound. Its CRD allows only one Widget.
+/// A correct operator whose CRD allows only one Widget.
 pub const SINGLETON: Program = Program { samples: &[("Widget", "cluster")], ..operator("singleton", "e04") };
-/// It has no watch, and its loop dies at the first error.
+/// A controller that polls instead of watching, and whose loop exits at the first error.
 pub const DEAD_POLLER: Program = Program { samples: &[], ..operator("dead-poller", "e05") };
-/// It creates a ConfigMap with `generateName`. Its manifests begin with custom resources that it does not watch.
+/// An operator that creates a ConfigMap with `generateName`. Its manifests begin with custom resources that
+/// it does not watch.
 pub const DUPLICATE: Program = Program {
     samples: &[("Certificate", "tls"), ("Issuer", "ca"), ("Widget", "a")],
     ..operator("duplicate", "e06")
 };
-/// It generates a Secret again at each start, and counts its attempts in the status.
+/// An operator that regenerates a Secret at each start, and counts its attempts in the status.
 pub const NEW_PASSWORD: Program = operator("new-password", "password");
-/// For another size, it deletes one ConfigMap and then changes a second one. Without the first, it forgets the second.
+/// An operator that resizes a Widget by deleting one ConfigMap and then patching another. If the first
+/// ConfigMap is already gone, it skips the patch.
 pub const HALF_RESIZE: Program = operator("half-resize", "resize");
-/// It knows the Widgets that it has handled by their names, and not by their UIDs.
+/// An operator that remembers reconciled Widgets by name instead of by UID.
 pub const BY_NAME: Program = operator("by-name", "byname");
-/// It is ready, but its NetworkPolicy forbids DNS, so it never reaches the API.
+/// An operator that is ready but never reaches the API server, because a NetworkPolicy blocks DNS.
 pub const CUT_OFF: Program = Program { samples: &[], ..operator("cut-off", "gadgets") };
-/// If it cannot read its settings, it writes a default into a ConfigMap.
+/// An operator that writes a default into a ConfigMap if it cannot read its settings.
 pub const WRONG_DEFAULT: Program = operator("wrong-default", "e19");
-/// It reconciles Widgets, and only watches Gadgets.
+/// An operator that reconciles Widgets, and watches Gadgets without reconciling them.
 pub const DEAD_CONTROLLER: Program =
     Program { samples: &[("Widget", "a"), ("Gadget", "g")], ..operator("dead-controller", "e20") };
-/// It ignores some Widgets.
+/// An operator that ignores some Widgets.
 pub const FLAKY: Program = operator("flaky", "flaky");
-/// Sound. Its Lease is in kube-system, and a new container writes once before the election.
+/// A correct operator with a Lease in kube-system. Each new container writes once before leader election.
 pub const SOUND_LEADER: Program =
     Program { replicas: 2, samples: &[], ..operator("sound-leader", "soundlead") };
 

@@ -1,4 +1,4 @@
-//! The required set, and what a PASS needs.
+//! The required set: the trials that a check must run to report PASS.
 
 use std::collections::BTreeSet;
 
@@ -51,7 +51,7 @@ fn each_write_gets_each_type_of_fault_and_the_statuses_rotate() {
     );
     let statuses: Vec<_> = required(&result)
         .filter(|trial| trial.group == "failed requests")
-        .map(|trial| &trial.fault[..7])
+        .map(|trial| &trial.fault[.."one HTTP 500".len()])
         .collect();
     assert_eq!(BTreeSet::from_iter(&statuses).len(), statuses.len(), "{statuses:?}");
 }
@@ -64,7 +64,7 @@ fn a_required_set_that_needs_more_than_an_hour_is_inconclusive() {
         lab.seconds_per_run = 300;
         lab.check()
     };
-    assert!(checked(false).problem.unwrap().contains("an hour was not enough"));
+    assert!(checked(false).problem.unwrap().contains("did not finish within an hour"));
     let partial = checked(true);
     assert!(partial.verdict() == Verdict::Pass && partial.missing().count() > 0);
 }
@@ -91,8 +91,8 @@ fn the_same_duplicate_after_another_fault_is_the_same_finding() {
         finding.steps[..3],
         [
             "The user creates widgets/a-copy.",
-            "recoup injects a lost answer to `create configmaps`.",
-            "Unlike without the fault, e06 also sends `create configmaps`."
+            "recoup injects a lost response to `create configmaps`.",
+            "Compared with a run without the fault, e06 also sends `create configmaps`."
         ]
     );
 }
@@ -115,7 +115,7 @@ fn wrong_content_is_a_finding_whose_replay_has_no_texts() {
     let replay = load("replay.yaml", text).unwrap().remove(0);
     let reasons = lab.judged(&result.findings[0].experiment, &replay).unwrap().0.reasons;
     assert!(
-        reasons[0].ends_with(".data.app.conf of e19/configmaps/a-copy is now another text"),
+        reasons[0].ends_with(".data.app.conf of e19/configmaps/a-copy is now a different value (redacted)"),
         "{reasons:?}"
     );
 }
@@ -124,5 +124,8 @@ fn wrong_content_is_a_finding_whose_replay_has_no_texts() {
 fn a_dead_controller_beside_a_working_one_prevents_a_pass() {
     let result = RecordedLab::new(DEAD_CONTROLLER, &["broken-watches"]).check();
     assert_eq!((result.verdict(), result.measured()), (Verdict::Inconclusive, 2));
-    assert!(result.doubts[0].starts_with("it watches gadgets, but changes no object"), "{result:?}");
+    assert!(
+        result.doubts[0].starts_with("the application watches gadgets, but changed no object"),
+        "{result:?}"
+    );
 }

@@ -29,7 +29,7 @@ fn a_harm_that_needs_a_change_is_found_explained_and_replayed() {
     let finding = &result.findings[0];
     assert_eq!(finding.name, "stale-configmaps-after-interrupted-write");
     assert!(finding.evidence.contains("the change of widgets/a-copy"), "{}", finding.evidence);
-    assert_eq!(finding.writes[0].with_fault, "delete configmaps a-copy: applied, no answer");
+    assert_eq!(finding.writes[0].with_fault, "delete configmaps a-copy: applied, no response");
     assert_eq!(finding.writes[1].without_fault, "patch configmaps a-copy-disk");
     assert_eq!(result.with(TrialOutcome::Harmful).next().unwrap().request, "delete configmaps");
     let replay = load("replay.yaml", &lab.files[&finding.name]).unwrap();

@@ -1,4 +1,4 @@
-//! From the records of trials to findings and to the verdict.
+//! How recorded trials lead to findings and to the verdict of a check.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub const BROKEN: [(Program, &str); 5] = [
     (DUPLICATE, "duplicate-configmaps-after-interrupted-write"),
     (NEW_PASSWORD, "changed-secrets-after-restart"),
 ];
-/// The trial that harms [`DUPLICATE`].
+/// The trial that makes [`DUPLICATE`] create a duplicate.
 pub const LOST: &str = "create-configmaps-1-1-lost";
 
 pub fn names(result: &CheckResult) -> Vec<&str> {
@@ -38,7 +38,7 @@ pub fn outcome(result: &CheckResult, name: &str) -> TrialOutcome {
     result.trials.iter().find(|trial| trial.id == format!("check/{name}")).unwrap().outcome
 }
 
-/// Lets the requests of an experiment pass the proxy unseen.
+/// Records that the relay exited during experiment `id`, so requests bypassed the proxy.
 pub fn lose_relay(lab: &mut RecordedLab, id: &str) {
     let records = lab.experiments.get_mut(id).unwrap();
     records.insert(1, Record { at: records[0].at, event: Event::RelayLost { node: "worker".into() } });
