@@ -1,4 +1,4 @@
-//! Files of `kind: Application`, and what they make of experiments.
+//! Files of `kind: Application`, and how they extend the plans of experiments.
 
 use recoup_model::{plan::builtin::builtin, suite::ApplicationFile, time::Span};
 
@@ -13,11 +13,11 @@ fn load(spec: &str) -> Result<ApplicationFile, String> {
 #[test]
 fn mistakes_are_reported_with_their_place() {
     for (spec, problem) in [
-        ("", "has nothing that could fail"),
+        ("", "has nothing to test"),
         ("assertions: [gap: {of: shpo, max: 1s}]", "no stream matches \"shpo\""),
-        ("assertions: [gap: {of: api/read/lb/*, max: 1s}]", "belongs into an experiment"),
-        ("assertions: [noLostWrites]", "belongs into an experiment"),
-        ("assertions: [fails: {of: shop}]", "belongs into an experiment"),
+        ("assertions: [gap: {of: api/read/lb/*, max: 1s}]", "is only allowed in an Experiment"),
+        ("assertions: [noLostWrites]", "is only allowed in an Experiment"),
+        ("assertions: [fails: {of: shop}]", "is only allowed in an Experiment"),
         ("setup: [apply: {}]", "one of `files`"),
         ("steps: []", "steps"),
     ] {

@@ -1,8 +1,8 @@
-//! The problems that are reported for wrong suite files.
+//! The problems that recoup reports for invalid suite files.
 
 use recoup_model::{plan::from_suite::load, suite::yaml};
 
-/// A correct file, in which each case changes something.
+/// A valid suite, which each test case modifies.
 pub const SOUND: &str = "\
 apiVersion: recoup/v1
 kind: Experiment
@@ -20,7 +20,7 @@ spec:
         - signal: {process: etcd, on: raftLeader, signal: KILL}
 ";
 
-/// The problems of the correct file after some replacements.
+/// Applies text replacements to [`SOUND`], and returns the reported problems or an empty string.
 pub fn problems(changes: &[(&str, &str)]) -> String {
     let mut text = SOUND.to_owned();
     for (from, to) in changes {
@@ -149,8 +149,8 @@ fn a_problem_above_two_variants_is_reported_once() {
         "KILL}\n    - name: term\n      steps: [{signal: {process: etcd, on: raftLeader, signal: TERM}}]\n";
     let limit = "holdsUpTo: {rate: 20/s, convergence: 8s}";
     let found = problems(&[("gap: {of: api/write/lb/reused, max: 3s}", limit), ("KILL}\n", term)]);
-    assert_eq!(found.matches("the probe of \"converge\" is off").count(), 1, "{found}");
-    assert!(found.contains("\"kill\" has no step `load`") && found.contains("\"term\" has no step `load`"));
+    assert_eq!(found.matches("the probe for \"converge\" is disabled").count(), 1, "{found}");
+    assert!(found.contains("\"kill\" has no `load` step") && found.contains("\"term\" has no `load` step"));
 }
 
 #[test]
@@ -166,7 +166,7 @@ fn other_files_have_the_same_messages() {
     #[derive(Debug, serde::Deserialize)]
     #[serde(deny_unknown_fields)]
     struct Small {
-        #[expect(dead_code, reason = "it is only read")]
+        #[expect(dead_code, reason = "the field is only deserialized")]
         versions: Vec<String>,
     }
     assert!(yaml::parse::<Small>("versions.yaml", "versions: ['1.33', '1.34']").is_ok());

@@ -1,4 +1,4 @@
-//! The step `exercise`: what it refuses, and which differences it finds.
+//! The `exercise` step: validation of its actions, and the differences that it detects.
 
 use std::{hash::RandomState, sync::LazyLock};
 
@@ -40,9 +40,9 @@ fn objects_that_are_twice_stale_or_created_again_are_differences() {
     let before = state(1, "x", "a/configmaps/old");
     assert_eq!(differences(action, &before, &state(2, "x", "a/configmaps/old")), [""; 0]);
     let expected = [
-        "a/configmaps has 2 new objects (b, c), and should have 1",
-        ".status.size of a/widget/b is 1, and should be 2",
-        "a/configmaps/b was deleted and created again",
+        "a/configmaps has 2 new objects (b, c), but should have 1",
+        ".status.size of a/widget/b is 1, but should be 2",
+        "a/configmaps/b was deleted and recreated",
     ];
     assert_eq!(differences(action, &before, &state(1, "y", "a/configmaps/c")), expected);
 }
@@ -51,7 +51,7 @@ fn objects_that_are_twice_stale_or_created_again_are_differences() {
 fn a_deleted_object_must_go_away() {
     let stuck = listing(&[("a/widget/b", json!({"metadata": {"finalizers": ["example.com/clean"]}}))]);
     let found = differences("delete: a/widget/b", &stuck, &stuck);
-    assert_eq!(found, ["a/widget/b is still there, with the finalizers example.com/clean"]);
+    assert_eq!(found, ["a/widget/b still exists, with the finalizers example.com/clean"]);
     assert_eq!(differences("delete: a/widget/b", &stuck, &Listing::new()), [""; 0]);
 }
 

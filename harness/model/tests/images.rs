@@ -1,4 +1,4 @@
-//! The nodes that get an image of the set-up.
+//! The nodes onto which recoup loads an image listed in `setup`.
 
 use recoup_model::plan::{ImageNodes, Plan};
 use serde_json::{Value, from_value, json};

@@ -1,4 +1,4 @@
-//! Every limit of a suite file holds at its value, and refuses what is beyond.
+//! Each limit on a suite file accepts its boundary value and rejects values beyond it.
 
 use recoup_model::{limits, plan::from_suite::load, suite::yaml};
 
@@ -16,10 +16,10 @@ fn durations_counts_and_rates_have_limits() {
             step("wait: 4d\n        - wait: N"),
             "3d",
             "4d",
-            "steps: their pauses add up to more than the limit",
+            "steps: the pauses in these steps add up to more than the limit",
         ),
         (spec("observe: N"), "7d", "1000000h", "spec.observe: is above the limit of 7 days"),
-        (spec("probes: {api: {period: N}}"), "1ms", "1us", "api.period: is below the limit of 1 ms"),
+        (spec("probes: {api: {period: N}}"), "1ms", "1us", "api.period: is below the minimum of 1 ms"),
         (spec("workload: {replicas: N}"), "10000", "10001", "replicas: is above the limit of 10000"),
         (step("killPods: {count: N}"), "100000", "100001", "count: is above the limit of 100000"),
         (step("load: {mix: {get: 1}, rate: N, for: 9s}"), "100000/s", "100001/s", "limit of 100000/s"),
@@ -30,7 +30,7 @@ fn durations_counts_and_rates_have_limits() {
         assert!(found.contains(says), "{to}: {found}");
     }
     let (from, flag) = spec("flags: {kube-apiserver: {event-ttl: 8760h}}");
-    assert_eq!(problems(&[(from, &flag)]), "", "a flag is the component's matter");
+    assert_eq!(problems(&[(from, &flag)]), "", "limits do not apply to component flags");
 }
 
 #[test]
@@ -48,10 +48,10 @@ fn a_file_beyond_a_limit_is_refused() {
         (steps(limits::STEPS + 1), "steps: is above the limit of 1000 entries"),
         (
             format!("a0: &a0 x\n{doubling}"),
-            "with its aliases written out, the file has more than the limit of 100000",
+            "with its YAML aliases expanded, the file has more than the limit of 100000",
         ),
         (format!("a: &a {}\nb: [{}]", "x".repeat(100_000), "*a,".repeat(200)), "the limit of 16 MiB"),
-        ("a: &a [*a]".to_owned(), "this alias is part of what it stands for"),
+        ("a: &a [*a]".to_owned(), "this alias is recursive"),
         ("[".repeat(100_000), "nested deeper than the limit of 64"),
         ("- ".repeat(100_000), "nested deeper than the limit of 64"),
         ("a\n---\n".repeat(100_000), "the limit of 1000 documents"),

@@ -1,4 +1,4 @@
-//! What steps on objects do with what they find, and what they refuse.
+//! Steps that change API objects: the actions that they build, and the cases that they reject.
 
 use recoup_model::{
     action::{KubeProxyMode, NodeAction},
@@ -36,7 +36,7 @@ fn an_object_that_exists_is_used_if_it_matches_and_never_gets_an_undo() {
     assert_eq!(injection.undo.iter().map(Action::name).collect::<Vec<_>>(), ["removing default/Service/b"]);
     let Action::Api(ApiAction::Create { manifest, .. }) = &injection.actions[0] else { panic!() };
     assert_eq!(manifest["metadata"]["labels"][MARK], "m");
-    assert!(inject(TWO, [same(), same()]).err().unwrap().contains("no fault"));
+    assert!(inject(TWO, [same(), same()]).err().unwrap().contains("all objects exist already"));
     let other = found(Some(json!({ "spec": 1 })), Some(json!({ "spec": 2 })));
     assert!(
         inject(TWO, [other, found(None, None)])
@@ -77,7 +77,7 @@ fn a_step_that_would_change_nothing_is_no_fault() {
     let two = Some(json!({ "spec": { "replicas": 2 } }));
     let refused =
         inject("scale: {object: s/deploy/web, replicas: 2}", [found(two.clone(), two)]).err().unwrap();
-    assert!(refused.contains("scaled to 2 already"), "{refused}");
+    assert!(refused.contains("already scaled to 2"), "{refused}");
 }
 
 #[test]
@@ -130,9 +130,9 @@ fn wrong_steps_are_refused_with_their_field() {
         ("drain: {on: worker, for: 10s, within: 20s}", "drain.within: must not be longer"),
         ("patch: {object: web, with: {}}", "NAMESPACE/KIND/NAME"),
         ("killPods: {count: 1, signal: STOP}", "STOP needs `for`"),
-        ("cordon: {on: {nodeOf: {deployment: web}}}", "on.nodeOf: `namespace` is needed"),
+        ("cordon: {on: {nodeOf: {deployment: web}}}", "on.nodeOf: `namespace` is required"),
         ("killPods: {of: {holderOf: nobody}}", "is neither a `lease` stream nor"),
-        ("apply: {objects: [{kind: Pod}]}", "objects[0]: this is no manifest"),
+        ("apply: {objects: [{kind: Pod}]}", "objects[0]: this is not a Kubernetes manifest"),
     ] {
         let found = problems(&[("- signal:", &format!("- {step}\n        - signal:"))]);
         assert!(found.contains(expected), "{step}: {found}");
@@ -196,7 +196,7 @@ fn helm_gets_no_chart_of_which_an_object_or_the_release_exists() {
     assert_eq!(undos(false, &["first"]).unwrap(), ["removing default/Secret/app"]);
     assert!(undos(false, &["app"]).unwrap().is_empty(), "no install hook runs against a live installation");
     assert!(undos(true, &["app"]).unwrap().is_empty());
-    assert!(undos(true, &[]).unwrap_err().contains("leaves it alone"));
+    assert!(undos(true, &[]).unwrap_err().contains("recoup does not modify it"));
 }
 
 #[test]

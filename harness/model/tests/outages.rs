@@ -16,7 +16,7 @@ use recoup_model::{
 const PERIOD: u64 = 100_000;
 const TIMEOUT: u64 = 1_000_000;
 
-/// A true outage, in microseconds: requests are refused at once, or hang until it is over.
+/// A true outage, in microseconds: requests fail at once, or hang until it is over.
 #[derive(Clone, Copy, Debug)]
 struct Truth {
     from: u64,
@@ -30,7 +30,7 @@ fn attempt(sent: u64, latency: u64, truths: &[Truth]) -> (u64, Option<FailureCla
         Some(t) if t.from <= sent && !t.hangs => (sent + 2_000, Some(FailureClass::Refused)),
         Some(t) if t.from <= sent && t.to + latency <= sent + TIMEOUT => (t.to + latency, None),
         Some(t) if t.from <= sent => (sent + TIMEOUT, Some(FailureClass::Timeout)),
-        // Under way when the service went down.
+        // The request was in flight when the service went down.
         Some(t) if t.from < sent + latency => (t.from + 1_000, Some(FailureClass::Reset)),
         _ => (sent + latency, None),
     }
@@ -81,7 +81,7 @@ proptest! {
             let (done, failure) = attempt(sent, *latency, &truths);
             sample(sent, done, failure)
         }).collect();
-        // Recorded as they end, which is not the order in which they were sent.
+        // Samples are recorded in order of completion, not in the order in which they were sent.
         samples.sort_by_key(|sample| sample.done);
         let series = series(samples, None);
         let measured = outages(&series.attempts);
@@ -97,7 +97,7 @@ proptest! {
             }
         }
         for truth in &truths {
-            // The next attempt detects a refusal; a hanging attempt must first reach its deadline.
+            // The next attempt detects an immediate failure; a hanging attempt must first reach its deadline.
             let seen = if truth.hangs { TIMEOUT + 2 * PERIOD } else { 2 * PERIOD };
             if truth.to - truth.from > seen && truth.to < 29_000_000 {
                 let met = measured.iter().any(|o| o.from.0 < truth.to && o.to.is_none_or(|to| to.0 > truth.from));
@@ -193,7 +193,7 @@ fn only(series: &Series) -> (u64, u64, [u64; 4]) {
 
 #[test]
 fn a_hang_shorter_than_the_deadline_ends_with_the_delayed_answers() {
-    // Requests sent from 104 to 143 ms are answered at 143 ms, the last one in time.
+    // Requests sent from 104 to 143 ms complete at 143 ms, the last one in time.
     let hang =
         probed(
             |sent| if (104_000..143_000).contains(&sent) { (144_000, None) } else { (sent + 1_000, None) },
@@ -202,8 +202,8 @@ fn a_hang_shorter_than_the_deadline_ends_with_the_delayed_answers() {
     assert_eq!(only(&hang), (106_000, 143_000, [100_000, 120_000, 130_000, 144_000]));
 }
 
-/// A thawed API server took 20 ms to answer its queued requests, out of order, so the end of its outage was estimated
-/// half a period too early.
+/// A resumed API server can take 20 ms to respond to its queued requests, out of order. That must not move
+/// the estimated end of the outage half a period earlier.
 #[test]
 fn out_of_order_answers_after_a_thaw_belong_to_the_same_outage() {
     let thawed = probed(|sent| {
@@ -225,17 +225,18 @@ fn refusals_are_estimated_to_begin_and_end_midway_between_attempts() {
     let down =
         probed(|sent| if (104_000..143_000).contains(&sent) { refused(sent) } else { (sent + 1_000, None) });
     let (start, end, _) = only(&down);
-    // Good at 101 ms, refused at 110.2; refused at 140.2, good again at 150.
+    // Success at 101 ms, first failure at 110.2, last failure at 140.2, success again at 150.
     assert_eq!((start, end), (105_600, 145_100));
 }
 
 #[test]
 fn a_late_answer_that_others_overtook_does_not_end_an_outage() {
-    // Requests sent from 104 to 143 ms are answered 30 ms late, so the one sent at 150 overtakes the one sent at 140.
+    // Requests sent from 104 to 143 ms complete 30 ms late, so the one sent at 150 overtakes the one sent at
+    // 140.
     let late = probed(|sent| (sent + if (104_000..143_000).contains(&sent) { 30_000 } else { 1_000 }, None));
     let (start, end, bounds) = only(&late);
     assert_eq!((start, end), (106_000, 146_000));
-    // The first of them was slow at 120.
+    // The first delayed request became slow at 120 ms.
     assert_eq!(bounds, [100_000, 120_000, 140_000, 151_000]);
 }
 

@@ -36,7 +36,7 @@ fn old() -> Configuration {
     Configuration::documented(20, 3)
 }
 
-/// Both components have these lease flags.
+/// Sets the leader election flags of the controller-manager and the scheduler, in seconds.
 fn leases(duration: u64, deadline: u64, retry: u64) -> Configuration {
     let mut config = old();
     for election in config.elections.values_mut() {
@@ -83,7 +83,7 @@ fn every_prediction_is_the_sum_of_its_addends() {
                     assert!(low < high, "{context}");
                     let has_source = |line: &String| line.ends_with(')') && line.contains(" (");
                     assert!(lines.iter().all(has_source), "{context}");
-                    for addend in ["busy machine", "until a probe"] {
+                    for addend in ["busy host", "until a probe"] {
                         assert!(lines.iter().any(|line| line.contains(addend)), "{context}");
                     }
                     checked += 1;
@@ -101,11 +101,13 @@ fn every_recovery_has_a_prediction() {
         if !plan.steps.iter().any(Step::is_fault) {
             continue;
         }
-        // These slow the cluster down or concern a pod, for which there is no formula: their budgets are in the suites.
+        // These steps slow the cluster down or concern a pod, for which there is no formula: their budgets
+        // are in the suites.
         let without_formula = ["slow", "limit", "fillEtcd", "load", "services", "unready", "slowRequests"];
         let degrades = |step: &Step| without_formula.contains(&step.key());
-        // These combine several faults, or no setting determines how soon a kubelet notices that its runtime failed or works
-        // again, and whether a network plugin needs its daemon to start a pod.
+        // These experiments have explicit budgets. They combine several faults, or depend on behaviour that
+        // no setting determines: how soon a kubelet notices that its runtime failed or recovered, and whether
+        // a CNI plugin needs its daemon to start a pod.
         let given =
             ["node/zone-", "runtime/", "cni/daemon-down", "slo/"].iter().any(|id| plan.id.starts_with(id));
         if given || plan.steps.iter().any(degrades) {
@@ -138,7 +140,7 @@ fn every_recovery_has_a_prediction() {
         assert!(!predict(&plan, &config).is_empty(), "{}", plan.id);
         for Milestone { name, within, .. } in &plan.milestones {
             let expected = match name.as_str() {
-                // It depends only on the machine.
+                // This time depends only on the host.
                 "undisturbed after its return" => continue,
                 "writes fail" | "cached reads fail" => None,
                 _ => Some(Within::Predicted),
@@ -153,7 +155,7 @@ fn every_recovery_has_a_prediction() {
 fn a_default_lease_is_taken_over_after_13_to_30_seconds() {
     let (low, high) = interval("scheduler/lease-expiry/kill", "new holder", &old());
     assert!((low - 13.0).abs() < 1e-9, "{low}");
-    // 15 + 2 * 2.2 * 2 = 23.8, the probe's 1.2, and a fifth of it all.
+    // 15 + 2 * 2.2 * 2 = 23.8, plus 1.2 for the probe, plus a fifth of the sum.
     assert!((high - (23.8 + 1.2) * 1.2).abs() < 1e-9, "{high}");
 }
 
@@ -261,7 +263,8 @@ fn new_connections_follow_the_load_balancers_health_checks() {
     };
     let haproxy = of(Balancer::haproxy());
     let envoy = of(Balancer::envoy());
-    // 3 * (2 s + 2 s), 2 * (2 s + 3 s); a probe every second with 2 s; a fifth.
+    // HAProxy needs 3 * (2 s + 2 s), and Envoy 2 * (2 s + 3 s). Add the probe's 1 s period and 2 s timeout,
+    // then a fifth of the sum.
     assert!((haproxy - (12.0 + 3.0) * 1.2).abs() < 1e-9, "{haproxy}");
     assert!((envoy - (10.0 + 3.0) * 1.2).abs() < 1e-9, "{envoy}");
     let mut slow = Balancer::haproxy();
@@ -273,9 +276,11 @@ fn new_connections_follow_the_load_balancers_health_checks() {
 fn kept_connections_depend_on_how_the_api_server_failed() {
     let config = Configuration::documented(36, 3);
     let high = |id: &str| interval(id, "kept connections through the load balancer", &config).1;
-    // Connections are reset at once, but new ones may be given to the dead server until its health checks have failed.
+    // Connections are reset at once, but new ones may be routed to the dead server until its health checks
+    // have failed.
     assert!(high("apiserver/instance-loss/kill") < 13.0);
-    // The client closes the silent connection after 45 s.
+    // The client closes an unresponsive connection after 30 s + 15 s. See `readIdleTimeoutSeconds` and
+    // `pingTimeoutSeconds` in <https://github.com/kubernetes/apimachinery/blob/v0.36.3/pkg/util/net/http.go>.
     assert!((45.0..65.0).contains(&high("apiserver/instance-loss/stop")));
     let held = |seconds| {
         let mut held = plan("etcd/member-loss");
@@ -304,7 +309,8 @@ fn the_kubelets_return_follows_systemds_pause() {
     assert!((package.0 - 10.0).abs() < 1e-9 && package.1 > one.1 + 9.0, "{package:?}");
 }
 
-/// A thawed process finds its connections as they were; a silent one is given up only after 45 s.
+/// A resumed process still has working connections. A disconnected process closes its unresponsive connection
+/// only after 45 s.
 #[test]
 fn a_disconnected_kube_proxy_may_follow_later_than_a_thawed_one() {
     let right =
@@ -312,8 +318,8 @@ fn a_disconnected_kube_proxy_may_follow_later_than_a_thawed_one() {
     assert!(right("disconnected") > 45.0 && right("frozen") < 30.0);
 }
 
-/// The formula for a working control plane was also used during its faults, so a replacement that waited for a new
-/// controller-manager failed.
+/// The formula assumes a working control plane, so it would fail a replacement that waits for a new
+/// controller-manager leader.
 #[test]
 fn nothing_is_predicted_for_pods_that_are_killed_during_a_fault_of_the_control_plane() {
     let mut both = plan("workload/kill/half");
@@ -340,8 +346,8 @@ fn a_budget_is_predicted_only_if_there_is_a_formula() {
     assert!(error.contains("a.yaml:8:") && error.contains("spec.milestones[0].within"), "{error}");
 }
 
-/// Seconds measured on real clusters: kind 0.27, 3 control planes and 2 workers on 2 cores, Kubernetes 1.20.2, HAProxy. Runs in
-/// which a static pod waited for its restart back-off are left out.
+/// Seconds measured on real clusters: kind 0.27, 3 control plane nodes and 2 workers on 2 cores, Kubernetes
+/// 1.20.2, HAProxy. Runs in which a static pod waited for its restart backoff are omitted.
 const MEASURED: &[(&str, &str, &[f64])] = &[
     ("controller-manager/lease-expiry/kill", "new holder", &[16.6, 18.6, 17.2, 17.4, 18.2, 17.4, 18.2]),
     ("controller-manager/lease-expiry/kill", "a change converges again", &[30.2, 28.9, 30.3]),
@@ -412,7 +418,7 @@ fn measured_times_are_inside_the_predictions() {
     }
 }
 
-/// Such a kubelet uses its own API server, which does not work without its etcd member.
+/// A current kubelet uses the local API server, which does not work without the local etcd member.
 #[test]
 fn a_removed_manifest_takes_longer_with_a_current_kubelet() {
     let back = |id: &str, config: &Configuration| interval(id, "member answers", config).1;

@@ -1,16 +1,22 @@
-//! Real runs judged again: Kubernetes 1.36.2 on kind 0.33 behind Envoy, 3 control planes and 2 workers on 2 cores.
+//! Judges recorded runs again: Kubernetes 1.36.2 on kind 0.33 behind Envoy, with 3 control plane nodes and 2
+//! workers on 2 cores.
 //!
-//! `…-held`, `etcd-manifest-removed` and `…-limit` are from another, slower machine, with API and etcd probed every 250 ms.
-//! Its etcd 3.6.13 is OpenShift's, whose request timeout is 27 s: two members that start together wait for each other that
-//! long.
+//! `…-held`, `etcd-manifest-removed` and `…-limit` are from a slower host, with the API and etcd probed every
+//! 250 ms. They use OpenShift's etcd 3.6.13, whose request timeout is 27 s. Two members that start together
+//! wait that long for each other.
 //!
-//! `…-crowded` shared its two processors with fourteen busy loops since the fault, and on the machine of `…-small-machine` the
-//! cluster and its probes left 3 % idle: both must stay spoiled, not failed. In `…-crowded`, recoup itself was stalled, too: if
-//! attempts that were late only for that counted, the new leader would seem to come after 10.2 s. `etcd-member-loss` must fail: keep-alive connections got
-//! no answer for 103.7 s, a worker was not ready for 40 s, and a change took 69 s instead of 60 s. So must `etcd-quorum-loss`,
-//! because the contention had ended half a minute before the Service lost its endpoints.
+//! These results must be invalid instead of failed:
 //!
-//! In `…-still` (Kubernetes 1.20.2, HAProxy), a worker that was not hit was paused by hand for 3.6 s. That must stay spoiled, too.
+//! - `…-crowded` shared two CPUs with fourteen busy loops from the fault on. recoup itself stalled too. If
+//!   the attempts that these stalls delayed were counted, the election would seem to take 10.2 s.
+//! - In `…-small-machine`, the cluster and its probes left only 3 % of the CPU time idle.
+//! - In `…-still` (Kubernetes 1.20.2, HAProxy), an untargeted worker was paused externally for 3.6 s.
+//!
+//! These experiments must fail:
+//!
+//! - In `etcd-member-loss`, keep-alive connections received no response for 103.7 s, a worker was not ready
+//!   for 40 s, and a change took 69 s instead of 60 s.
+//! - In `etcd-quorum-loss`, the contention had ended half a minute before the Service lost its endpoints.
 
 use std::fmt::Write as _;
 
@@ -28,7 +34,7 @@ fn describe(result: &ExperimentResult) -> String {
         let _ = writeln!(text, "  {}: {} ({})", one.milestone.name, one.detail, one.verdict);
     }
     for one in result.bystanders.iter().filter(|one| one.verdict == Verdict::Pass) {
-        let _ = writeln!(text, "  bystander: {}", one.detail);
+        let _ = writeln!(text, "  side effect: {}", one.detail);
     }
     text
 }

@@ -81,7 +81,10 @@ fn a_file_may_have_several_experiments_whose_problems_have_their_lines() {
     let found = load("f", &wrong).expect_err("two problems").0;
     assert_eq!(found.iter().map(|one| (one.line, one.column)).collect::<Vec<_>>(), [(6, 3), (25, 43)]);
     let twice = load("f", &format!("{SOUND}---\n{SOUND}")).expect_err("one id").to_string();
-    assert!(twice.starts_with("f:18:12: metadata.name: an earlier document has the experiment"), "{twice}");
+    assert!(
+        twice.starts_with("f:18:12: metadata.name: an earlier document already defines the experiment"),
+        "{twice}"
+    );
 }
 
 #[test]
@@ -90,9 +93,9 @@ fn the_kind_is_checked_first() {
     let of = |text| first_line(load("f.yaml", text).expect_err("another kind"));
     let deployment = "apiVersion: apps/v1\nkind: Deployment\nmetadata: {name: x}\nspec: {replicas: 2}\n";
     assert_eq!(of(deployment), (1, "this is a Deployment, not an Experiment".into()));
-    let says = "this is an Acceptance, not an Experiment: `recoup accept f.yaml --out bundle` takes it";
+    let says = "this is an Acceptance, not an Experiment: run it with `recoup accept f.yaml --out bundle`";
     assert_eq!(of(ACCEPTANCE), (1, says.into()));
-    let says = "this is an Experiment, not an Acceptance: `recoup run f.yaml` takes it";
+    let says = "this is an Experiment, not an Acceptance: run it with `recoup run f.yaml`";
     assert_eq!(first_line(acceptance::load("f.yaml", SOUND).expect_err("a suite")), (1, says.into()));
 }
 
@@ -128,16 +131,20 @@ fn a_slip_is_named_once_and_in_the_terms_of_the_file() {
         ("    - gap", "    – gap", "10:5: this is a typographic dash"),
         ("on: raftLeader", "on:\u{a0}raftLeader", "has a no-break space"),
         ("kind: Experiment", "kind: Ｅxperiment", "has a full-width character"),
-        ("on: raftLeader", "true: raftLeader", "YAML 1.1, such as PyYAML, has made `true` of `on`"),
-        ("when: newLeader", "when: stable", "`stable` needs a value, as in `when: {stable: …}`"),
+        (
+            "on: raftLeader",
+            "true: raftLeader",
+            "a YAML 1.1 tool such as PyYAML converted the key `on` to `true`",
+        ),
+        ("when: newLeader", "when: stable", "`stable` needs a value: write `when: {stable: …}`"),
         ("on: raftLeader", "on: node", "`node` needs a value"),
         (gap, "gap", "the field `of` is missing"),
         (gap, "noLostWrite", "did you mean `noLostWrites`?"),
-        (gap, "gap: 3s", "`gap` is \"3s\"; expected fields"),
+        (gap, "gap: 3s", "`gap` is \"3s\"; expected a map"),
         ("profile: ha", "profile: [ha]", "`profile` is a list; expected a single value"),
         ("profile: ha", "profile: {{ .Values.profile }}", "if this is a template"),
-        ("KILL}", "KILL, times: 1.5}", "`times` is \"1.5\"; expected a whole number"),
-        ("KILL}", "KILL}\n          wait: 5s", "`wait` is one field too many"),
+        ("KILL}", "KILL, times: 1.5}", "`times` is \"1.5\"; expected an integer"),
+        ("KILL}", "KILL}\n          wait: 5s", "unexpected second field `wait`"),
         (
             "KILL}",
             "KILL}\n        - staticPod: {pod: etcd, on: raftLeader, count: all, for: 5s}",

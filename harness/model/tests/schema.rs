@@ -1,9 +1,9 @@
-//! suites/schema.json is made from the types that read suites, and must not differ from them.
+//! suites/schema.json is generated from the types that read suites, and must not differ from them.
 
 use recoup_model::suite::ExperimentFile;
 use serde_json::Value;
 
-/// `UPDATE_SCHEMA=1 cargo test schema` writes it.
+/// `UPDATE_SCHEMA=1 cargo test schema` regenerates the file.
 #[test]
 fn the_schema_of_suites_is_up_to_date() {
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../suites/schema.json");

@@ -1,4 +1,4 @@
-//! Plans whose milestones count from a step.
+//! Plans whose milestones are measured from a step.
 
 use recoup_model::{plan::from_suite::load, suite::Within};
 
@@ -12,7 +12,7 @@ fn only_a_milestone_that_counts_from_the_first_fault_has_a_predicted_budget() {
         load("f", &text).unwrap_or_else(|error| panic!("{error}"))[0].milestones[0].within
     };
     assert_eq!(budget("wait: 5s"), Some(Within::Predicted));
-    // The formula of the election allows for this fault, but counts from it.
+    // The election formula supports this earlier fault, but measures from it instead of from step 2.
     assert_eq!(budget("killContainer: {on: workloadNode}"), None);
 }
 

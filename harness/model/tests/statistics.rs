@@ -12,7 +12,7 @@ use recoup_model::{
     },
 };
 
-/// A random generator that gives the same numbers on every machine.
+/// A random generator that gives the same numbers on every host.
 struct Dice(SplitMix64);
 
 impl Dice {

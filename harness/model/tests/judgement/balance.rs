@@ -1,4 +1,4 @@
-//! `balance`: the shares of a Service's pods.
+//! The `balance` and `drained` assertions: how connections are distributed over a Service's pods.
 
 use recoup_model::{
     cluster::observation::Observed,
@@ -7,12 +7,14 @@ use recoup_model::{
 
 use super::common::{FAULT, Scenario, pod};
 
-/// 600 connections from each worker to four pods, chosen by a number from 0 to 23.
+/// Judges connections from each worker to four pods (600 in 60 s). `pod` maps a pseudorandom number from 0 to
+/// 23 to the pod that serves a connection.
 fn judged(ends: f64, pod: fn(u64) -> u64) -> AssertionResult {
     routed("even", true, ends, move |_, number| pod(number))
 }
 
-/// The same with a routing, and with a choice that depends on the worker. Pods with an even number are on w2.
+/// Like [`judged`], but with a routing policy, and the pod may depend on the worker. Even-numbered pods run
+/// on w2.
 fn routed(
     routing: &str,
     ready: bool,
@@ -42,7 +44,11 @@ fn a_pod_with_half_of_its_share_or_no_connections_is_detected() {
     let half = judged(60.0, |number| if number < 3 { 0 } else { 1 + number % 3 });
     assert_eq!(half.verdict, Verdict::Fail, "{}", half.detail);
     let silent = judged(60.0, |number| 1 + number % 3);
-    assert!(silent.verdict == Verdict::Fail && silent.detail.contains("got 0.0 % to"), "{}", silent.detail);
+    assert!(
+        silent.verdict == Verdict::Fail && silent.detail.contains("received 0.0 % to"),
+        "{}",
+        silent.detail
+    );
 }
 
 #[test]
@@ -55,7 +61,11 @@ fn a_small_bias_shows_only_in_the_connections_of_all_workers() {
     }
     let both = judged(60.0, biased);
     assert_eq!(both.verdict, Verdict::Fail, "{}", both.detail);
-    assert!(both.detail.starts_with("workload/service/*: of 1200 connections"), "{}", both.detail);
+    assert!(
+        both.detail.starts_with("workload/service/*: ") && both.detail.contains("of 1200 connections"),
+        "{}",
+        both.detail
+    );
 }
 
 #[test]
@@ -70,7 +80,7 @@ fn a_pod_that_was_unready_for_some_time_may_have_a_smaller_share() {
 fn too_few_connections_are_inconclusive() {
     let few = judged(20.0, |number| number % 4);
     assert_eq!(few.verdict, Verdict::Inconclusive, "{}", few.detail);
-    assert!(few.detail.contains("a verdict needs 300 to 4 pods"), "{}", few.detail);
+    assert!(few.detail.contains("a verdict needs 300 connections to 4 pods"), "{}", few.detail);
 }
 
 #[test]
@@ -89,7 +99,7 @@ fn with_a_local_policy_only_pods_on_the_node_count_and_get_equal_shares() {
     let local = |worker: &str, number: u64| 2 * (number % 2) + u64::from(worker == "w1");
     let kept = routed("local", true, 60.0, local);
     assert_eq!(kept.verdict, Verdict::Pass, "{}", kept.detail);
-    assert!(kept.detail.contains("each of the 2 pods got"), "{}", kept.detail);
+    assert!(kept.detail.contains("each of the 2 pods received"), "{}", kept.detail);
     let left = routed(
         "local",
         true,
@@ -116,7 +126,7 @@ fn with_an_external_policy_only_pods_on_the_requested_worker_count() {
     assert!(left.verdict == Verdict::Fail && left.detail.contains("exclude"), "{}", left.detail);
 }
 
-/// Connections to p0 until that many seconds after the API shows it as not ready, which lasts for 20 s.
+/// Pod p0 is not ready for 20 s, and still receives connections for the first `until` seconds.
 fn drained(until: f64) -> AssertionResult {
     let lines =
         "  workload: {replicas: 2}\n  assertions:\n    - drained: {of: workload/service/*, within: 5s}";
@@ -141,7 +151,7 @@ fn an_unready_pod_gets_new_connections_only_for_a_moment() {
     assert_eq!(soon.verdict, Verdict::Pass, "{}", soon.detail);
     let late = drained(8.0);
     assert!(
-        late.verdict == Verdict::Fail && late.detail.contains("p0 got a new connection"),
+        late.verdict == Verdict::Fail && late.detail.contains("p0 received a new connection"),
         "{}",
         late.detail
     );

@@ -1,4 +1,4 @@
-//! Bystanders: changes that no fault caused directly.
+//! Side effects: changes in components that no fault targeted.
 
 use super::{
     common::{FAULT, Scenario, at, nodes, plan, pod, status},
@@ -23,7 +23,8 @@ fn only(judged: &ExperimentResult) -> &Bystander {
     one
 }
 
-/// Asserts that the bystander is the only reason for the failure, and that `entry` excuses it but `wrong` does not.
+/// Asserts that a side effect is the only reason for the failure, and that the `expects` entry `entry` allows
+/// it but `wrong` does not.
 fn assert_reported(
     scenario: impl Fn(&str) -> Scenario,
     change: Change,
@@ -35,7 +36,7 @@ fn assert_reported(
     assert_eq!(unexpected.verdict, Verdict::Fail, "{:?}", unexpected.reasons);
     let one = only(&unexpected);
     assert_eq!((one.change, one.side, one.expected, one.cause), (change, side, false, Some(Cause::Finding)));
-    assert_eq!(unexpected.reasons, [format!("bystander: {}", one.detail)]);
+    assert_eq!(unexpected.reasons, [format!("side effect: {}", one.detail)]);
     assert_eq!(
         scenario(EXPECTS_NOTHING).expecting(&expects(wrong)).judged().verdict,
         Verdict::Fail,
@@ -53,8 +54,7 @@ fn not_ready(lines: &str, node: &'static str) -> Scenario {
     })
 }
 
-/// Recorded on Kubernetes 1.36: a worker was not ready for 40 s while another node's member was down, and this went
-/// unreported.
+/// Seen on Kubernetes 1.36: a worker was not ready for 40 s while an etcd member on another node was down.
 #[test]
 fn an_unready_node_that_no_fault_targeted_is_reported() {
     assert_reported(
@@ -66,7 +66,7 @@ fn an_unready_node_that_no_fault_targeted_is_reported() {
     );
     let one = not_ready(EXPECTS_NOTHING, "w2").judged();
     let one = only(&one);
-    assert!(one.detail.starts_with("node w2 was not ready from 19.9 s"), "{}", one.detail);
+    assert!(one.detail.starts_with("node w2 became not ready 19.9 s"), "{}", one.detail);
     assert!(one.from >= at(FAULT + 20.0) && one.to >= Some(at(FAULT + 40.0)), "{one:?}");
 }
 
@@ -88,19 +88,20 @@ fn a_thawed_controller_manager_may_briefly_mark_nodes_as_not_ready() {
         judged.bystanders.iter().find(|one| one.who == "w2").map(|one| one.verdict)
     };
     assert_eq!(of("cp1_a", FAULT + 33.0, 6.0), Some(Verdict::Pass));
-    assert_eq!(of("cp1_a", FAULT + 10.0, 6.0), Some(Verdict::Fail), "it was frozen then");
-    assert_eq!(of("cp1_a", FAULT + 33.0, 16.0), Some(Verdict::Fail), "its kubelet had reported by then");
-    assert_eq!(of("cp3_c", FAULT + 33.0, 6.0), Some(Verdict::Fail), "the frozen one was not at work");
+    assert_eq!(of("cp1_a", FAULT + 10.0, 6.0), Some(Verdict::Fail), "the leader was still frozen");
+    assert_eq!(of("cp1_a", FAULT + 33.0, 16.0), Some(Verdict::Fail), "the kubelet had reported by then");
+    assert_eq!(of("cp3_c", FAULT + 33.0, 6.0), Some(Verdict::Fail), "the frozen instance was not the leader");
 }
 
-/// Since Kubernetes 1.33, its kubelet uses the local API server, which needs the target member.
+/// Since Kubernetes 1.33, the kubelet of a control plane node uses the local API server, which needs the
+/// targeted etcd member.
 #[test]
 fn the_node_whose_own_control_plane_is_hit_is_no_bystander() {
     assert_eq!(not_ready(EXPECTS_NOTHING, "cp1").judged().bystanders, []);
     let scheduler = "signal: {process: kube-scheduler, on: {node: cp1}, signal: KILL}";
     let mut scenario = not_ready(EXPECTS_NOTHING, "cp1");
     scenario.plan.steps = plan(scheduler, EXPECTS_NOTHING).steps;
-    assert_eq!(only(&scenario.judged()).side, Side::Target, "its kubelet needs no scheduler");
+    assert_eq!(only(&scenario.judged()).side, Side::Target, "a kubelet needs no scheduler");
 }
 
 #[test]
@@ -110,7 +111,7 @@ fn a_lease_that_moves_though_its_holder_was_not_hit_is_reported() {
     let mut hit = moves(EXPECTS_NOTHING);
     let step = "signal: {process: kube-scheduler, on: {leaseHolder: kube-scheduler}, signal: KILL}";
     hit.plan.steps = plan(step, EXPECTS_NOTHING).steps;
-    assert_eq!(hit.judged().bystanders, [], "its holder was hit");
+    assert_eq!(hit.judged().bystanders, [], "the fault targeted the holder");
 }
 
 /// A hanging request returned the new holder, after a later request had still returned the old one.
@@ -146,10 +147,10 @@ fn a_raft_leader_that_changes_though_a_follower_was_hit_is_reported() {
         "leaderMoves: target",
     );
     let leader = elected(Scenario::new(&kill.replace("raftFollower", "raftLeader"), EXPECTS_NOTHING, "cp1"));
-    assert_eq!(leader.judged().bystanders, [], "the leader was hit");
+    assert_eq!(leader.judged().bystanders, [], "the fault targeted the leader");
 }
 
-/// The operation restarts control plane machines in turn. It should not affect workers.
+/// The operation restarts control plane nodes in turn. It should not affect workers.
 #[test]
 fn control_plane_changes_during_a_vendor_operation_are_expected() {
     let suite = include_str!("../../../../suites/acceptance/provider/operation.yaml");
@@ -169,7 +170,8 @@ fn control_plane_changes_during_a_vendor_operation_are_expected() {
     assert_eq!((verdict("cp2"), verdict("w2")), (Verdict::Pass, Verdict::Fail));
 }
 
-/// An autoscaler removes a machine: its node becomes unready and leaves. A retry on the remaining nodes may succeed.
+/// When an autoscaler removes a node, the node becomes unready and disappears. A retry on the remaining nodes
+/// may succeed.
 #[test]
 fn a_node_that_is_removed_is_no_finding() {
     let scenario = kill(EXPECTS_NOTHING).answering("nodes", |_, _, t| {
@@ -231,7 +233,7 @@ fn a_container_that_is_restarted_elsewhere_is_reported() {
     );
 }
 
-/// On a cluster with Cilium, its operator lost its Lease and exited, as controller-managers do.
+/// Seen with Cilium: cilium-operator lost its Lease and exited, as kube-controller-manager does.
 #[test]
 fn a_controller_that_could_not_renew_its_lease_may_restart() {
     let judged = |name: &str, nodes: &[&str], silent: f64| {
@@ -251,11 +253,11 @@ fn a_controller_that_could_not_renew_its_lease_may_restart() {
         only(&scenario.judged()).verdict
     };
     assert_eq!(judged("cilium-operator", &["w1", "w2"], 12.0), Verdict::Pass);
-    assert_eq!(judged("cilium-operator", &["w1", "w2"], 2.0), Verdict::Fail, "it had enough time");
-    assert_eq!(judged("coredns", &["w1", "w2"], 12.0), Verdict::Fail, "it holds no Lease");
+    assert_eq!(judged("cilium-operator", &["w1", "w2"], 2.0), Verdict::Fail, "there was time to renew");
+    assert_eq!(judged("coredns", &["w1", "w2"], 12.0), Verdict::Fail, "CoreDNS holds no Lease");
     let all = ["cp1", "cp2", "cp3", "w1", "w2"];
     assert_eq!(judged("cilium-agent", &all, 12.0), Verdict::Fail, "a daemon holds no Lease");
-    // It is on all control planes, and its renew deadline is shorter.
+    // kube-vip runs on all control plane nodes, and has a shorter renew deadline.
     assert_eq!([4.0, 1.0].map(|silent| judged("kube-vip", &all, silent)), [Verdict::Pass, Verdict::Fail]);
 }
 
@@ -266,14 +268,14 @@ fn a_record_without_expects_reports_bystanders_without_judging_them() {
     assert_eq!((judged.verdict, only(&judged).verdict), (Verdict::Pass, Verdict::Skipped));
 }
 
-/// A retry must not hide a bystander change.
+/// A retry must not hide a side effect.
 #[test]
 fn a_bystander_is_kept_even_if_the_fault_had_no_effect() {
     let judged =
         Scenario { effective: false, ..not_ready(EXPECTS_NOTHING, "w2").expecting(EXPECTS_NOTHING) }.judged();
     assert_eq!((judged.verdict, judged.spoiled()), (Verdict::Inconclusive, false));
     assert!(
-        judged.reasons.iter().any(|reason| reason.starts_with("besides, bystander: node w2")),
+        judged.reasons.iter().any(|reason| reason.starts_with("besides, side effect: node w2")),
         "{:?}",
         judged.reasons
     );
@@ -300,7 +302,7 @@ fn a_lease_is_lost_by_design_only_if_the_fault_took_its_holders_api_server_for_l
     };
     assert_eq!(verdict("kube-apiserver", "cp1", 12.0), Verdict::Pass);
     assert_eq!(verdict("etcd", "cp1", 12.0), Verdict::Pass);
-    assert_eq!(verdict("kube-apiserver", "cp1", 2.0), Verdict::Fail, "it had enough time");
+    assert_eq!(verdict("kube-apiserver", "cp1", 2.0), Verdict::Fail, "there was time to renew");
     assert_eq!(
         verdict("etcd", "cp3", 12.0),
         Verdict::Fail,

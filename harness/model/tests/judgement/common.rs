@@ -19,7 +19,7 @@ use recoup_model::{
 
 /// When the fault is injected, in seconds after the start of the baseline.
 pub const FAULT: f64 = 10.0;
-/// How long before another fault a request load starts.
+/// How many seconds before another fault a request load starts.
 pub const BEFORE: f64 = 3.0;
 
 pub fn at(seconds: f64) -> Offset {
@@ -32,7 +32,7 @@ pub fn record(seconds: f64, event: Event) -> Record {
 
 pub fn cluster() -> Fingerprint {
     let node = |name: &str, role| {
-        // As in the profile `ha`: cp1 and w1 are in the same zone.
+        // The zones follow the profile `ha`: cp1 and w1 share a zone.
         let zone = Some(format!("zone-{}", name.trim_start_matches(char::is_alphabetic)));
         Node { name: name.into(), role, zone, address: [10, 0, 0, 1].into() }
     };
@@ -64,28 +64,29 @@ pub struct Scenario {
     pub target: String,
     /// Other targets of the same fault.
     pub also: Vec<String>,
-    /// The answers of streams by attempt number and second. Other streams are healthy.
+    /// Responses by stream name prefix, as a function of attempt number and time. Other streams are healthy.
     pub observed: Vec<(String, Answer)>,
-    /// The seconds that attempts of streams take, by attempt number and second. Others take 5 ms.
+    /// Latencies in seconds by stream name prefix, as a function of attempt number and time. The default is 5
+    /// ms.
     pub takes: Vec<(String, Took)>,
-    /// Further records.
+    /// Records to add to the generated ones.
     pub more: Vec<Record>,
     pub effective: bool,
     pub evidence: bool,
     pub before: Vec<String>,
     pub after: Vec<String>,
     pub ends: f64,
-    /// The second of the undo, for a step that has one.
+    /// When a fault with a duration is undone, in seconds.
     pub undo: Option<f64>,
 }
 
-/// A plan with one variant and these further lines in its spec.
+/// Builds a plan with one variant that runs `step`. `lines` is additional YAML for `spec`.
 pub fn plan(step: &str, lines: &str) -> Plan {
     let text = format!(
         "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {{name: a/b}}\nspec:\n  hypothesis: h\n  profile: ha\n{lines}\n  variants:\n    - name: default\n      steps:\n        - {step}\n"
     );
     let mut plan = load("t.yaml", &text).unwrap_or_else(|e| panic!("{e}")).remove(0);
-    // More often than by default, so that outages can be short.
+    // Probe more often than by default, so that tests can use short outages.
     for rate in [&mut plan.probes.api, &mut plan.probes.etcd] {
         rate.period.get_or_insert(Span::millis(100));
     }
@@ -94,7 +95,7 @@ pub fn plan(step: &str, lines: &str) -> Plan {
 
 impl Scenario {
     pub fn new(step: &str, lines: &str, target: &str) -> Scenario {
-        // Bystanders are judged only in tests that are about them.
+        // Side effects are judged only in tests that call `expecting`.
         let plan = plan(step, lines);
         let plan = ResolvedPlan {
             streams: plan.probes.streams(&cluster().nodes, &[]),
@@ -116,14 +117,14 @@ impl Scenario {
         }
     }
 
-    /// Judges bystanders by the `expects` of these lines.
+    /// Judges side effects against the `expects` field in `lines`.
     pub fn expecting(mut self, lines: &str) -> Scenario {
         let kill = "signal: {process: etcd, on: raftLeader, signal: KILL}";
         self.plan.expects = plan(kill, lines).expects;
         self
     }
 
-    /// Sets the answers of streams whose names start like this.
+    /// Sets the responses of the streams whose names start with `stream`.
     pub fn answering(
         mut self,
         stream: &str,
@@ -152,7 +153,7 @@ impl Scenario {
         )
     }
 
-    /// Makes streams fail between two seconds.
+    /// Makes streams fail from second `from` until second `to`.
     pub fn down(self, stream: &str, from: f64, to: f64) -> Scenario {
         self.fails(stream, FailureClass::Refused, move |_, t| (from..to).contains(&t))
     }
@@ -252,7 +253,8 @@ impl Scenario {
         records
     }
 
-    /// The records of a request load, which starts with the fault, or [`BEFORE`] another one; its slices are in `more`.
+    /// The records of a request load. The load starts at [`FAULT`], or [`BEFORE`] seconds earlier if there is
+    /// another fault. Tests add its slices to `more`.
     fn load(&self, step: u32, load: &Step) -> Vec<(f64, Event)> {
         let alone = self.plan.steps.iter().filter(|step| step.is_fault()).count() == 1;
         let from = if alone { FAULT } else { FAULT - BEFORE };
@@ -266,7 +268,7 @@ impl Scenario {
             (to + 0.2, Event::LoadEnded { step, began: at(to), ended: at(to + 0.2), seconds: None }),
         ];
         if self.evidence {
-            let check = "it was answered".into();
+            let check = "the API servers responded".into();
             let seen = String::new();
             let node = "the API servers".into();
             all.push((to, Event::Evidence { step, node, check, effective: self.effective, seen }));
@@ -278,7 +280,8 @@ impl Scenario {
         std::iter::once(&self.target).chain(&self.also).cloned().collect()
     }
 
-    /// The answers of other streams: components that the fault silences do not answer until the undo.
+    /// The default response of a stream. Components that the fault stops or freezes do not respond until the
+    /// undo.
     fn usual(&self, stream: &Stream, n: u64, t: f64) -> Result<Observed, FailureClass> {
         let held = self.undo.is_some_and(|undo| (FAULT..undo - 0.1).contains(&t));
         let processes = |effect: Effect| match effect {
@@ -313,18 +316,18 @@ impl Scenario {
         judge(&self.plan, &cluster(), &self.records())
     }
 
-    /// Judges these records instead of its own.
+    /// Judges `records` instead of the generated records.
     pub fn judge(&self, mut records: Vec<Record>) -> ExperimentResult {
         records.sort_by_key(|record| record.at.0);
         judge(&self.plan, &cluster(), &records)
     }
 
-    /// The position of a stream.
+    /// The index of a stream in the plan.
     pub fn stream(&self, name: &str) -> usize {
         self.plan.streams.iter().position(|stream| stream.name == name).expect("a stream")
     }
 
-    /// Its records without some samples of a stream.
+    /// The scenario's records, without the samples of `stream` that `missing` selects.
     pub fn records_without(&self, stream: &str, missing: impl Fn(&Sample) -> bool) -> Vec<Record> {
         let index = self.stream(stream);
         let mut records = self.records();
@@ -332,7 +335,7 @@ impl Scenario {
         records
     }
 
-    /// Its state at that second.
+    /// A judge that has received the records up to second `until`.
     pub fn live(&self, until: f64) -> LiveJudge {
         let mut live = LiveJudge::new(&self.plan, &cluster());
         self.records().iter().filter(|record| record.at <= at(until)).for_each(|record| live.push(record));
@@ -365,7 +368,7 @@ impl Scenario {
     }
 }
 
-/// True if the stream fails without that process.
+/// True if `stream` fails while `process` is down on `node`.
 fn silent(process: Process, node: &str, stream: &Stream) -> bool {
     let parts: Vec<&str> = stream.name.split('/').collect();
     match process {
@@ -386,7 +389,7 @@ pub fn process(pid: u32) -> ProcessState {
     ProcessState { id: ProcessId { pid, started: 1 }, state: 'S' }
 }
 
-/// The answer of a stream on a healthy cluster.
+/// The response of a stream on a healthy cluster.
 pub fn healthy_answer(stream: &Stream, n: u64) -> Observed {
     match &stream.observation {
         Observation::ApiWrite { .. } | Observation::EtcdPut { .. } => {
@@ -402,7 +405,7 @@ pub fn healthy_answer(stream: &Stream, n: u64) -> Observed {
     }
 }
 
-/// The status of the stream's member.
+/// The status response of the etcd member that `stream` probes.
 pub fn status(stream: &Stream, leader: Option<&str>, term: u64, applied: u64) -> Observed {
     let member = stream.name.rsplit('/').next().unwrap_or_default();
     Observed::Member { id: format!("id-{member}"), leader: leader.map(|l| format!("id-{l}")), term, applied }

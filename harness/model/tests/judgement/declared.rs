@@ -22,7 +22,8 @@ const STREAMS: &str = "  streams:
 ";
 const KUBELET: &str = "signal: {process: kubelet, on: worker, signal: KILL}";
 
-/// A fault on w1 from second 10, to second 30 if it lasts. The Lease changes its holder at second 25.
+/// A fault on w1 at second 10, undone at second 30 if it has a duration. The Lease changes its holder at
+/// second 25.
 fn scenario(step: &str, lines: &str) -> Scenario {
     let mut scenario = Scenario::new(step, &format!("{STREAMS}{lines}"), "w1");
     let declared = streams::streams(&scenario.plan.declared, &cluster().nodes, &[]);
@@ -93,24 +94,24 @@ fn wrong_streams_are_refused_with_their_place() {
         ("api: {dns: a.b}", "built-in streams"),
         ("kube-scheduler: {lease: a/b}", "built-in streams"),
         ("a: {}", "exactly one of http, dns"),
-        ("a: {dns: web}", "full name"),
+        ("a: {dns: web}", "fully qualified name"),
         ("a: {lease: operator}", "NAMESPACE/NAME"),
         ("a: {dns: a.b, period: 0s}", "at least 1 ms"),
         ("a: {dns: a.b, period: 9s}", "too long for a baseline"),
         ("a: {http: {url: 'http://a', service: a/b}}", "exactly one of service"),
-        ("a: {http: {url: 'http://me:pw@a'}}", "has a user"),
+        ("a: {http: {url: 'http://me:pw@a'}}", "must not contain credentials"),
         ("a: {http: {url: 'http://a', headers: {A: {evn: B}}}}", "{env: NAME}"),
         ("a: {http: {service: a/b, expect: {status: []}}}", "200 to 599"),
         ("a: {tcp: {address: db}}", "HOST:PORT"),
         ("a: {tcp: {service: a/b, connection: kept}}", "needs `send` and `expect`"),
         ("a: {tcp: {service: a/b, send: {hex: abc}}}", "pairs of hexadecimal digits"),
         ("a: {grpc: {service: a/b, address: 'a:1'}}", "exactly one of service, pods, address"),
-        ("a: {exec: {in: {namespace: a}, command: []}}", "needs a program"),
+        ("a: {exec: {in: {namespace: a}, command: []}}", "needs a command"),
         ("a: {exec: {in: {namespace: a}, command: [b]}, period: 100ms}", "more than 10 commands"),
         ("a: {object: {of: a/b/c, equals: 1}}", "exactly one of field, condition"),
         ("a: {object: {of: a/b/c, field: .a, changed: true}}", "failsAtFirst"),
         ("a: {pods: {namespace: a, atLeast: 0}}", "could not fail"),
-        ("a: {reconcile: {object: a/b/c, change: spec, until: .b}}", "names no field"),
+        ("a: {reconcile: {object: a/b/c, change: spec, until: .b}}", "is not a field path"),
     ] {
         let found = problems(&[("  milestones:", &format!("  streams:\n    {stream}\n  milestones:"))]);
         assert!(found.contains(expected) && found.contains("example.yaml:8:"), "{stream}: {found}");
@@ -188,23 +189,23 @@ fn a_field_or_a_condition_is_compared() {
     };
     for (settings, expected) in [
         (json!({ "field": ".size", "equals": "2", "atLeast": 2, "atMost": 2.5 }), ""),
-        (json!({ "field": ".size", "atLeast": 3 }), ".size is 2, and should be at least 3"),
-        (json!({ "field": ".leader", "atMost": 3 }), r#".leader is "b", and should be at most 3"#),
-        (json!({ "field": ".leader", "changed": false }), r#".leader is "b", and should be unchanged"#),
+        (json!({ "field": ".size", "atLeast": 3 }), ".size is 2, but should be at least 3"),
+        (json!({ "field": ".leader", "atMost": 3 }), r#".leader is "b", but should be at most 3"#),
+        (json!({ "field": ".leader", "changed": false }), r#".leader is "b", but should be unchanged"#),
         (json!({ "field": ".leader", "changed": true }), ""),
         (json!({ "field": ".other", "equals": 0 }), ""),
-        (json!({ "field": ".other", "notEquals": 1 }), ".other is missing, and should be other than 1"),
-        (json!({ "field": ".other" }), ".other is missing, and should be set"),
+        (json!({ "field": ".other", "notEquals": 1 }), ".other is missing, but should be other than 1"),
+        (json!({ "field": ".other" }), ".other is missing, but should be set"),
         (
             json!({ "condition": "Ready" }),
-            r#"the condition Ready is "False", and should be "True": no primary"#,
+            r#"the condition Ready is "False", but should be "True": no primary"#,
         ),
         (json!({ "condition": "Ready", "equals": false }), ""),
         (
             json!({ "condition": "Redy", "equals": false }),
-            "the condition Redy is missing, and should be false",
+            "the condition Redy is missing, but should be false",
         ),
-        (json!({ "condition": "Old" }), "the condition Old is about an earlier generation"),
+        (json!({ "condition": "Old" }), "the condition Old is stale: it refers to an earlier generation"),
     ] {
         assert_eq!(state(settings).violation(&object, Some(&json!("a"))).unwrap_or_default(), expected);
     }

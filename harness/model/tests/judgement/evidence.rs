@@ -16,7 +16,7 @@ fn scenario(step: &str, target: &str) -> Scenario {
     Scenario::new(step, ONE_ASSERTION, target)
 }
 
-/// A step that holds for 30 s.
+/// A scenario whose fault is undone after 30 s.
 fn held(step: &str, target: &str) -> Scenario {
     Scenario { undo: Some(FAULT + 30.0), ..scenario(step, target) }
 }
@@ -52,19 +52,21 @@ const HOLDER: &str = "signal: {process: kube-scheduler, on: {leaseHolder: kube-s
 
 #[test]
 fn the_target_had_the_selected_role() {
-    holds(&scenario(LEADER, "cp1"), "cp1 was the raft leader when it was hit");
+    holds(&scenario(LEADER, "cp1"), "cp1 was the raft leader when the fault was injected");
     assert!(
-        broken(&scenario(LEADER, "cp2"), "cp2 was the raft leader").contains("3 of 3 members followed cp1")
+        broken(&scenario(LEADER, "cp2"), "cp2 was the raft leader")
+            .contains("3 of 3 etcd members reported cp1 as the leader")
     );
-    holds(&scenario(FOLLOWER, "cp2"), "cp2 followed the raft leader when it was hit");
-    broken(&scenario(FOLLOWER, "cp1"), "cp1 followed the raft leader");
+    holds(&scenario(FOLLOWER, "cp2"), "cp2 was a raft follower when the fault was injected");
+    broken(&scenario(FOLLOWER, "cp1"), "cp1 was a raft follower");
     assert!(
-        holds(&scenario(HOLDER, "cp1"), "cp1 held the lease kube-scheduler").starts_with("cp1_a held it")
+        holds(&scenario(HOLDER, "cp1"), "cp1 held the Lease kube-scheduler")
+            .starts_with("cp1_a held the Lease")
     );
-    broken(&scenario(HOLDER, "cp3"), "cp3 held the lease kube-scheduler");
+    broken(&scenario(HOLDER, "cp3"), "cp3 held the Lease kube-scheduler");
 }
 
-/// The answer of a stream about leadership.
+/// The response of an etcd status or Lease stream while `leader` is the leader.
 fn led_by(leader: &str, stream: &Stream, n: u64) -> Observed {
     match healthy_answer(stream, n) {
         Observed::Member { .. } => status(stream, Some(leader), 2, n),
@@ -81,7 +83,7 @@ fn leadership_that_moves_between_choice_and_injection_is_named() {
             Ok(led_by(if t < FAULT - 0.6 { "cp1" } else { "cp2" }, stream, n))
         });
         let mut records = scenario.records();
-        // The choice was made a second before.
+        // The target was selected a second before the injection.
         let early = |record: &&mut Record| {
             matches!(record.event, Event::StepStarted { .. } | Event::PhaseStarted { phase: Phase::Fault })
         };
@@ -91,9 +93,9 @@ fn leadership_that_moves_between_choice_and_injection_is_named() {
         result.reasons.join("; ")
     };
     let raft = moved("etcd/status", LEADER);
-    assert!(raft.contains("leadership moved from cp1 between choice and injection"), "{raft}");
+    assert!(raft.contains("leadership moved from cp1 between target selection and injection"), "{raft}");
     let lease = moved("lease/kube-scheduler", HOLDER);
-    assert!(lease.contains("it moved from cp1_x between choice and injection"), "{lease}");
+    assert!(lease.contains("the Lease moved from cp1_x between target selection and injection"), "{lease}");
 }
 
 #[test]
@@ -109,7 +111,7 @@ fn a_lost_quorum_is_confirmed_by_failed_writes() {
     let both = || Scenario { also: vec!["cp3".into()], ..held(QUORUM, "cp2") };
     let seen = holds(&both(), "quorum was lost");
     assert!(seen.ends_with("writes of 3 streams failed"), "{seen}");
-    // A single successful write during the outage disproves it.
+    // A single successful write during the outage disproves the loss of quorum.
     let out = |from: f64, t: f64| (FAULT + from..FAULT + 29.9).contains(&t);
     let taken = both().fails("etcd/put/cp1", FailureClass::Timeout, move |n, t| out(0.0, t) && n != 250);
     assert!(broken(&taken, "quorum was lost").contains("1 of 2"), "{:?}", taken.judged().reasons);
@@ -121,7 +123,7 @@ fn a_lost_quorum_is_confirmed_by_failed_writes() {
 
 const KUBELET: &str = "unit: {unit: kubelet, on: worker, for: 30s}";
 
-/// The closure supplies the observations of w1's Lease.
+/// Stops the kubelet on w1. `revision` returns the revision of its node Lease at a given time.
 fn lease(revision: impl Fn(f64) -> u64 + 'static) -> Scenario {
     held(KUBELET, "w1")
         .answering("nodelease/w1", move |_, _, t| Ok(Observed::Renewed { revision: revision(t) }))
@@ -130,20 +132,20 @@ fn lease(revision: impl Fn(f64) -> u64 + 'static) -> Scenario {
 
 #[test]
 fn a_stopped_kubelet_is_confirmed_by_its_node_lease() {
-    let check = "the kubelet of w1 did not renew its lease";
+    let check = "the kubelet on w1 stopped renewing its Lease";
     holds(&held(KUBELET, "w1"), check);
-    assert!(broken(&lease(renewed), check).contains("it was renewed"), "it went on");
+    assert!(broken(&lease(renewed), check).contains("the Lease was renewed"), "the kubelet kept running");
     // A baseline may contain no renewal; a renewal after the undo shows that the probe works.
     holds(&lease(|t| if t > FAULT + 30.5 { 2 } else { 1 }), check);
-    assert!(broken(&lease(|_| 1), check).contains("was not renewed before"));
+    assert!(broken(&lease(|_| 1), check).contains("before the fault either"));
     let few = held(KUBELET, "w1").down("nodelease/w1", FAULT, FAULT + 25.0);
-    assert!(broken(&few, check).contains("answers while it lasted"));
+    assert!(broken(&few, check).contains("recoup read the Lease only"));
     let never = held(KUBELET, "w1").down("nodelease/w1", 0.0, 1000.0);
-    assert_eq!(shown(&never.judged(), "renew its lease"), None, "recoup may not read it");
+    assert_eq!(shown(&never.judged(), check), None, "recoup may lack permission to read the Lease");
     // A shorter fault may fall between two renewals.
     let short = KUBELET.replace("30s", "15s");
     let short = Scenario { undo: Some(FAULT + 15.0), ..scenario(&short, "w1") };
-    assert_eq!(shown(&short.judged(), "renewed its lease"), None);
+    assert_eq!(shown(&short.judged(), check), None);
 }
 
 #[test]
@@ -165,29 +167,29 @@ fn a_long_baseline_without_a_renewal_invalidates_the_lease_evidence() {
         }
     }
     let result = scenario.judge(records);
-    let (held, seen) = shown(&result, "did not renew its lease").expect("evidence");
-    assert!(!held && seen.contains("it was not renewed before, in 34"), "{seen}");
+    let (held, seen) = shown(&result, "stopped renewing its Lease").expect("evidence");
+    assert!(!held && seen.contains("the Lease was not renewed in the 34"), "{seen}");
 }
 
 #[test]
 fn the_api_server_that_was_hit_refused_or_hung() {
-    let check = "kube-apiserver of cp1 stopped answering";
+    let check = "kube-apiserver on cp1 stopped responding";
     let kill = || scenario("signal: {process: kube-apiserver, on: controlPlane, signal: KILL}", "cp1");
     holds(&kill().down("api/write/cp1", FAULT + 0.2, FAULT + 5.0), check);
     assert_eq!(broken(&kill(), check), "no request failed after the injection");
     let before = kill().down("api/", 0.0, 1000.0);
-    assert_eq!(broken(&before, check), "it was already unresponsive before the fault");
+    assert_eq!(broken(&before, check), "the component was already unresponsive before the fault");
 
     let stop = || held("signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 30s}", "cp1");
     holds(&stop(), check);
     let another = stop().answering("api/read/cp1/new", |stream, n, _| Ok(healthy_answer(stream, n)));
-    assert!(broken(&another, check).contains("were answered while it lasted"));
+    assert!(broken(&another, check).contains("the component responded to"));
 }
 
 /// A test that uses the library undoes a fault as soon as it has seen enough, which may be between two attempts.
 #[test]
 fn a_fault_that_is_undone_early_need_not_be_seen_by_the_probes() {
-    let check = "kube-apiserver of cp1 stopped answering";
+    let check = "kube-apiserver on cp1 stopped responding";
     let undone_after = |seconds: f64| Scenario {
         undo: Some(FAULT + seconds),
         ..scenario("staticPod: {pod: kube-apiserver, on: controlPlane, for: 2m}", "cp1")
@@ -210,15 +212,15 @@ fn a_quick_restart_is_reported_if_observed_but_not_required() {
         ("kubelet", "worker", "w1", "health/kubelet/w1"),
         ("etcd", "raftLeader", "cp1", "etcd/status/cp1"),
     ] {
-        let check = format!("{process} of {node} stopped answering");
+        let check = format!("{process} on {node} stopped responding");
         let unseen = scenario(&kill(process, on), node).judged();
         assert_eq!((unseen.verdict, shown(&unseen, &check)), (Verdict::Pass, None), "{:?}", unseen.reasons);
         holds(&scenario(&kill(process, on), node).down(stream, FAULT, FAULT + 1.0), &check);
     }
     // A long freeze must be visible to the probes.
     let frozen = || held("signal: {process: kube-proxy, on: worker, signal: STOP, for: 30s}", "w1");
-    holds(&frozen(), "kube-proxy of w1 stopped answering");
-    broken(&frozen().answering("health", |stream, n, _| Ok(healthy_answer(stream, n))), "kube-proxy of w1");
+    holds(&frozen(), "kube-proxy on w1 stopped responding");
+    broken(&frozen().answering("health", |stream, n, _| Ok(healthy_answer(stream, n))), "kube-proxy on w1");
 }
 
 #[test]
@@ -228,8 +230,8 @@ fn a_leadership_change_in_the_baseline_is_inconclusive() {
             .answering(stream, move |stream, n, t| Ok(led_by(if t < at { "cp2" } else { "cp1" }, stream, n)))
     };
     for (stream, text) in [
-        ("etcd/status", "the raft leader changed within the baseline"),
-        ("lease/kube-scheduler", "the lease kube-scheduler changed its holder within the baseline"),
+        ("etcd/status", "the raft leader changed before the fault"),
+        ("lease/kube-scheduler", "the Lease kube-scheduler changed its holder before the fault"),
     ] {
         let result = moved(stream, 5.0).judged();
         assert_eq!(result.verdict, Verdict::Inconclusive);
@@ -239,7 +241,7 @@ fn a_leadership_change_in_the_baseline_is_inconclusive() {
     }
 }
 
-/// A node without Service routes is left out, unless the experiment is about that node.
+/// A node without Service routes is skipped, unless the experiment is about that node.
 #[test]
 fn an_unrouted_node_is_left_out_unless_it_is_needed() {
     let judged = |pattern: &str| {
@@ -260,7 +262,7 @@ fn an_unrouted_node_is_left_out_unless_it_is_needed() {
     let needed = judged("workload/service/@target");
     assert_eq!(needed.verdict, Verdict::Inconclusive);
     assert!(
-        needed.reasons.iter().any(|r| r.contains("w1 did not route to the Service")),
+        needed.reasons.iter().any(|r| r.contains("w1 did not route to the canary Service")),
         "{:?}",
         needed.reasons
     );
@@ -281,9 +283,8 @@ fn an_upgrade_that_breaks_fails_and_one_that_cannot_begin_is_inconclusive() {
         let upgrade = if is_outcome { upgrade.and(20.0, missed) } else { upgrade };
         upgrade.and(20.0, Event::Evidence { step: 1, node, check, effective: false, seen }).judged()
     };
-    let failed = missing("kubeadm has upgraded the node", true);
-    let reason =
-        "step 1 (upgrade) failed on cp1; expected: kubeadm has upgraded the node; found: exit status 1";
+    let failed = missing("kubeadm upgraded the node", true);
+    let reason = "step 1 (upgrade) failed on cp1; expected: kubeadm upgraded the node; found: exit status 1";
     assert_eq!((failed.verdict, failed.reasons), (Verdict::Fail, vec![reason.to_owned()]));
-    assert_eq!(missing("kubeadm can upgrade to it", false).verdict, Verdict::Inconclusive);
+    assert_eq!(missing("kubeadm can upgrade to the new release", false).verdict, Verdict::Inconclusive);
 }

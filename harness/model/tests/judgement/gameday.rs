@@ -16,7 +16,7 @@ const USERS: &str = "workload/service/";
 fn game() -> Scenario {
     let milestones = "  milestones: [{name: users, when: {stable: workload/service/*}, within: none}]";
     let mut game = Scenario::new("unit: {unit: kubelet, on: worker, for: 40s}", milestones, "w1");
-    game.plan.gameday = scenarios().expect("they load").remove(0).gameday;
+    game.plan.gameday = scenarios().expect("valid built-in scenarios").remove(0).gameday;
     game.undo = Some(50.0);
     game
 }
@@ -72,7 +72,7 @@ fn a_scenario_needs_its_users_streams() {
     let problems =
         problems(&[("      steps:", "      gameday: {symptom: a, cause: b, repair: ''}\n      steps:")]);
     assert!(
-        problems.contains("name the users' streams") && problems.contains("gameday.repair"),
+        problems.contains("the streams that represent users") && problems.contains("gameday.repair"),
         "{problems}"
     );
 }

@@ -1,4 +1,4 @@
-//! `growth`: a new Service next to many others.
+//! The `growth` assertion: how soon a new Service responds as the number of Services grows.
 
 use std::collections::BTreeMap;
 
@@ -11,8 +11,8 @@ use recoup_model::{
 
 use super::common::{FAULT, Scenario};
 
-/// Ten new Services next to each of 0, 1000 and 2000 others; `answers` gives the milliseconds until the number-th of these 30
-/// answers w1. It answers the other nodes after 80 ms.
+/// Measures ten new Services each with 0, 1000 and 2000 existing ones. The closure maps the index of a new
+/// Service to the milliseconds until it responds to w1. It responds to the other nodes after 80 ms.
 fn scenario(answers: impl Fn(u64) -> Option<u64>) -> Scenario {
     let lines = "  assertions:\n    - growth: {within: 5s}";
     let scenario = Scenario::new("services: {count: 2000, parts: 2, for: 81s}", lines, "cp1");
@@ -32,7 +32,7 @@ fn judged(answers: impl Fn(u64) -> Option<u64>) -> ExperimentResult {
     scenario(answers).judged()
 }
 
-/// A reading of the work of w1's kube-proxy.
+/// A reading of the kube-proxy metrics on w1.
 fn read(services: u32, work: ProxyWork) -> Event {
     Event::ProxiesRead { step: 1, services, proxies: BTreeMap::from([("w1".to_owned(), work)]) }
 }
@@ -57,7 +57,9 @@ fn growth_within_its_limits_is_reported_with_its_slope() {
     assert!(detail.contains("to 700 ms), faster than linear"), "{detail}");
     assert!(cp1.stages[2].old.is_empty() && w1.stages[2].old[0].estimate.span() > Span::millis(4));
     assert!(
-        result.assertions[0].detail.starts_with("w1: a new Service answers after 700 ms (680 ms to 700 ms)")
+        result.assertions[0]
+            .detail
+            .starts_with("w1: a new Service responded after 700 ms (680 ms to 700 ms)")
     );
 }
 
@@ -73,7 +75,9 @@ fn a_slow_kube_proxy_is_not_reported_as_stuck() {
     assert!(slow.verdict == Verdict::Fail && slow.detail.contains("after more than 60 s"), "{}", slow.detail);
     let stuck = growth(|n| (n < 28).then_some(100));
     assert!(
-        stuck.detail.contains("kube-proxy on w1 is stuck or too busy to answer: the last 2"),
+        stuck.detail.contains(
+            "kube-proxy on w1 is stuck or too busy to respond: with 2000 existing Services, the last 2"
+        ),
         "{}",
         stuck.detail
     );
@@ -86,7 +90,7 @@ fn a_service_that_no_longer_answers_is_named_with_its_node() {
     let result = scenario(|_| Some(100)).and(FAULT + 30.0, lost).judged().assertions.remove(0);
     assert_eq!(result.verdict, Verdict::Fail, "{}", result.detail);
     assert!(
-        result.detail.starts_with("w1: service-3 no longer answered with 1000 Services"),
+        result.detail.starts_with("w1: service-3 stopped responding when the cluster had 1000 Services"),
         "{}",
         result.detail
     );
@@ -103,13 +107,18 @@ fn kube_proxys_metrics_tell_why_new_services_do_not_answer() {
     };
     for (synced, queued, state) in [
         (Some(5), Some(61), "is too slow"),
-        (Some(5), Some(130), "gets no updates from the API server"),
-        (Some(130), Some(131), "gets no updates from the API server"),
+        (Some(5), Some(130), "receives no updates from the API server"),
+        (Some(130), Some(131), "receives no updates from the API server"),
         (Some(130), Some(61), "is stuck"),
-        (None, None, "is stuck or too busy to answer"),
+        (None, None, "is stuck or too busy to respond"),
     ] {
         let detail = detail(synced, queued);
-        assert!(detail.contains(&format!("kube-proxy on w1 {state}: the last 2 new Services")), "{detail}");
+        assert!(
+            detail.contains(&format!(
+                "kube-proxy on w1 {state}: with 2000 existing Services, the last 2 new Services"
+            )),
+            "{detail}"
+        );
     }
 }
 

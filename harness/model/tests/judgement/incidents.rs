@@ -1,4 +1,4 @@
-//! What the incidents add to verdicts: restores, reads, gaps of several streams, and cures.
+//! Verdicts for incident experiments: etcd restores, stale reads, simultaneous gaps and suggested fixes.
 
 use recoup_model::{
     action::NodeAction,
@@ -40,12 +40,12 @@ fn restore() -> Scenario {
 #[test]
 fn a_restore_must_lose_exactly_the_writes_after_its_snapshot() {
     for (lost, verdict, text) in [
-        (120..200, Verdict::Pass, "all 560 between the snapshot and the restore are gone"),
-        // These were sent while the snapshot was saved.
-        (116..200, Verdict::Pass, "are gone"),
-        (110..200, Verdict::Fail, "number 110 first"),
-        (120..201, Verdict::Fail, "number 200 first"),
-        (121..200, Verdict::Fail, "7 of 560 writes after the snapshot have survived"),
+        (120..200, Verdict::Pass, "the restore removed all 560 writes that followed the snapshot"),
+        // These writes were sent while the snapshot was saved.
+        (116..200, Verdict::Pass, "the restore removed all"),
+        (110..200, Verdict::Fail, "starting with write 110,"),
+        (120..201, Verdict::Fail, "starting with write 200,"),
+        (121..200, Verdict::Fail, "7 of 560 writes that followed the snapshot survived"),
     ] {
         let result = restore().read_back(|_, number| lost.contains(&number)).judged();
         let (found, detail) = invariant(&result, "acknowledged writes");
@@ -55,7 +55,7 @@ fn a_restore_must_lose_exactly_the_writes_after_its_snapshot() {
 
 #[test]
 fn a_read_is_stale_only_if_it_lacks_a_write_from_before_it_began() {
-    // At second 30, write 299 has been acknowledged, and write 300 is under way.
+    // At second 30, write 299 has been acknowledged, and write 300 is in flight.
     for (missing, verdict) in [(299, Verdict::Fail), (300, Verdict::Pass)] {
         let scenario = Scenario::new(KILL, SERVES, "cp1").answering("api/readback/cp2", move |_, n, _| {
             let slot = if n == 30 { missing } else { n };
@@ -89,7 +89,9 @@ fn a_cure_needs_a_long_outage_of_its_kind_and_a_cluster_that_lacks_it() {
         scenario.plan.lacks = lacks.to_vec();
         scenario.judged().cures
     };
-    let [cure] = &cures(HELD, &Safeguard::ALL, "api/write/cp2", 30.0)[..] else { panic!("not one cure") };
+    let [cure] = &cures(HELD, &Safeguard::ALL, "api/write/cp2", 30.0)[..] else {
+        panic!("expected one suggested fix")
+    };
     assert!(cure.setting.contains("--etcd-servers") && cure.outage.ends_with("through cp2"), "{cure:?}");
     assert_eq!(cure.experiment, "etcd/member-loss");
     assert_eq!(cures(HELD, &[Safeguard::PromptShutdown], "api/write/cp2", 30.0), []);

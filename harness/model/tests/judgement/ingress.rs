@@ -42,7 +42,11 @@ fn an_ingress_controller_that_ignores_changes_is_stuck_and_kube_proxy_is_not_bla
     });
     let stuck = scenario.judged().assertions.remove(0);
     assert_eq!(stuck.verdict, Verdict::Fail, "{}", stuck.detail);
-    assert!(stuck.detail.starts_with("the ingress controller is stuck: the last 3 new"), "{}", stuck.detail);
+    assert!(
+        stuck.detail.starts_with("the ingress controller is stuck: with 0 existing Services, the last 3 new"),
+        "{}",
+        stuck.detail
+    );
 }
 
 #[test]
@@ -54,6 +58,6 @@ fn a_slow_request_that_the_workload_gets_again_is_a_failure() {
         scenario("slowRequests: {for: 30s}", "noRetries: {}").and(FAULT + 6.0, sent).judged().assertions[0]
             .verdict
     };
-    // If the workload got fewer requests than were sent, some were not counted.
+    // If the canary pods received fewer requests than were sent, some were not counted.
     assert_eq!([20, 21, 19].map(judged), [Verdict::Pass, Verdict::Fail, Verdict::Inconclusive]);
 }

@@ -1,4 +1,4 @@
-//! Invariants, each both kept and violated.
+//! Each invariant, on records that satisfy it and records that violate it.
 
 use std::collections::BTreeMap;
 
@@ -35,30 +35,35 @@ fn a_lost_acknowledged_write_fails_even_without_an_assertion() {
     let whole = scenario().read_back(|_, _| false).judged();
     let checked = invariant(&whole, "acknowledged writes");
     assert_eq!((whole.verdict, checked.verdict), (Verdict::Pass, Verdict::Pass), "{:?}", whole.reasons);
-    // Four streams to API servers and three to members, 600 writes each, 300 of them while it was frozen.
+    // Four streams to API servers and three to etcd members make 600 writes each, 300 of them during the
+    // freeze.
     assert!(checked.detail.starts_with("4200 acknowledged writes, 21"), "{}", checked.detail);
     assert!(checked.detail.contains("of them between injection and undo"), "{}", checked.detail);
     let lost = scenario().read_back(|stream, n| stream == "api/write/cp2/reused" && n == 150).judged();
     assert_eq!(lost.verdict, Verdict::Fail);
-    assert!(lost.reasons[0].contains("number 150 first"), "{:?}", lost.reasons);
+    assert!(lost.reasons[0].contains("starting with write 150,"), "{:?}", lost.reasons);
     let unread = scenario().judged();
     assert_eq!(invariant(&unread, "acknowledged writes").verdict, Verdict::Skipped);
-    assert_eq!(unread.verdict, Verdict::Pass, "a record in which nobody looked says nothing");
+    assert_eq!(unread.verdict, Verdict::Pass, "a skipped invariant does not affect the verdict");
     let mut refused = scenario().read_back(|_, _| false);
     for record in &mut refused.more {
         if let Event::WritesReadBack { through, found, failure } = &mut record.event
             && through == "etcd/cp3"
         {
             found.clear();
-            *failure = Some(Failure::new(FailureClass::Refused, "no answer"));
+            *failure = Some(Failure::new(FailureClass::Refused, "no response"));
         }
     }
     let refused = refused.judged();
     assert_eq!(refused.verdict, Verdict::Inconclusive);
-    assert!(refused.reasons[0].contains("etcd/cp3 could not be read back"), "{:?}", refused.reasons);
+    assert!(
+        refused.reasons[0].contains("could not read the writes back through etcd/cp3"),
+        "{:?}",
+        refused.reasons
+    );
 }
 
-/// Its writes are read back through the other API servers.
+/// The writes of a replaced API server are read back through the other API servers.
 #[test]
 fn nothing_is_read_back_through_an_api_server_whose_node_was_replaced() {
     let judged = |replaced: bool, lost: bool| {
@@ -77,7 +82,7 @@ fn nothing_is_read_back_through_an_api_server_whose_node_was_replaced() {
                 && through == "api/cp2"
             {
                 found.clear();
-                *failure = Some(Failure::new(FailureClass::Timeout, "no answer"));
+                *failure = Some(Failure::new(FailureClass::Timeout, "no response"));
             }
         }
         scenario.judged().verdict
@@ -87,16 +92,27 @@ fn nothing_is_read_back_through_an_api_server_whose_node_was_replaced() {
     assert_eq!(judged(false, false), Verdict::Inconclusive);
 }
 
-/// Writes of API streams are `stride` numbers apart, so that their slots wrap within the story's 600 attempts.
+/// Writes of API streams are `stride` numbers apart, so that their slots wrap within the scenario's 600
+/// attempts.
 fn wrapping(stride: u64) -> Scenario {
     scenario().answering("api/write", move |_, n, _| {
         Ok(Observed::Acknowledged { number: n * stride, revision: None })
     })
 }
 
+const OVERWRITTEN: &str = "cannot be checked because later writes overwrote them";
+
+/// Asserts that the invariant reports `count` writes as overwritten.
+#[track_caller]
+fn assert_overwritten(checked: &AssertionResult, count: usize) {
+    let detail: &str = &checked.detail;
+    assert!(detail.contains(&format!("; {count} write")) && detail.contains(OVERWRITTEN), "{detail}");
+}
+
 #[test]
 fn a_lost_write_whose_slot_was_overwritten_is_not_reported_as_present() {
-    // 256 writes fill the slots: of 600 the last 256 can be checked, which are 145 of the 301 while it was frozen.
+    // 256 writes fill the slots, so only the last 256 of 600 can be checked: 145 of the 301 during the
+    // freeze.
     let lose_an_overwritten_one = |stream: &str, n| stream == "api/write/cp2/reused" && n == 150 * 16;
     for result in [
         wrapping(16).read_back(|_, _| false).judged(),
@@ -105,13 +121,12 @@ fn a_lost_write_whose_slot_was_overwritten_is_not_reported_as_present() {
         let checked = invariant(&result, "acknowledged writes");
         assert_eq!((result.verdict, checked.verdict), (Verdict::Pass, Verdict::Pass), "{}", checked.detail);
         assert!(checked.detail.starts_with("2824 of 4200 acknowledged writes, "), "{}", checked.detail);
-        let overwritten = "1376 were overwritten by later ones of their stream and cannot be checked";
-        assert!(checked.detail.contains(overwritten), "{}", checked.detail);
+        assert_overwritten(checked, 1376);
     }
     // The last write to a slot is lost, so an older one is found in its place.
     let lost = wrapping(16).read_back(|stream, n| stream == "api/write/cp2/reused" && n == 599 * 16).judged();
     assert_eq!(lost.verdict, Verdict::Fail);
-    assert!(lost.reasons[0].contains("number 9584 first"), "{:?}", lost.reasons);
+    assert!(lost.reasons[0].contains("starting with write 9584,"), "{:?}", lost.reasons);
 }
 
 #[test]
@@ -127,14 +142,15 @@ fn writes_during_the_fault_are_unverified_if_all_were_overwritten() {
     let checked = invariant(&quiet, "acknowledged writes");
     assert_eq!((quiet.verdict, checked.verdict), (Verdict::Pass, Verdict::Skipped), "{}", checked.detail);
     assert!(
-        checked.detail.starts_with("not checked: of 2400 acknowledged writes 2144 were overw"),
+        checked.detail.starts_with("not checked: 2144 of 2400 acknowledged writes, ")
+            && checked.detail.contains(OVERWRITTEN),
         "{}",
         checked.detail
     );
     // API server writes are counted separately from member writes, which are all present.
     let both = asserted("", "noLostWrites: {}");
     let checked = invariant(&both, "acknowledged writes");
-    assert!(checked.detail.contains("2144 were overwritten by later ones"), "{}", checked.detail);
+    assert_overwritten(checked, 2144);
 }
 
 #[test]
@@ -152,7 +168,7 @@ fn a_write_replaced_by_an_unacknowledged_one_is_not_reported_as_present() {
     let checked = invariant(&result, "acknowledged writes");
     assert_eq!(checked.verdict, Verdict::Pass, "{}", checked.detail);
     assert!(checked.detail.starts_with("4199 of 4200 acknowledged writes, "), "{}", checked.detail);
-    assert!(checked.detail.contains("; 1 were overwritten"), "{}", checked.detail);
+    assert_overwritten(checked, 1);
 }
 
 #[test]
@@ -168,7 +184,7 @@ fn a_lost_write_fails_whatever_precondition_is_missing() {
         assert_eq!(result.verdict, Verdict::Fail, "{:?}", result.reasons);
         assert!(result.reasons[0].starts_with("acknowledged writes: "), "{:?}", result.reasons);
         assert!(result.reasons[1].contains(missing), "{:?}", result.reasons);
-        // Nothing else is held against the cluster, and its times are in no statistic.
+        // No assertion fails, and statistics exclude the experiment's times.
         assert!(result.assertions[0].verdict != Verdict::Fail && !counts(&result), "{:?}", result.assertions);
     }
     let kept = scenario().read_back(|_, _| false).and(62.0, aborted()).judged();
@@ -219,7 +235,7 @@ fn judge_watcher(news: Vec<WatchEvent>, verdict: Verdict, text: &str) {
     assert!(watcher.detail.contains(text), "{}", watcher.detail);
 }
 
-/// The same, for a watcher that first listed at revision 990.
+/// Like [`judge_watcher`], for a watcher that first listed at revision 990.
 #[track_caller]
 fn watch<const N: usize>(news: [WatchEvent; N], verdict: Verdict, text: &str) {
     judge_watcher([listed(990), opened(990)].into_iter().chain(news).collect(), verdict, text);
@@ -229,13 +245,13 @@ fn watch<const N: usize>(news: [WatchEvent; N], verdict: Verdict, text: &str) {
 fn a_watcher_that_received_everything_once_passes() {
     let pass = Verdict::Pass;
     watch([changed(991, 1600)], pass, "all 600 acknowledged changes were delivered once and in order");
-    // It does not receive changes from before its first list.
+    // A watcher does not receive changes from before its first list.
     judge_watcher(vec![listed(1100), opened(1100), changed(1101, 1600)], pass, "all 499");
     let reopened = [changed(991, 1200), closed(), opened(1199), changed(1200, 1600)];
     watch(reopened, pass, "although the watch was reopened once");
     let gone = WatchEvent::Expired;
     let all = [changed(991, 1200), closed(), gone, closed(), listed(1300), opened(1300), changed(1301, 1600)];
-    watch(all, pass, "once with a new list, because its revision had expired");
+    watch(all, pass, "with one relist after the revision expired");
     // No probe write lies between the last change and the bookmark.
     let bookmark = WatchEvent::Bookmark { revision: 1700 };
     watch([changed(991, 1600), bookmark, closed(), opened(1700)], pass, "all 600");
@@ -255,18 +271,18 @@ fn gaps_duplicates_and_disorder_fail() {
     let skipped = "101 acknowledged changes were never delivered";
     watch([changed(991, 1200), bookmark, changed(1301, 1600)], fail, skipped);
     let old = [changed(991, 1600), closed(), WatchEvent::Expired, listed(1500), opened(1599)];
-    watch(old, fail, "a list went back from 1599 to 1500");
+    watch(old, fail, "a list went back from revision 1599 to 1500");
 }
 
-/// Whether it would have received the rest in order is unknown. The judgement once panicked on a watcher that had received
-/// nothing since its list.
+/// It is unknown whether such a watcher would have received the remaining events in order. This includes a
+/// watcher that received nothing after its list.
 #[test]
 fn a_watcher_that_stops_receiving_events_is_inconclusive() {
     let inconclusive = Verdict::Inconclusive;
-    watch([changed(991, 1200), closed()], inconclusive, "it has been closed since");
-    watch([changed(991, 1200)], inconclusive, "and 400 later ones were not");
+    watch([changed(991, 1200), closed()], inconclusive, "the watch has been closed since");
+    watch([changed(991, 1200)], inconclusive, "but 400 later changes had not arrived");
     watch([], inconclusive, "0 acknowledged changes were delivered");
-    judge_watcher(vec![closed()], inconclusive, "it never received a list");
+    judge_watcher(vec![closed()], inconclusive, "the watcher never received a list");
 }
 
 /// Errors of the watcher itself do not count against the cluster.
@@ -277,14 +293,14 @@ fn a_record_that_contradicts_itself_is_inconclusive() {
     watch(
         [start(), closed(), opened(1300), changed(1301, 1600)],
         inconclusive,
-        "it continued from revision 1300",
+        "the watch resumed from revision 1300",
     );
     let unexpired = [start(), closed(), listed(1300), opened(1300), changed(1301, 1600)];
     watch(unexpired, inconclusive, "although its revision had not expired");
-    watch([start(), closed(), changed(1200, 1600)], inconclusive, "while it was closed");
+    watch([start(), closed(), changed(1200, 1600)], inconclusive, "while its watch was closed");
 }
 
-/// The scheduler's lease goes to cp2 15 s after the fault, and back to cp1 at `back`.
+/// The scheduler's Lease moves to cp2 15 s after the fault, and back to cp1 at `back`.
 fn led(acts: &[(f64, &str)], back: f64) -> Scenario {
     let scenario =
         scenario().leads(move |t| if (FAULT + 15.0..back).contains(&t) { "cp2_b" } else { "cp1_a" });
@@ -315,7 +331,10 @@ fn an_old_leaders_write_after_the_take_over_fails() {
     let (verdict, _, detail) = of(led(&[(5.0, "cp1"), (27.0, "cp2"), (THAWED + 17.0, "cp1")], 1000.0));
     assert_eq!(verdict, Verdict::Fail);
     assert!(detail.contains("cp1 wrote (create pods/binding default/web-1)"), "{detail}");
-    assert!(detail.contains("after cp2 had taken over"), "{detail}");
+    assert!(
+        detail.contains("without holding the Lease: cp2 had taken over") && detail.contains(" s earlier"),
+        "{detail}"
+    );
     // This holds even if the new holder has not written yet.
     assert_eq!(of(led(&[(5.0, "cp1"), (THAWED + 17.0, "cp1")], 1000.0)).0, Verdict::Fail);
     // An instance that has regained the Lease may write again.
@@ -326,7 +345,9 @@ fn an_old_leaders_write_after_the_take_over_fails() {
     assert_eq!(of(led(&[(FAULT + 15.3, "cp1"), (FAULT + 14.8, "cp2")], 1000.0)).1, Verdict::Pass);
 }
 
-/// client-go fences nothing: the old holder goes on until its renew deadline, and that is reported.
+/// Leader election in client-go has no fencing, so a resumed leader may write until its renew deadline.
+/// recoup reports these writes. See the package documentation in
+/// <https://github.com/kubernetes/client-go/blob/v0.36.3/tools/leaderelection/leaderelection.go>.
 #[test]
 fn a_thawed_holder_may_write_until_its_renew_deadline() {
     let with = |t: f64, grace: Option<u64>| {
@@ -338,12 +359,11 @@ fn a_thawed_holder_may_write_until_its_renew_deadline() {
     };
     let allowed = with(THAWED + 6.0, None);
     assert_eq!(allowed.verdict, Verdict::Pass, "{}", allowed.detail);
-    let checked =
-        "the thawed holder wrote 1 times in the first 6 s after its thaw, which client-go allows for 14.4 s";
+    let checked = "the frozen leader wrote 1 times in the first 6 s after it resumed, which client-go allows for up to 14.4 s";
     assert!(allowed.detail.contains(checked), "{}", allowed.detail);
     assert_eq!(with(THAWED + 17.0, None).verdict, Verdict::Fail);
     assert_eq!(with(THAWED + 6.0, Some(3)).verdict, Verdict::Fail, "by the cluster's own settings");
-    assert_eq!(with(THAWED - 5.0, None).verdict, Verdict::Fail, "it was frozen then");
+    assert_eq!(with(THAWED - 5.0, None).verdict, Verdict::Fail, "the leader was still frozen");
 }
 
 /// Two components write alternately while the Lease is unreadable. The last known holder no longer counts once another
@@ -383,7 +403,11 @@ fn a_write_queued_in_a_frozen_api_server_is_not_a_violation() {
     };
     let waited = late(FAULT + 31.0);
     assert_eq!(waited.verdict, Verdict::Pass, "{}", waited.detail);
-    assert!(waited.detail.contains("1 more had waited in a frozen API server"), "{}", waited.detail);
+    assert!(
+        waited.detail.contains("1 more writes had been queued in a frozen API server"),
+        "{}",
+        waited.detail
+    );
     assert_eq!(late(THAWED + 12.0).verdict, Verdict::Fail);
 }
 

@@ -16,7 +16,7 @@ use recoup_model::{
 const KILL: &str = "signal: {process: etcd, on: raftLeader, signal: KILL}";
 pub const STOP: &str = "signal: {process: etcd, on: raftLeader, signal: STOP, for: 20s}";
 
-/// A milestone with that budget.
+/// The YAML for one milestone with the given budget.
 pub fn within(when: &str, budget: &str) -> String {
     format!("  milestones:\n    - {{name: m, when: {when}, within: {budget}}}")
 }
@@ -29,7 +29,7 @@ pub fn kill(lines: &str) -> Scenario {
     Scenario::new(KILL, lines, "cp1")
 }
 
-/// Value, low and high in seconds.
+/// The measured time of the first milestone and its lower and upper bounds, in seconds.
 fn measured(result: &ExperimentResult) -> (f64, f64, f64) {
     let seconds = |span: Span| span.0.as_secs_f64();
     match result.milestones[0].measure {
@@ -167,7 +167,7 @@ fn the_last_response_of_another_services_pod_is_found_among_other_failures() {
     assert_eq!(until(20.0).judged().verdict, Verdict::Fail);
     let result = until(0.0).judged();
     assert!(matches!(result.milestones[0].measure, Measure::NotSeen { .. }), "{:?}", result.milestones[0]);
-    assert_eq!(result.verdict, Verdict::Inconclusive, "no outdated route was met");
+    assert_eq!(result.verdict, Verdict::Inconclusive, "no stale route was tested");
 }
 
 #[test]
@@ -192,7 +192,7 @@ fn conditions_on_pods_that_recoup_could_not_reach_are_skipped_and_the_others_dec
     for alone in [asserted(service), within("{stable: workload/service/*}", "5s")] {
         let alone = judged(&alone);
         assert_eq!(alone.verdict, Verdict::Skipped, "{:?}", alone.reasons);
-        assert!(alone.reasons[0].contains("could not reach its pods"), "{:?}", alone.reasons);
+        assert!(alone.reasons[0].contains("could not reach its prober pods"), "{:?}", alone.reasons);
     }
 }
 
@@ -206,7 +206,7 @@ fn gaps_are_compared_with_their_budget() {
     assert_eq!(gap("5s", FAULT + 2.0).verdict, Verdict::Pass);
     assert_eq!(gap("1s", FAULT + 2.0).verdict, Verdict::Fail);
     assert_eq!(gap("0s", FAULT + 0.05).verdict, Verdict::Fail, "one failed attempt");
-    assert_eq!(gap("5s", 1000.0).verdict, Verdict::Fail, "it never ended");
+    assert_eq!(gap("5s", 1000.0).verdict, Verdict::Fail, "the outage never ended");
 }
 
 #[test]
@@ -238,7 +238,7 @@ fn election(lines: &str, elected: f64) -> Scenario {
 fn an_old_leader_that_is_back_within_an_election_timeout_may_win_again() {
     let again = kill(&within("newLeader", "10s")).answering("etcd/status", |stream, n, t| match t {
         t if stream.name.ends_with("cp1") && (FAULT..FAULT + 0.8).contains(&t) => Err(FailureClass::Refused),
-        // Its followers still report it as the leader until they vote.
+        // The followers still report cp1 as the leader until they vote.
         t => Ok(status(stream, Some("cp1"), if t < FAULT + 1.4 { 2 } else { 3 }, n)),
     });
     assert_bounds(&again.judged(), 1.4, 0.4);
@@ -363,7 +363,7 @@ fn an_old_holder_that_regains_the_lease_fails() {
     };
     assert_eq!(scenario(20.0).judged().verdict, Verdict::Fail);
     assert_eq!(scenario(1000.0).judged().verdict, Verdict::Pass);
-    assert_eq!(scenario(0.0).judged().verdict, Verdict::Inconclusive, "nobody ever took it");
+    assert_eq!(scenario(0.0).judged().verdict, Verdict::Inconclusive, "the Lease never moved");
 }
 
 #[test]
@@ -375,7 +375,7 @@ fn processes_must_be_replaced_and_back_in_time() {
     };
     assert_eq!(processes_after(&[8]), Verdict::Pass);
     assert_eq!(processes_after(&[7]), Verdict::Fail);
-    assert_eq!(processes_after(&[]), Verdict::Pass, "the next one waits for its restart");
+    assert_eq!(processes_after(&[]), Verdict::Pass, "the restart is still pending");
     let back = |seen: Option<f64>| {
         let mut scenario = kill(&asserted("comesBack: {within: 5s}"));
         if let Some(after) = seen {
@@ -397,12 +397,15 @@ fn an_experiment_settles_once_all_milestones_are_reached_and_stable() {
     let scenario = lease(5.0).down("api/write/cp1", FAULT, FAULT + 8.0);
     let settled = |until: f64| scenario.live(until).settled(at(until));
     assert!(!settled(FAULT + 4.0), "no new holder yet");
-    assert!(!settled(FAULT + 7.0), "a point of view still fails");
+    assert!(!settled(FAULT + 7.0), "a stream still fails");
     assert!(!settled(FAULT + 10.0), "the window of stability is not over");
-    assert!(!settled(FAULT + 12.0), "what the workload was asked last may hang yet");
+    assert!(!settled(FAULT + 12.0), "the latest canary requests may still hang");
     assert!(settled(FAULT + 14.0));
     let refused = lease(5.0).down("nodelease/", 0.0, 1000.0);
-    assert!(refused.live(FAULT + 14.0).settled(at(FAULT + 14.0)), "recoup has no right to read them");
+    assert!(
+        refused.live(FAULT + 14.0).settled(at(FAULT + 14.0)),
+        "recoup lacks permission to read node Leases"
+    );
 }
 
 #[test]
@@ -414,8 +417,8 @@ fn judging_again_gives_the_same_result() {
     assert!(scenario.judged().started < Offset(1));
 }
 
-/// A change delayed by the fault was still pending when observation ended, so the loss of the controller-manager passed
-/// as "not seen".
+/// If a change is still pending when observation ends, reporting "not seen" would let the loss of the
+/// controller-manager pass.
 #[test]
 fn an_unfinished_operation_is_not_reported_as_not_seen() {
     let milestone = within("{stable: converge}", "50s");
@@ -447,7 +450,7 @@ fn predicted(from: f64) -> ExperimentResult {
     scenario.plan.milestones =
         super::common::plan(LEASE_KILL, "  milestones:\n    - {name: m, when: {newHolder: kube-scheduler}}")
             .milestones;
-    assert_eq!(scenario.plan.milestones[0].within, Some(Within::Predicted), "it has a formula");
+    assert_eq!(scenario.plan.milestones[0].within, Some(Within::Predicted), "the milestone has a formula");
     let prediction = Prediction { low: Span::seconds(4), high: Span::seconds(8), arithmetic: Vec::new() };
     scenario.plan.predictions.insert("m".into(), prediction);
     scenario.judged()
@@ -462,8 +465,8 @@ fn a_time_within_the_prediction_passes_and_a_later_one_fails() {
     assert_eq!(inside.milestones[0].budget(), Some(Span::seconds(8)));
     let late = predicted(12.0);
     assert_eq!(late.verdict, Verdict::Fail);
-    assert!(late.reasons[0].contains("predicted is 4 s to 8 s"), "{:?}", late.reasons);
-    assert_eq!(predicted(1000.0).verdict, Verdict::Fail, "it never came");
+    assert!(late.reasons[0].contains("the predicted range is 4 s to 8 s"), "{:?}", late.reasons);
+    assert_eq!(predicted(1000.0).verdict, Verdict::Fail, "the milestone was never reached");
 }
 
 #[test]
@@ -471,7 +474,7 @@ fn a_time_below_the_prediction_is_inconclusive() {
     let soon = predicted(2.0);
     assert_eq!(soon.verdict, Verdict::Inconclusive);
     let reason = &soon.reasons[0];
-    assert!(reason.contains("sooner than the settings allow (4 s to 8 s)"), "{reason}");
+    assert!(reason.contains("sooner than the cluster's settings allow (4 s to 8 s)"), "{reason}");
 }
 
 #[test]
@@ -486,7 +489,7 @@ fn a_predicted_budget_without_a_prediction_does_not_pass() {
     scenario.plan.milestones[0].within = Some(Within::Predicted);
     let result = scenario.judged();
     assert_eq!(result.verdict, Verdict::Inconclusive);
-    assert!(result.reasons[0].contains("no interval is predicted"), "{:?}", result.reasons);
+    assert!(result.reasons[0].contains("cannot predict this milestone"), "{:?}", result.reasons);
 }
 
 #[test]
@@ -497,7 +500,7 @@ fn an_explicit_budget_overrides_a_prediction() {
     assert_eq!(scenario.judged().verdict, Verdict::Pass, "within 10 s, whatever is predicted");
 }
 
-/// Judges a story whose operation of the vendor is carried out for this long.
+/// Judges a scenario whose vendor operation takes `seconds`.
 fn carried_out(scenario: &Scenario, seconds: f64) -> ExperimentResult {
     let driver = "/driver".to_owned();
     let name = "roll".to_owned();
@@ -525,7 +528,8 @@ fn an_operation_of_the_vendor_has_effects_while_it_is_carried_out() {
     assert_eq!((result.faults[0].from, result.faults[0].to), (at(FAULT), Some(at(FAULT + 20.0))));
 }
 
-/// The last of three machines is replaced after 90 s, and the API is down for a second. Recovery did not take 91 s.
+/// The last of three nodes is replaced after 90 s, and the API is down for a second. Recovery did not take 91
+/// s.
 #[test]
 fn the_duration_of_a_vendor_operation_is_not_recovery_time() {
     let suite = include_str!("../../../../suites/acceptance/provider/operation.yaml");

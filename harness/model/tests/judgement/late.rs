@@ -1,4 +1,5 @@
-//! Requests to the workload have a longer timeout than the limit for slow answers: a late answer is not a lost one.
+//! Canary requests have a timeout above the threshold for slow responses, so a late response is not a lost
+//! one.
 
 use std::ops::Range;
 
@@ -15,7 +16,7 @@ const OF: &str = "workload/service/w1";
 /// The timeout of a request.
 const DEADLINE: f64 = 3.0;
 
-/// The service is frozen between two seconds, and answers all waiting requests at once afterwards.
+/// Freezes the Service from second `from` to second `to`. It then responds to all waiting requests at once.
 fn frozen(scenario: Scenario, from: f64, to: f64) -> Scenario {
     let ends = scenario.ends;
     let waits = move |t: f64| if (from..to).contains(&t) { to - t } else { 0.005 };
@@ -24,7 +25,7 @@ fn frozen(scenario: Scenario, from: f64, to: f64) -> Scenario {
     scenario.takes(OF, move |_, t| waits(t).min(DEADLINE).min(ends - t))
 }
 
-/// Requests hang during one time, and are refused during another.
+/// Requests hang during the first range of seconds, and fail with "connection refused" during the second.
 fn met(scenario: Scenario, hangs: Range<f64>, refuses: Range<f64>) -> Scenario {
     let ends = scenario.ends;
     let waits = hangs.clone();
@@ -48,14 +49,14 @@ fn outages(judged: &ExperimentResult) -> &[Outage] {
     &judged.streams.iter().find(|one| one.name == OF).expect("the stream").outages
 }
 
-/// Under CPU contention, one request in thousands took 1.2 s and timed out. It counted as lost and failed an experiment
-/// that allowed no loss.
+/// Under CPU contention, one request in thousands can take 1.2 s. That must not fail an experiment that
+/// allows no loss.
 #[test]
 fn a_late_response_is_not_a_lost_request() {
     let from = FAULT + 3.0;
     let late = frozen(none_lost(), from, from + 1.2).judged();
     assert_eq!(late.verdict, Verdict::Pass, "{:?}", late.reasons);
-    // It still counts as an outage.
+    // The delay still counts as an outage.
     assert_eq!(outages(&late)[0].reasons, [("slow".to_owned(), 2)]);
 
     let lost = frozen(none_lost(), from, from + 3.1).judged();
@@ -71,7 +72,11 @@ fn a_request_pending_at_the_end_is_not_lost() {
     let cut_off = |from: f64, to: f64| met(none_lost(), from..to, 0.0..0.0).judged();
     let one = cut_off(58.75, 58.85);
     assert_eq!(one.verdict, Verdict::Pass, "{:?}", one.reasons);
-    assert!(one.assertions[0].detail.contains("recoup itself lost 1"), "{}", one.assertions[0].detail);
+    assert!(
+        one.assertions[0].detail.contains("excluding 1 that recoup could not measure"),
+        "{}",
+        one.assertions[0].detail
+    );
     let many = cut_off(57.05, 59.0);
     assert_eq!(many.verdict, Verdict::Inconclusive, "{:?}", many.reasons);
 }
@@ -96,7 +101,7 @@ fn requests_hanging_when_the_fault_ends_count() {
     };
     let long = judged(2.9);
     assert_eq!(long.verdict, Verdict::Fail, "{:?}", long.reasons);
-    assert_eq!(judged(0.9).verdict, Verdict::Pass, "nobody knew it by then");
+    assert_eq!(judged(0.9).verdict, Verdict::Pass, "no request was slow yet when the fault ended");
 }
 
 #[test]
@@ -127,5 +132,5 @@ fn an_experiment_is_not_settled_while_requests_may_still_hang() {
         assert!(!again.live(until).settled(at(until)), "{until}");
     }
     let until = FAULT + 13.5;
-    assert!(hanging(0.0..0.0).live(until).settled(at(until)), "it is, where none do");
+    assert!(hanging(0.0..0.0).live(until).settled(at(until)), "the experiment settles if no request hangs");
 }

@@ -43,7 +43,7 @@ fn slice(from: f64, stage: u32, rate: u32) -> Slice {
     }
 }
 
-/// The ramp with all of its seconds; `change` gets the stage, from 1, and may change the second.
+/// A ramp with one slice per second. `change` receives the stage, counted from 1, and may modify the slice.
 fn ramp(wanted: &str, change: impl Fn(u32, &mut Slice)) -> Scenario {
     let scenario = Scenario::new(RAMP, &spec(wanted), "cp1");
     (0..40_u32).fold(scenario, |scenario, second| {
@@ -61,7 +61,8 @@ fn refused(slice: &mut Slice, count: u64) {
     verb.throttled = count;
 }
 
-/// Judges a story in which the Deployment change that starts at `from` takes `seconds` and delays the next ones.
+/// Judges a scenario in which the Deployment change that starts at `from` takes `seconds` and delays the next
+/// ones.
 fn converged(scenario: &Scenario, from: f64, seconds: f64) -> ExperimentResult {
     let index = scenario.stream("converge");
     let mut records = scenario.records();
@@ -92,7 +93,7 @@ use StageState::{Ceased, GaveOut, Held, Unclear};
 fn a_sustained_load_has_no_knee() {
     let result = ramp("400/s", |_, _| {}).judged();
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
-    assert_eq!(summary(&result), "holds up to 400/s, the highest rate that was offered");
+    assert_eq!(summary(&result), "the cluster sustained 400/s, the highest rate tested");
     let load = &result.loads[0];
     assert_eq!((load.stages.len(), load.seconds.len()), (4, 40));
     assert_eq!((load.stages[2].due, load.stages[2].answered), (3000, 3000));
@@ -111,13 +112,16 @@ fn refusals_mark_the_knee_and_the_required_rate_decides() {
     let result = ramp("200/s", busy).judged();
     assert_eq!(states(&result), [Held, Held, Ceased, Ceased]);
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
-    assert!(summary(&result).starts_with("holds up to 200/s, fails at 300/s because 150 of 3000 requests"));
+    assert!(
+        summary(&result)
+            .starts_with("the cluster sustained 200/s; it failed at 300/s because 150 of 3000 requests")
+    );
     assert_eq!(ramp("300/s", busy).judged().verdict, Verdict::Fail);
     let between = ramp("250/s", busy).judged();
-    assert_eq!(between.verdict, Verdict::Inconclusive, "nobody asked at 250/s: {:?}", between.reasons);
+    assert_eq!(between.verdict, Verdict::Inconclusive, "250/s was not tested: {:?}", between.reasons);
 }
 
-/// On a cluster whose holders renew every 26 s (a retry period that OpenShift recommends), the first rate failed.
+/// Leaders that renew every 26 s (a retry period that OpenShift recommends) must not fail the first rate.
 #[test]
 fn a_lease_may_go_without_renewal_for_as_long_as_its_settings_say() {
     let mut scenario = ramp("400/s", |_, _| {}).answering("lease/", |_, _, t| {
@@ -159,13 +163,14 @@ fn an_overloaded_generator_says_nothing_about_the_cluster() {
     };
     let result = ramp("200/s", late(2)).judged();
     assert_eq!(result.verdict, Verdict::Inconclusive);
-    assert!(result.reasons[0].contains("its requests were sent on schedule"), "{:?}", result.reasons);
+    assert!(result.reasons[0].contains("the requests were sent on schedule"), "{:?}", result.reasons);
     // The generator may fall behind above the required rate.
     let result = ramp("200/s", late(4)).judged();
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
     assert_eq!(states(&result), [Held, Held, Held, GaveOut]);
     assert!(
-        summary(&result).starts_with("holds up to 300/s; higher rates could not be tested: at 400/s only")
+        summary(&result)
+            .starts_with("the cluster sustained 300/s; higher rates could not be tested: at 400/s, only")
     );
 }
 
@@ -193,7 +198,7 @@ fn a_truncated_load_is_inconclusive() {
 #[test]
 fn a_deadline_missed_within_one_stage_is_attributed_to_that_stage() {
     let scenario = ramp("300/s", |_, _| {});
-    // Due at second 30 of the record, by second 38 at the latest: all of it at 300/s.
+    // The change starts at second 30 and must converge by second 38, entirely within the 300/s stage.
     let result = converged(&scenario, 29.9, 8.9);
     assert_eq!(states(&result), [Held, Held, Ceased, Held]);
     assert_eq!(result.verdict, Verdict::Fail);
@@ -202,7 +207,7 @@ fn a_deadline_missed_within_one_stage_is_attributed_to_that_stage() {
 
 #[test]
 fn an_attempt_that_is_missed_in_a_later_stage_leaves_the_earlier_one_unclear() {
-    // It began at 300/s and missed its deadline at 400/s, so either rate may be the cause.
+    // The change began at 300/s and missed its deadline at 400/s, so either rate may be the cause.
     let of = |wanted| converged(&ramp(wanted, |_, _| {}), 36.5, 12.0);
     let result = of("300/s");
     assert_eq!(states(&result), [Held, Held, Unclear, Ceased]);
@@ -221,13 +226,17 @@ fn an_attempt_that_ends_after_the_load_belongs_to_its_last_rate() {
 fn a_lease_that_changes_its_holder_or_is_not_renewed_is_a_knee() {
     let result = ramp("200/s", |_, _| {}).leads(|t| if t < 35.0 { "cp1_a" } else { "cp2_b" }).judged();
     assert_eq!(states(&result), [Held, Held, Ceased, Held]);
-    assert!(summary(&result).contains("the lease kube-scheduler changed its holder"), "{}", summary(&result));
+    assert!(summary(&result).contains("the Lease kube-scheduler changed its holder"), "{}", summary(&result));
     let scenario = ramp("100/s", |_, _| {}).answering("lease/kube-scheduler", |_, n, t| {
         let renewed = if (22.0..42.0).contains(&t) { "stuck".to_owned() } else { n.to_string() };
         Ok(Observed::Lease { holder: "cp1_a".into(), renewed })
     });
     let result = scenario.judged();
-    assert_eq!(states(&result), [Held, Unclear, Ceased, Held], "from 22 s on, and sure by 37 s");
+    assert_eq!(
+        states(&result),
+        [Held, Unclear, Ceased, Held],
+        "renewals stop at 22 s and are overdue by 37 s"
+    );
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
 }
 

@@ -1,4 +1,4 @@
-//! etcd's member list, recorded before anything is broken.
+//! etcd's member list, recorded before the first fault.
 
 use recoup_model::{
     cluster::{
@@ -26,7 +26,7 @@ fn member(name: &str) -> ListedMember {
     }
 }
 
-/// A story that would pass, with that list.
+/// An otherwise passing scenario with the given etcd member list.
 fn listed(step: &str, target: &str, members: Vec<ListedMember>, failure: Option<Failure>) -> Scenario {
     let lines = "  assertions:\n    - gap: {of: api/write/lb/reused, max: 1s}";
     Scenario::new(step, lines, target).and(0.0, Event::MembersListed(Membership { members, failure }))
@@ -45,10 +45,10 @@ fn differing() -> Vec<(Vec<ListedMember>, &'static str)> {
     };
     vec![
         (with(|members| members.push(ListedMember { name: String::new(), ..member("x") })), "never started"),
-        (with(|members| members[2].learner = true), "is a learner and has no vote"),
-        (with(|members| members.push(member("gone"))), "belongs to no node of the cluster"),
-        (with(|members| members[0].reachable = Some(false)), "accepts no connection"),
-        (with(|members| drop(members.remove(1))), "cp2 has no member in the list"),
+        (with(|members| members[2].learner = true), "is a learner and cannot vote"),
+        (with(|members| members.push(member("gone"))), "does not belong to any node of the cluster"),
+        (with(|members| members[0].reachable = Some(false)), "does not accept connections"),
+        (with(|members| drop(members.remove(1))), "cp2 has no etcd member"),
     ]
 }
 
@@ -60,9 +60,9 @@ fn a_member_list_mismatch_makes_quorum_experiments_inconclusive() {
         assert_eq!(result.verdict, Verdict::Inconclusive, "{words}");
         let [reason] = &result.reasons[..] else { panic!("{:?}", result.reasons) };
         assert!(reason.starts_with("no fault was injected, because") && reason.contains(words), "{reason}");
-        assert!(!result.notes.iter().any(|note| note.contains(words)), "said once: {:?}", result.notes);
+        assert!(!result.notes.iter().any(|note| note.contains(words)), "reported twice: {:?}", result.notes);
     }
-    let failure = Failure::new(FailureClass::Timeout, "no answer within 2s");
+    let failure = Failure::new(FailureClass::Timeout, "no response within 2s");
     let result = listed(ETCD, "cp1", Vec::new(), Some(failure)).judged();
     assert_eq!(result.verdict, Verdict::Inconclusive);
     assert!(result.reasons[0].contains("etcd's member list cannot be read"), "{:?}", result.reasons);

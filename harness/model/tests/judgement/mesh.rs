@@ -8,7 +8,8 @@ use recoup_model::{
 
 use super::common::{FAULT, Scenario, at};
 
-/// The assertion, if requests between these nodes fail during the fault, by the number of the attempt.
+/// Judges a zone partition. `fails` selects the requests that fail during the fault by source node,
+/// destination node and attempt number.
 fn judged(fails: fn(&str, &str, u64) -> bool) -> AssertionResult {
     judged_every("1s", fails)
 }
@@ -36,7 +37,11 @@ fn only_the_two_zones_are_cut_off_from_each_other() {
     // Single requests may fail anywhere.
     let cut = judged(|from, to, n| between_zones(from, to) || n % 3 == 0);
     assert_eq!(cut.verdict, Verdict::Pass, "{}", cut.detail);
-    assert!(cut.detail.starts_with("8 of 20 connections between nodes were cut"), "{}", cut.detail);
+    assert!(
+        cut.detail.starts_with("only the connections between the two zones were cut (8 of 20 "),
+        "{}",
+        cut.detail
+    );
     let wider = judged(|from, to, _| between_zones(from, to) || (from, to) == ("w1", "cp3"));
     assert_eq!(wider.verdict, Verdict::Fail, "{}", wider.detail);
     assert!(wider.detail.ends_with("w1 to cp3"), "{}", wider.detail);
@@ -77,7 +82,7 @@ fn a_connection_that_changes_without_a_fault_on_its_nodes_is_found() {
     assert!(slow.starts_with("1 of 22 connections changed: mesh/cp1/w2: "), "{slow}");
 }
 
-/// On larger clusters, each pair is asked less often.
+/// On larger clusters, each pair is probed less often.
 #[test]
 fn few_attempts_do_not_show_that_a_connection_is_unchanged() {
     let lines =
@@ -92,7 +97,7 @@ fn a_connection_between_nodes_that_was_not_measured_during_the_fault_may_have_ch
     let lines = "  probes: {mesh: {enabled: true}}\n  assertions:\n    - mesh: {expect: unchanged}";
     let scenario = Scenario::new("pause: {on: worker, for: 20s}", lines, "w1");
     let scenario = Scenario { undo: Some(FAULT + 20.0), ..scenario };
-    // The worker may have lost its pods of the workload.
+    // The worker may have lost its canary pods.
     for (stream, verdict) in [("mesh/cp1/w2", Verdict::Inconclusive), ("podmesh/w2/w1", Verdict::Pass)] {
         let records = scenario.records_without(stream, |sample| sample.due >= at(FAULT));
         let one = scenario.judge(records).assertions.remove(0);
@@ -109,7 +114,11 @@ fn requests_from_pods_that_the_experiment_killed_are_not_lost_by_recoup() {
         let scenario = Scenario::new("killPods: {count: 1}", lines, "w1")
             .fails(stream, FailureClass::Observer, |_, t| (FAULT..FAULT + 15.0).contains(&t))
             .and(FAULT + replaced, Event::PodsReplaced { step: 1, missing, seen });
-        scenario.judged().reasons.iter().any(|reason| reason.starts_with(&format!("{stream}: recoup lost")))
+        scenario
+            .judged()
+            .reasons
+            .iter()
+            .any(|reason| reason.starts_with(&format!("{stream}: recoup could not measure")))
     };
     assert!(!is_lost("podmesh/w1/w2", 15.0));
     assert!(is_lost("podmesh/w1/w2", 1.0), "the new pods were there");
@@ -120,5 +129,9 @@ fn requests_from_pods_that_the_experiment_killed_are_not_lost_by_recoup() {
 fn an_incomplete_partition_is_no_failure_of_the_cluster() {
     let leaks = judged(|from, to, n| between_zones(from, to) && ((from, to) != ("cp1", "w2") || n % 5 > 0));
     assert_eq!(leaks.verdict, Verdict::Inconclusive, "{}", leaks.detail);
-    assert!(leaks.detail.starts_with("w2 still answered 3 of "), "{}", leaks.detail);
+    assert!(
+        leaks.detail.starts_with("the partition was incomplete: w2 still responded to 3 of "),
+        "{}",
+        leaks.detail
+    );
 }

@@ -58,7 +58,7 @@ fn an_election_is_detected_only_if_the_member_counts_it() {
     };
     let moved = counted(4.0).judged();
     assert_eq!(first(&moved).verdict, Verdict::Pass, "{}", first(&moved).detail);
-    assert!(first(&moved).detail.contains("0 before, 1 during"), "{}", first(&moved).detail);
+    assert!(first(&moved).detail.contains("0 before the fault, 1 during"), "{}", first(&moved).detail);
     let change = &moved.metrics[0];
     assert_eq!(
         (change.metric.as_str(), change.statistic, change.moved),
@@ -79,10 +79,19 @@ fn an_unresponsive_metrics_endpoint_is_inconclusive() {
     let silent = scenario(CHANGES).answering("metrics/etcd/cp2", |_, _, _| Err(FailureClass::Refused));
     let silent = silent.answering("metrics/", |_, _, _| reading("leaderChanges", 3.0, 1.0)).judged();
     assert_eq!(first(&silent).verdict, Verdict::Inconclusive);
-    assert!(first(&silent).detail.contains("cp2 answered none of 14 attempts"), "{}", first(&silent).detail);
-    assert!(silent.notes.iter().any(|note| note.contains("read from etcd on cp2:")), "{:?}", silent.notes);
+    assert!(
+        first(&silent).detail.contains("all 14 attempts to scrape the metrics on cp2 failed"),
+        "{}",
+        first(&silent).detail
+    );
+    assert!(
+        silent.notes.iter().any(|note| note.contains("could not scrape the metrics of etcd on cp2,")),
+        "{:?}",
+        silent.notes
+    );
     // A failed scrape is not an outage.
-    let stream = silent.streams.iter().find(|stream| stream.name == "metrics/etcd/cp2").expect("it is there");
+    let stream =
+        silent.streams.iter().find(|stream| stream.name == "metrics/etcd/cp2").expect("the metrics stream");
     assert_eq!((stream.outages.len(), stream.failed, stream.lost), (0, 0, 14));
 }
 
@@ -98,10 +107,10 @@ fn a_reset_counter_counts_from_zero() {
     let quiet = restarted(0.0).judged();
     assert_eq!(first(&quiet).verdict, Verdict::Fail, "{}", first(&quiet).detail);
     let more = restarted(503.0).judged();
-    assert_eq!(more.metrics[0].during, Some(503.0), "another process, though its counter is the higher one");
+    assert_eq!(more.metrics[0].during, Some(503.0), "the process restarted, although its counter is higher");
 }
 
-/// All components seemed to have restarted when the clock of their machine was adjusted.
+/// Adjusting the host's clock shifts the reported start time of every component.
 #[test]
 fn a_clock_adjustment_is_not_reported_as_a_restart() {
     let restarted = |by: f64| {
@@ -124,7 +133,7 @@ fn a_slow_disk_shows_in_mean_and_percentile() {
     let moved: Vec<Statistic> =
         result.metrics.iter().filter(|one| one.moved).map(|one| one.statistic).collect();
     assert!(moved.contains(&Statistic::Mean) && moved.contains(&Statistic::P99), "{moved:?}");
-    let mean = result.metrics.iter().find(|one| one.statistic == Statistic::Mean).expect("it is there");
+    let mean = result.metrics.iter().find(|one| one.statistic == Statistic::Mean).expect("the mean");
     assert!(mean.before.is_some_and(|mean| (mean - 0.0015).abs() < 1e-6), "{mean:?}");
     assert!(mean.after.is_some_and(|mean| (mean - 0.0015).abs() < 1e-6), "{mean:?}");
     let same = syncs(0.0015).judged();
@@ -149,7 +158,11 @@ fn a_delay_cannot_show_in_a_metric_that_was_already_high() {
         let quiet = syncs(before, before * 1.5);
         assert_eq!(first(&quiet).verdict, Verdict::Fail, "{}", first(&quiet).detail);
     }
-    assert_eq!(first(&syncs(0.03, 0.1)).verdict, Verdict::Pass, "what grew, grew");
+    assert_eq!(
+        first(&syncs(0.03, 0.1)).verdict,
+        Verdict::Pass,
+        "a sufficient increase passes even if the delay is short"
+    );
 }
 
 #[test]

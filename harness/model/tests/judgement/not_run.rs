@@ -41,7 +41,7 @@ fn the_trials_after_a_cut_are_inconclusive_in_every_format() {
             &["a", "b", "a", "b", "c"],
             [passed("a", 1), skipped("b", "no disk"), passed("a", 2)],
         );
-        let why = "not run: the record ends before it began";
+        let why = "not run: the record stops before this experiment began";
         assert_eq!(inconclusive(&cut), [format!("b 2: {why}"), format!("c 1: {why}")]);
         assert_eq!(cut.verdict(), Verdict::Inconclusive);
     }
@@ -59,7 +59,7 @@ fn an_interrupted_run_lists_a_limited_number_of_trials() {
         &["a"; 10_000],
         [passed("a", 1), Event::RunFinished { interrupted: true }],
     ));
-    let last = "a 101: not run, like the 9899 repetitions after it: the run was interrupted before it began";
+    let last = "a 101: not run (nor were the 9899 later repetitions): the run was interrupted before this experiment began";
     assert_eq!((found.len(), &*found[99]), (100, last));
 }
 
@@ -78,7 +78,7 @@ fn a_run_that_an_error_ended_does_not_pass() {
 
 #[test]
 fn what_was_left_out_on_purpose_is_not_missing() {
-    // The tests of released versions list the experiments that their filter left out.
+    // In released versions, a test run also lists the experiments that its filter excluded.
     assert_eq!(run(8, &["a", "b"], [passed("a", 1), END]).verdict(), Verdict::Pass);
     let stopped = run(FORMAT, &["a", "b"], [passed("a", 1), skipped("b", "stopped by --fail-fast")]);
     assert_eq!(inconclusive(&stopped), [""; 0]);

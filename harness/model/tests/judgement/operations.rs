@@ -14,7 +14,7 @@ fn held_up(lines: &str, seconds: f64) -> ExperimentResult {
     let sent = FAULT - 1.0;
     let scenario =
         scenario.takes("converge", move |_, t| if t > sent - 1.0 && t < FAULT { seconds } else { 0.5 });
-    // The next one waits for its end.
+    // The next change starts only after this change has converged.
     let waiting = at(FAULT)..at(sent + seconds);
     scenario.judge(scenario.records_without("converge", |sample| waiting.contains(&sample.sent)))
 }
@@ -23,8 +23,8 @@ fn seconds(span: Span) -> f64 {
     span.0.as_secs_f64()
 }
 
-/// Recorded on Kubernetes 1.36: 69.5 s against a 60 s budget was reported as "true 0.00 to 71.46", judged inconclusive,
-/// and hidden by a retry.
+/// Seen on Kubernetes 1.36: a change took 69.5 s against a 60 s budget. With a lower bound of 0 s, the result
+/// would be inconclusive, and a retry could hide it.
 #[test]
 fn an_operation_longer_than_the_allowed_gap_fails() {
     let gap = |took| held_up("  assertions:\n    - gap: {of: converge, max: 60s}", took);
@@ -33,12 +33,12 @@ fn an_operation_longer_than_the_allowed_gap_fails() {
     let Some(Measure::Measured { low, value, high }) = late.assertions[0].measure else {
         panic!("{:?}", late.assertions)
     };
-    assert!((seconds(low) - 69.2).abs() < 0.01, "it was under way for all of it: {low}");
+    assert!((seconds(low) - 69.2).abs() < 0.01, "the lower bound is the operation's duration: {low}");
     assert!(low <= value && value <= high && seconds(high) < 71.3, "{low} {value} {high}");
     assert_eq!(gap(59.9).verdict, Verdict::Pass);
 }
 
-/// Each change took 9 s, and their sum was compared with the budget for a single change.
+/// Each change takes 9 s. The budget applies to each change, not to their sum.
 #[test]
 fn slow_operations_in_a_row_are_not_added_up() {
     let kill = "signal: {process: etcd, on: raftLeader, signal: KILL}";

@@ -1,4 +1,4 @@
-//! Reasons as data, and a verdict each for the cluster and the application.
+//! Typed reasons, and the separate verdicts for the cluster and the application.
 
 use recoup_model::{
     cluster::observation::FailureClass,

@@ -1,4 +1,4 @@
-//! False verdicts that occurred on real clusters, each fixed.
+//! Regression tests for wrong verdicts on real clusters. A test's comment describes the incident.
 
 use super::{
     common::{FAULT, Scenario, at, nodes, record},
@@ -14,7 +14,7 @@ use recoup_model::{
     result::{ExperimentResult, Kind, Measure, Verdict},
 };
 
-/// Writes through cp2 are stable again within that time.
+/// The YAML for a milestone that requires stable writes through cp2 within `budget`.
 fn writes_within(budget: &str) -> String {
     within("{stable: api/write/cp2/reused}", budget)
 }
@@ -50,11 +50,15 @@ fn a_stream_that_allows_no_loss_needs_a_lossless_baseline() {
     };
     let strict = lost_before("0s");
     assert_eq!(strict.verdict, Verdict::Inconclusive, "{:?}", strict.reasons);
-    assert!(strict.reasons[0].contains("none may fail afterwards"), "{:?}", strict.reasons);
-    assert_eq!(lost_before("1s").verdict, Verdict::Pass, "one attempt of many is no unquiet baseline");
+    assert!(strict.reasons[0].contains("a `gap` of 0s cannot be judged"), "{:?}", strict.reasons);
+    assert_eq!(
+        lost_before("1s").verdict,
+        Verdict::Pass,
+        "one failed attempt does not invalidate the baseline"
+    );
 }
 
-/// Readings every 5 s of the usage of two processors; `spend` adds what was used in each 5 s, in milliseconds.
+/// CPU readings of a host with two CPUs, every 5 s. `spend` adds the milliseconds used in each interval.
 fn readings(mut spend: impl FnMut(f64, &mut Processors)) -> Vec<Record> {
     let mut sum = Processors { count: 2, ..Processors::default() };
     let seconds = (0..=12).map(|n| f64::from(n) * 5.0);
@@ -81,7 +85,7 @@ fn moment(second: f64) -> u64 {
     if (second - FAULT).abs() < 1.0 { 700 } else { 0 }
 }
 
-/// A compiler used both processors and caused a failure that an idle machine would not have shown.
+/// A compiler used both CPUs and caused a failure that an idle host would not have shown.
 #[test]
 fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
     let late = |others: fn(f64) -> u64, lasts: f64| {
@@ -91,18 +95,18 @@ fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
     let contended = late(|second| if second < FAULT { 0 } else { 600 }, 8.0);
     assert_eq!(contended.verdict, Verdict::Inconclusive, "{:?}", contended.reasons);
     assert!(
-        contended.reasons[0].contains("used 60 % of this machine's CPU time for 50 s of the"),
+        contended.reasons[0].contains("used 60 % of this host's CPU time for 50 s of the"),
         "{:?}",
         contended.reasons
     );
     assert_eq!(contended.milestones[0].verdict, Verdict::Inconclusive);
-    let shares = contended.machine.expect("who used the machine");
+    let shares = contended.machine.expect("the host's CPU usage");
     assert_eq!((shares.cluster_permille, shares.others_permille, shares.idle_permille), (300, 600, 100));
     let before = |second| if second + 5.0 < FAULT { 700 } else { 0 };
     for (why, others, lasts) in [
-        ("a quiet machine", (|_| 20) as fn(f64) -> u64, 8.0),
+        ("a quiet host", (|_| 20) as fn(f64) -> u64, 8.0),
         ("busy before the fault only", before, 8.0),
-        ("a processor to spare", |_| 190, 8.0),
+        ("one idle CPU", |_| 190, 8.0),
         ("busy for a moment, which explains five seconds and not thirty", moment, 30.0),
     ] {
         let judged = late(others, lasts);
@@ -110,7 +114,7 @@ fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
     }
 }
 
-/// No process of the machine is to blame for steal time, and its user would look for one in vain.
+/// No process on the host causes steal time, so the message must not send the user looking for one.
 #[test]
 fn contention_names_the_hypervisor_if_it_took_the_most() {
     for (stolen, busy, blamed) in [
@@ -131,8 +135,8 @@ fn contention_names_the_hypervisor_if_it_took_the_most() {
     }
 }
 
-/// Container daemons and the shims that run recoup's commands counted as external CPU use, which excused delays caused
-/// by recoup or a slow cluster.
+/// Container daemons and the shims that run recoup's commands counted as external CPU use, so delays caused
+/// by recoup or a slow cluster were attributed to contention.
 #[test]
 fn the_container_runtime_does_not_count_as_contention() {
     let judged = |runtime: bool| {
@@ -149,13 +153,13 @@ fn the_container_runtime_does_not_count_as_contention() {
     };
     let with_runtime = judged(true);
     assert_eq!(with_runtime.verdict, Verdict::Fail, "{:?}", with_runtime.reasons);
-    let shares = with_runtime.machine.expect("who used the machine");
+    let shares = with_runtime.machine.expect("the host's CPU usage");
     assert_eq!((shares.runtime_permille, shares.others_permille), (Some(500), 100));
-    assert!(shares.to_string().contains("container runtime 50 %, others 10 %"), "{shares}");
+    assert!(shares.to_string().contains("container runtime 50 %, other processes 10 %"), "{shares}");
     // Older records without this reading keep their verdicts.
     let old = judged(false);
     assert_eq!(old.verdict, Verdict::Inconclusive, "{:?}", old.reasons);
-    let shares = old.machine.expect("who used the machine");
+    let shares = old.machine.expect("the host's CPU usage");
     assert_eq!((shares.runtime_permille, shares.others_permille), (None, 600));
     assert!(!shares.to_string().contains("runtime"), "{shares}");
 }
@@ -198,7 +202,11 @@ fn an_assertion_of_no_failures_tolerates_few_lost_samples() {
     };
     let few = losing(100);
     assert_eq!(few.verdict, Verdict::Pass, "{:?}", few.reasons);
-    assert!(few.assertions[0].detail.contains("recoup itself lost"), "{}", few.assertions[0].detail);
+    assert!(
+        few.assertions[0].detail.contains("that recoup could not measure)"),
+        "{}",
+        few.assertions[0].detail
+    );
     let many = losing(20);
     assert_eq!(many.verdict, Verdict::Inconclusive);
     assert!(
@@ -208,7 +216,7 @@ fn an_assertion_of_no_failures_tolerates_few_lost_samples() {
     );
 }
 
-/// A five-second burst excused a cluster that was still unhealthy minutes later.
+/// A cluster was still unhealthy minutes after a five-second CPU burst, and recoup blamed the burst.
 #[test]
 fn brief_contention_does_not_excuse_a_cluster_that_stays_unhealthy() {
     let unhealthy = |others: fn(f64) -> u64| {
@@ -241,7 +249,7 @@ fn a_node_stall_is_not_attributed_to_the_fault() {
     assert_eq!(still.verdict, Verdict::Inconclusive, "{:?}", still.reasons);
     assert!(still.reasons[0].contains("w2 stalled completely"), "{:?}", still.reasons);
     // Either the node was a target, or its prober lost only one attempt.
-    for (why, judged) in [("hit", judged("w2", to)), ("well", judged("cp1", from + 0.05))] {
+    for (why, judged) in [("targeted", judged("w2", to)), ("healthy", judged("cp1", from + 0.05))] {
         assert_eq!(judged.verdict, Verdict::Fail, "{why}: {:?}", judged.reasons);
     }
 }
@@ -259,7 +267,8 @@ fn a_node_without_workload_pods_is_not_considered_stalled() {
     assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reasons);
 }
 
-/// A hypervisor gave half of the machine to others, and a worker that went NotReady failed an experiment without a fault.
+/// A hypervisor gave half of the host to others, and a worker that went NotReady failed an experiment without
+/// a fault.
 #[test]
 fn contention_excuses_a_bystander_in_an_experiment_without_a_fault() {
     let judged = |others: fn(f64) -> u64| {
@@ -272,17 +281,18 @@ fn contention_excuses_a_bystander_in_an_experiment_without_a_fault() {
     assert_eq!(contended.verdict, Verdict::Inconclusive, "{:?}", contended.reasons);
     let quiet = judged(|_| 0);
     assert_eq!(quiet.verdict, Verdict::Fail, "{:?}", quiet.reasons);
-    assert!(quiet.reasons[0].contains("after the beginning"), "{:?}", quiet.reasons);
+    assert!(quiet.reasons[0].contains("after the start of observation"), "{:?}", quiet.reasons);
 }
 
-/// Like other late recoveries, flapping is excused by external CPU contention, but not by the cluster's own CPU use.
+/// Like other late recoveries, flapping is attributed to external CPU contention, but not to the cluster's
+/// own CPU use.
 #[test]
 fn only_external_contention_excuses_flapping() {
     let judged = |others: u64| {
         let down = |_: u64, t: f64| (0.0..1.8).contains(&(t - FAULT)) || (4.0..4.6).contains(&(t - FAULT));
         let scenario = kill(&writes_within("4s")).fails("api/write/cp2", FailureClass::Timeout, down);
         let more = readings(|second, sum| {
-            // There was room before the fault, so the machine is not too small.
+            // The host had idle CPU time before the fault, so it is not too small.
             let (idle, others) = if second < FAULT { (6_000, 0) } else { (500, others) };
             sum.idle_ms += idle;
             sum.busy_ms += 10_000 - idle;
@@ -290,12 +300,12 @@ fn only_external_contention_excuses_flapping() {
         });
         Scenario { more, ..scenario }.judged()
     };
-    assert_eq!(judged(0).verdict, Verdict::Fail, "the cluster used all of it");
+    assert_eq!(judged(0).verdict, Verdict::Fail, "the cluster used all CPU time");
     assert_eq!(judged(6_000).verdict, Verdict::Inconclusive);
 }
 
-/// Five nodes and their probes saturated a slow two-processor machine before the fault. After the etcd leader was
-/// killed, the load balancer took 25 s instead of 9 s to use its servers again. The machine was the cause.
+/// Five nodes and their probes saturated a slow host with two CPUs before the fault. After the etcd leader
+/// was killed, the load balancer took 25 s instead of 9 s to use its servers again. The host was the cause.
 #[test]
 fn a_machine_saturated_before_the_fault_excuses_the_cluster() {
     let judged = |idle_before: u64, budget: &str| {
@@ -311,16 +321,16 @@ fn a_machine_saturated_before_the_fault_excuses_the_cluster() {
     let full = judged(300, "5s");
     assert_eq!((full.verdict, full.spoiled()), (Verdict::Inconclusive, true), "{:?}", full.reasons);
     assert!(full.reasons[0].contains("too small or too slow"), "{:?}", full.reasons);
-    // If the machine had spare CPU before the fault, saturation is attributed to the cluster.
+    // If the host had spare CPU before the fault, saturation is attributed to the cluster.
     assert_eq!(judged(3_000, "5s").verdict, Verdict::Fail);
-    // A result too close to its budget used to be final, while a worse one was retried.
+    // On a saturated host, a result close to its budget is retried, just like a result beyond it.
     let near = judged(300, "7850ms");
     assert!(near.spoiled(), "{:?}", near.reasons);
     let near = judged(3_000, "7850ms");
     assert_eq!((near.verdict, near.spoiled()), (Verdict::Inconclusive, false), "{:?}", near.reasons);
 }
 
-/// Recorded on Kubernetes 1.36: no Pod was ready for 20 s, and contention that had ended 30 s earlier excused it.
+/// On Kubernetes 1.36, no pod was ready for 20 s, and recoup blamed contention that had ended 30 s earlier.
 #[test]
 fn contention_does_not_excuse_a_later_outage() {
     let judged = |contention_from: f64| {
@@ -335,7 +345,7 @@ fn contention_does_not_excuse_a_later_outage() {
     assert_eq!(judged(FAULT + 30.0), Verdict::Inconclusive);
 }
 
-/// Contention that began long after an outage excused it.
+/// An outage was attributed to contention that began long after it.
 #[test]
 fn contention_does_not_excuse_an_earlier_outage() {
     let judged = |assertion: &str| {
@@ -366,7 +376,7 @@ fn a_service_has_not_recovered_while_every_other_request_fails() {
     assert_eq!([FAULT + 40.0, 200.0].map(judged), [Verdict::Pass, Verdict::Fail].map(Some));
 }
 
-/// The verdicts if the machine is busy for a fifth of the time since the fault, and if it is busy throughout.
+/// The verdicts if the host is busy for a fifth of the time since the fault, and if it is busy throughout.
 fn briefly_and_always_busy(scenario: impl Fn() -> Scenario) -> [Verdict; 2] {
     [FAULT + 10.0, 100.0].map(|until| {
         let more = used(|second| if (FAULT..until).contains(&second) { 650 } else { 0 });
@@ -374,7 +384,7 @@ fn briefly_and_always_busy(scenario: impl Fn() -> Scenario) -> [Verdict; 2] {
     })
 }
 
-/// After an unsafe restore of etcd, no worker ever started a pod again, and the machine was blamed.
+/// After an unsafe restore of etcd, no worker ever started a pod again, and the host was blamed.
 #[test]
 fn brief_contention_does_not_excuse_a_recovery_that_never_came() {
     for lines in [writes_within("45s"), asserted("gap: {of: api/write/cp2/reused, max: 45s}")] {
@@ -383,7 +393,7 @@ fn brief_contention_does_not_excuse_a_recovery_that_never_came() {
     }
 }
 
-/// Ten seconds of steal time excused two minutes in which three of four requests failed.
+/// Three of four requests failed for two minutes, and recoup blamed ten seconds of steal time.
 #[test]
 fn contention_excuses_only_the_requests_that_failed_in_it_or_soon_after() {
     let lines = asserted("succeeds: {of: api/write/cp2/reused}");
@@ -413,6 +423,6 @@ fn a_busy_machine_is_a_reason_for_an_unsteady_baseline_and_not_for_a_refused_ste
     };
     let scenario = || kill(&writes_within("5s"));
     assert!(blames_machine(scenario().down("api/write/cp2", 1.0, 5.0)));
-    let refused = Event::ExperimentAborted { id: "a/b".into(), reason: "step 1 was refused".into() };
+    let refused = Event::ExperimentAborted { id: "a/b".into(), reason: "step 1 was rejected".into() };
     assert!(!blames_machine(scenario().and(8.0, refused)));
 }

@@ -17,7 +17,7 @@ use super::{
     judge::kill,
 };
 
-/// The second of the first hit, some time after the step has begun.
+/// When the rule first matches a request, in seconds. This is some time after the step began.
 const HIT: f64 = FAULT + 4.0;
 const CUT: &str = "requests: {of: {namespace: db}, watches: cut}";
 
@@ -55,7 +55,7 @@ impl Requests {
         self.0.push(record(seconds, Event::RuleHit(Box::new(hit))));
     }
 
-    /// The pod `a` has watched pods from the start, until the rule hit that watch.
+    /// Pod `a` watches pods from the start, until the rule disconnects the watch.
     fn with_cut_watch() -> Requests {
         let mut requests = Requests::default();
         let watch = requests.send(1.0, "a", "watch pods", 200);
@@ -69,7 +69,7 @@ impl Requests {
         let key = "requests".to_owned();
         let description = String::new();
         let node = String::new();
-        let check = "the rule hit".to_owned();
+        let check = "the rule matched".to_owned();
         let seen = "the requests were get nodes".to_owned();
         self.0.extend([
             record(0.0, Event::Health { stage: Stage::Before, problems: Vec::new() }),
@@ -162,7 +162,7 @@ fn only_a_lasting_watch_of_the_pod_or_of_its_replacement_is_a_return() {
         requests.judged(CUT, RETURN).verdict
     };
     assert_eq!(verdict("replacement", "watch pods", 200, false), Verdict::Pass);
-    assert_eq!(verdict("peer", "watch pods", 200, false), Verdict::Fail, "it has watched all along");
+    assert_eq!(verdict("peer", "watch pods", 200, false), Verdict::Fail, "the peer never lost its watch");
     assert_eq!(verdict("a", "watch nodes", 200, false), Verdict::Fail);
     assert_eq!(verdict("a", "watch pods", 429, false), Verdict::Fail);
     assert_eq!(verdict("a", "watch pods", 200, true), Verdict::Fail, "as after 410 Gone");
@@ -193,7 +193,11 @@ fn a_storm_is_one_failed_request_that_is_repeated_too_often() {
     };
     assert_eq!(verdict(|_| "get pods x".into(), 0.08), Verdict::Fail);
     assert_eq!(verdict(|_| "get pods x".into(), 0.12), Verdict::Pass);
-    assert_eq!(verdict(|n| format!("get pods x{n}"), 0.08), Verdict::Pass, "each is about another object");
+    assert_eq!(
+        verdict(|n| format!("get pods x{n}"), 0.08),
+        Verdict::Pass,
+        "each request is for a different object"
+    );
 }
 
 #[test]
@@ -211,7 +215,7 @@ fn a_write_counts_from_the_loss_of_the_lease_until_it_is_won_back() {
         [Verdict::Pass, Verdict::Fail, Verdict::Pass]
     );
     assert_eq!(["create events", "get pods x"].map(|other| verdict(200, 21.0, other)), [Verdict::Pass; 2]);
-    assert_eq!(verdict(409, 21.0, "patch pods x"), Verdict::Inconclusive, "nobody has taken it");
+    assert_eq!(verdict(409, 21.0, "patch pods x"), Verdict::Inconclusive, "the Lease never moved");
 }
 
 #[test]
@@ -219,15 +223,18 @@ fn a_rule_that_cannot_work_is_refused_with_its_field() {
     for (step, expected) in [
         ("requests: {of: kubelet}", "exactly one of"),
         ("requests: {of: kublet, answer: 429}", "`kubelet`"),
-        ("requests: {of: {labels: {a: b}}, answer: 429}", "`namespace` is needed"),
+        ("requests: {of: {labels: {a: b}}, answer: 429}", "`namespace` is required"),
         ("requests: {of: kubelet, answer: 404}", "must be 401"),
         ("requests: {of: kubelet, answer: none}", "`never`"),
         ("requests: {of: kubelet, answer: 429, match: {verb: pet}}", "unknown verb"),
-        ("requests: {of: kubelet, answer: 429, match: {resource: pods/status}}", "a field of its own"),
+        (
+            "requests: {of: kubelet, answer: 429, match: {resource: pods/status}}",
+            "put a subresource in `subresource`",
+        ),
         ("requests: {of: kubelet, answer: lost, match: {verb: get}}", "only writes"),
         ("requests: {of: kubelet, answer: 429, share: 50%}", "needs `for` or `times`"),
-        ("requests: {of: kubelet, watches: {late: 5s}}", "need `for`"),
-        ("requests: {of: local, kill: afterWrite}", "is not for `local`"),
+        ("requests: {of: kubelet, watches: {late: 5s}}", "`late` needs `for`"),
+        ("requests: {of: local, kill: afterWrite}", "cannot kill the `local` client"),
         ("pause: {on: worker, for: 5s}", "needs a client behind the proxy"),
     ] {
         let text = format!(
@@ -338,7 +345,10 @@ fn an_exercise_passes_only_what_it_has_compared_and_fails_if_a_webhook_stays_dow
     };
     const LISTED: &str = r#""event":"exercised","began":0,"changed":{},"gone":[]"#;
     let empty = judged(LISTED);
-    assert!(empty.verdict != Verdict::Pass && empty.detail.starts_with("nothing was compared"), "{empty:?}");
+    assert!(
+        empty.verdict != Verdict::Pass && empty.detail.contains("but had nothing to verify"),
+        "{empty:?}"
+    );
     let blocked = judged(r#""event":"actionBlocked","began":2000000,"why":"failed calling webhook""#);
     assert!(blocked.verdict == Verdict::Fail && blocked.detail.contains("webhook"), "{blocked:?}");
 }

@@ -1,4 +1,4 @@
-//! Whole records: complete, cut off, of another format.
+//! Records of entire runs: complete, truncated, and in other formats.
 
 use super::common::{FAULT, Scenario, cluster, record};
 use recoup_judge::{
@@ -82,7 +82,7 @@ fn a_complete_record_gives_every_experiment_once() {
     assert_eq!(
         (overhead.cpu_permille, overhead.rss_kib),
         (100, 4096),
-        "one second of ten, cleaning up left out"
+        "one second of ten, excluding cleanup"
     );
 }
 
@@ -93,7 +93,7 @@ fn a_record_that_is_cut_off_is_incomplete_and_its_last_experiment_inconclusive()
     let result = run_result(&all).expect("a record");
     assert!(result.incomplete);
     assert_eq!(result.experiments.iter().map(|e| e.verdict).collect::<Vec<_>>(), [Verdict::Inconclusive]);
-    assert!(result.experiments[0].reasons[0].contains("ends before"), "{:?}", result.experiments[0].reasons);
+    assert!(result.experiments[0].reasons[0].contains("stops before"), "{:?}", result.experiments[0].reasons);
 }
 
 #[test]
@@ -113,14 +113,14 @@ fn unknown_formats_and_invalid_records_are_refused() {
     assert_eq!(run_result(&homeless), Err(RecordError::NoCluster("a/b".into())));
 }
 
-/// A run with one trial for each cluster identity.
+/// A run with one repetition for each cluster identity.
 fn trials_on(instances: &[&str]) -> Vec<Record> {
     let mut all = vec![start(FORMAT)];
     for (trial, instance) in (1..).zip(instances) {
         let step = "signal: {process: etcd, on: raftLeader, signal: KILL}";
         let lines = "  milestones:\n    - {name: m, when: {stable: api/write/lb/reused}, within: 30s}\n  \
                      assertions:\n    - gap: {of: api/write/lb/reused, max: 30s}";
-        // It takes longer on the second cluster: together the trials would look like drift.
+        // Recovery takes longer on the second cluster, so pooling the repetitions would look like drift.
         let back = FAULT + f64::from(trial) * 0.1 + if *instance == "uid-2" { 9.0 } else { 1.0 };
         let mut scenario = Scenario::new(step, lines, "cp1").down("api/write/lb", FAULT + 0.2, back);
         scenario.plan.trial = trial;
@@ -152,10 +152,10 @@ fn trials_of_two_clusters_are_not_pooled_in_one_statistic() {
     let milestone = &found.milestones[0];
     assert_eq!(milestone.n, 4, "{milestone:?}");
     let least = milestone.least.expect("four").span();
-    assert!(least.0.as_secs() >= 8, "a figure of the first cluster is in it: {least:?}");
+    assert!(least.0.as_secs() >= 8, "includes a measurement from the first cluster: {least:?}");
     let [outage] = &found.outages[..] else { panic!("{:?}", found.outages) };
     assert_eq!((outage.name.as_str(), outage.measured), ("gap api/write/lb/reused", 4));
-    // A trial that did not run belongs to no cluster.
+    // A repetition that did not run belongs to no cluster.
     assert_eq!(found.left_out, [7]);
 }
 
@@ -171,8 +171,8 @@ fn trials_without_a_cluster_identity_count_as_one_cluster() {
     let found = of_trials(&["", "", ""]);
     assert_eq!((found.instance.as_str(), found.milestones[0].n), ("", 3));
     assert!(found.elsewhere.is_empty());
-    // As an older version wrote it.
-    let mut fingerprint = serde_json::to_value(cluster()).expect("it is data");
+    // Older versions wrote no `instance` key.
+    let mut fingerprint = serde_json::to_value(cluster()).expect("serializable");
     assert_eq!(fingerprint.get("instance"), None);
     fingerprint["instance"] = "x".into();
     assert_eq!(serde_json::from_value::<Fingerprint>(fingerprint).expect("read").instance, "x");
@@ -186,7 +186,7 @@ fn a_comparison_leaves_the_other_clusters_trials_out_and_says_so() {
     let [pair] = &compared.experiments[..] else { panic!("one experiment") };
     assert_eq!((pair.verdicts.after.pass, pair.milestones[0].after.n), (3, 3));
     let warned =
-        compared.warnings.iter().filter(|w| w.contains("ran on another cluster")).collect::<Vec<_>>();
+        compared.warnings.iter().filter(|w| w.contains("ran on a different cluster")).collect::<Vec<_>>();
     assert!(warned.len() == 1 && warned[0].contains("repetition 1 of r"), "{:?}", compared.warnings);
-    assert!(!compare(&before, &before).warnings.iter().any(|w| w.contains("another cluster")));
+    assert!(!compare(&before, &before).warnings.iter().any(|w| w.contains("a different cluster")));
 }

@@ -19,7 +19,7 @@ fn scenario(assertion: &str) -> Scenario {
     Scenario { undo: Some(UNDO), ends: 100.0, ..Scenario::new(STEP, &lines, "cp2") }
 }
 
-/// Answers take 5 to 14 ms before and after the fault, and `times` as long during it.
+/// Responses take 5 to 14 ms before and after the fault, and `times` as long during it.
 fn slower(assertion: &str, times: f64) -> AssertionResult {
     checked(&scenario(assertion).takes("api/write/lb", move |n, t| {
         let usual = 0.005 + n as f64 % 10.0 * 0.001;
@@ -44,7 +44,7 @@ fn a_sixfold_slowdown_exceeds_a_limit_of_three() {
 fn a_slowdown_within_the_confidence_intervals_is_inconclusive() {
     let one = slower("{of: api/write/lb/reused, p50: 4x}", 4.0);
     assert_eq!(one.verdict, Verdict::Inconclusive, "{}", one.detail);
-    assert!(one.detail.contains("too near to tell"), "{}", one.detail);
+    assert!(one.detail.contains("too close to the limit to decide"), "{}", one.detail);
 }
 
 #[test]
@@ -52,7 +52,7 @@ fn a_p99_of_a_hundred_attempts_has_no_interval_and_no_verdict() {
     let one = slower("{of: api/write/lb/reused, p99: 3x}", 6.0);
     assert_eq!(one.verdict, Verdict::Inconclusive, "{}", one.detail);
     assert!(one.detail.contains("too few attempts before the fault"), "{}", one.detail);
-    assert!(one.detail.contains("it takes 368"), "{}", one.detail);
+    assert!(one.detail.contains("needs 368 attempts"), "{}", one.detail);
 }
 
 #[test]
@@ -62,7 +62,8 @@ fn a_few_extra_milliseconds_are_not_a_slowdown_at_any_ratio() {
     assert_eq!(checked(&quick).verdict, Verdict::Pass, "{}", checked(&quick).detail);
 }
 
-/// On a fast machine, 200 ms of network delay were 100 times a write's usual time, and apiserver/slow-network failed.
+/// On a fast host, 200 ms of network delay is 100 times the usual write latency. That must not fail
+/// apiserver/slow-network.
 #[test]
 fn a_fixed_delay_is_not_judged_more_harshly_on_a_fast_machine() {
     let delayed = |during: f64| {
@@ -105,7 +106,7 @@ fn a_slow_moment_after_the_fault_does_not_end_the_observation() {
             recorded.copied().unwrap_or(0.007)
         });
     let mut seconds = (1..30).map(|second| UNDO + f64::from(second));
-    let end = seconds.find(|now| scenario.live(*now).settled(at(*now))).expect("it settles");
+    let end = seconds.find(|now| scenario.live(*now).settled(at(*now))).expect("the experiment settles");
     let found = scenario.live(end).result().assertions.remove(0);
     assert_eq!(found.verdict, Verdict::Pass, "{}", found.detail);
 }
@@ -128,9 +129,9 @@ fn every_stream_is_reported_per_window() {
 fn a_kill_lasts_until_everything_has_recovered() {
     let scenario = kill(&within("{stable: api/write/lb/reused}", "30s")).down("api/write/lb", 10.2, 14.0);
     let result = Scenario { ends: 40.0, ..scenario }.judged();
-    let during = result.windows.iter().find(|span| span.part == Window::During).expect("it was there");
+    let during = result.windows.iter().find(|span| span.part == Window::During).expect("the fault window");
     assert!((during.to.seconds() - 14.0).abs() < 0.2, "{during:?}");
     let writes =
-        result.streams.iter().find(|stream| stream.name == "api/write/lb/reused").expect("it is there");
+        result.streams.iter().find(|stream| stream.name == "api/write/lb/reused").expect("the write stream");
     assert!(writes.windows[1].failed > 30 && writes.windows[2].failed == 0, "{:?}", writes.windows);
 }

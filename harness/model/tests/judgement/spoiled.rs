@@ -1,4 +1,4 @@
-//! The cause of an inconclusive experiment: it is retried only if recoup or its machine spoiled it.
+//! An inconclusive experiment is retried only if recoup or the host invalidated its result.
 
 use super::{
     common::{FAULT, Scenario, nodes, status},
@@ -22,7 +22,7 @@ fn inconclusive(scenario: &Scenario) -> ExperimentResult {
     judged
 }
 
-/// Recorded on Kubernetes 1.36: an outage that straddled its budget was tried again, and the second try passed.
+/// Seen on Kubernetes 1.36: an outage straddled its budget, and a passing retry hid it.
 #[test]
 fn a_time_that_straddles_its_budget_is_not_retried() {
     let near = inconclusive(&gap("5s", 5.05));
@@ -51,14 +51,16 @@ fn lost_samples_or_an_ineffective_fault_spoil_the_attempt() {
     let restless = gap("5s", 1.0).answering("etcd/status", |stream, n, t| {
         Ok(status(stream, Some(if t < 5.0 { "cp1" } else { "cp2" }), 2, n))
     });
-    for (scenario, why) in [(few, "recoup lost"), (blunt, "no effect"), (restless, "leader changed")] {
+    for (scenario, why) in
+        [(few, "recoup could not measure"), (blunt, "no effect"), (restless, "leader changed")]
+    {
         let judged = inconclusive(&scenario);
         assert!(judged.spoiled(), "{:?} {:?}", judged.reasons, judged.findings);
         assert!(judged.reasons.iter().any(|reason| reason.contains(why)), "{:?}", judged.reasons);
     }
 }
 
-/// The node list was read only when recoup connected, so pods missing on a new node counted as a cluster failure.
+/// recoup's pods are missing on a node that has just joined, which is not a failure of the cluster.
 #[test]
 fn a_node_that_joins_or_leaves_spoils_the_experiment() {
     // The removal of the node may have caused the outage.
@@ -106,7 +108,7 @@ fn a_node_that_somebody_drains_spoils_the_experiment() {
     }
 }
 
-/// A problem caused by recoup does not excuse one caused by the cluster.
+/// A problem caused by recoup does not hide one caused by the cluster.
 #[test]
 fn a_finding_is_kept_in_a_spoiled_attempt() {
     let lines = "  assertions:\n    - gap: {of: api/write/cp2/reused, max: 5s}\n    - gap: {of: api/write/elsewhere/reused, max: 1s}";
@@ -115,7 +117,8 @@ fn a_finding_is_kept_in_a_spoiled_attempt() {
     assert!(!both.spoiled());
 }
 
-/// A retry must not hide an outage, even if the fault had no effect. After an unsteady baseline nobody knows its cause.
+/// A retry must not hide an outage, even if the fault had no effect. After an unsteady baseline the outage's
+/// cause is unknown.
 #[test]
 fn an_outage_over_budget_is_not_retried_after_a_steady_baseline() {
     let blunt = inconclusive(&Scenario { effective: false, ..gap("5s", 20.0) });
@@ -126,7 +129,7 @@ fn an_outage_over_budget_is_not_retried_after_a_steady_baseline() {
     assert!(restless.spoiled());
 }
 
-/// The next attempt reports what a spoiled one has measured.
+/// A retry reports the measurements of the invalid attempt before it.
 #[test]
 fn unmet_assertions_of_a_spoiled_attempt_are_kept() {
     let milestone = kill(&within("{stable: api/write/cp2/reused}", "6s"));
@@ -136,7 +139,7 @@ fn unmet_assertions_of_a_spoiled_attempt_are_kept() {
     assert!(blunt.spoiled() && seen.len() == 1 && seen[0].contains("the budget is 6 s"), "{seen:?}");
 }
 
-/// Results from older versions have no causes, and must not be mistaken for spoiled attempts.
+/// Results from older versions have no causes, and must not be mistaken for invalid attempts.
 #[test]
 fn a_result_without_causes_is_still_read() {
     let mut text = serde_json::to_value(gap("5s", 5.05).judged()).unwrap();

@@ -31,7 +31,7 @@ fn requests_that_are_late_because_of_a_stall_are_discarded() {
     assert_eq!(judged("1s", vec![]).verdict, Verdict::Fail);
     let aside = judged("6s", vec![stalled(29.9, 34.9)]);
     assert_eq!(aside.verdict, Verdict::Pass, "{:?}", aside.reasons);
-    let note = aside.notes.iter().find(|note| note.contains("got no CPU time 1 times, for 5 s in total"));
+    let note = aside.notes.iter().find(|note| note.contains("starved of CPU 1 times (5 s in total"));
     assert!(note.is_some_and(|note| note.contains("40 attempts")), "{:?}", aside.notes);
     // The unobserved time may hide an outage over budget.
     let unseen = judged("1s", vec![stalled(29.9, 34.9)]);
@@ -43,7 +43,7 @@ fn brief_stalls_do_not_excuse_a_hanging_cluster() {
     let moments = (0..50).map(|n| stalled(30.0 + f64::from(n) * 0.1, 30.01 + f64::from(n) * 0.1));
     let judged = unanswered("1s", moments.collect());
     assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reasons);
-    assert!(!judged.notes.iter().any(|note| note.contains("got no CPU time")), "{:?}", judged.notes);
+    assert!(!judged.notes.iter().any(|note| note.contains("starved of CPU")), "{:?}", judged.notes);
 }
 
 #[test]
@@ -63,7 +63,7 @@ fn a_response_delayed_only_by_a_stall_is_not_slow() {
         assert_eq!(
             judged(vec![stall(30.1, 30.3)]).verdict,
             Verdict::Inconclusive,
-            "the rest was not its own"
+            "the stall explains only part of the delay"
         );
     }
 }

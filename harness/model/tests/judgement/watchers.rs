@@ -16,11 +16,11 @@ use super::common::{FAULT, Scenario, cluster, record};
 #[derive(Clone, Copy, Debug)]
 enum Happens {
     Nothing,
-    /// The watch ends; it is opened again before the next write.
+    /// The watch closes, and reopens before the next write.
     Closes,
-    /// It ends, and this many writes pass before it is open again.
+    /// The watch closes, and reopens after this many writes.
     Lags(usize),
-    /// The watch ends, and after this many writes its next revision has been compacted.
+    /// The watch closes, and after this many writes its next revision has been compacted.
     Expires(usize),
     /// The events received so far are recorded.
     Flushes,

@@ -1,9 +1,16 @@
-//! Recorded runs in a compact format. Each file in `recorded/` has a header (cluster, settings, steps, streams),
-//! the events that the judgement needs, and the samples of decisive and bystander streams. Read-backs are left out.
+//! Recorded runs in a compact format. Each file in `recorded/` has a header (cluster, settings, steps,
+//! streams), the events that the judge needs, and the samples of the streams that decide the verdict or
+//! reveal side effects. Read-backs are omitted.
 //!
-//! A sample is written as `[COUNTx][dDISTANCE:]TOOK[lLATE][tANSWER][fFAILURE]`, in units of `step` microseconds:
-//! the number of identical samples, the distance from the previous sample if it is not the period, the time since the
-//! attempt was due, how late it was sent, the index of the answer if it has changed, and the index of the failure.
+//! A sample is written as `[COUNTx][dDISTANCE:]TOOK[lLATE][tRESPONSE][fFAILURE]`, with times in units of
+//! `step` microseconds:
+//!
+//! - `COUNT`: the number of identical samples.
+//! - `DISTANCE`: the time since the previous sample, if it differs from the period.
+//! - `TOOK`: the time from when the attempt was due until it completed.
+//! - `LATE`: how late the attempt was sent.
+//! - `RESPONSE`: the index of the response, if the response changed.
+//! - `FAILURE`: the index of the failure.
 //!
 //! The recorded faults are judged by the conditions of the current suites.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
@@ -114,7 +121,7 @@ pub fn recorded(path: &Path) -> (ResolvedPlan, Fingerprint, Vec<Record>) {
     let mut plan = ResolvedPlan { streams: head.streams, ..Plan { steps: head.steps, ..today }.into() };
     plan.assertions.retain(|one| match one {
         Assertion::NoLostWrites(_) => false,
-        // A recording has only the metrics that decided when it was made.
+        // A recording contains only the metrics that its assertions used at the time.
         Assertion::MetricMoves(settings) => text.contains(&format!("\"{}", settings.metric)),
         _ => true,
     });
