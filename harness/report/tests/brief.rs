@@ -30,7 +30,7 @@ fn a_passed_experiment_takes_two_lines_and_an_inconclusive_one_four() {
         assert_eq!(passed, 2, "{text}");
         let reasons = vec!["a long reason ".repeat(30); 5];
         let (open, text) = lines(ExperimentResult { verdict: Verdict::Inconclusive, reasons, ..one });
-        assert!(open == 4 && text.contains("(--verbose has the rest)"), "{text}");
+        assert!(open == 4 && text.contains("(more with --verbose)"), "{text}");
     }
 }
 
@@ -42,7 +42,7 @@ fn a_failed_set_up_names_its_cause_once_and_no_arithmetic() {
     first.verdict = Verdict::Inconclusive;
     first.reasons = vec![format!("recoup stopped it: {CAUSE}")];
     let has_arithmetic = |text: &str| text.contains("predicted at most");
-    assert!(has_arithmetic(&terminal(&fixtures::run(vec![first.clone()]))), "after a fault, it is a detail");
+    assert!(has_arithmetic(&terminal(&fixtures::run(vec![first.clone()]))), "shown if a fault was injected");
     first.faults.clear();
     let not_run = |number: u32| ExperimentResult {
         reasons: vec![format!("not run: {CAUSE}")],
@@ -79,13 +79,16 @@ fn trials_that_were_not_run_are_one_entry() {
 #[test]
 fn a_milestone_whose_budget_could_not_be_predicted_is_shown_with_a_warning() {
     let mut one = runs::judged(&runs::files()["etcd-leader-loss-kill"]);
-    let leader = one.milestones.iter_mut().find(|one| one.milestone.name == "new leader").expect("it exists");
+    let leader =
+        one.milestones.iter_mut().find(|one| one.milestone.name == "new leader").expect("the milestone");
     leader.prediction = None;
-    one.notes.push("new leader: no interval is predicted: a flag is unknown".into());
+    one.notes.push("new leader: recoup cannot predict the time: a flag is unknown".into());
     let text = blocks(vec![one]).split_whitespace().collect::<Vec<_>>().join(" ");
     let (_, warning) = text.split_once("warning: new leader: ").expect("a warning");
     assert!(
-        warning.contains(" s, and it has no budget: no interval is predicted: a flag is unknown"),
+        warning.contains(
+            " s, but this milestone has no budget: recoup cannot predict the time: a flag is unknown"
+        ),
         "{text}"
     );
 }
@@ -117,7 +120,7 @@ fn simulated_experiments_are_marked_only_among_real_ones() {
     assert!(brief(&run).contains("kubelet/down (SIMULATED)\n"));
 }
 
-/// An experiment in which the stream `shop` gets a 404 from each of these moments on, for half a second.
+/// An experiment in which the stream `shop` receives HTTP 404 for half a second at each of `moments`.
 fn shop(verdict: Verdict, moments: std::ops::Range<u32>) -> ExperimentResult {
     let mut one = fixtures::bare("a/b", "", verdict, 0.0, 60.0);
     let out = |from: f64| Outage {

@@ -53,7 +53,7 @@ fn a_check_that_ran_only_some_trials_is_partial() {
     let untried = r#"{"id": "check/b", "group": "crashes", "fault": "a crash", "outcome": "notTried"}"#;
     cut_short.check.as_mut().unwrap().trials.push(serde_json::from_str(untried).unwrap());
     for partial in [shard, cut_short] {
-        assert_eq!(partial.verdict(), Verdict::Pass, "the exit code is as released");
+        assert_eq!(partial.verdict(), Verdict::Pass, "the exit code must stay stable");
         assert!(
             [brief(&partial), summary(&partial), html(&partial)].iter().all(|text| text.contains("PARTIAL"))
         );

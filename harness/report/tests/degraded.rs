@@ -46,8 +46,8 @@ fn variants_with_different_flags_are_compared() {
     let run = tuned();
     let page = html(&run);
     assert_eq!(page.matches(TITLE).count(), 1);
-    let shown = page.find(TITLE).expect("it exists");
-    let section = &page[shown..shown + page[shown..].find("</section>").expect("it ends")];
+    let shown = page.find(TITLE).expect("the title");
+    let section = &page[shown..shown + page[shown..].find("</section>").expect("the closing tag")];
     assert_eq!(section.matches("<circle").count(), 3, "a point per variant");
     assert!(
         section.contains("lease-duration 5s") && section.contains("defaults of the cluster"),
@@ -60,13 +60,13 @@ fn variants_with_different_flags_are_compared() {
     // Without metrics there is only a table.
     let mut silent = run;
     silent.experiments.iter_mut().for_each(|experiment| experiment.metrics.clear());
-    assert!(html(&silent).contains("There is no drawing") && summary(&silent).contains("unknown"));
+    assert!(html(&silent).contains("There is no chart") && summary(&silent).contains("unknown"));
 }
 
 #[test]
 fn junit_has_the_same_facts_as_output() {
     let xml = junit(&slow()).expect("a report");
-    let report = Report::deserialize_from_str(&xml).expect("it is JUnit");
+    let report = Report::deserialize_from_str(&xml).expect("valid JUnit XML");
     let output = report.test_suites[0].test_cases[0].system_out.as_ref().expect("output");
     let line = |name: &str| output.lines().find(|line| line.starts_with(name)).unwrap_or_default();
     assert!(line("metrics: ").contains("peerRoundTrip"), "{xml}");

@@ -23,14 +23,14 @@ fn all_files_are_written_and_replaced() {
     let paths = write_all(&dir, &run).expect("written reports");
     assert_eq!(paths, FILES.map(|name| dir.join(name)));
     let found: BTreeSet<String> = fs::read_dir(&dir)
-        .expect("it exists")
+        .expect("a readable directory")
         .flatten()
         .map(|e| e.file_name().to_string_lossy().into_owned())
         .collect();
     assert_eq!(found, FILES.map(str::to_owned).into());
-    assert_eq!(fs::read_to_string(dir.join("report.html")).expect("it exists"), html(&run));
+    assert_eq!(fs::read_to_string(dir.join("report.html")).expect("a readable file"), html(&run));
     assert_eq!(
-        fs::read_to_string(dir.join("results.json")).expect("it exists"),
+        fs::read_to_string(dir.join("results.json")).expect("a readable file"),
         json(&run).expect("a report")
     );
 }
@@ -50,8 +50,8 @@ fn results_contain_the_outages_of_all_streams_and_both_spellings_of_keys() {
     let mut run = fixtures::mixed();
     run.experiments[0].decisive = vec!["api/write/lb/reused".into()];
     let text = json(&run).expect("a report");
-    assert_eq!(serde_json::from_str::<RunResult>(&text).expect("it is JSON"), run);
-    let mut value: serde_json::Value = serde_json::from_str(&text).expect("it is JSON");
+    assert_eq!(serde_json::from_str::<RunResult>(&text).expect("valid JSON"), run);
+    let mut value: serde_json::Value = serde_json::from_str(&text).expect("valid JSON");
     let first = &mut value["experiments"][0];
     assert!(first["faults"].is_array() && first["bands"] == first["faults"], "{first}");
     assert!(first["streams"].as_array().expect("a list").iter().all(|one| one["outages"].is_array()));
@@ -59,12 +59,12 @@ fn results_contain_the_outages_of_all_streams_and_both_spellings_of_keys() {
     assert!(serde_json::from_value::<RunResult>(value).is_err(), "the two spellings contradict each other");
 }
 
-/// The outages of `recoup observe` used to be only in its record.
+/// `recoup observe` injects no fault, but its outages must still appear in results.json.
 #[test]
 fn results_of_an_observation_contain_all_outages() {
     let mut run = fixtures::mixed();
     run.experiments.iter_mut().for_each(|experiment| experiment.faults.clear());
-    let read: RunResult = serde_json::from_str(&json(&run).expect("a report")).expect("it is JSON");
+    let read: RunResult = serde_json::from_str(&json(&run).expect("a report")).expect("valid JSON");
     assert_eq!(read, run);
 }
 
@@ -75,6 +75,6 @@ fn the_committed_schema_is_up_to_date() {
     if std::env::var_os("UPDATE_SCHEMA").is_some() {
         fs::write(SCHEMA, &generated).expect("a written file");
     }
-    let committed = fs::read_to_string(SCHEMA).expect("it exists");
+    let committed = fs::read_to_string(SCHEMA).expect("a readable file");
     assert_eq!(committed, generated, "run the tests once with UPDATE_SCHEMA=1");
 }

@@ -1,4 +1,4 @@
-//! The structure of the page.
+//! The structure of report.html.
 
 use recoup_model::{
     cluster::configuration::Certificate,
@@ -138,7 +138,7 @@ fn a_state_that_a_milestone_waited_for_is_always_drawn() {
     let page = html(&fixtures::run(vec![fixtures::lease_expiry()]));
     let state_row = "<title>holder of kube-controller-manager</title>";
     assert!(page.contains(state_row));
-    assert!(!page.contains("<title>holder of kube-scheduler</title>"), "no milestone waited for this one");
+    assert!(!page.contains("<title>holder of kube-scheduler</title>"), "no milestone waited for this Lease");
 }
 
 fn median(millis: u64) -> Percentile {
@@ -169,7 +169,7 @@ fn nodes_that_cannot_reach_each_other_are_named_and_marked() {
     assert!(page.contains("<li>a to b: 75 % failed during the fault</li>"));
     assert!(page.contains("<li>b to a: 40 ms during the fault, 1 ms before</li>"));
     assert!(page.contains("1 ms<br><span class=\"quiet\">TCP 1 ms</span>"));
-    let pods = page.split("Pod network between pods").nth(1).expect("a part of its own");
+    let pods = page.split("Pod network between canary pods").nth(1).expect("a separate section");
     assert!(pods.contains("<li>b to c: 100 % failed during the fault</li>"));
     assert!(
         page.contains("<td class=\"bad\">75 % failed</td>") && page.contains("<td class=\"slow\">40 ms</td>")
@@ -233,7 +233,7 @@ fn with_services() -> recoup_model::result::ExperimentResult {
 fn services_are_drawn_as_a_curve_for_every_node() {
     let page = html(&fixtures::run(vec![with_services()]));
     assert!(page.contains("<td>a</td><td>nftables</td><td>1 s (900 ms to 1.1 s)</td>"));
-    assert_eq!(page.matches("<path class=\"curve").count(), 3, "b does not request the old one");
+    assert_eq!(page.matches("<path class=\"curve").count(), 3, "b does not probe the existing Service");
     assert!(page.contains("<td>b</td><td>2000</td><td>2.1 s"));
     assert!(page.contains("<td>50 ms</td><td>–</td><td>35 %</td><td>10100</td>"));
     assert!(!page.contains("variants side by side"));

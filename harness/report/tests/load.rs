@@ -13,11 +13,11 @@ fn texts_of_a_load() {
 #[test]
 fn a_load_is_drawn_by_time_and_by_rate() {
     let page = html(&loads::loaded());
-    assert!(page.contains("Holds up to 300/s, fails at 400/s because 500 of 4000"));
-    // Two kinds of requests, each with p50 and p99, in both drawings; and what was offered and answered.
+    assert!(page.contains("The cluster sustained 300/s; it failed at 400/s because 500 of 4000"));
+    // Both charts show p50 and p99 for two request types. Two more curves show the offered and served rates.
     assert_eq!(page.matches("<path class=\"curve").count(), 2 * 2 * 2 + 2);
     assert_eq!(page.matches("<line class=\"knee\"").count(), 1);
-    assert_eq!(page.matches("<rect class=\"outage\"").count(), 10, "a bar for every second with refusals");
+    assert_eq!(page.matches("<rect class=\"outage\"").count(), 10, "a bar for every second with rejections");
     assert_eq!(page.matches("<circle class=\"curvedot").count(), 8);
 }
 

@@ -1,4 +1,4 @@
-//! Reports of recorded runs: how long they are.
+//! Size limits for the reports of recorded runs.
 
 use recoup_model::result::{ExperimentResult, Verdict};
 use recoup_report::{html, json, summary};
@@ -14,7 +14,7 @@ fn reports_of_real_runs_are_short() {
     assert!(each[0] <= 150_000 && each[1] <= 1_000, "{each:?} bytes for each of {number} experiments");
 }
 
-/// All of them failed, so that as many as possible have a section.
+/// All repetitions failed, so that as many as possible have their own section.
 #[test]
 fn a_page_of_500_trials_is_below_5_mb() {
     let one = ExperimentResult { verdict: Verdict::Fail, ..runs::judged(&runs::files()["etcd-quorum-loss"]) };

@@ -46,13 +46,13 @@ fn figures_are_from_one_cluster_and_every_report_names_its_trials() {
     let page = html(&run);
     for text in [summary(&run), plain, page.clone()] {
         for words in
-            ["repetitions 1, 2 on cluster 3f2a81c0 (2 passed)", "from the repetitions on cluster b81c0d2e"]
+            ["repetitions 1, 2 on cluster 3f2a81c0 (2 passed)", "statistics cover only cluster b81c0d2e"]
         {
             assert!(text.contains(words), "{words}: {text}");
         }
     }
     assert!(page.contains("3f2a81c0-6d1f-4f0e-9a44-5b1c8e2d7a10"), "the UIDs are shown in full");
-    // A dot for each trial that is in the figures.
+    // The chart has a dot for each repetition that the statistics include.
     assert!(!page.contains("<title>repetition 2:") && page.contains("<title>repetition 3:"));
     assert!(!terminal(&trials::drifting()).contains("different clusters"));
 }
@@ -66,14 +66,14 @@ fn comparison_of_two_runs() {
     insta::assert_snapshot!("comparison_of_two_runs_as_markdown", comparison_markdown(&comparison));
 }
 
-/// As with the restart back-off of a static pod, which grows from trial to trial.
+/// For example, the restart backoff of a static pod grows with each repetition.
 #[test]
 fn drift_is_flagged_in_every_report() {
     let run = trials::drifting();
-    let slow = run.repetitions.iter().find(|r| r.id == "etcd/leader-loss/kill").expect("it exists");
+    let slow = run.repetitions.iter().find(|r| r.id == "etcd/leader-loss/kill").expect("the experiment");
     let drift = slow.milestones[1].drift.expect("six repetitions");
     assert!(drift.flagged && drift.p < 0.01 && drift.slope.is_some_and(|slope| slope > 10.0), "{drift:?}");
-    let steady = run.repetitions.iter().find(|r| r.id != slow.id).expect("it exists");
+    let steady = run.repetitions.iter().find(|r| r.id != slow.id).expect("the experiment");
     assert!(steady.milestones.iter().all(|m| m.drift.is_none_or(|drift| !drift.flagged)));
     let plain = terminal(&run).replace("\n              ", " ");
     for text in [summary(&run), plain, html(&run)] {
@@ -95,7 +95,7 @@ fn three_trials_are_too_few_to_show_drift() {
 fn a_timeout_is_never_part_of_a_percentile() {
     let run = trials::drifting();
     let text = summary(&run);
-    let row = text.lines().find(|l| l.contains("| new holder |")).expect("it exists");
+    let row = text.lines().find(|l| l.contains("| new holder |")).expect("the row");
     assert!(row.contains("6 (1 not reached)") && row.contains("more than 60 s"), "{row}");
     let values = row.replace("more than 60 s", "");
     assert!(!values.contains("60 s") && !values.contains("60.0 s"), "{row}");
@@ -105,7 +105,7 @@ fn a_timeout_is_never_part_of_a_percentile() {
 fn the_page_has_details_of_the_first_trial_and_those_that_did_not_pass() {
     let run = trials::drifting();
     let page = html(&run);
-    // Six trials each: the first trial of one experiment, and the first and sixth of the other.
+    // Six repetitions each: the first repetition of one experiment, and the first and sixth of the other.
     assert_eq!(page.matches("Waterfall of ").count(), 3);
     assert!(page.contains("id=\"r1\"") && page.contains("href=\"#r1\""));
     assert!(page.contains("12 repetitions of 2 experiments"));
@@ -124,7 +124,7 @@ fn the_page_has_details_of_the_first_trial_and_those_that_did_not_pass() {
 #[test]
 fn every_trial_is_a_separate_test_case() {
     let xml = junit(&trials::drifting()).expect("a report");
-    let report = Report::deserialize_from_str(&xml).expect("it is JUnit");
+    let report = Report::deserialize_from_str(&xml).expect("valid JUnit XML");
     let mut names: Vec<(String, String)> = Vec::new();
     for case in report.test_suites.iter().flat_map(|suite| &suite.test_cases) {
         names.push((case.classname.as_ref().expect("a class").to_string(), case.name.to_string()));
@@ -140,11 +140,11 @@ fn every_trial_is_a_separate_test_case() {
 fn results_of_repeated_experiments_can_be_read_again() {
     let run = trials::drifting();
     let text = json(&run).expect("a report");
-    let read: RunResult = serde_json::from_str(&text).expect("it is JSON");
+    let read: RunResult = serde_json::from_str(&text).expect("valid JSON");
     assert_eq!(json(&read).expect("a report"), text);
     let comparison = compare(&shifted(0.0, 20), &shifted(0.5, 20));
     let read: Comparison =
-        serde_json::from_str(&comparison_json(&comparison).expect("a report")).expect("it is JSON");
+        serde_json::from_str(&comparison_json(&comparison).expect("a report")).expect("valid JSON");
     assert_eq!(read, comparison);
 }
 
@@ -184,7 +184,7 @@ fn other_differences_between_the_runs_are_warnings() {
     cluster.load_balancer = "envoy 1.33".into();
     cluster.provider = ProviderKind::Sim;
     let comparison = compare(&before, &after);
-    for what in ["is simulated", "version of Kubernetes", "number of cores", "load balancer differs: haproxy"]
+    for what in ["is simulated", "version of Kubernetes", "number of CPUs", "load balancer differs: haproxy"]
     {
         assert!(comparison.warnings.iter().any(|w| w.contains(what)), "{what}: {:?}", comparison.warnings);
     }
@@ -202,7 +202,7 @@ fn inconclusive_trials_are_left_out() {
     let found = &run.repetitions[0];
     assert_eq!((found.left_out.as_slice(), found.milestones[1].n), ([2].as_slice(), 5));
     assert!(terminal(&run).contains("Repetition 2 not included"));
-    // A trial counts if it is inconclusive only because its time is too close to the budget.
+    // A repetition counts if it is inconclusive only because its time is too close to the budget.
     let near = &mut run.experiments[2];
     near.reasons = vec![format!("{}: {}", near.milestones[1].milestone.name, near.milestones[1].detail)];
     assert!(repetitions(&run.experiments)[0].left_out.is_empty());

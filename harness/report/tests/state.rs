@@ -16,7 +16,7 @@ fn restart(verdict: Verdict, relation: Option<&str>) -> ExperimentResult {
     let violations = Vec::from_iter(relation.map(|relation| {
         json!({
             "rule": "pods-stay-ready", "level": "expected", "source": "https://example.com", "symptom": "with-probe",
-            "object": "Pod shop/web", "otherObjects": [], "at": 2_000_000, "message": "it became not ready",
+            "object": "Pod shop/web", "otherObjects": [], "at": 2_000_000, "message": "the pod became not ready",
             "fails": verdict == Verdict::Fail, relation: issue, "transitions": [{"at": 2_000_000, "text": "not ready"}],
         })
     }));

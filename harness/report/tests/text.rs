@@ -16,7 +16,7 @@ fn texts_of_a_run() {
 
 /// The names and statuses of all cases of an experiment.
 fn statuses(xml: &str, classname: &str) -> Vec<(String, TestCaseStatus)> {
-    let report = Report::deserialize_from_str(xml).expect("it is JUnit");
+    let report = Report::deserialize_from_str(xml).expect("valid JUnit XML");
     let cases = report.test_suites.into_iter().flat_map(|suite| suite.test_cases);
     cases
         .filter(|case| case.classname.as_ref().is_some_and(|name| name.as_str() == classname))
@@ -62,7 +62,7 @@ fn a_simulated_run_says_so_in_every_text() {
         assert!(lines[0].contains("SIMULATED"), "{text}");
         assert!(lines[lines.len() - 1].contains("SIMULATED"), "{text}");
     }
-    let report = Report::deserialize_from_str(&junit(&run).expect("a report")).expect("it is JUnit");
+    let report = Report::deserialize_from_str(&junit(&run).expect("a report")).expect("valid JUnit XML");
     for suite in &report.test_suites {
         assert!(suite.name.as_str().starts_with("SIMULATED "));
         assert!(
@@ -92,7 +92,7 @@ fn the_summary_of_an_experiment_without_milestones_says_what_its_assertion_found
     assert_eq!(summarize(&experiment), says);
 }
 
-/// Some summaries claimed that no request had failed, although individual API servers were down.
+/// A summary must not say that no request failed if individual API servers were down.
 #[test]
 fn a_summary_is_right_about_failed_requests() {
     let of = |broken: &str, decisive: &str, milestones: Vec<recoup_model::result::MilestoneResult>| {
@@ -106,11 +106,11 @@ fn a_summary_is_right_about_failed_requests() {
     };
     let api = "api/write/lb/reused";
     let service = "workload/service/recoup-ha-worker";
-    assert_eq!(of("", api, Vec::new()), "No API or workload request failed.");
-    let single = "Requests to single API servers failed for 2 s (10 failed in all).";
+    assert_eq!(of("", api, Vec::new()), "No API or canary request failed.");
+    let single = "Requests to individual API servers failed for 2 s (10 failed in all).";
     assert_eq!(of("lease/kube-scheduler", api, Vec::new()), single);
     assert_eq!(of("api/read/recoup-ha-control-plane/new", api, Vec::new()), single);
-    let served = "No writes for 2 s (10 failed in all); no workload request failed.";
+    let served = "No writes for 2 s (10 failed in all); no canary request failed.";
     assert_eq!(of(api, service, Vec::new()), served);
     let mut kept = fixtures::bare("a/b", "", recoup_model::result::Verdict::Pass, 0.0, 60.0);
     let out = || vec![fixtures::outage(10.0, Some(40.0), 60, &[])];
@@ -121,11 +121,11 @@ fn a_summary_is_right_about_failed_requests() {
     assert_eq!(summarize(&kept), "No writes for 30 s.");
     let replaced = fixtures::reached("pods replaced", recoup_model::suite::When::Replaced, 10.0, 5.0, 60.0);
     let text = of("workload/pod/recoup-ha-worker", service, vec![replaced]);
-    assert!(text.ends_with("; no request to the API or the workload's Service failed."), "{text}");
+    assert!(text.ends_with("; no request to the API or the canary Service failed."), "{text}");
     let mut slow = fixtures::bare("a/b", "", recoup_model::result::Verdict::Pass, 0.0, 60.0);
     slow.streams =
         vec![fixtures::stream("nodes", vec![fixtures::outage(10.0, Some(12.0), 4, &[("slow", 4)])])];
-    assert_eq!(summarize(&slow), "Requests to single API servers were slow for 2 s.");
+    assert_eq!(summarize(&slow), "Requests to individual API servers were slow for 2 s.");
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn a_managed_cluster_is_not_said_to_have_no_control_plane() {
     let mut run = fixtures::mixed();
     run.clusters[0].nodes.retain(|node| node.role == recoup_model::cluster::topology::NodeRole::Worker);
     run.clusters[0].cpus = 0;
-    assert!(summary(&run).contains("; 2 workers, control planes not visible, kernel "));
+    assert!(summary(&run).contains("; 2 workers, control plane nodes not visible, kernel "));
 }
 
 /// The name of a `gap` is a pattern, which says nothing to a customer.
@@ -176,7 +176,7 @@ fn an_observation_compares_new_with_kept_connections_after_an_outage() {
     assert_eq!(
         compared,
         "  api/read/lb: new 98.595 % of 712, longest outage 2 s (1.88 s to 2.1 s); \
-         kept 85.955 % of 712, longest outage 20 s (19.9 s to 20.1 s)\n"
+         keep-alive 85.955 % of 712, longest outage 20 s (19.9 s to 20.1 s)\n"
     );
 }
 
@@ -199,7 +199,7 @@ fn junit_is_valid_for_strict_readers() {
     let xml = junit(&run).expect("a report");
     let root = xml.lines().nth(1).expect("a root");
     assert!(root.starts_with("<testsuites ") && !root.contains("skipped"), "{root}");
-    let report = Report::deserialize_from_str(&xml).expect("it is JUnit");
+    let report = Report::deserialize_from_str(&xml).expect("valid JUnit XML");
     assert!(report.test_suites.iter().all(|suite| suite.timestamp.is_some()), "{xml}");
     let cases: Vec<_> = report.test_suites.iter().flat_map(|suite| &suite.test_cases).collect();
     assert!(cases.iter().all(|case| case.time.is_some() && case.properties.is_empty()), "{xml}");
@@ -231,7 +231,7 @@ fn a_summary_of_many_experiments_fits_on_one_screen() {
     }
 }
 
-/// GitHub refuses a summary of more than 1 MiB, and then shows none at all.
+/// GitHub rejects a summary of more than 1 MiB, and then shows none at all.
 #[test]
 fn a_long_summary_ends_with_a_complete_experiment_and_names_the_others() {
     let one = |number: u32| {
@@ -247,7 +247,7 @@ fn a_long_summary_ends_with_a_complete_experiment_and_names_the_others() {
     let kept = text.matches("\n### ✗ mine/").count();
     assert_eq!(kept + names.len(), 1500);
     assert_eq!((names[0], names[names.len() - 1]), (&*format!("mine/{}", kept + 1), "mine/1500"));
-    assert!(note.ends_with(&format!("They are about {}", names.len())));
+    assert!(note.ends_with(&format!("They cover {}", names.len())));
 }
 
 #[test]
