@@ -42,7 +42,7 @@ pub fn plans(prefixes: &[&str]) -> Result<Vec<Plan>> {
     plans.retain(|plan| prefixes.iter().any(|prefix| plan.id.starts_with(prefix)));
     plans.retain(|plan| requirements(plan).capabilities.iter().all(|one| CAPABILITIES.contains(one)));
     plans.retain(|plan| requirements(plan).real.is_none() && plan.declared.is_empty());
-    anyhow::ensure!(!plans.is_empty(), "no experiment fits {prefixes:?}");
+    anyhow::ensure!(!plans.is_empty(), "no experiment matches {prefixes:?}");
     Ok(plans)
 }
 
@@ -61,36 +61,36 @@ fn folder() -> std::io::Result<TempDir> {
     if memory.is_dir() { tempfile::tempdir_in(memory) } else { tempfile::tempdir() }
 }
 
-/// A place for runs, with its own simulated clusters.
+/// A temporary directory for runs, with its own simulated clusters.
 pub struct Lab {
     runs: TempDir,
-    /// Where its clusters come from.
+    /// The provider of the simulated clusters.
     pub sim: Arc<SimProvider>,
     /// If set, sessions use this provider instead of `sim`.
     pub provider: Option<Arc<dyn Provider>>,
-    /// The maximum number of tries for an inconclusive experiment.
+    /// The maximum number of attempts for an inconclusive experiment.
     pub tries: u32,
-    /// Its sessions treat clusters as if recoup had not created them.
+    /// Whether sessions treat clusters as if recoup had not created them.
     pub adopt: bool,
-    /// Keeps an application from one of its sessions to the next.
+    /// If set, the application stays installed from one session to the next.
     pub shared: Option<SharedSetup>,
-    /// Cancels its runs.
+    /// Cancels all runs in this environment.
     pub cancel: CancellationToken,
     records: Arc<Mutex<Vec<Record>>>,
 }
 
-/// A run that is over.
+/// The output of a completed run.
 pub struct FinishedRun {
-    /// Its directory.
+    /// The run's directory.
     pub dir: PathBuf,
-    /// Its results.
+    /// The run's results.
     pub run: RunResult,
     /// The result of each experiment.
     pub experiments: Vec<Result<ExperimentResult, EngineError>>,
 }
 
 impl Lab {
-    /// Creates an empty lab.
+    /// Creates an environment without clusters or runs.
     ///
     /// # Errors
     /// If the temporary directory cannot be created.
@@ -110,7 +110,7 @@ impl Lab {
     /// Creates the cluster [`CLUSTER`].
     ///
     /// # Errors
-    /// If it cannot be created.
+    /// If the cluster cannot be created.
     pub async fn make(&self, creation: ClusterCreation) -> Result<()> {
         let wanted = ClusterRequest { seed: 1, creation, ..ClusterRequest::new("ha", None)? };
         self.sim.obtain(&wanted, &|_| ()).await?;
@@ -120,7 +120,7 @@ impl Lab {
     /// A snapshot of each node of [`CLUSTER`], covering everything that a fault may leave behind.
     ///
     /// # Errors
-    /// If there is no such cluster, or a node does not answer.
+    /// If there is no such cluster, or a node does not respond.
     pub async fn snapshots(&self) -> Result<Vec<Vec<String>>> {
         let cluster = self.sim.cluster(CLUSTER).context("no cluster")?;
         let mut found = Vec::new();
@@ -145,22 +145,22 @@ impl Lab {
         let dir = session.dir().to_owned();
         let plan = plan.clone();
         let task = tokio::spawn(async move { session.experiment(&plan).await.map(drop) });
-        receiver.recv().await.context("it ended before")?;
+        receiver.recv().await.context("the run finished before the event")?;
         task.abort();
         let ended = task.await.err().is_some_and(|error| error.is_cancelled());
-        anyhow::ensure!(ended, "it ended by itself");
+        anyhow::ensure!(ended, "the run finished before it was killed");
         // Let the run's tasks finish.
         tokio::time::sleep(std::time::Duration::from_millis(1)).await;
         Ok(dir)
     }
 
-    /// The directory of its runs.
+    /// The directory that contains all runs.
     #[must_use]
     pub fn runs(&self) -> &Path {
         self.runs.path()
     }
 
-    /// Everything that its runs have recorded.
+    /// The events that all runs have recorded so far.
     #[must_use]
     pub fn records(&self) -> Vec<Record> {
         self.records.lock().unwrap_or_else(PoisonError::into_inner).clone()
@@ -169,7 +169,7 @@ impl Lab {
     /// Starts a session that also passes each record to `listener`.
     ///
     /// # Errors
-    /// If it cannot be started.
+    /// If the session cannot be started.
     pub fn session(
         &self,
         plans: &[Plan],

@@ -1,7 +1,7 @@
-//! What conformance does not cover, on real clusters: creating and deleting them, clusters of others, the lock, pending
-//! undos, and what is left behind.
+//! Tests on real clusters for what the conformance tests do not cover: creating and deleting clusters,
+//! clusters that recoup did not create, the cluster lock, pending undos, and cleanup.
 //!
-//! Needs Docker and kind, and in RECOUP_TEST_CLUSTER the name of a healthy kind cluster that recoup did not create:
+//! Needs Docker and kind. Set `RECOUP_TEST_CLUSTER` to a healthy kind cluster that recoup did not create:
 //! `cargo test --test providers kind_live -- --ignored --nocapture --test-threads 1`
 
 use std::{
@@ -29,7 +29,7 @@ use tokio::time::sleep;
 const WORKLOAD: WorkloadSpec =
     WorkloadSpec { replicas: 2, toleration_seconds: Some(5), routing: Routing::Even, ingress: None };
 
-/// A program's stdout; it must succeed.
+/// Runs a command, asserts that it succeeds, and returns its stdout.
 fn run(program: &str, arguments: &[&str]) -> String {
     let output = Command::new(program).args(arguments).output().expect("it starts");
     assert!(output.status.success(), "{program} {arguments:?}: {output:?}");
@@ -48,7 +48,7 @@ fn print(message: String) {
     println!("… {message}");
 }
 
-/// One control plane and one worker.
+/// Requests a cluster with one control plane node and one worker.
 fn wanted(name: &str) -> ClusterRequest {
     let node = |role| ProfileNode { role, zone: Some("zone-a".into()) };
     let profile = Profile {
@@ -66,7 +66,7 @@ fn wanted(name: &str) -> ClusterRequest {
     ClusterRequest { profile, seed: 1, ..request }
 }
 
-/// The cluster that recoup did not create, and its first control plane.
+/// Adopts the cluster in `RECOUP_TEST_CLUSTER`. Also returns the name of its first control plane node.
 async fn adopt() -> (Arc<dyn Cluster>, String) {
     let name = std::env::var("RECOUP_TEST_CLUSTER").expect("RECOUP_TEST_CLUSTER names a kind cluster");
     let mut wanted = ClusterRequest { adopt: true, ..wanted(&name) };
@@ -107,7 +107,7 @@ async fn a_cluster_is_created_found_again_and_deleted() {
     let differs = provider.obtain(&other, &print).await.map(drop);
     assert!(matches!(differs, Err(ClusterError::Unfit { .. })), "{differs:?}");
 
-    // As after a restart of Docker that starts the containers in another order: addresses are assigned in turn.
+    // Simulate a Docker restart that starts the containers in another order, which swaps their addresses.
     let worker = format!("{name}-worker");
     run("docker", &["stop", &node, &worker]);
     run("docker", &["start", &worker]);
@@ -137,7 +137,7 @@ async fn a_cluster_whose_creation_was_interrupted_can_be_deleted_although_it_is_
         print(message);
     };
     tokio::select! {
-        obtained = provider.obtain(&wanted, &progress) => panic!("it ended: {:?}", obtained.map(drop)),
+        obtained = provider.obtain(&wanted, &progress) => panic!("the creation finished before the interruption: {:?}", obtained.map(drop)),
         () = async { prepared.notified().await; sleep(Duration::from_secs(2)).await } => {}
     }
     let listed = provider.list().await.expect("listed").into_iter().find(|cluster| cluster.name == name);
@@ -152,7 +152,7 @@ async fn a_cluster_whose_creation_was_interrupted_can_be_deleted_although_it_is_
 async fn a_cluster_that_cannot_be_created_leaves_logs_and_nothing_else() {
     let name = "recoup-broken-test";
     let provider = KindProvider::default();
-    // Not a node's image: containers start, and kind gives up on them.
+    // Neither is a node image. With busybox, the containers start before kind fails, so there are logs.
     for (image, has_logs) in [("recoup.invalid/no-such-image:none", false), ("busybox:latest", true)] {
         let wanted = ClusterRequest { image: Some(image.into()), ..wanted(name) };
         let error = provider.obtain(&wanted, &print).await.map(drop).expect_err("no node").to_string();
@@ -203,7 +203,7 @@ async fn the_lock_is_exclusive_even_with_a_paused_node_and_released_when_dropped
     let Err(ClusterError::InUse { by, briefly, .. }) = refused else { panic!("{refused:?}") };
     assert_eq!((by, briefly), (holder.to_string(), false));
     drop(held);
-    // The process in the node ends a moment after its connection.
+    // The process that holds the lock on the node exits shortly after its connection closes.
     sleep(Duration::from_secs(2)).await;
     assert!(provider.lock(name, &other).await.expect("free again").is_held());
 }
@@ -250,7 +250,7 @@ async fn pending_undos_are_read_from_a_paused_node_and_keep_the_agent_there() {
         run("docker", &["pause", &node]);
         let undos = provider.noted_undos(name).await;
         run("docker", &["unpause", &node]);
-        assert_ne!(agents(), "", "the deadline needs it");
+        assert_ne!(agents(), "", "the deadline needs the agent");
         assert!(act(&*cluster, &node, &NodeAction::DeadlineClear { id: id.clone() }).await.changed);
         let undos = undos.expect("read");
         let [one] = &undos[..] else { panic!("{undos:?}") };
@@ -263,7 +263,7 @@ async fn pending_undos_are_read_from_a_paused_node_and_keep_the_agent_there() {
     }
     let lock = provider.lock(name, &Holder::this_process(Role::Run, Path::new("."))).await.expect("free");
     act(&*cluster, &node, &NodeAction::Inspect { process: Process::Kubelet }).await;
-    assert_ne!(agents(), "", "it would be copied there for every action");
+    assert_ne!(agents(), "", "the agent would be copied to the node for every action");
     drop(lock);
 }
 
@@ -284,7 +284,7 @@ async fn everything_that_a_fixture_creates_is_removed_also_after_a_killed_run() 
     assert!(state().0.contains("namespace/recoup\n"));
     assert_eq!(cluster.remove_own_objects().await, Vec::<String>::new());
     assert_eq!(state(), before);
-    // Now as `recoup heal` does it.
+    // Clean up again, this time the way `recoup heal` does.
     cluster.fixture(&WORKLOAD).await.unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(leftover().await, Some(Vec::new()));
     assert_eq!((state(), leftover().await), (before, None));
@@ -295,18 +295,25 @@ async fn everything_that_a_fixture_creates_is_removed_also_after_a_killed_run() 
 async fn a_foreign_namespace_and_a_quota_stop_a_fixture_with_the_reason() {
     let (cluster, node) = adopt().await;
     kubectl(&node, "create namespace recoup");
-    let error = cluster.fixture(&WORKLOAD).await.map(drop).expect_err("somebody else's").to_string();
+    let error =
+        cluster.fixture(&WORKLOAD).await.map(drop).expect_err("the namespace is not recoup's").to_string();
     assert!(error.contains("recoup did not create"), "{error}");
     assert_eq!(cluster.remove_own_objects().await, Vec::<String>::new());
-    assert!(kubectl(&node, "get namespaces -o name").contains("namespace/recoup\n"), "it stays");
+    assert!(
+        kubectl(&node, "get namespaces -o name").contains("namespace/recoup\n"),
+        "recoup deleted a foreign namespace"
+    );
 
     kubectl(&node, "label namespace recoup app.kubernetes.io/managed-by=recoup");
     kubectl(&node, "--namespace recoup create quota none --hard=pods=0");
     let began = Instant::now();
     let error = cluster.fixture(&WORKLOAD).await.map(drop).expect_err("no pod is allowed").to_string();
     assert!(error.contains("exceeded quota: none"), "{error}");
-    // Loading the image takes some of that.
+    // The limit includes the time to load the image.
     assert!(began.elapsed() < Duration::from_secs(15), "{:?}", began.elapsed());
     assert_eq!(cluster.remove_own_objects().await, Vec::<String>::new());
-    assert!(!kubectl(&node, "get namespaces -o name").contains("namespace/recoup\n"), "it is left behind");
+    assert!(
+        !kubectl(&node, "get namespaces -o name").contains("namespace/recoup\n"),
+        "the namespace was left behind"
+    );
 }

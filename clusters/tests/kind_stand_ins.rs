@@ -9,17 +9,17 @@ use wiremock::{
     matchers::{any, path_regex},
 };
 
-/// Notes every call in the folder LAB. Exports one log file; can create nothing.
+/// A mock `kind` that logs its calls to `$MOCK_DIR/calls`. `export` writes one log file; `create` fails.
 const KIND: &str = r#"#!/bin/sh
-echo "$*" >> "$LAB/calls"
+echo "$*" >> "$MOCK_DIR/calls"
 case $1 in
     version) echo "kind v0.33.0 go1.26 linux/amd64" ;;
-    export) [ ! -e "$LAB/no-logs" ] && mkdir -p "$3" && echo log > "$3/node.log" ;;
+    export) [ ! -e "$MOCK_DIR/no-logs" ] && mkdir -p "$3" && echo log > "$3/node.log" ;;
     create) echo "ERROR: failed to create cluster: no" >&2; exit 1 ;;
 esac
 "#;
 
-/// An engine with one stopped control plane of cluster `c`, which recoup created.
+/// A mock Docker engine with one stopped control plane node of cluster `c`, which recoup created.
 async fn engine() -> MockServer {
     let mock = MockServer::start().await;
     let answer = |json: serde_json::Value| ResponseTemplate::new(200).set_body_json(json);
@@ -42,8 +42,8 @@ async fn engine() -> MockServer {
     mock
 }
 
-/// Runs this test once more, in a process whose `kind` and engine are the stand-ins; `prepare` gets its folder. Returns
-/// the calls of `kind`, and what was printed.
+/// Runs `test` in a child process that uses the mock `kind` and the mock Docker engine. `prepare` can add
+/// files to the mocks' directory first. Returns the `kind` subcommands called, and the child's stdout.
 async fn run_inside(test: &str, prepare: fn(&Path)) -> (Vec<String>, String) {
     let lab = tempfile::tempdir().expect("a folder");
     let text = lab.path().join("text");
@@ -55,10 +55,10 @@ async fn run_inside(test: &str, prepare: fn(&Path)) -> (Vec<String>, String) {
     assert!(Command::new("cp").arg(&text).arg(bin.join("kind")).status().expect("cp runs").success());
     prepare(lab.path());
     let engine = engine().await;
-    let mut command = Command::new(env::current_exe().expect("this program"));
+    let mut command = Command::new(env::current_exe().expect("the test binary"));
     command
         .args(["--exact", &format!("kind_stand_ins::{test}"), "--nocapture"])
-        .env("LAB", lab.path())
+        .env("MOCK_DIR", lab.path())
         .env("TMPDIR", lab.path())
         .env("PATH", format!("{}:{}", bin.display(), env::var("PATH").unwrap_or_default()))
         .env("DOCKER_HOST", format!("tcp://{}", engine.address()));
@@ -89,12 +89,12 @@ async fn obtain() {
 
 #[tokio::test]
 async fn an_unhealthy_cluster_is_deleted_only_after_its_logs_are_kept_if_they_can_be_read() {
-    if env::var_os("LAB").is_some() {
+    if env::var_os("MOCK_DIR").is_some() {
         return obtain().await;
     }
     let test = "an_unhealthy_cluster_is_deleted_only_after_its_logs_are_kept_if_they_can_be_read";
     let (calls, printed) = run_inside(test, |_| ()).await;
-    // Afterwards the one that could not be created is deleted likewise.
+    // The replacement cluster fails to start, so its logs are exported and it is deleted too.
     assert_eq!(calls, ["version", "export", "delete", "create", "export", "delete"], "{printed}");
     assert!(printed.contains("\nkind cluster c: node logs: "), "{printed}");
     let (calls, printed) = run_inside(test, |lab| fs::write(lab.join("no-logs"), "").expect("written")).await;
@@ -105,10 +105,10 @@ async fn an_unhealthy_cluster_is_deleted_only_after_its_logs_are_kept_if_they_ca
     );
 }
 
-/// With too low inotify limits, kubelets crash, and kind reports success all the same.
+/// kind can report success on a host that lacks resources, for example if low inotify limits crash kubelets.
 #[tokio::test]
 async fn what_the_machine_has_too_little_of_is_reported_before_a_cluster_is_created() {
-    if env::var_os("LAB").is_some() {
+    if env::var_os("MOCK_DIR").is_some() {
         return obtain().await;
     }
     let test = "what_the_machine_has_too_little_of_is_reported_before_a_cluster_is_created";
@@ -118,10 +118,10 @@ async fn what_the_machine_has_too_little_of_is_reported_before_a_cluster_is_crea
     assert!(printed.contains(warning), "{printed}");
 }
 
-/// Regression: a run asked the user to wake a node that another run, live or dead, had paused.
+/// Regression: a run told the user to unpause a node that another run, live or dead, had paused.
 #[tokio::test]
 async fn an_adopted_cluster_is_usable_although_a_node_is_down() {
-    if env::var_os("LAB").is_some() {
+    if env::var_os("MOCK_DIR").is_some() {
         let usable = KindProvider::default().usable(&ClusterRequest { adopt: true, ..wanted() }).await;
         return println!("usable: {usable:?}");
     }

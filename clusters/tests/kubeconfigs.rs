@@ -59,16 +59,16 @@ struct Identity {
     key: String,
 }
 
-/// What the server answers, and what it was asked.
+/// The mock API server's settings, and the requests that it received.
 #[derive(Default)]
 struct Served {
     /// The valid token.
     token: String,
-    /// The addresses of the API servers; without them, nobody may read them.
+    /// The Endpoints object that lists the API servers. If `None`, reading it returns HTTP 403.
     endpoints: Option<String>,
-    /// Path, and the headers of impersonation: user and groups.
+    /// The path of each request, with its `Impersonate-User` and `Impersonate-Group` headers.
     asked: Vec<(String, [String; 2])>,
-    /// The name that the newest client asked for in its TLS handshake.
+    /// The server name (SNI) in the most recent TLS handshake.
     server_name: Option<String>,
 }
 
@@ -104,7 +104,7 @@ impl Lab {
         Lab::start_with(name, &["h2", "http/1.1"]).await
     }
 
-    /// The same with these versions of HTTP.
+    /// Like [`Lab::start`], but offers only these ALPN protocols.
     async fn start_with(name: &str, protocols: &[&str]) -> Result<Lab> {
         let mut params = CertificateParams::new(Vec::new())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -143,7 +143,7 @@ impl Lab {
         Ok(path)
     }
 
-    /// Observes with such a kubeconfig.
+    /// Writes a kubeconfig with these cluster and user fields, and starts an observation with it.
     async fn try_out(&self, cluster: &str, user: &str) -> Result<Observed> {
         observe_with(&self.write(cluster, user)?, None).await
     }
@@ -201,7 +201,7 @@ async fn serve(listener: TcpListener, acceptor: TlsAcceptor, served: Arc<Mutex<S
     }
 }
 
-/// What a watch shows after the first write.
+/// The watch event for the first write.
 const WATCHED: &str = r#"{"type": "ADDED", "object": {"metadata": {"resourceVersion": "1"}}}"#;
 
 fn answer(request: &Request<Incoming>, known: bool, served: &Mutex<Served>) -> Response<Full<Bytes>> {
@@ -229,7 +229,7 @@ fn answer(request: &Request<Incoming>, known: bool, served: &Mutex<Served>) -> R
     response
 }
 
-/// Asserts that all API streams are observed, and what namespace permissions and the options leave out.
+/// Asserts that all API streams are observed, and that the skipped probes have the expected reasons.
 fn is_complete(observed: &Observed) {
     let names: Vec<&str> = observed.streams.iter().map(|stream| stream.name.as_str()).collect();
     assert_eq!(
@@ -285,7 +285,7 @@ async fn a_certificate_of_an_intermediate_authority_with_an_ec_private_key() {
 
 #[tokio::test]
 async fn without_a_certificate_authority_those_of_the_system_are_trusted() {
-    // A child process can have another SSL_CERT_FILE; in this one, threads may read it at any time.
+    // Set SSL_CERT_FILE in a child process, because other threads of this process may read it at any time.
     const KUBECONFIG: &str = "KUBECONFIG_OF_CHILD_PROCESS";
     if let Some(file) = env::var_os(KUBECONFIG) {
         is_complete(&observe_with(Path::new(&file), None).await.unwrap());
@@ -315,8 +315,8 @@ async fn a_server_without_http2_is_observed_and_the_result_says_so() {
     }
 }
 
-/// A user whose credential plugin runs this script, which sets T to the token. kube would run it for every request, because
-/// the token has expired.
+/// A kubeconfig user whose credential plugin runs `script`, which must set `T` to the token. The token is
+/// already expired, so the kube crate would run the plugin for every request.
 fn with_expired_token(script: &str) -> String {
     let script = format!(
         "{script}; echo '{{\"apiVersion\": \"client.authentication.k8s.io/v1\", \"kind\": \"ExecCredential\", \
@@ -342,7 +342,7 @@ async fn a_replaced_token_is_read_again_and_a_401_until_then_is_no_outage() {
         let failure = observed.observer().observe(&read, attempt).await.unwrap_err();
         assert_eq!(failure.class, FailureClass::Observer, "{failure}");
         fs::write(&file, next).unwrap();
-        // It is read again after 5 s.
+        // recoup reads the token again after 5 s.
         time::pause();
         time::advance(Duration::from_secs(5)).await;
         time::resume();
@@ -369,7 +369,7 @@ async fn a_credential_plugin_that_never_answers_is_named() {
 async fn tokens_token_files_and_credential_plugins() {
     let lab = Lab::start("127.0.0.1").await.unwrap();
     let file = lab.directory.path().join("token");
-    // As `kubectl create token` writes it.
+    // The output of `kubectl create token` ends with a newline.
     fs::write(&file, format!("{TOKEN}\n")).unwrap();
     let credential = "{\"apiVersion\": \"client.authentication.k8s.io/v1\", \"kind\": \"ExecCredential\", \
                       \"status\": {\"token\": \"'$T'\"}}";
@@ -470,7 +470,7 @@ async fn start_proxy(
     Ok((address, heard))
 }
 
-/// The head of a CONNECT request.
+/// Accepts an HTTP CONNECT request and returns its request line and headers.
 async fn read_connect(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
     let mut head = String::new();
     while !head.ends_with("\r\n\r\n") {
@@ -482,7 +482,7 @@ async fn read_connect(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
     Ok(head)
 }
 
-/// The user and the password of a client of SOCKS5 (RFC 1928 and 1929).
+/// Accepts a SOCKS5 handshake (RFC 1928 and 1929) and returns the client's `user:password`.
 async fn read_socks(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
     let mut hello = [0; 3];
     stream.read_exact(&mut hello).await?;
@@ -498,7 +498,7 @@ async fn read_socks(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
         }
         stream.write_all(&[1, 0]).await?;
     }
-    // To an IPv4 address.
+    // A CONNECT request for an IPv4 address has 10 bytes.
     stream.read_exact(&mut [0; 10]).await?;
     stream.write_all(&[5, 0, 0, 1, 0, 0, 0, 0, 0, 0]).await?;
     Ok(words.join(":"))
@@ -544,7 +544,7 @@ async fn a_redirect_of_an_application_is_not_an_outage() {
     let observed = observe(&options, &CancellationToken::new()).await.unwrap();
     let url = Observation::Url { name: shop.address().to_string() };
     let attempt = Attempt { number: 0, timeout: Duration::from_secs(10) };
-    observed.observer().observe(&url, attempt).await.expect("an answer");
+    observed.observer().observe(&url, attempt).await.expect("a response");
 }
 
 #[tokio::test]
@@ -553,7 +553,7 @@ async fn api_servers_that_do_not_answer_are_tried_at_the_same_time() {
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = json!({ "ip": "127.0.0.1" });
     let port = silent.local_addr().unwrap().port();
-    // One after the other, they would take longer than the observation may.
+    // Probing 15 addresses sequentially would exceed the timeout in `observe_with`.
     let subset = json!({ "addresses": vec![address; 15], "ports": [{ "port": port }] });
     lab.served.lock().unwrap().endpoints = Some(json!({ "subsets": [subset] }).to_string());
     let observed = lab.try_out(&lab.trusted(), &format!("token: {TOKEN}")).await.unwrap();
@@ -590,7 +590,7 @@ async fn the_first_error_says_what_to_do() {
 async fn certificates_of_user_and_server_are_read_with_a_kubeconfig_alone() {
     let lab = Lab::start("127.0.0.1").await.unwrap();
     let port = format!("of port {}", lab.address.port());
-    // With an expired one, the API does not answer.
+    // With the expired client certificate, no API request succeeds.
     for (year, expires) in [(2090, "2090-03-02"), (2020, "2020-03-02")] {
         let (.., Identity { certificate, key }) = issued_until(year, "somebody", &lab.issuer).unwrap();
         let user =
@@ -649,7 +649,7 @@ async fn individual_api_servers_get_frequent_reads_and_rare_writes() {
     );
 }
 
-/// Connects to the address that `to` has at the time.
+/// Starts a TCP load balancer that forwards each new connection to the current value of `to`.
 async fn balancer(to: Arc<Mutex<SocketAddr>>) -> Result<SocketAddr> {
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = listener.local_addr()?;

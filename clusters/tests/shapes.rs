@@ -1,7 +1,7 @@
-//! Common cluster topologies: `kind` creates each, and recoup adopts it. The workload must run there, and whatever does
-//! not work must be reported.
+//! Common cluster topologies: `kind` creates each cluster, and recoup adopts it. The canary pods must run
+//! there, and recoup must report any unsupported feature.
 //!
-//! Needs Docker and kind, and in KIND_NODE_IMAGE a node image of Kubernetes 1.33 or newer:
+//! Needs Docker and kind. Set `KIND_NODE_IMAGE` to a node image of Kubernetes 1.33 or newer:
 //! `cargo test --test providers shapes -- --ignored --nocapture --test-threads 1`
 
 use std::{env, fs, process::Command, sync::Arc};
@@ -19,7 +19,7 @@ const CLUSTER: &str = "recoup-shape";
 const WORKLOAD: WorkloadSpec =
     WorkloadSpec { replicas: 2, toleration_seconds: Some(5), routing: Routing::Even, ingress: None };
 
-/// A program's stdout; it must succeed.
+/// Runs a command, asserts that it succeeds, and returns its stdout.
 fn run(command: &mut Command) -> String {
     let output = command.output().expect("it starts");
     assert!(output.status.success(), "{command:?}: {output:?}");
@@ -39,12 +39,12 @@ fn kubectl(arguments: &[&str]) -> String {
 /// A cluster that recoup did not create. It is deleted when the test ends, also if it fails.
 struct Shape {
     files: TempDir,
-    /// Docker networks that are removed with it.
+    /// Docker networks to remove together with the cluster.
     networks: Vec<&'static str>,
 }
 
 impl Shape {
-    /// Creates it from the rest of a kind configuration, with these variables set for kind.
+    /// Creates the cluster from a kind configuration without its header. `variables` are kind's environment.
     fn create(config: &str, variables: &[(&str, &str)], networks: &[&'static str]) -> Shape {
         let image = env::var("KIND_NODE_IMAGE").expect("KIND_NODE_IMAGE names a node image");
         let shape = Shape { files: tempfile::tempdir().expect("a folder"), networks: networks.to_vec() };
@@ -77,7 +77,7 @@ impl Shape {
 
 impl Drop for Shape {
     fn drop(&mut self) {
-        // A panic here would hide the test's own.
+        // Ignore errors: a panic here would hide the test's own failure.
         let _ = self.kind("delete").status();
         for network in &self.networks {
             let _ = Command::new("docker").args(["network", "rm", network]).status();
@@ -85,7 +85,7 @@ impl Drop for Shape {
     }
 }
 
-/// The workload starts, every node reaches it through its Service, and nothing of it is left.
+/// Asserts that the canary pods start, that every node reaches their Service, and that cleanup succeeds.
 async fn assert_serves(cluster: &dyn Cluster) {
     let fixture = cluster.fixture(&WORKLOAD).await.unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(fixture.unrouted, [""; 0], "these nodes do not reach the Service");
@@ -115,7 +115,7 @@ async fn one_control_plane_and_two_workers_run_the_experiments_that_fit() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "creates a kind cluster: about two minutes"]
 async fn nodes_on_two_other_docker_networks_are_reached_as_kubernetes_reaches_them() {
-    // The first one by name is not the one that Kubernetes uses.
+    // Kubernetes does not use the network whose name sorts first.
     let unused = "recoup-shape-a";
     let used = "recoup-shape-b";
     let nodes = "nodes: [{role: control-plane}, {role: worker}]";

@@ -118,18 +118,19 @@ async fn signals(handle: &NodeHandle) {
     let missed = handle.act(signal(Signal::Stop, only)).await;
     assert!(!missed.changed && missed.processes.is_empty(), "{missed:?}");
     let seen = handle.act(NodeAction::Inspect { process }).await;
-    assert!(seen.processes.iter().all(|one| one.state != 'T'), "a stranger was stopped: {seen:?}");
+    assert!(seen.processes.iter().all(|one| one.state != 'T'), "the replacement was stopped: {seen:?}");
 }
 
 /// A single action waits on the node until a process starts or exits. The engine relies on the reported bounds.
 ///
 /// Avoids the scheduler, which [`signals`] has just killed: the kubelet doubles its back-off with every exit.
+/// See <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>.
 async fn waits(handle: &NodeHandle) {
     let process = Process::KubeControllerManager;
     let wait = async |change, within| {
         let wait = ProcessWait { process, change, within: Span::millis(within) };
         let report = handle.act(NodeAction::AwaitProcess(wait)).await;
-        let waited = report.waited.expect("a wait says when it looked");
+        let waited = report.waited.expect("a wait reports its timing");
         (report.processes.into_iter().map(|one| one.id).collect::<Vec<_>>(), waited)
     };
     let before = handle.wait_for_process(process).await;
@@ -210,7 +211,7 @@ async fn pause(handle: &NodeHandle) {
     assert!(poll().await.paused);
     assert!(handle.act(NodeAction::Unpause).await.changed);
     assert!(!poll().await.paused);
-    assert!(!handle.act(NodeAction::Unpause).await.changed, "thawed twice");
+    assert!(!handle.act(NodeAction::Unpause).await.changed, "unpaused twice");
 }
 
 async fn drops(handle: &NodeHandle) {
@@ -220,7 +221,8 @@ async fn drops(handle: &NodeHandle) {
         handle.act(NodeAction::DropAdd { rule: rule("conformance-1") }).await;
     }
     handle.act(NodeAction::DropAdd { rule: rule("conformance-11") }).await;
-    // The kubelet renews its lease every 10 s, and kube-proxy watches.
+    // The node sends packets to the API server, because the kubelet renews its Lease every 10 s:
+    // <https://kubernetes.io/docs/reference/node/node-status/#heartbeats>
     let total = || async { count("conformance-1").await.packets + count("conformance-11").await.packets };
     until("dropped packets", total, |packets| *packets > 0).await;
     let remove = |tag: &str| handle.act(NodeAction::DropRemove { tag: tag.into() });
@@ -234,13 +236,13 @@ async fn drops(handle: &NodeHandle) {
     assert_eq!(count("conformance-1").await.packets, 0);
 }
 
-/// Old API servers notice another certificate within a minute.
+/// Expires and restores certificates. Older API servers take up to a minute to reload a certificate.
 async fn certificates(handle: &NodeHandle) {
     let snapshot = || async { handle.act(NodeAction::Snapshot).await.snapshot };
     let before = snapshot().await;
     for process in [Process::KubeApiserver, Process::Etcd, Process::Kubelet] {
         assert!(handle.act(NodeAction::CertificateExpire { process }).await.changed);
-        assert_ne!(snapshot().await, before, "the certificate's original does not show");
+        assert_ne!(snapshot().await, before, "the snapshot lacks the certificate's backup");
         let check = || handle.act(NodeAction::CertificateCheck { process });
         if process != Process::Kubelet {
             until("an expired certificate", check, |seen| seen.expired == Some(true)).await;

@@ -128,7 +128,7 @@ pub async fn a_watcher_survives_its_server(cluster: &dyn Cluster, nodes: &dyn No
     })
     .await
     .expect("a watch through a killed API server ends");
-    assert!(ended.is_err_and(|failure| failure.class != FailureClass::Observer), "nothing ended it in order");
+    assert!(ended.is_err_and(|failure| failure.class != FailureClass::Observer), "the watch must fail");
     assert_eq!(log.revisions(), *before.lock().unwrap());
 
     crate::healthy(cluster).await;
@@ -168,7 +168,7 @@ pub async fn a_watcher_survives_its_server(cluster: &dyn Cluster, nodes: &dyn No
     assert!(after.iter().all(covered), "{after:?} against {known:?} and lists up to {lists:?}");
 }
 
-/// Every kubelet's renewals are seen, whichever member is asked.
+/// Every kubelet's Lease renewals are visible through every etcd member.
 pub async fn node_leases_are_renewed(cluster: &dyn Cluster) {
     let renewed = async |node: &str, number| {
         let response =
@@ -182,7 +182,8 @@ pub async fn node_leases_are_renewed(cluster: &dyn Cluster) {
     for node in names {
         let mut last = renewed(&node, 0).await;
         let mut seen = BTreeSet::from([last]);
-        // Leases are renewed every 10 s, so any member must see two renewals within half a minute.
+        // Leases are renewed every 10 s, so any member must see two renewals within half a minute:
+        // <https://kubernetes.io/docs/reference/node/node-status/#heartbeats>
         for number in 1..=120 {
             let revision = renewed(&node, number).await;
             assert!(revision >= last, "{node}: {revision} after {last}");
@@ -234,6 +235,9 @@ pub async fn audited_writes_name_the_lease_holder(cluster: &dyn Cluster) {
     }
     let binding = writes.iter().filter(|act| act.object.starts_with("pods/binding")).find(within);
     assert!(binding.is_some(), "the pod that was just scheduled is among the latest: {writes:#?}");
-    assert!(writes.is_sorted_by(|a, b| a.ago >= b.ago), "in the order in which they came");
-    assert!(cluster.component_writes(Duration::ZERO).await.unwrap().is_empty(), "no older than asked for");
+    assert!(writes.is_sorted_by(|a, b| a.ago >= b.ago), "the writes must be in chronological order");
+    assert!(
+        cluster.component_writes(Duration::ZERO).await.unwrap().is_empty(),
+        "older writes must be omitted"
+    );
 }

@@ -27,7 +27,7 @@ impl NodeHandle {
     }
 
     async fn wait_until_restored(&self, before: &Vec<String>, what: &str) {
-        let what = format!("the node to be as before {what}");
+        let what = format!("the node to be restored after {what}");
         until(&what, || self.snapshot(), |now| now == before).await;
     }
 }
@@ -55,7 +55,7 @@ async fn overrides(handle: &NodeHandle) {
     handle.act(NodeAction::Signal { process, signal: Signal::Kill, only: None }).await;
     let began = Instant::now();
     while began.elapsed() < Duration::from_secs(6) {
-        assert_eq!(handle.ids(process).await, [], "it was restarted in spite of Restart=no");
+        assert_eq!(handle.ids(process).await, [], "the kubelet restarted despite Restart=no");
         sleep(Duration::from_millis(300)).await;
     }
     assert!(handle.act(remove.clone()).await.changed);
@@ -75,17 +75,17 @@ async fn flags(handle: &NodeHandle) {
     handle.scheduler_runs().await;
     let another = async |before: &Vec<_>| {
         let fits = |ids: &Vec<_>| !ids.is_empty() && ids.iter().all(|id| !before.contains(id));
-        until("a scheduler of the other flags", || handle.ids(process), fits).await
+        until("a scheduler with the changed flags", || handle.ids(process), fits).await
     };
     let before = handle.wait_for_process(process).await;
     let snapshot = handle.snapshot().await;
     let args = BTreeMap::from([("leader-elect-lease-duration".to_owned(), "16s".to_owned())]);
     let runs_with = NodeAction::RunsWith { pod: SCHEDULER, args: args.clone() };
-    assert_eq!(handle.act(runs_with.clone()).await.processes, [], "it has not been given these flags yet");
+    assert_eq!(handle.act(runs_with.clone()).await.processes, [], "the flags are not set yet");
     assert!(handle.act(NodeAction::ManifestArgs { pod: SCHEDULER, args }).await.changed);
     let changed = another(&before).await;
-    assert_eq!(handle.act(runs_with).await.processes.len(), 1, "it runs with these flags");
-    assert_ne!(handle.snapshot().await, snapshot, "other flags do not show");
+    assert_eq!(handle.act(runs_with).await.processes.len(), 1, "the flags are set");
+    assert_ne!(handle.snapshot().await, snapshot, "the snapshot lacks the changed flags");
     let restore = NodeAction::ManifestRestore { pod: SCHEDULER };
     assert!(handle.act(restore.clone()).await.changed);
     assert!(!handle.act(restore).await.changed, "restored twice");
@@ -149,10 +149,10 @@ async fn snapshots(plane: &NodeHandle, worker: &NodeHandle, delays: bool) {
     all.push((worker, no_restart(), NodeAction::UnitOverrideRemove { unit: KUBELET }));
     for (handle, action, undo) in all {
         let before = handle.snapshot().await;
-        assert!(!before.is_empty(), "nothing is said of the node");
+        assert!(!before.is_empty(), "the snapshot is empty");
         assert_eq!(handle.snapshot().await, before, "an undisturbed node");
         handle.act(action.clone()).await;
-        assert_ne!(handle.snapshot().await, before, "{} does not show", action.name());
+        assert_ne!(handle.snapshot().await, before, "the snapshot does not show {}", action.name());
         handle.act(undo.clone()).await;
         handle.wait_until_restored(&before, &undo.name()).await;
         plane.scheduler_runs().await;
@@ -170,9 +170,9 @@ async fn deadlines(plane: &NodeHandle, worker: &NodeHandle, delays: bool) {
             step: 1,
         };
         let before = handle.snapshot().await;
-        assert!(handle.act(set(8)).await.how.is_some(), "by which means?");
+        assert!(handle.act(set(8)).await.how.is_some(), "the report lacks the deadline's mechanism");
         handle.act(action.clone()).await;
-        handle.wait_until_restored(&before, &format!("when its deadline is over: {}", undo.name())).await;
+        handle.wait_until_restored(&before, &format!("the deadline of {}", undo.name())).await;
         plane.scheduler_runs().await;
 
         handle.act(set(8)).await;
@@ -180,7 +180,7 @@ async fn deadlines(plane: &NodeHandle, worker: &NodeHandle, delays: bool) {
         handle.act(NodeAction::DeadlineClear { id: id.clone() }).await;
         let began = Instant::now();
         while began.elapsed() < Duration::from_secs(10) {
-            assert_ne!(handle.snapshot().await, before, "{} was done though called off", undo.name());
+            assert_ne!(handle.snapshot().await, before, "{} ran despite a cleared deadline", undo.name());
             sleep(Duration::from_millis(400)).await;
         }
         assert!(handle.act(undo.clone()).await.changed);

@@ -13,7 +13,7 @@ use recoup_model::{
 use crate::{actions::NodeHandle, healthy, until};
 
 const ETCD: Process = Process::Etcd;
-/// A full database of this size is filled within seconds.
+/// An etcd quota, in bytes, that is small enough to fill within seconds.
 const QUOTA: u64 = 64 << 20;
 
 impl NodeHandle {
@@ -22,7 +22,7 @@ impl NodeHandle {
     }
 
     async fn space(&self) -> EtcdSpace {
-        self.act(NodeAction::ReadEtcdSpace).await.space.expect("its size")
+        self.act(NodeAction::ReadEtcdSpace).await.space.expect("etcd's database size")
     }
 }
 
@@ -35,7 +35,7 @@ pub async fn limits(handle: &NodeHandle, capabilities: &[Capability]) {
     let before = handle.act(NodeAction::Snapshot).await.snapshot;
     for (needed, limit) in [(Capability::CpuLimit, cpu), (Capability::IoLimit, disk)] {
         if !capabilities.contains(&needed) {
-            eprintln!("skipped: the nodes cannot do {needed:?}");
+            eprintln!("skipped: the nodes do not support {needed:?}");
             continue;
         }
         // Replace an existing limit: clearing it must restore the original settings.
@@ -58,7 +58,11 @@ pub async fn limits(handle: &NodeHandle, capabilities: &[Capability]) {
         assert!(handle.act(clear.clone()).await.changed);
         assert!(!handle.act(clear.clone()).await.changed, "lifted twice");
         assert_eq!(handle.limited().await, None);
-        assert_eq!(handle.act(NodeAction::Snapshot).await.snapshot, before, "something is left of the limit");
+        assert_eq!(
+            handle.act(NodeAction::Snapshot).await.snapshot,
+            before,
+            "the limit was not fully removed"
+        );
     }
 }
 
@@ -77,7 +81,7 @@ pub async fn a_full_etcd(handle: &NodeHandle, cluster: &dyn Cluster) {
     let pod = StaticPod::Etcd;
     let args = BTreeMap::from([("quota-backend-bytes".to_owned(), QUOTA.to_string())]);
     let runs_with = NodeAction::RunsWith { pod, args: args.clone() };
-    assert_eq!(handle.act(runs_with.clone()).await.processes, [], "it has not been given that quota yet");
+    assert_eq!(handle.act(runs_with.clone()).await.processes, [], "the quota is not set yet");
     let before = handle.wait_for_process(ETCD).await;
     handle.act(NodeAction::ManifestArgs { pod, args }).await;
     let poll = || handle.act(runs_with.clone());
@@ -103,7 +107,7 @@ pub async fn a_full_etcd(handle: &NodeHandle, cluster: &dyn Cluster) {
     assert_eq!(
         handle.act(NodeAction::Snapshot).await.snapshot,
         snapshot,
-        "something is left of what was filled in"
+        "the filler data was not fully removed"
     );
 
     assert!(handle.act(NodeAction::ManifestRestore { pod }).await.changed);

@@ -22,7 +22,7 @@ use recoup_model::{
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Twenty requests a second for five seconds, of every kind.
+/// Twenty requests a second for five seconds, with every verb.
 const LOAD: &str = r#"{
     "mix": {"list": 1, "get": 1, "watch": 1, "create": 2, "update": 1, "delete": 1},
     "rate": "20/s", "for": "5s", "connections": 4
@@ -81,12 +81,12 @@ pub async fn requests_of_every_kind_are_answered_and_leave_nothing(cluster: &dyn
         let snapshot = cluster.act(&node, &NodeAction::Snapshot).await.unwrap().snapshot;
         snapshot.iter().any(|line| line.starts_with(NAMESPACE))
     };
-    assert!(shows().await, "the survey does not show what a load made");
+    assert!(shows().await, "the snapshot lacks the load's namespace");
     assert!(clear().await, "nothing was there to remove");
-    assert!(!shows().await, "the survey shows what is gone");
+    assert!(!shows().await, "the snapshot still shows the load's namespace");
     let wanted = LoadSettings::small();
     let target = cluster.load(&wanted).await.unwrap();
-    assert_eq!(target.left().await.unwrap(), 32, "what an earlier load made is there");
+    assert_eq!(target.left().await.unwrap(), 32, "objects of an earlier load remain");
     assert!(clear().await);
     assert_eq!(target.left().await.unwrap(), 0);
     assert!(!clear().await, "removed twice");

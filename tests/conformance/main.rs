@@ -69,8 +69,9 @@ async fn healthy(cluster: &dyn Cluster) {
     }
 }
 
-/// The kubelet waits up to 5 min before it restarts a container that has exited several times (`MaxContainerBackOff`),
-/// and on a busy machine schedulers and controller-managers exit by themselves.
+/// Longer than the kubelet's maximum restart back-off of 5 min, which can apply because schedulers and
+/// controller-managers exit by themselves on a busy host.
+/// See <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy>.
 const WAIT_TIMEOUT: Duration = Duration::from_secs(330);
 
 /// Polls until `seen` returns true.
@@ -121,7 +122,7 @@ type Lie = fn(&NodeAction) -> bool;
 async fn a_provider_that_lies_does_not_conform() {
     let lies: [(&str, Lie); 22] = [
         ("signal", |action| matches!(action, NodeAction::Signal { signal: Signal::Kill, .. })),
-        ("thaw", |action| matches!(action, NodeAction::Signal { signal: Signal::Cont, .. })),
+        ("SIGCONT", |action| matches!(action, NodeAction::Signal { signal: Signal::Cont, .. })),
         ("hold", |action| matches!(action, NodeAction::StaticPodHold { .. })),
         ("restore", |action| matches!(action, NodeAction::StaticPodRestore { .. })),
         ("held container", |action| matches!(action, NodeAction::ContainerHold { .. })),
@@ -132,16 +133,16 @@ async fn a_provider_that_lies_does_not_conform() {
         ("unpause", |action| matches!(action, NodeAction::Unpause)),
         ("drop", |action| matches!(action, NodeAction::DropAdd { .. })),
         ("disconnection", |action| matches!(action, NodeAction::Disconnect { .. })),
-        ("undrop", |action| matches!(action, NodeAction::DropRemove { .. })),
+        ("drop rule's removal", |action| matches!(action, NodeAction::DropRemove { .. })),
         ("unit restart", |action| matches!(action, NodeAction::UnitRestart { .. })),
         ("override", |action| matches!(action, NodeAction::UnitOverride { .. })),
         ("override's removal", |action| matches!(action, NodeAction::UnitOverrideRemove { .. })),
         ("change of flags", |action| matches!(action, NodeAction::ManifestArgs { .. })),
-        ("return of flags", |action| matches!(action, NodeAction::ManifestRestore { .. })),
+        ("restoration of flags", |action| matches!(action, NodeAction::ManifestRestore { .. })),
         ("deadline", |action| matches!(action, NodeAction::DeadlineSet { .. })),
-        ("called-off deadline", |action| matches!(action, NodeAction::DeadlineClear { .. })),
+        ("deadline's removal", |action| matches!(action, NodeAction::DeadlineClear { .. })),
         ("snapshot", |action| matches!(action, NodeAction::Snapshot)),
-        ("look at flags", |action| matches!(action, NodeAction::RunsWith { .. })),
+        ("check of flags", |action| matches!(action, NodeAction::RunsWith { .. })),
     ];
     // An honest provider must pass first, or an unrelated failure would look like a detection.
     let honest: Arc<dyn Provider> =
@@ -153,7 +154,7 @@ async fn a_provider_that_lies_does_not_conform() {
         let provider: Arc<dyn Provider> = FaultyProvider::new(&Arc::new(SimProvider::default()), meddler);
         let wanted = ClusterRequest { adopt: false, ..wanted("single") };
         let body = tokio::spawn(async move { conforms(&provider, &wanted).await });
-        assert!(body.await.is_err_and(|error| error.is_panic()), "nobody noticed a {name} that was not done");
+        assert!(body.await.is_err_and(|error| error.is_panic()), "a skipped {name} was not detected");
     }
 }
 

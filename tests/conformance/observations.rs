@@ -1,4 +1,4 @@
-//! Every probe is answered, writes can be read back, and an unknown node does not count as an outage.
+//! Every probe succeeds, writes can be read back, and an unknown node does not count as an outage.
 
 use std::time::Duration;
 
@@ -20,7 +20,7 @@ fn attempt(number: u64, seconds: u64) -> Attempt {
     Attempt { number, timeout: Duration::from_secs(seconds) }
 }
 
-/// All probes that there are.
+/// Enables the optional probes in addition to the default ones.
 fn all_probes() -> ProbeSpecs {
     let on = RateSpec { enabled: Some(true), ..RateSpec::default() };
     ProbeSpecs { convergence: on, scheduling: on, mesh: on, ..ProbeSpecs::default() }
@@ -30,7 +30,7 @@ fn all_probes() -> ProbeSpecs {
 pub async fn members_are_listed(cluster: &dyn Cluster) {
     let members = until("etcd's member list", || cluster.etcd_members(), Result::is_ok).await.unwrap();
     let fingerprint = cluster.fingerprint();
-    assert!(!fingerprint.instance.is_empty(), "which cluster it is");
+    assert!(!fingerprint.instance.is_empty(), "the cluster has no instance id");
     assert_eq!(members.len(), fingerprint.with_role(NodeRole::ControlPlane).count());
     let found = findings(&Membership { members, failure: None }, &fingerprint.nodes);
     assert!(found.is_empty(), "{found:?}");

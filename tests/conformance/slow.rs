@@ -11,7 +11,7 @@ use recoup_model::{
 use crate::{actions::NodeHandle, until};
 
 const DELAY: Span = Span::millis(100);
-/// The tolerance for a median on a busy machine, in milliseconds.
+/// The tolerance for a median on a busy host, in milliseconds.
 const SLACK: u128 = 40;
 
 fn rule(tag: &str, peer: &str, delay: Span) -> SlowRule {
@@ -35,10 +35,10 @@ fn remove(tag: &str) -> NodeAction {
 }
 
 impl NodeHandle {
-    /// The median of some handshakes in milliseconds.
+    /// The median time of five TCP handshakes, in milliseconds.
     async fn handshake(&self, to: &str) -> u128 {
         let trips = self.act(NodeAction::RoundTrips { to: to.to_owned(), times: 5 }).await.round_trips;
-        assert_eq!(trips.len(), 5, "some handshakes did not come about: {trips:?}");
+        assert_eq!(trips.len(), 5, "some handshakes failed: {trips:?}");
         assert!(trips.is_sorted(), "{trips:?}");
         trips[2].0.as_millis()
     }
@@ -53,7 +53,7 @@ impl NodeHandle {
     }
 }
 
-/// From a worker to the API server of a control plane.
+/// Delays the packets from a worker to the API server at the address `plane`.
 pub async fn networks(cluster: &dyn Cluster, handle: &NodeHandle, plane: &str) {
     if !cluster.capabilities().contains(&Capability::SlowNetwork) {
         eprintln!("skipped: slow networks, because no node can delay packets");
@@ -111,10 +111,10 @@ async fn means(handle: &NodeHandle, to: &str, plane: &str) {
     }
     if let Some(lacking) = lacking {
         let line = lacking.lines().last().unwrap_or_default();
-        eprintln!("skipped: do netem and the program agree? {line}");
+        eprintln!("skipped: the comparison of netem and NFQUEUE: {line}");
         return;
     }
     let netem = handle.slowed(to, plane, DelayMethod::Netem).await;
     let program = handle.slowed(to, plane, DelayMethod::Nfqueue).await;
-    assert!(netem.abs_diff(program) <= SLACK, "netem {netem} ms, the program {program} ms");
+    assert!(netem.abs_diff(program) <= SLACK, "netem {netem} ms, NFQUEUE {program} ms");
 }

@@ -90,7 +90,7 @@ impl ClusterControl {
         for node in affected_nodes(actions) {
             let deadline = Instant::now() + RESTART_TIMEOUT;
             while !cluster.act(&node, &inspect).await?.processes.is_empty() {
-                anyhow::ensure!(Instant::now() < deadline, "{} on {node} does not end", pod.process());
+                anyhow::ensure!(Instant::now() < deadline, "{} on {node} did not exit", pod.process());
                 sleep(POLL_INTERVAL).await;
             }
         }
@@ -137,7 +137,7 @@ impl ClusterControl {
         Ok(was_applied)
     }
 
-    /// The processes of a pod whose flags are changed, which restarts it.
+    /// For a `flags` defect, the current processes of the static pod that the change will restart.
     async fn running(&self, cluster: &dyn Cluster) -> Result<Vec<(String, NodeAction, ActionReport)>> {
         let NodeDefect::Flags(flags) = &self.defect.what else { return Ok(Vec::new()) };
         let inspect = NodeAction::Inspect { process: flags.pod.process() };
@@ -169,7 +169,7 @@ impl ClusterControl {
         Ok(())
     }
 
-    /// Repeatedly freezes and thaws the workload's process once it has restarted.
+    /// Repeatedly stops and resumes the canary pod's process once it has restarted.
     async fn flap(
         &self,
         nodes: &Arc<dyn Nodes>,
@@ -216,7 +216,7 @@ impl ClusterControl {
     }
 }
 
-/// Waits for health.
+/// Waits up to [`SETTLE_TIMEOUT`] for the cluster to become healthy.
 async fn wait_until_healthy(cluster: &dyn Cluster) -> Result<()> {
     let deadline = Instant::now() + SETTLE_TIMEOUT;
     loop {
@@ -289,7 +289,7 @@ impl Interceptor for ClusterControl {
             && in_place
             && let Err(error) = self.remove_defect().await
         {
-            return vec![format!("the defect could not be taken away: {error:#}")];
+            return vec![format!("the defect could not be removed: {error:#}")];
         }
         cluster.health().await
     }

@@ -1,4 +1,4 @@
-//! The files of suites/controls: what is broken on purpose, and the experiment that must notice it.
+//! The file format of suites/controls: a deliberate defect, and the experiment that must detect it.
 
 use recoup_model::{
     action::{Process, StaticPod, Unit},
@@ -26,9 +26,9 @@ pub struct ControlFile {
     pub api_version: String,
     /// `Control`.
     pub kind: String,
-    /// Its name: `controls/NAME`, as in the file's path.
+    /// The control's name: `controls/NAME` for the file suites/controls/NAME.yaml.
     pub metadata: Metadata,
-    /// The defect, and the experiment that must notice it.
+    /// The defect, and the experiment that must detect it.
     pub spec: ControlSpec,
 }
 
@@ -39,28 +39,28 @@ pub struct ControlFile {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ControlSpec {
-    /// What must be noticed, in a sentence.
+    /// One sentence that describes what the experiment must detect.
     pub why: String,
-    /// The experiment that must notice it, by its id: a built-in one, or one of suites/controls/experiments.
+    /// The id of the experiment to run: a built-in experiment, or one in suites/controls/experiments.
     pub experiment: String,
-    /// The providers that run it. `kind` is for defects of the cluster, and for those that only real evidence or a real
-    /// load shows.
+    /// The providers that run this control. Use `kind` for cluster defects, and for defects that show only
+    /// with real evidence or real load.
     pub on: Vec<ProviderKind>,
-    /// Belongs to the quick set on a real cluster.
+    /// Whether the control runs on a real cluster without `--include-ignored`.
     #[serde(default)]
     pub smoke: bool,
-    /// What is broken.
+    /// The defect to apply.
     pub defect: Defect,
-    /// Budgets in place of the experiment's own, by milestone: a duration, `predicted` or `none`.
+    /// Overrides the experiment's budgets, by milestone name: a duration, `predicted` or `none`.
     #[serde(default)]
     pub budgets: BTreeMap<String, Within>,
-    /// Maximum observation, in place of the experiment's own `observe`.
+    /// Overrides the experiment's maximum observation time.
     pub observe: Option<Span>,
     /// The expected result.
     pub expect: Expect,
 }
 
-/// The verdict that a control must get, for the right reason.
+/// The expected verdict of a control, and the expected reason.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Expect {
@@ -68,12 +68,13 @@ pub struct Expect {
     pub verdict: Verdict,
     /// The verdict on a real cluster, if it differs because recoup repairs the defect there.
     pub on_kind: Option<Verdict>,
-    /// The verdict on the simulation where the defect is left out: `pass`, unless the defect is what excuses a failure.
+    /// The verdict on the simulation without the defect. It is `pass`, unless the defect turns a failure into
+    /// an inconclusive result, as CPU contention does.
     #[serde(default = "pass")]
     pub without: Verdict,
     /// A text that a reason of the verdict or a note of the result must contain.
     pub because: Option<String>,
-    /// The same for a real cluster, if the text differs.
+    /// Overrides `because` on a real cluster.
     pub because_on_kind: Option<String>,
 }
 
@@ -103,7 +104,7 @@ impl Expect {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Defect {
-    /// Something about the cluster's nodes.
+    /// A defect on the cluster's nodes.
     Cluster(ClusterDefect),
     /// An action or an observation of recoup is falsified.
     Harness(HarnessDefect),
@@ -111,11 +112,11 @@ pub enum Defect {
     Unsafe,
 }
 
-/// A defect of the cluster's nodes. Its undo is in an undo log before it is put in place.
+/// A defect on the cluster's nodes. Its undo is written to an undo log before the defect is applied.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ClusterDefect {
-    /// When it begins.
+    /// When the defect is applied.
     pub from: Onset,
     /// The nodes that have the defect.
     pub on: Where,
@@ -127,31 +128,32 @@ pub struct ClusterDefect {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Onset {
-    /// Before the harness first looks at the cluster, which then settles; to the end of the experiment.
+    /// From before recoup first inspects the cluster until the end of the experiment. The experiment starts
+    /// when the cluster is healthy with the defect.
     Start,
-    /// Before the workload is put in place; to the end of the experiment.
+    /// From before the canary pods are created until the end of the experiment.
     Workload,
     /// From just before the first fault is injected, until the experiment is over and the cluster's health is checked.
     Fault,
 }
 
-/// On which nodes a cluster's defect is.
+/// Selects the nodes that have a cluster defect.
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Where {
-    /// All control planes.
+    /// All control plane nodes.
     ControlPlanes,
-    /// The first control plane.
+    /// The first control plane node.
     ControlPlane,
     /// All workers.
     Workers,
     /// The first worker.
     Worker,
-    /// The control planes that do not hold the named Lease.
+    /// The control plane nodes that do not hold the named Lease.
     StandbysOf(String),
-    /// The node that the first fault hits.
+    /// The node that the first fault targets.
     Hit,
-    /// The workers that the first fault does not hit.
+    /// The workers that the first fault does not target.
     OtherWorkers,
 }
 
@@ -161,19 +163,19 @@ pub enum Where {
 pub enum NodeDefect {
     /// A static pod runs with other flags.
     Flags(Flags),
-    /// A unit has other settings in its `[Service]` section.
+    /// A systemd unit has different settings in its `[Service]` section.
     UnitSettings(UnitSettings),
-    /// A static pod is held down.
+    /// A static pod is stopped and cannot restart.
     StaticPodDown(StaticPod),
-    /// A unit is stopped.
+    /// A systemd unit is stopped.
     UnitDown(Unit),
     /// A component's process is frozen.
     Frozen(Process),
     /// Packets between a component and the API server are dropped.
     Disconnected(Process),
-    /// Packets from and to the other control planes are dropped on these ports.
+    /// Packets from and to the other control plane nodes are dropped on these ports.
     Dropped(Vec<u16>),
-    /// The workload's process on the node, once killed and back, freezes again and again.
+    /// After the canary pod's process is killed and restarts, it freezes repeatedly.
     Flapping(Flapping),
     /// A value differs in the database file of the node's etcd member.
     Corrupted,
@@ -185,7 +187,7 @@ pub enum NodeDefect {
 pub struct Flags {
     /// The static pod.
     pub pod: StaticPod,
-    /// By flag without dashes, as in `leader-elect-lease-duration: 60s`.
+    /// Flag values by name, without leading dashes, for example `leader-elect-lease-duration: 60s`.
     pub args: BTreeMap<String, String>,
 }
 
@@ -193,9 +195,9 @@ pub struct Flags {
 #[derive(Clone, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct UnitSettings {
-    /// The unit.
+    /// The systemd unit.
     pub unit: Unit,
-    /// As in `Restart: "no"`.
+    /// Settings for the unit's `[Service]` section, for example `Restart: "no"`.
     pub settings: BTreeMap<String, String>,
 }
 
@@ -203,11 +205,11 @@ pub struct UnitSettings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Flapping {
-    /// It serves for this long, first and each time …
+    /// How long the process runs before each freeze.
     pub up: Span,
-    /// … and is frozen for this long.
+    /// How long each freeze lasts.
     pub down: Span,
-    /// After this time, it is no longer frozen.
+    /// The total duration of the flapping.
     pub lasts: Span,
 }
 
@@ -217,18 +219,18 @@ pub struct Flapping {
 pub enum HarnessDefect {
     /// Signals that break something go to this component's process instead.
     OtherProcess(Process),
-    /// Packet filters and slow rules are made for this port instead.
+    /// Rules that drop or delay packets apply to this port instead.
     OtherPort(u16),
-    /// Packet filters leave out their first peer.
+    /// Packet filters omit their first peer.
     MissingPeer,
     /// From the first fault on, requests from the first node to the second one take longer.
     SlowPair,
-    /// The workload's Service leads to all pods, whatever `routing` the experiment asks for.
+    /// The canary Service routes to all pods, regardless of the experiment's `routing`.
     PlainService,
-    /// The proxy of the stand-in for an ingress controller is restarted for each change, where the experiment asks for
+    /// The mock ingress controller restarts its proxy for each change, although the experiment specifies
     /// reloads.
     RestartedProxy,
-    /// The proxy of the stand-in for an ingress controller sends slow requests again.
+    /// The mock ingress controller's proxy retries slow requests.
     RetryingProxy,
     /// Limits are set for this component's control group instead.
     OtherCgroup(Process),
@@ -236,17 +238,17 @@ pub enum HarnessDefect {
     CertificateKept,
     /// Every fault is secretly undone this long after its injection.
     EndsEarly(Span),
-    /// Undos are reported as done, but are not carried out.
+    /// Undos are skipped, but reported as successful.
     UndoSwallowed,
     /// Only every n-th attempt of each stream is made; the others are lost.
     Throttled(u64),
     /// Only every n-th request of a load is sent, as if its generator could not keep its schedule.
     ThrottledLoad(u64),
-    /// After the fault, the nodes that it hit are seen with another address.
+    /// After the fault, the targeted nodes report a different IP address.
     OtherAddress,
-    /// One write that was acknowledged while the fault lasted is not found when all are read back through API servers.
+    /// One write that was acknowledged during the fault is missing when recoup reads from the API servers.
     LostApiWrite,
-    /// One write that was acknowledged while the fault lasted is not found when all are read back through members.
+    /// One write that was acknowledged during the fault is missing when recoup reads from the etcd members.
     LostEtcdWrite,
     /// One quorum read of each stream lacks the write that was acknowledged before it began.
     StaleRead,
@@ -254,9 +256,9 @@ pub enum HarnessDefect {
     MissedChange,
     /// Every watcher receives one change twice.
     RepeatedChange,
-    /// The instances of that component do not answer when they are asked for their metrics.
+    /// Every attempt to scrape this component's metrics fails.
     SilentMetrics(StaticPod),
-    /// Others use almost all of the nodes' machine, so that whatever comes late may be late because of them.
+    /// Other processes use most of the host's CPU time, so CPU contention can explain a late recovery.
     BusyMachine,
     /// The instance that held the named Lease when the fault was injected writes once more after another has taken it.
     LateWrite(String),
@@ -265,9 +267,9 @@ pub enum HarnessDefect {
 /// A control with the experiment that it runs.
 #[derive(Clone)]
 pub struct Control {
-    /// Its file's name.
+    /// The control's file name, without the extension.
     pub name: String,
-    /// What its file says.
+    /// The `spec` of the control's file.
     pub spec: ControlSpec,
     /// The experiment with the control's budgets.
     pub plan: Plan,
@@ -301,7 +303,11 @@ fn control(file: &Path, known: &[Plan]) -> Result<Control> {
     let ControlFile { api_version, kind, metadata, spec } =
         yaml::parse(&file.display().to_string(), &fs::read_to_string(file)?)?;
     ensure!(api_version == API_VERSION && kind == "Control", "not a Control of {API_VERSION}");
-    ensure!(metadata.name == format!("controls/{name}"), "its name is {:?}", metadata.name);
+    ensure!(
+        metadata.name == format!("controls/{name}"),
+        "metadata.name must be controls/{name}, not {:?}",
+        metadata.name
+    );
     let plan = known.iter().find(|plan| plan.id == spec.experiment);
     let mut plan = plan.with_context(|| format!("there is no experiment {:?}", spec.experiment))?.clone();
     plan.observe = spec.observe.unwrap_or(plan.observe);
@@ -313,17 +319,17 @@ fn control(file: &Path, known: &[Plan]) -> Result<Control> {
     let Expect { verdict, without, because, .. } = &spec.expect;
     ensure!(
         *verdict == Verdict::Pass || because.is_some(),
-        "a verdict for another reason would count as well"
+        "set `expect.because`, or the control would accept its verdict for any reason"
     );
     ensure!(
         *verdict == Verdict::Pass || without != verdict,
-        "its verdict is expected without the defect as well"
+        "`expect.verdict` must differ from `expect.without`, or the control proves nothing"
     );
     let simulated =
         matches!(spec.defect, Defect::Harness(HarnessDefect::UndoSwallowed | HarnessDefect::BusyMachine));
     ensure!(
         !simulated || spec.on == [ProviderKind::Sim],
-        "a real cluster would keep the fault, or is not busy: use `on: [sim]`"
+        "`undoSwallowed` and `busyMachine` work only on the simulation: use `on: [sim]`"
     );
     Ok(Control { name, spec, plan })
 }

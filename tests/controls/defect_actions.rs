@@ -16,7 +16,7 @@ use recoup_model::{
 
 use crate::control::{ClusterDefect, NodeDefect, Where};
 
-/// An action on a node, with what undoes it.
+/// An action on a node, and its undo.
 pub struct DefectAction {
     pub node: String,
     pub action: NodeAction,
@@ -84,7 +84,7 @@ pub fn undoes(action: &NodeAction) -> bool {
 pub async fn holder(cluster: &dyn Cluster, lease: &str) -> Result<String> {
     let observation = Observation::Lease { name: lease.to_owned() };
     let mut last = None;
-    // Each attempt asks another API server.
+    // Each attempt goes to a different API server.
     for number in 0..6 {
         match cluster.observe(&observation, Attempt { number, timeout: Duration::from_secs(2) }).await {
             Ok(Observed::Lease { holder, .. }) if !holder.is_empty() => {
@@ -93,7 +93,7 @@ pub async fn holder(cluster: &dyn Cluster, lease: &str) -> Result<String> {
             other => last = Some(other),
         }
     }
-    bail!("nobody holds {lease}: {last:?}")
+    bail!("the Lease {lease} has no holder: {last:?}")
 }
 
 /// The nodes that have the defect; `hit` is the node of the first fault.
@@ -108,7 +108,7 @@ async fn nodes(cluster: &dyn Cluster, on: &Where, hit: Option<&str>) -> Result<V
             let holder = holder(cluster, lease).await?;
             with(NodeRole::ControlPlane).filter(|node| *node != holder).collect()
         }
-        Where::Hit => vec![hit.context("nothing was hit yet")?.to_owned()],
+        Where::Hit => vec![hit.context("no fault has targeted a node yet")?.to_owned()],
         Where::OtherWorkers => with(NodeRole::Worker).filter(|node| hit != Some(node)).collect(),
     };
     nodes.dedup();
@@ -195,8 +195,8 @@ pub async fn undo_all(undo_log: &UndoLog, cluster: &dyn Cluster) -> Result<(), C
 /// Converts a failure to apply the defect into an error for the harness.
 pub fn failed(error: &anyhow::Error) -> ClusterError {
     ClusterError::Missing {
-        missing: format!("the defect could not be put in place: {error:#}"),
-        remedy: "look at the nodes".into(),
+        missing: format!("the defect could not be applied: {error:#}"),
+        remedy: "inspect the nodes".into(),
     }
 }
 

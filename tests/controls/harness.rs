@@ -46,9 +46,9 @@ pub struct HarnessControl {
     undo_log: UndoLog,
     cluster: Mutex<Option<Arc<dyn Cluster>>>,
     created_at: Instant,
-    /// Something was injected.
+    /// Whether the first fault was injected.
     begun: AtomicBool,
-    /// Nodes that were hit.
+    /// The nodes that faults have targeted.
     hit: Mutex<BTreeSet<String>>,
     /// The first write of each kind that was acknowledged after the injection: its stream and number.
     written: Mutex<BTreeMap<&'static str, (String, u64)>>,

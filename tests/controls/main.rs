@@ -62,14 +62,14 @@ fn schema_is_current() -> Result<()> {
     Ok(())
 }
 
-/// How often a control is tried on a busy machine. One attempt takes two minutes.
+/// The maximum number of attempts for a control on a busy host. One attempt takes two minutes.
 const MAX_TRIES: u32 = 2;
 
 struct Program {
     settings: Settings,
     /// `Ok` if a real cluster was requested and is available; otherwise the reason to skip.
     real: Result<(), String>,
-    /// Where the table goes, with the undo logs of the defects.
+    /// The directory for the results table and the defects' undo logs.
     dir: PathBuf,
     created_clusters: Arc<Mutex<Vec<String>>>,
     rows: Mutex<Vec<Row>>,
@@ -141,7 +141,7 @@ impl Program {
         let outcome = match ended {
             Ok(ControlResult::Ran(outcome)) => outcome,
             Ok(ControlResult::Skipped(reason)) => return Ok(Completion::ignored_with(reason)),
-            Err(error) => return Err(Failed::from(format!("it could not be carried out: {error:#}"))),
+            Err(error) => return Err(Failed::from(format!("the control could not run: {error:#}"))),
         };
         if outcome.caught {
             return Ok(Completion::Completed);
@@ -171,16 +171,16 @@ impl Program {
         let undo_log = self.dir.join(format!("{}-defect", control.name));
         let runner = Runner { settings, created_clusters: Arc::clone(&self.created_clusters) };
         let mut ended = runner.run(control, provider, &undo_log)?;
-        // Retry if the machine was busy and the result is inconclusive for a reason other than the defect.
+        // Retry if the host was busy and the result is inconclusive for a reason other than the defect.
         for attempt in 2..=MAX_TRIES + 1 {
             let ControlResult::Ran(outcome) = &ended else { break };
             if !outcome.busy || outcome.caught || outcome.actual != Verdict::Inconclusive {
                 break;
             }
             if attempt > MAX_TRIES {
-                return Ok(ControlResult::Skipped(format!("the machine was busy in all {MAX_TRIES} tries")));
+                return Ok(ControlResult::Skipped(format!("the host was busy in all {MAX_TRIES} attempts")));
             }
-            eprintln!("{}: retrying because the machine was busy:\n{}", control.name, outcome.text);
+            eprintln!("{}: retrying because the host was busy:\n{}", control.name, outcome.text);
             let undo_log = self.dir.join(format!("{}-defect-{attempt}", control.name));
             ended = runner.run(control, provider, &undo_log)?;
         }
@@ -188,7 +188,7 @@ impl Program {
             let baseline = runner.without_defect(control)?;
             anyhow::ensure!(
                 baseline.verdict == control.spec.expect.without,
-                "without the defect it is {} and not {}, so its verdict says nothing: {:#?}",
+                "without the defect the verdict is {} instead of {}, so the control proves nothing: {:#?}",
                 baseline.verdict,
                 control.spec.expect.without,
                 baseline.reasons

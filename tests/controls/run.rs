@@ -25,13 +25,13 @@ use crate::{
 
 /// The outcome of a control.
 pub struct Outcome {
-    /// The verdict that the experiment got.
+    /// The experiment's verdict.
     pub actual: Verdict,
     /// Both the verdict and its reason are as expected.
     pub caught: bool,
     /// The host had CPU contention during the experiment.
     pub busy: bool,
-    /// Reasons and figures.
+    /// The verdict's reasons and measurements, for failure messages.
     pub text: String,
     /// The cluster's Kubernetes version.
     pub kubernetes: String,
@@ -39,20 +39,20 @@ pub struct Outcome {
 
 /// How a control ended.
 pub enum ControlResult {
-    /// With a verdict.
+    /// The experiment ran and has a verdict.
     Ran(Outcome),
-    /// The cluster cannot run it.
+    /// The control was skipped for this reason.
     Skipped(String),
 }
 
-/// Passes every call on.
+/// An interceptor that forwards every call unchanged.
 struct Unchanged;
 
 impl Interceptor for Unchanged {}
 
-/// Where controls run and leave their records.
+/// Runs controls and tracks the clusters that they create.
 pub struct Runner {
-    /// How runs are started.
+    /// The engine settings for each run.
     pub settings: Settings,
     /// The clusters created so far.
     pub created_clusters: Arc<Mutex<Vec<String>>>,
@@ -104,12 +104,12 @@ impl Runner {
             {
                 let name = settings.wanted(&control.plan.profile)?.name;
                 anyhow::ensure!(!settings.adopt, "{error:#}: cluster {name} must be repaired manually");
-                eprintln!("{}: {error:#}: cluster {name} is deleted", control.name);
+                eprintln!("{}: {error:#}: deleting cluster {name}", control.name);
                 base.delete(&name, &|message| eprintln!("{message}")).await?;
             }
             let left = armed.pending();
             if !left.is_empty() {
-                bail!("the defect is not all undone: {} entries in {}", left.len(), undo_log.display());
+                bail!("the defect was not fully undone: {} entries in {}", left.len(), undo_log.display());
             }
             if let Some(reaper) = reaper {
                 reaper.dismiss().context("the reaper of the control's own undo log")?;

@@ -7,7 +7,7 @@ use recoup_model::{cluster::topology::ProviderKind, result::Verdict};
 
 use crate::{control::Control, run::Outcome};
 
-/// One line.
+/// The result of one control on one provider.
 pub struct Row {
     name: String,
     why: String,
@@ -35,7 +35,7 @@ impl Row {
     }
 }
 
-/// As Markdown, in the order in which they ran.
+/// Formats the results as a Markdown table, in execution order.
 pub fn table(rows: &[Row]) -> String {
     let mut text = String::from(
         "| control | defect that must be noticed | experiment | on | expected verdict | verdict | noticed |\n\

@@ -1,4 +1,4 @@
-//! Runs a property on one input per seed, and keeps those on which it fails.
+//! Checks a property on one input per seed, and saves the failing inputs.
 
 use std::{
     cell::RefCell,
@@ -14,11 +14,11 @@ use recoup_model::time::Span;
 
 use crate::mutation::Dice;
 
-/// An input that takes longer counts as a hang, even on a busy machine.
+/// An input that takes longer counts as a hang, even on a busy host.
 const SLOW: Duration = Duration::from_secs(30);
 
 thread_local! {
-    /// While a property runs on this thread: the place and the message of its panic.
+    /// The location and message of the property's panic. `None` while no property runs on this thread.
     static PANIC: RefCell<Option<(String, String)>> = const { RefCell::new(None) };
 }
 
@@ -61,6 +61,6 @@ pub fn check(name: &str, cases: u64, input: impl Fn(&mut Dice) -> Vec<u8>, prope
         accepted += u64::from(outcome.unwrap_or(false));
     }
     eprintln!("{name}: {done} inputs from seed {first} in {:.0?}, {accepted} accepted", began.elapsed());
-    assert!(failures.is_empty(), "it failed at {:?}", failures.keys());
+    assert!(failures.is_empty(), "the property failed at {:?}", failures.keys());
     assert!(accepted * 20 > done && accepted < done, "the mutations are too coarse or too fine");
 }

@@ -23,14 +23,14 @@ const NUMBERS: [u64; 14] = [
 /// Quantities at the edges of types and limits.
 const QUANTITIES: &str = "0s 1us 1ms 0.0000001s 1s 168h 169h 5000000h 0/s 0.001/s 100000/s 4294967/s 0% 100% 429496% \
                           0x 42949672x 0B 16Mi 16000000Ti 1bit 0m";
-/// YAML's syntax, and what looks like it.
+/// YAML syntax, and characters that resemble it.
 const SYNTAX: [&str; 36] = [
     "\n---\n", "\n...\n", "\n```\n", "&a ", "*a", "<<: *a", "? ", ": ", "- ", ",", "[", "]", "{", "}", "{}",
     "\"", "'", "|", ">-", " #", "!x ", "!!str ", "~", "\t", "\n", "\r", "  ", "\\", "\0", "\u{a0}",
     "\u{feff}", "“a”", "“", "\u{85}", "\u{2028}", "é",
 ];
 
-/// Seeded choices.
+/// Mutates inputs with a seeded random number generator.
 pub struct Dice(SplitMix64);
 
 impl Dice {

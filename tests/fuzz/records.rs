@@ -1,4 +1,4 @@
-//! A record is judged or refused, whatever is in it.
+//! The reader judges or rejects any record without panicking.
 
 use std::{borrow::Cow, collections::BTreeMap, env, fs, path::Path};
 
@@ -24,7 +24,8 @@ const EXPERIMENTS: [&str; 8] = [
     "scheduler/under-load",
 ];
 
-/// The lines of a good record, and their indices by event: otherwise nearly every change would hit a sample.
+/// The lines of a valid record, indexed by event type. Without the index, nearly every mutation would change
+/// a sample.
 struct Original {
     lines: Vec<String>,
     by_event: Vec<Vec<usize>>,
@@ -100,7 +101,7 @@ fn original(compressed: &[u8]) -> Original {
         by_event.entry(format!("{} {answer:?}", value["event"])).or_default().push(n);
     }
     let mut by_event: Vec<Vec<usize>> = by_event.into_values().collect();
-    // The plan is as varied as all other events together.
+    // Mutate the plan more often, because it is as varied as all other events together.
     let started = lines.iter().position(|line| line.contains("\"experimentStarted\"")).unwrap();
     by_event.extend(vec![vec![started]; by_event.len() / 2]);
     Original { lines, by_event }
@@ -165,7 +166,7 @@ fn holds(bytes: &[u8], dir: &Path) -> bool {
         Err(error) => {
             assert!(
                 !matches!(error, ReadError::File(..)),
-                "damage is taken for an error of the disk: {error}"
+                "a corrupt record was reported as an I/O error: {error}"
             );
             false
         }

@@ -1,4 +1,5 @@
-//! A suite file gives plans that can be predicted and recorded, or problems in plain words at places that exist.
+//! Any suite file either loads as plans that can be predicted and recorded, or is rejected with a readable
+//! message and a valid line number.
 
 use recoup_model::{
     cluster::configuration::Configuration,
@@ -20,7 +21,7 @@ use serde_json::Value;
 
 use crate::{driver::check, mutation::Dice};
 
-/// Words of the parser and of Rust.
+/// Parser and Rust terms that must not appear in error messages.
 const JARGON: [&str; 12] = [
     "Option<",
     "deserializ",
@@ -103,7 +104,7 @@ fn is_usable(plan: &Plan) {
     }
     assert!(plan.steps.iter().all(|step| !step.fault().describe("a node").is_empty()));
     let recorded = serde_json::to_string(&plan).unwrap();
-    assert_eq!(serde_json::from_str::<Plan>(&recorded).unwrap(), plan, "it is judged as another plan");
+    assert_eq!(serde_json::from_str::<Plan>(&recorded).unwrap(), plan, "recording changed the plan");
 }
 
 fn is_plain(error: &SuiteError, bytes: &[u8]) {

@@ -1,5 +1,6 @@
-//! The library as a user's crate uses it, without Docker. Environment variables are process-wide, so each test starts
-//! this program again: as the user's tests of a directory, or as one of the tests in `faults`.
+//! Tests the library as a user's crate would use it, without Docker. Environment variables are process-wide,
+//! so each test runs this binary in a child process. The child runs either the suites in a directory or one
+//! of the tests in `faults`.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod faults;
@@ -13,9 +14,9 @@ use std::{
 
 use libtest_mimic::{Arguments, Trial};
 
-/// Makes this program the user's tests of that directory.
+/// If this variable is set, the binary runs the suites in the directory that it names.
 const SUITES: &str = "LIBRARY_SUITES";
-/// Makes this program the test of that name in [`faults::TESTS`].
+/// If this variable is set, the binary runs the named test of [`faults::TESTS`].
 const FAULTS: &str = "LIBRARY_FAULTS";
 
 fn main() -> ExitCode {
@@ -42,7 +43,7 @@ fn main() -> ExitCode {
     libtest_mimic::run(&Arguments::from_args(), suites.chain(faults).collect()).exit_code()
 }
 
-/// Runs this program in `dir`, with only these variables. Returns whether it succeeded, and its output.
+/// Runs this binary in `dir`, with only these variables. Returns whether it succeeded, and its output.
 fn again(dir: &Path, variables: &[(&str, &str)], arguments: &[&str]) -> (bool, String) {
     let mut command = Command::new(env::current_exe().unwrap());
     command.env_clear().env("DOCKER_HOST", format!("unix://{}/no.sock", dir.display())).env("HOME", dir);
@@ -50,7 +51,7 @@ fn again(dir: &Path, variables: &[(&str, &str)], arguments: &[&str]) -> (bool, S
     (output.status.success(), String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned())
 }
 
-/// Functions with their names.
+/// Pairs each test function with its name.
 #[macro_export]
 #[doc(hidden)]
 macro_rules! named {

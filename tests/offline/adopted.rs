@@ -119,7 +119,7 @@ async fn a_cluster_that_another_run_has_taken_is_left_to_it() {
     );
 }
 
-/// An API server with one node, whose admission refuses recoup's agents.
+/// A mock API server with one node. Its admission control denies the DaemonSet of recoup's node agents.
 async fn refusing_server(namespace_exists: Arc<AtomicBool>) -> MockServer {
     let answer = move |request: &Request| {
         let ok = ResponseTemplate::new(200);
@@ -192,7 +192,7 @@ async fn agents_that_cannot_start_leave_nothing_and_the_error_names_the_cause() 
     assert!(!namespace_exists.load(Ordering::Relaxed));
 }
 
-/// One more node is listed once it `has_grown`.
+/// Adds a node to the node list once `has_grown` is set.
 #[derive(Default)]
 struct Growing {
     has_grown: AtomicBool,

@@ -1,4 +1,5 @@
-//! The user's application in the engine: its verdict, its data and its logs. It is a script's.
+//! How the engine handles the user's application: the verdict, data protection and logs. The application is a
+//! scripted mock.
 
 use std::{
     sync::{Arc, Mutex, OnceLock},
@@ -28,7 +29,7 @@ use recoup_tests::{
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-/// The status and the restarts of the only pod, by the seconds since the first fault.
+/// Maps the seconds since the first fault to the status and restart count of the only pod.
 type Script = fn(u64) -> Result<(&'static str, u64), FailureClass>;
 
 const HEALTHY: Script = |_| Ok(("ready", 0));
@@ -143,7 +144,7 @@ async fn run(script: Script, has_data: bool, steps: &str) -> (ExperimentResult, 
 async fn an_application_that_is_not_whole_at_the_end_fails() {
     let scripts: [Script; 3] = [
         |t| Ok(if t < 2 { ("ready", 0) } else { ("backOff", t / 40) }),
-        // It looks ready for some seconds after each start.
+        // The pod is ready for a few seconds after each start.
         |t| Ok((if t % 20 < 5 { "ready" } else { "backOff" }, t / 20)),
         // After the outage, the API still has the status from before.
         |t| {

@@ -3,7 +3,7 @@ onload = () => {
   const found = [];
   const [phone, paper] = [...document.querySelectorAll("iframe")].map((frame) => frame.contentDocument);
   [phone, paper].forEach((page) => page.documentElement.getBoundingClientRect());
-  // An idle machine lays out each within 2 s.
+  // On an idle host, the layout of each frame takes less than 2 s.
   if (performance.now() > 20_000) found.push(`laid out after ${performance.now()} ms`);
 
   // Otherwise, sections out of view have no size of their own.

@@ -37,7 +37,7 @@ fn breaks(action: &NodeAction) -> bool {
     matches!(action, NodeAction::StaticPodHold { .. } | NodeAction::DropAdd { .. } | NodeAction::Pause)
 }
 
-/// The provider that the reaper of a lab's run would use.
+/// The provider that a reaper would use for this environment's runs.
 fn provider(lab: &Lab) -> Arc<dyn Provider> {
     lab.provider.clone().unwrap_or_else(|| lab.sim.clone())
 }
@@ -58,7 +58,7 @@ async fn the_reaper_undoes_everything_within_15_s_and_records_it() {
     let dir = lab.killed(&two_held(), |event| matches!(event, Event::Evidence { .. })).await.unwrap();
     let pending = peek(&dir).unwrap();
     assert!(pending.len() >= 2 && pending.iter().all(|entry| entry.deadline.is_some()), "{pending:?}");
-    assert_ne!(lab.snapshots().await.unwrap(), before, "a fault that the survey does not see proves nothing");
+    assert_ne!(lab.snapshots().await.unwrap(), before, "the snapshots must show the fault");
     let began = Instant::now();
     let (left, said) = reaped(&lab, &dir).await;
     assert!(began.elapsed() < Duration::from_secs(15), "{:?}", began.elapsed());
@@ -66,7 +66,7 @@ async fn the_reaper_undoes_everything_within_15_s_and_records_it() {
     assert_eq!(said.iter().filter(|line| line.ends_with(": undone")).count(), pending.len(), "{said:?}");
     assert_eq!(lab.snapshots().await.unwrap(), before);
     assert!(peek(&dir).unwrap().is_empty());
-    assert_eq!(reaped(&lab, &dir).await, (0, Vec::new()), "nothing is left for another one");
+    assert_eq!(reaped(&lab, &dir).await, (0, Vec::new()), "a second reaper has nothing to undo");
 }
 
 /// Records the undo actions.
@@ -82,7 +82,7 @@ impl Interceptor for UndoLog {
         action: &NodeAction,
     ) -> Result<ActionReport, ClusterError> {
         match action {
-            NodeAction::Signal { signal: Signal::Cont, .. } => self.0.lock().unwrap().push("thawed"),
+            NodeAction::Signal { signal: Signal::Cont, .. } => self.0.lock().unwrap().push("resumed"),
             NodeAction::ManifestRestore { .. } => self.0.lock().unwrap().push("restored"),
             _ => {}
         }
@@ -106,11 +106,11 @@ async fn the_reaper_restores_flags_only_after_the_steps_are_undone() {
     assert!(left == 0 && began.elapsed() < Duration::from_secs(15), "{:?}: {said:?}", began.elapsed());
     let undos = std::mem::take(&mut *noted.0.lock().unwrap());
     let first = undos.iter().position(|undo| *undo == "restored").unwrap();
-    assert!(first > 0 && !undos[first..].contains(&"thawed"), "{undos:?}");
+    assert!(first > 0 && !undos[first..].contains(&"resumed"), "{undos:?}");
     assert_eq!(lab.snapshots().await.unwrap(), before, "{said:?}");
 }
 
-/// A finalizer keeps every object that is deleted.
+/// Simulates a finalizer that blocks every deletion.
 struct NeverFinalized;
 
 #[async_trait]
@@ -282,7 +282,7 @@ async fn a_docker_restart_makes_a_run_inconclusive_without_leftovers() {
     assert_eq!(lab.snapshots().await.unwrap(), before);
 }
 
-/// Simulates the deletion of the container of the first node that is hit.
+/// Simulates the deletion of the container of the first node that a fault targets.
 #[derive(Default)]
 struct Deleted {
     gone: Mutex<Option<String>>,
@@ -323,7 +323,7 @@ async fn a_node_deleted_during_a_fault_is_reported_and_the_others_are_healed() {
     lab.provider = Some(FaultyProvider::with(lab.sim.clone(), deleted.clone()));
     let began = Instant::now();
     let ran = lab.run(&[two_held()], 1).await.unwrap();
-    assert!(began.elapsed() < Duration::from_secs(600), "it hung: {:?}", began.elapsed());
+    assert!(began.elapsed() < Duration::from_secs(600), "the run hung: {:?}", began.elapsed());
     let gone = deleted.gone.lock().unwrap().clone().unwrap();
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
@@ -332,7 +332,7 @@ async fn a_node_deleted_during_a_fault_is_reported_and_the_others_are_healed() {
         "{:?}",
         result.reasons
     );
-    assert!(peek(&ran.dir).unwrap().is_empty(), "what was on it went with it");
+    assert!(peek(&ran.dir).unwrap().is_empty(), "a deleted node has no pending undos");
     let after = lab.snapshots().await.unwrap();
     let cluster = lab.sim.cluster(CLUSTER).unwrap();
     let nodes = &recoup_clusters::Observer::fingerprint(&*cluster).nodes;

@@ -19,7 +19,7 @@ pub fn run(area: &str, seed: u64) -> (RunResult, u64) {
     virtual_time().unwrap().block_on(running)
 }
 
-/// The run of an area with seed 1, which all tests of this program share.
+/// The run of an area with seed 1, which all tests in this binary share.
 pub fn first_run(area: &str) -> &'static (RunResult, u64) {
     static RUNS: [OnceLock<(RunResult, u64)>; AREAS.len()] = [const { OnceLock::new() }; AREAS.len()];
     let number = AREAS.iter().position(|known| *known == area).unwrap();

@@ -24,7 +24,7 @@ fn run_without_docker(test: &str, variables: &[(&str, &str)]) -> String {
 }
 
 #[test]
-#[ignore = "started by the others, in an environment of its own"]
+#[ignore = "other tests run this one in a child process"]
 fn one_experiment_of_the_suites() {
     // Any experiment that the simulation can run.
     let plans: Vec<_> =
@@ -63,7 +63,7 @@ fn outside_ci_the_suites_are_simulated_with_a_warning() {
 }
 
 #[test]
-#[ignore = "started by the others, in an environment of its own"]
+#[ignore = "other tests run this one in a child process"]
 fn a_skipped_experiment_of_the_suites() {
     // The simulation has no disks.
     let mut plans = builtin().unwrap();

@@ -1,4 +1,4 @@
-//! Reports show the figures that matter, formatted for human readers.
+//! Reports show the relevant measurements, formatted for human readers.
 
 use crate::experiments::results;
 

@@ -39,7 +39,7 @@ struct Changes {
     runs: PathBuf,
     cluster: Mutex<Option<Arc<dyn Cluster>>>,
     seen: Seen,
-    /// Refuses the change on the node whose name has this suffix.
+    /// The change fails on the node whose name has this suffix.
     refuses: Option<&'static str>,
 }
 
@@ -57,7 +57,7 @@ impl Interceptor for Changes {
     ) -> Result<ActionReport, ClusterError> {
         let what = match action {
             NodeAction::ManifestArgs { .. } => "set",
-            NodeAction::ManifestRestore { .. } => "taken back",
+            NodeAction::ManifestRestore { .. } => "restored",
             // The simulation's etcd has no size.
             NodeAction::ReadEtcdSpace => {
                 let space = EtcdSpace { size: 8 << 20, in_use: 8 << 20, quota: 2 << 30, alarms: Vec::new() };
@@ -71,7 +71,7 @@ impl Interceptor for Changes {
         let holds = matches!(lease, Ok(Observed::Lease { holder, .. }) if holder_node(&holder) == node);
         self.seen.lock().unwrap().push((holds, what));
         let problems = cluster.health().await;
-        assert_eq!(problems, [""; 0], "{what} on {node} while another is not back");
+        assert_eq!(problems, [""; 0], "{what} on {node} before the previous node recovered");
         if let NodeAction::ManifestArgs { pod, .. } = action {
             let dirs = std::fs::read_dir(&self.runs).unwrap();
             let pending: Vec<_> = dirs.flat_map(|dir| peek(&dir.unwrap().path()).unwrap()).collect();
@@ -147,12 +147,12 @@ async fn flags_are_changed_used_for_predictions_and_restored() {
     let ran = bed.run(&short(), |_, _| false).await;
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
-    assert_eq!((bed.count("set"), bed.count("taken back")), (3, 3));
+    assert_eq!((bed.count("set"), bed.count("restored")), (3, 3));
     let held: Vec<bool> = bed.seen.lock().unwrap().iter().map(|(held, _)| *held).collect();
     assert_eq!(held, [false, false, true, false, false, true], "the lease moves more often than it must");
     let holder = result.milestones.iter().find(|one| one.milestone.name == "new holder").unwrap();
     let prediction = holder.prediction.as_ref().unwrap();
-    assert!(prediction.high.0.as_secs() < 13, "leases of 15 s were predicted from: {prediction:?}");
+    assert!(prediction.high.0.as_secs() < 13, "the prediction assumes 15 s leases: {prediction:?}");
     bed.assert_flags_restored().await;
     // The record shows which settings were in effect at each point.
     let leases: Vec<u64> = bed
@@ -210,7 +210,7 @@ async fn cancelling_restores_flags_before_and_during_the_fault() {
         let ran = bed.run(&short(), cancels).await;
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{:?}", ran.experiments[0]);
         assert!(set.contains(&bed.count("set")), "{}", bed.count("set"));
-        assert!(bed.count("taken back") >= bed.count("set"));
+        assert!(bed.count("restored") >= bed.count("set"));
         bed.assert_flags_restored().await;
     }
 }
@@ -221,9 +221,9 @@ async fn a_failed_flag_change_aborts_the_experiment_and_restores_the_other_nodes
     let ran = bed.run(&short(), |_, _| false).await;
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
-    // The refusing node comes last, or just before the lease holder.
+    // The failing node comes last, or just before the lease holder.
     let set = bed.count("set");
-    assert!(set > 1 && set == bed.count("taken back"), "{set}");
+    assert!(set > 1 && set == bed.count("restored"), "{set}");
     bed.assert_flags_restored().await;
 }
 

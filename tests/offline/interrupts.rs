@@ -140,7 +140,7 @@ async fn a_cancel_between_an_injection_and_its_answer_does_not_undo_too_early() 
                 "{when}: {:?}",
                 ran.experiments
             );
-            assert!(took < Duration::from_secs(10), "{when}: the end took {took:?}");
+            assert!(took < Duration::from_secs(10), "{when}: the shutdown took {took:?}");
             assert_nothing_left(&lab, &ran, &before, &when).await;
             // Executed actions are recorded even if the caller stopped waiting.
             let count = |which: fn(&Event) -> bool| {
@@ -280,7 +280,7 @@ async fn a_cancel_at_any_moment_ends_the_run_within_seconds() {
         let (ran, took) = cancelled(&lab, &plan, begins, after).await;
         let when = format!("{after:?} of {whole:?}");
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{when}: {:?}", ran.experiments);
-        assert!(took < Duration::from_secs(10), "{when}: the end took {took:?}");
+        assert!(took < Duration::from_secs(10), "{when}: the shutdown took {took:?}");
         lab.provider = None;
         assert_nothing_left(&lab, &ran, &before, &when).await;
     }
@@ -303,7 +303,7 @@ async fn a_cancel_while_flags_are_in_place_waits_for_nothing_after_the_last_node
         let (ran, took) = cancelled(&lab, &plan, begins, after).await;
         let when = format!("{after:?} of {whole:?}");
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{when}: {:?}", ran.experiments);
-        assert!(took < Duration::from_secs(60), "{when}: the end took {took:?}");
+        assert!(took < Duration::from_secs(60), "{when}: the shutdown took {took:?}");
         assert_nothing_left(&lab, &ran, &before, &when).await;
     }
 }
@@ -326,7 +326,11 @@ impl Interceptor for Unhealthy {
     }
 
     async fn health(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
-        if self.0.load(Ordering::Relaxed) { vec!["sick on purpose".into()] } else { cluster.health().await }
+        if self.0.load(Ordering::Relaxed) {
+            vec!["unhealthy on purpose".into()]
+        } else {
+            cluster.health().await
+        }
     }
 }
 
@@ -345,13 +349,13 @@ async fn a_cancel_while_waiting_for_an_unhealthy_cluster_ends_the_run_at_once() 
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{:?}", ran.experiments);
         assert!(
             took < Duration::from_secs(2),
-            "{after} ms after the last looks began: the end took {took:?}"
+            "{after} ms after the final checks began: the shutdown took {took:?}"
         );
         let is_final_health_check =
             |record: &Record| matches!(&record.event, Event::Health { stage: Stage::After, .. });
         assert!(
             !lab.records().iter().any(is_final_health_check),
-            "nobody waited for the cluster to become healthy"
+            "the run must not wait for the cluster to become healthy"
         );
         assert_nothing_left(&lab, &ran, &before, "sick").await;
     }

@@ -159,7 +159,7 @@ async fn a_node_rolls_back_a_killed_runs_fault_by_itself() {
 async fn a_kubelets_back_off_does_not_leak_into_the_next_experiment() {
     let lab = Lab::new().unwrap();
     let plan = plan("apiserver/instance-loss/kill").unwrap();
-    // Hit the same instance each time: its back-off would be 0, 10 and 20 s.
+    // Kill the same instance each time: its back-off would be 0, 10 and 20 s.
     let node = format!("{CLUSTER}-control-plane");
     let mut plan = plan;
     for step in &mut plan.steps {

@@ -31,12 +31,12 @@ use recoup_tests::{
 };
 use tokio::time::Instant;
 
-/// The simulation's API servers have no limit: these refuse more than 120 requests a second.
+/// The requests per second that [`Limited`] accepts. The simulation's own API servers have no limit.
 const LIMIT: u32 = 120;
 
 #[derive(Default)]
 struct Limited {
-    /// The first removal of what the load made is refused.
+    /// If set, the first request to remove the load's objects fails with HTTP 403.
     refuses: AtomicBool,
 }
 
@@ -110,7 +110,7 @@ fn ramp(from: &str, to: &str, steps: u32, find_limit: bool, wanted: &str) -> Pla
 /// The last node loses its route to the Service with the number 3, and old connections are closed late.
 struct Forgetful;
 
-/// Longer than the experiment takes without it.
+/// How long old connections stay open. This exceeds the experiment's normal duration.
 const DRAINING: Duration = Duration::from_secs(90);
 
 struct ForgetfulTarget(Arc<dyn LoadTarget>, Mutex<Range<u32>>);
@@ -211,7 +211,10 @@ async fn a_service_that_stops_answering_is_detected() {
     assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reasons);
     let found = "worker2: service-3 stopped responding when the cluster had 0 Services";
     assert!(result.assertions.iter().any(|one| one.detail.contains(found)), "{:#?}", result.assertions);
-    assert!(result.ended.since(result.started) > DRAINING, "it ended before old connections were closed");
+    assert!(
+        result.ended.since(result.started) > DRAINING,
+        "the experiment finished before old connections were closed"
+    );
 }
 
 /// A load cleanup that fails because no API server responds is not a harness error.
@@ -222,7 +225,7 @@ async fn a_failed_load_cleanup_does_not_change_the_verdict_and_is_retried() {
     assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reasons);
     let is_refusal =
         |record: &Record| matches!(&record.event, Event::Note { message } if message.contains("removed yet"));
-    assert!(lab.records().iter().any(is_refusal), "nothing was refused");
+    assert!(lab.records().iter().any(is_refusal), "the cleanup did not fail");
     assert!(find(lab.runs()).unwrap().unhealed.is_empty());
     let names: Vec<String> = lab.sim.list().await.unwrap().into_iter().map(|one| one.name).collect();
     for name in names {
@@ -248,5 +251,5 @@ async fn a_run_that_is_interrupted_leaves_no_object() {
     let cluster = lab.sim.cluster(&name).unwrap();
     assert_eq!(cluster.left().await.unwrap(), 0);
     let target = cluster.load(&LoadSettings::small()).await.unwrap();
-    assert_eq!(target.left().await.unwrap(), 32, "the count counts nothing");
+    assert_eq!(target.left().await.unwrap(), 32, "the count must include a new load's objects");
 }

@@ -48,7 +48,7 @@ async fn run(lab: &mut Lab, id: &str, besides: &[ListedMember]) -> (ExperimentRe
 
 #[tokio::test(start_paused = true)]
 async fn no_etcd_fault_is_injected_if_a_member_has_no_node() {
-    // The second one changes flags of etcd before its baseline: that is skipped too.
+    // The second experiment would change etcd's flags before its baseline. That must be skipped too.
     for id in ["etcd/leader-loss/kill", "etcd/full-disk"] {
         let mut lab = Lab::new().unwrap();
         let (result, done) = run(&mut lab, id, &[surplus()]).await;
@@ -117,16 +117,16 @@ async fn enough_members_are_stopped_to_lose_quorum() {
         wanted.profile.nodes = nodes;
         lab.sim.obtain(&wanted, &|_| ()).await.unwrap();
         let mut plan = plan("etcd/quorum-loss").unwrap();
-        // Only the loss itself is of interest.
+        // Keep only the step that breaks the quorum.
         plan.steps.truncate(1);
         plan.milestones.clear();
         plan.assertions.clear();
         let mut session = lab.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
         let result = session.experiment(&plan).await.unwrap();
         let hit = result.faults.first().unwrap_or_else(|| panic!("{:?}", result.reasons));
-        assert_eq!(hit.targets.len(), stopped, "{control_planes} control planes");
+        assert_eq!(hit.targets.len(), stopped, "{control_planes} control plane nodes");
         let is_lost =
             |(check, held, _): &(String, bool, String)| check.starts_with("quorum was lost") && *held;
-        assert!(hit.evidence.iter().any(is_lost), "{control_planes} control planes: {:?}", hit.evidence);
+        assert!(hit.evidence.iter().any(is_lost), "{control_planes} control plane nodes: {:?}", hit.evidence);
     }
 }

@@ -1,4 +1,5 @@
-//! Steps on objects in the engine: what is undone when, by whom, and how a drain is judged. The objects are a script's.
+//! Steps that change objects, tested against a mock API: the order of undos, healing, and the verdict of a
+//! drain.
 
 use std::sync::{Arc, Mutex};
 
@@ -21,7 +22,7 @@ use serde_json::json;
 #[derive(Default)]
 struct Api {
     is_patched: Mutex<bool>,
-    /// The answer to evictions.
+    /// If set, evictions fail with this error.
     refusal: Option<Failure>,
     /// The changes, in order.
     done: Mutex<Vec<String>>,

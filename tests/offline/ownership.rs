@@ -69,7 +69,7 @@ async fn only_a_runs_own_unfinished_or_temporary_cluster_is_deleted() {
                 "heal" => drop(heal(lab.runs(), &*lab.sim).await.unwrap()),
                 _ => drop(heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, false, &[]).await.unwrap()),
             }
-            let case = format!("{how}: ours {ours}, complete {complete}, delete {delete}, whole {whole}");
+            let case = format!("{how}: ours {ours}, complete {complete}, delete {delete}, recorded {whole}");
             assert_eq!(lab.sim.cluster(CLUSTER).is_some(), stays, "{case}");
             assert!(
                 !UndoLog::open(&dir).unwrap().has_pending_work()
@@ -92,7 +92,7 @@ async fn an_adopted_cluster_is_never_deleted() {
         }
         heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, true, &[]).await.unwrap();
         assert!(lab.sim.cluster(CLUSTER).is_some(), "delete {delete}, complete {complete}");
-        // The dead run's undo log no longer asks for the deletion either.
+        // The dead run's pending deletion is cancelled too.
         assert!(!UndoLog::open(&dir).unwrap().has_pending_work(), "delete {delete}, complete {complete}");
     }
 }

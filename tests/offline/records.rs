@@ -38,7 +38,7 @@ async fn a_run_has_the_experiments_of_its_further_jobs() {
     assert!(reading.recorded.experiments.contains(&further.run.experiments[0]));
 }
 
-/// The whole record.
+/// The decompressed record of the run in `dir`.
 fn text(dir: &Path) -> String {
     String::from_utf8(zstd::decode_all(File::open(dir.join(EVENTS)).unwrap()).unwrap()).unwrap()
 }

@@ -1,4 +1,4 @@
-//! Clusters that are unfit for an experiment: nothing is injected, and nothing is blamed on a fault.
+//! If a cluster is unusable for an experiment, recoup injects no fault and reports no failure.
 
 use std::{
     sync::{
@@ -28,7 +28,7 @@ struct Unfit {
     refuses: Option<fn() -> ClusterError>,
     fixtures: AtomicU32,
     is_cordoned: bool,
-    /// For so many baselines, a container is being stopped.
+    /// The number of remaining baselines during which a container is being stopped.
     stopping: AtomicU32,
 }
 
@@ -74,7 +74,7 @@ async fn an_experiment_whose_replacement_has_no_room_is_skipped_with_the_node() 
     let plans = ["kubelet/down", "etcd/leader-loss/kill"].map(|id| plan(id).unwrap());
     let mut session = lab.session(&plans, 1, |_| ()).unwrap();
     let Conducted::Skipped { why: reason } = session.run_or_skip(&plans[0]).await.unwrap() else {
-        panic!("it ran")
+        panic!("the experiment was not skipped")
     };
     assert!(reason.ends_with("recoup-ha-worker cannot accept pods (it is cordoned)"), "{reason}");
     assert_eq!(count(&lab, |event| matches!(event, Event::StepStarted { .. })), 0);
@@ -93,7 +93,8 @@ async fn no_fault_is_injected_while_a_container_is_being_stopped() {
     assert_eq!(count(&lab, |event| matches!(event, Event::PhaseStarted { phase: Phase::Baseline })), 3);
 }
 
-/// The errors of four experiments on a cluster whose fixtures fail like this, and the number of fixtures.
+/// Runs four experiments whose fixtures fail with `error`. Returns the errors and the number of fixture
+/// calls.
 async fn errors(error: fn() -> ClusterError) -> (Vec<String>, u32) {
     let (lab, unfit) = lab(Unfit { refuses: Some(error), ..Unfit::default() });
     let ran = lab.run(&vec![plan("etcd/leader-loss/kill").unwrap(); 4], 1).await.unwrap();

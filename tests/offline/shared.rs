@@ -1,4 +1,4 @@
-//! One application under several experiments.
+//! Several experiments share one installation of an application.
 
 use std::sync::{Arc, Mutex};
 

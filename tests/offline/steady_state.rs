@@ -55,7 +55,7 @@ impl Interceptor for Unstable {
         if write && attempt.number.is_multiple_of(5) {
             let first = *self.first.get_or_init(|| async { Instant::now() }).await;
             if first.elapsed() < self.lasts {
-                return Err(Failure::new(FailureClass::Refused, "restless on purpose"));
+                return Err(Failure::new(FailureClass::Refused, "unstable on purpose"));
             }
         }
         cluster.observe(observation, attempt).await
@@ -71,11 +71,11 @@ impl Interceptor for Unstable {
 
     async fn health(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
         let sick = self.sickens && self.first.initialized();
-        if sick { vec!["sick on purpose".into()] } else { cluster.health().await }
+        if sick { vec!["unhealthy on purpose".into()] } else { cluster.health().await }
     }
 }
 
-/// Runs the experiment, with at most `tries` tries, on a cluster that is unstable for `seconds`.
+/// Runs the experiment up to `tries` times on a cluster that is unstable for `seconds`.
 async fn run_unstable(seconds: u64, tries: u32) -> (Lab, FinishedRun) {
     on(Unstable { lasts: Duration::from_secs(seconds), ..Unstable::default() }, tries).await
 }

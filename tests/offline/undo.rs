@@ -73,7 +73,7 @@ fn a_fault_ends_once_its_milestones_were_reached() {
     let result = &run.experiments[0];
     assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
     let lasted = result.faults[0].to.unwrap().since(result.faults[0].from).as_secs();
-    assert!((55..100).contains(&lasted), "it lasted for {lasted} s of 110 s");
+    assert!((55..100).contains(&lasted), "the fault lasted {lasted} s of 110 s");
 }
 
 /// A packet filter that drops one packet every 50 s.
@@ -105,7 +105,7 @@ async fn an_early_end_waits_until_the_rules_have_dropped_another_packet() {
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
     let lasted = result.faults[0].to.unwrap().since(result.faults[0].from).as_secs();
-    assert!((98..105).contains(&lasted), "it lasted for {lasted} s of 110 s");
+    assert!((98..105).contains(&lasted), "the fault lasted {lasted} s of 110 s");
 }
 
 #[tokio::test(start_paused = true)]
@@ -193,7 +193,7 @@ async fn a_failed_node_action_is_a_harness_error() {
 enum Then {
     Ends,
     Fails,
-    /// It lasts another minute, in which the run is interrupted.
+    /// The operation takes another minute, during which the run is interrupted.
     Lasts,
 }
 

@@ -7,7 +7,8 @@ use recoup_model::{
 };
 use recoup_tests::offline::Lab;
 
-/// Kills the scheduler that leads, waits for its successor, and kills a pod. Also returns the seconds between both.
+/// Kills the leading scheduler, waits for its successor, and kills a pod. Also returns the seconds between
+/// the two kills.
 async fn run(budget: &str, limit: &str) -> (ExperimentResult, Option<f64>) {
     let suite = format!(
         "apiVersion: recoup/v1

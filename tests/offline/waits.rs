@@ -33,7 +33,8 @@ async fn awaiting_a_restart_takes_few_node_commands_and_gives_correct_bounds() {
         }
         Interception::None
     }));
-    // The kubelet waits 0, 10 and 20 s before it starts the scheduler again.
+    // The kubelet waits 0, 10 and 20 s before it restarts the scheduler:
+    // <https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#container-restarts>
     let mut plan = plan("scheduler/lease-expiry/kill").unwrap();
     for step in &mut plan.steps {
         let Step::Signal(fault) = step else { continue };
@@ -51,7 +52,7 @@ async fn awaiting_a_restart_takes_few_node_commands_and_gives_correct_bounds() {
         .collect();
     assert_eq!(back.len(), 3, "{:?}", ran.experiments);
     let away = back[2].1.since(back[0].1);
-    assert!(away > Duration::from_secs(25), "the back-off did not come about: {away:?}");
+    assert!(away > Duration::from_secs(25), "the kubelet did not back off: {away:?}");
 
     let started = starts(&lab, &records);
     for (missing, seen) in &back {
