@@ -1,13 +1,17 @@
 //! Files of `kind: Application`, and how they extend the plans of experiments.
 
-use recoup_model::{plan::builtin::builtin, suite::ApplicationFile, time::Span};
+use recoup_model::{
+    plan::builtin::builtin,
+    suite::{ApplicationFile, yaml::SuiteError},
+    time::Span,
+};
 
 const STREAM: &str = "streams: {shop: {http: {service: shop/web}}}";
 
-fn load(spec: &str) -> Result<ApplicationFile, String> {
+fn load(spec: &str) -> Result<ApplicationFile, SuiteError> {
     let text =
         format!("apiVersion: recoup/v1\nkind: Application\nmetadata: {{name: shop}}\nspec: {{{spec}}}\n");
-    ApplicationFile::load("apps/shop.yaml", &text).map_err(|error| error.to_string())
+    ApplicationFile::load("apps/shop.yaml", &text)
 }
 
 #[test]
@@ -21,7 +25,7 @@ fn mistakes_are_reported_with_their_place() {
         ("setup: [apply: {}]", "one of `files`"),
         ("steps: []", "steps"),
     ] {
-        let said = load(&format!("{STREAM}, {spec}")).unwrap_err();
+        let said = load(&format!("{STREAM}, {spec}")).unwrap_err().to_string();
         assert!(said.contains("apps/shop.yaml:4:") && said.contains(problem), "{spec}: {said}");
     }
 }

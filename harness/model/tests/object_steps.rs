@@ -3,7 +3,7 @@
 use recoup_model::{
     action::{KubeProxyMode, NodeAction},
     actions::{Action, ApiAction, ApiReport, Found, MARK, Rendered},
-    faults::{Injection, Site, Step},
+    faults::{Injection, InjectionError, Site, Step},
     plan::{from_suite::load, requirements::requirements},
     suite::yaml::parse,
 };
@@ -11,14 +11,14 @@ use serde_json::{Value, json};
 
 use crate::bad_suites::{SOUND, problems};
 
-fn inject(step: &str, found: impl IntoIterator<Item = Found>) -> Result<Injection, String> {
+fn inject(step: &str, found: impl IntoIterator<Item = Found>) -> Result<Injection, InjectionError> {
     let found: Vec<ApiReport> =
         found.into_iter().map(|found| ApiReport { found, ..ApiReport::default() }).collect();
     let site = Site { found: &found, mark: "m", ..Site::default() };
     parse::<Step>("f", step)
-        .map_err(|error| error.to_string())?
+        .expect("a valid step")
         .fault()
-        .injections(&site)
+        .build_injections(&site)
         .map(|mut all| all.remove(0).1)
 }
 
@@ -36,12 +36,15 @@ fn an_object_that_exists_is_used_if_it_matches_and_never_gets_an_undo() {
     assert_eq!(injection.undo.iter().map(Action::name).collect::<Vec<_>>(), ["removing default/Service/b"]);
     let Action::Api(ApiAction::Create { manifest, .. }) = &injection.actions[0] else { panic!() };
     assert_eq!(manifest["metadata"]["labels"][MARK], "m");
-    assert!(inject(TWO, [same(), same()]).err().unwrap().contains("all objects exist already"));
+    assert!(
+        inject(TWO, [same(), same()]).err().unwrap().full_message().contains("all objects exist already")
+    );
     let other = found(Some(json!({ "spec": 1 })), Some(json!({ "spec": 2 })));
     assert!(
         inject(TWO, [other, found(None, None)])
             .err()
             .unwrap()
+            .full_message()
             .contains("default/Service/a exists and differs")
     );
 }
@@ -59,15 +62,18 @@ fn a_custom_resource_follows_its_definition_and_gets_its_scope_from_it() {
         names[..2],
         ["creating CustomResourceDefinition.apiextensions.k8s.io/d", "creating Widget.example.com/w"]
     );
-    let alone = inject(&format!("apply: {{objects: [{widget}]}}"), [Found::default()]).err().unwrap();
+    let alone =
+        inject(&format!("apply: {{objects: [{widget}]}}"), [Found::default()]).err().unwrap().full_message();
     assert!(alone.contains("apply its CustomResourceDefinition"), "{alone}");
 }
 
 #[test]
 fn nothing_is_deleted_that_cannot_be_restored() {
     for kind in ["Namespace", "PersistentVolumeClaim", "CustomResourceDefinition"] {
-        let refused =
-            inject("delete: {object: x/a}", [found(Some(json!({ "kind": kind })), None)]).err().unwrap();
+        let refused = inject("delete: {object: x/a}", [found(Some(json!({ "kind": kind })), None)])
+            .err()
+            .unwrap()
+            .full_message();
         assert!(refused.contains("cannot be restored"), "{refused}");
     }
 }
@@ -75,8 +81,10 @@ fn nothing_is_deleted_that_cannot_be_restored() {
 #[test]
 fn a_step_that_would_change_nothing_is_no_fault() {
     let two = Some(json!({ "spec": { "replicas": 2 } }));
-    let refused =
-        inject("scale: {object: s/deploy/web, replicas: 2}", [found(two.clone(), two)]).err().unwrap();
+    let refused = inject("scale: {object: s/deploy/web, replicas: 2}", [found(two.clone(), two)])
+        .err()
+        .unwrap()
+        .full_message();
     assert!(refused.contains("already scaled to 2"), "{refused}");
 }
 
