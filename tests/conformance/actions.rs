@@ -30,9 +30,9 @@ impl NodeHandle {
         self.nodes.act(&self.node, &action).await.unwrap_or_else(|error| panic!("{}: {error}", action.name()))
     }
 
-    /// Runs an action that may fail, and returns any error as text.
-    pub async fn try_act(&self, action: NodeAction) -> Result<ActionReport, String> {
-        self.nodes.act(&self.node, &action).await.map_err(|error| error.to_string())
+    /// Runs an action that may fail.
+    pub async fn try_act(&self, action: NodeAction) -> Result<ActionReport, ClusterError> {
+        self.nodes.act(&self.node, &action).await
     }
 
     pub async fn ids(&self, process: Process) -> Vec<ProcessId> {

@@ -76,7 +76,10 @@ pub async fn a_full_etcd(handle: &NodeHandle, cluster: &dyn Cluster) {
     }
     if first.quota >= 1 << 30 {
         let refused = handle.try_act(NodeAction::EtcdFill).await;
-        assert!(refused.unwrap_err().contains("quota-backend-bytes"), "gigabytes would be written");
+        assert!(
+            refused.unwrap_err().to_string().contains("quota-backend-bytes"),
+            "gigabytes would be written"
+        );
     }
     let pod = StaticPod::Etcd;
     let args = BTreeMap::from([("quota-backend-bytes".to_owned(), QUOTA.to_string())]);

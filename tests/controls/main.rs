@@ -67,8 +67,8 @@ const MAX_TRIES: u32 = 2;
 
 struct Program {
     settings: Settings,
-    /// `Ok` if a real cluster was requested and is available; otherwise the reason to skip.
-    real: Result<(), String>,
+    /// Why controls on a real cluster are skipped. `None` if a real cluster was requested and is available.
+    skip_reason: Option<String>,
     /// The directory for the results table and the defects' undo logs.
     dir: PathBuf,
     created_clusters: Arc<Mutex<Vec<String>>>,
@@ -109,10 +109,10 @@ fn run(mut arguments: Arguments) -> Result<ExitCode> {
 
 fn program(kind: bool, plans: &[recoup_model::plan::Plan]) -> Result<Program> {
     let live = Live::from_env(plans, &recoup_tests::defaults())?;
-    let real = match live.chosen() {
-        Ok(chosen) if kind && chosen.kind == ProviderKind::Kind => Ok(()),
-        Ok(_) => Err("needs a real cluster: set RECOUP_CLUSTER=kind".to_owned()),
-        Err(missing) => Err(missing.to_string()),
+    let skip_reason = match live.chosen() {
+        Ok(chosen) if kind && chosen.kind == ProviderKind::Kind => None,
+        Ok(_) => Some("needs a real cluster: set RECOUP_CLUSTER=kind".to_owned()),
+        Err(missing) => Some(missing.to_string()),
     };
     let mut settings = live.settings().clone();
     if !kind && env::var_os("RECOUP_RUNS").is_none() {
@@ -120,15 +120,15 @@ fn program(kind: bool, plans: &[recoup_model::plan::Plan]) -> Result<Program> {
     }
     let stamp = format!("controls-{}", settings.seed);
     let dir = settings.runs.join(stamp);
-    Ok(Program { settings, real, dir, created_clusters: Arc::default(), rows: Mutex::default() })
+    Ok(Program { settings, skip_reason, dir, created_clusters: Arc::default(), rows: Mutex::default() })
 }
 
 impl Program {
     fn trial(&self, control: &Control, provider: ProviderKind) -> Result<Completion, Failed> {
         if provider == ProviderKind::Kind
-            && let Err(missing) = &self.real
+            && let Some(reason) = &self.skip_reason
         {
-            return Ok(Completion::ignored_with(missing));
+            return Ok(Completion::ignored_with(reason));
         }
         let ended = self.try_trial(control, provider);
         let outcome = match &ended {
@@ -216,7 +216,7 @@ impl Program {
             std::mem::take(&mut *self.created_clusters.lock().unwrap_or_else(PoisonError::into_inner));
         created_clusters.sort();
         created_clusters.dedup();
-        if self.real.is_err() || !self.settings.delete {
+        if self.skip_reason.is_some() || !self.settings.delete {
             return Ok(());
         }
         let runtime = recoup_engine::runtime::real_time()?;
