@@ -17,7 +17,7 @@ use recoup_model::{
 };
 use tokio::time::{sleep, timeout};
 
-use crate::until;
+use crate::{note, until};
 
 /// Events arrive immediately in the simulation and within a second on a real cluster. The rest allows for contention.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(20);
@@ -205,7 +205,7 @@ pub async fn audited_writes_name_the_lease_holder(cluster: &dyn Cluster) {
     if !cluster.capabilities().contains(&Capability::AuditLog) {
         let Failure { class, message, .. } = cluster.component_writes(EVENT_TIMEOUT).await.unwrap_err();
         assert_eq!(class, FailureClass::Observer, "{message}");
-        eprintln!("not checked: {message}");
+        note(format!("skipped: the audit log: {message}"));
         return;
     }
     sleep(Duration::from_secs(3)).await;

@@ -10,7 +10,7 @@ use recoup_model::{
     quantity::Millicores,
 };
 
-use crate::{actions::NodeHandle, healthy, until};
+use crate::{actions::NodeHandle, healthy, note, until};
 
 const ETCD: Process = Process::Etcd;
 /// An etcd quota, in bytes, that is small enough to fill within seconds.
@@ -35,7 +35,7 @@ pub async fn limits(handle: &NodeHandle, capabilities: &[Capability]) {
     let before = handle.act(NodeAction::Snapshot).await.snapshot;
     for (needed, limit) in [(Capability::CpuLimit, cpu), (Capability::IoLimit, disk)] {
         if !capabilities.contains(&needed) {
-            eprintln!("skipped: the nodes do not support {needed:?}");
+            note(format!("skipped: the nodes do not support {needed:?}"));
             continue;
         }
         // Replace an existing limit: clearing it must restore the original settings.
@@ -71,7 +71,7 @@ pub async fn a_full_etcd(handle: &NodeHandle, cluster: &dyn Cluster) {
     assert!(first.alarms.is_empty() && first.quota > first.size && first.in_use <= first.size, "{first:?}");
     assert!(!handle.act(NodeAction::EtcdFree).await.changed, "there is nothing to free");
     if first.size + first.size / 4 > QUOTA {
-        eprintln!("skipped: etcd's database of {} bytes does not fit into {QUOTA}", first.size);
+        note(format!("skipped: etcd's database of {} bytes does not fit into {QUOTA}", first.size));
         return;
     }
     if first.quota >= 1 << 30 {

@@ -10,21 +10,76 @@ mod load;
 mod observations;
 mod slow;
 
-use std::{env, sync::Arc, time::Duration};
+use std::{env, fmt::Display, panic, process::ExitCode, sync::Arc, time::Duration};
 
+use libtest_mimic::{Arguments, Trial};
 use recoup_clusters::{Cluster, ClusterRequest, Provider, select::provider, sim::SimProvider};
+use recoup_engine::runtime;
 use recoup_model::{
     action::{NodeAction, Signal},
     cluster::topology::ProviderKind,
     suite::WorkloadSpec,
 };
-use recoup_tests::faulty::{FaultyProvider, Interception};
+use recoup_tests::{
+    faulty::{FaultyProvider, Interception},
+    test_requiring,
+};
 use tokio::time::{Instant, sleep};
+
+tokio::task_local! {
+    /// Set while the checks run against a provider that is broken on purpose. It silences their progress and
+    /// their expected panic, because libtest-mimic does not capture output.
+    static FAILURE_EXPECTED: ();
+}
+
+fn main() -> ExitCode {
+    let default_hook = panic::take_hook();
+    panic::set_hook(Box::new(move |info| {
+        if !is_failure_expected() {
+            default_hook(info);
+        }
+    }));
+    let arguments = Arguments::from_args();
+    let uses_kind = env::var("RECOUP_CLUSTER").as_deref() == Ok("kind");
+    let profile = env::var("RECOUP_PROFILE").unwrap_or_else(|_| "single".into());
+    let tests = vec![
+        simulated("the_simulation_with_one_control_plane_node", || the_simulation_conforms("single")),
+        simulated("the_simulation_with_three_control_plane_nodes", || the_simulation_conforms("ha")),
+        simulated("a_provider_that_lies_does_not_conform", a_provider_that_lies_does_not_conform),
+        test_requiring(
+            &arguments,
+            "a_real_cluster_conforms",
+            uses_kind.then_some(profile),
+            "needs a real cluster: set RECOUP_CLUSTER=kind",
+            a_real_cluster_conforms,
+        ),
+    ];
+    libtest_mimic::run(&arguments, tests).exit_code()
+}
+
+/// A test that runs under tokio's paused clock.
+fn simulated<F: Future<Output = ()>>(name: &str, test: impl FnOnce() -> F + Send + 'static) -> Trial {
+    Trial::test(name, move || {
+        runtime::of(ProviderKind::Sim)?.block_on(test());
+        Ok(())
+    })
+}
+
+fn is_failure_expected() -> bool {
+    FAILURE_EXPECTED.try_with(|()| ()).is_ok()
+}
+
+/// Prints progress, or the reason why a check is skipped.
+fn note<T: Display>(message: T) {
+    if !is_failure_expected() {
+        eprintln!("{message}");
+    }
+}
 
 /// Runs all conformance checks. The cluster must be healthy before and after.
 async fn conforms(provider: &Arc<dyn Provider>, wanted: &ClusterRequest) {
     provider.usable(wanted).await.unwrap();
-    let progress = |message: String| eprintln!("{message}");
+    let progress = note::<String>;
     let (cluster, made) = provider.obtain(wanted, &progress).await.unwrap();
     let fingerprint = cluster.fingerprint().clone();
     assert_eq!((fingerprint.provider, &fingerprint.cluster), (provider.kind(), &wanted.name));
@@ -105,20 +160,13 @@ fn wanted(profile: &str) -> ClusterRequest {
     }
 }
 
-#[tokio::test(start_paused = true)]
-async fn the_simulation_with_one_control_plane() {
-    conforms(&provider(ProviderKind::Sim), &ClusterRequest { adopt: false, ..wanted("single") }).await;
-}
-
-#[tokio::test(start_paused = true)]
-async fn the_simulation_with_three_control_planes() {
-    conforms(&provider(ProviderKind::Sim), &ClusterRequest { adopt: false, ..wanted("ha") }).await;
+async fn the_simulation_conforms(profile: &'static str) {
+    conforms(&provider(ProviderKind::Sim), &ClusterRequest { adopt: false, ..wanted(profile) }).await;
 }
 
 type Lie = fn(&NodeAction) -> bool;
 
 /// The checks must detect each action that is reported as successful but was skipped.
-#[tokio::test(start_paused = true)]
 async fn a_provider_that_lies_does_not_conform() {
     let lies: [(&str, Lie); 22] = [
         ("signal", |action| matches!(action, NodeAction::Signal { signal: Signal::Kill, .. })),
@@ -153,17 +201,13 @@ async fn a_provider_that_lies_does_not_conform() {
             move |action: &NodeAction| if lie(action) { Interception::Swallow } else { Interception::None };
         let provider: Arc<dyn Provider> = FaultyProvider::new(&Arc::new(SimProvider::default()), meddler);
         let wanted = ClusterRequest { adopt: false, ..wanted("single") };
-        let body = tokio::spawn(async move { conforms(&provider, &wanted).await });
+        let checks = async move { conforms(&provider, &wanted).await };
+        let body = tokio::spawn(FAILURE_EXPECTED.scope((), checks));
         assert!(body.await.is_err_and(|error| error.is_panic()), "a skipped {name} was not detected");
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_real_cluster_conforms_if_requested() {
-    if env::var("RECOUP_CLUSTER").as_deref() != Ok("kind") {
-        eprintln!("skipped: RECOUP_CLUSTER is not kind");
-        return;
-    }
-    let profile = env::var("RECOUP_PROFILE").unwrap_or_else(|_| "single".into());
-    conforms(&provider(ProviderKind::Kind), &wanted(&profile)).await;
+fn a_real_cluster_conforms(profile: String) {
+    let checks = async { conforms(&provider(ProviderKind::Kind), &wanted(&profile)).await };
+    runtime::real_time().unwrap().block_on(checks);
 }

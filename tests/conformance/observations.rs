@@ -88,7 +88,9 @@ pub async fn every_probe_is_answered(cluster: &dyn Cluster, fixture: &Fixture) {
                 let there = |name: &str| values.keys().any(|key| key.split('/').next() == Some(name));
                 let missing: Vec<&str> =
                     metrics::of(*component).map(|metric| metric.name).filter(|name| !there(name)).collect();
-                println!("{}: {} numbers, without {missing:?}", stream.name, values.len());
+                if !fingerprint.provider.simulated() {
+                    println!("{}: {} numbers, without {missing:?}", stream.name, values.len());
+                }
                 let always = match component {
                     // The simulation has no other metrics.
                     _ if fingerprint.provider.simulated() => [STARTED; 2],

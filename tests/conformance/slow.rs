@@ -8,7 +8,7 @@ use recoup_model::{
     time::Span,
 };
 
-use crate::{actions::NodeHandle, until};
+use crate::{actions::NodeHandle, note, until};
 
 const DELAY: Span = Span::millis(100);
 /// The tolerance for a median on a busy host, in milliseconds.
@@ -56,7 +56,7 @@ impl NodeHandle {
 /// Delays the packets from a worker to the API server at the address `plane`.
 pub async fn networks(cluster: &dyn Cluster, handle: &NodeHandle, plane: &str) {
     if !cluster.capabilities().contains(&Capability::SlowNetwork) {
-        eprintln!("skipped: slow networks, because no node can delay packets");
+        note("skipped: slow networks, because no node can delay packets");
         return;
     }
     let to = format!("{plane}:6443");
@@ -111,7 +111,7 @@ async fn means(handle: &NodeHandle, to: &str, plane: &str) {
     }
     if let Some(lacking) = lacking {
         let line = lacking.lines().last().unwrap_or_default();
-        eprintln!("skipped: the comparison of netem and NFQUEUE: {line}");
+        note(format!("skipped: the comparison of netem and NFQUEUE: {line}"));
         return;
     }
     let netem = handle.slowed(to, plane, DelayMethod::Netem).await;

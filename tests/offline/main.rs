@@ -3,14 +3,10 @@
 
 mod adopted;
 mod application;
-mod browser;
 mod crash_recovery;
 mod experiments;
 mod fallback;
 mod figures;
-#[expect(dead_code, reason = "the test in a browser needs only some experiments")]
-#[path = "../../harness/report/tests/fixtures/mod.rs"]
-mod fixtures;
 mod flags;
 mod ground_truth;
 mod hanging;

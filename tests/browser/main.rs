@@ -1,20 +1,50 @@
-//! The HTML report in a browser.
+//! Checks the layout of the HTML report in a browser. The test is ignored without Chromium or Google Chrome.
+#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
-use std::{fs, process::Command};
+#[expect(dead_code, reason = "this test needs only some of the fixtures")]
+#[path = "../../harness/report/tests/fixtures/mod.rs"]
+mod fixtures;
 
-use recoup_model::{quantity::Frequency, result::ExperimentResult, trials::repetition::repetitions};
-
-use crate::{
-    experiments::results,
-    fixtures::{self, degraded, load},
+use std::{
+    fs,
+    process::{Command, ExitCode},
 };
 
-#[test]
-fn a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap() {
-    let has = |name: &&str| Command::new(name).arg("--version").output().is_ok();
-    let Some(browser) = ["chromium", "google-chrome"].into_iter().find(has) else {
-        return eprintln!("skipped: no Chromium");
-    };
+use libtest_mimic::Arguments;
+use recoup_engine::runtime::virtual_time;
+use recoup_model::{
+    quantity::Frequency,
+    result::{ExperimentResult, RunResult},
+    trials::repetition::repetitions,
+};
+use recoup_tests::{
+    offline::{Lab, plans},
+    test_requiring,
+};
+
+use crate::fixtures::{degraded, load};
+
+fn main() -> ExitCode {
+    let arguments = Arguments::from_args();
+    let is_installed = |name: &&str| Command::new(name).arg("--version").output().is_ok();
+    let test = test_requiring(
+        &arguments,
+        "a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap",
+        ["chromium", "google-chrome"].into_iter().find(is_installed),
+        "needs chromium or google-chrome in PATH",
+        check_layout,
+    );
+    libtest_mimic::run(&arguments, vec![test]).exit_code()
+}
+
+/// Simulates the built-in experiments whose ids have one of these prefixes.
+fn results(prefixes: &[&str]) -> RunResult {
+    let plans = plans(prefixes).unwrap();
+    let running = async { Lab::new().unwrap().run(&plans, 1).await.unwrap().run };
+    virtual_time().unwrap().block_on(running)
+}
+
+fn check_layout(browser: &str) {
     // More than eight experiments, with long labels, and with milestones at the end of the axis.
     let mut run = results(&[
         "apiserver/instance-loss",
@@ -50,7 +80,7 @@ fn a_report_fits_a_phone_and_paper_and_its_labels_do_not_overlap() {
         let page = page.replace('&', "&amp;").replace('"', "&quot;");
         format!("<iframe width={width} height=900 srcdoc=\"{page}\"></iframe>")
     };
-    let script = include_str!("browser.js");
+    let script = include_str!("layout.js");
     let frames =
         format!("<meta charset=utf-8>{}{}<script>{script}</script>", frame(390, &phone), frame(1000, &paper));
     fs::write(&file, frames).unwrap();
