@@ -41,14 +41,14 @@ fn three_jobs_find_what_one_does_and_run_nothing_twice() {
 }
 
 #[test]
-fn a_further_job_warms_up_and_then_takes_the_longest_wait() {
+fn an_additional_job_warms_up_and_then_takes_the_longest_wait() {
     let (_, jobs) = with_three_jobs(RecordedLab::new(SINGLETON, &[]));
     assert_eq!(jobs[1][..2], ["learn/warm-up-1", "check/restart"], "a part of the longest fault");
     assert!(jobs[1..].concat().contains(&"check/simulated-restart-without-api".to_owned()), "{jobs:?}");
 }
 
 #[test]
-fn a_trial_without_a_result_gets_a_try_without_the_other_jobs() {
+fn a_trial_without_a_result_is_retried_without_the_other_jobs() {
     let mut lab = RecordedLab::new(SINGLETON, &[]);
     lab.copy("check/watch-widgets-cut", "alone/watch-widgets-cut");
     lose_relay(&mut lab, "check/watch-widgets-cut");
@@ -59,7 +59,7 @@ fn a_trial_without_a_result_gets_a_try_without_the_other_jobs() {
 }
 
 #[test]
-fn a_suspect_is_repeated_without_the_other_jobs_and_not_cleared_by_a_screening() {
+fn an_unconfirmed_finding_is_repeated_without_the_other_jobs_and_not_cleared_by_a_first_pass() {
     let mut lab = RecordedLab::new(DUPLICATE, &[LOST]);
     lab.copy(&format!("repeat/{LOST}-1"), &format!("repeat/{LOST}-4"));
     lab.experiments.remove(&format!("repeat/{LOST}-1"));
@@ -69,7 +69,7 @@ fn a_suspect_is_repeated_without_the_other_jobs_and_not_cleared_by_a_screening()
 }
 
 #[test]
-fn the_error_of_one_job_ends_all_and_prevents_a_pass() {
+fn the_error_of_one_job_stops_all_jobs_and_prevents_a_pass() {
     let mut lab = RecordedLab::new(SINGLETON, &[]);
     let planned = lab.clone().check().trials.len();
     lab.fails_at = Some("check/restart");
@@ -80,7 +80,7 @@ fn the_error_of_one_job_ends_all_and_prevents_a_pass() {
 }
 
 #[test]
-fn no_warm_up_stands_for_a_control() {
+fn a_warm_up_does_not_replace_a_control_run() {
     let controls = |passed: u32| {
         let mut lab = RecordedLab::new(DUPLICATE, &[]);
         (1..=passed).for_each(|number| lab.copy("learn/control-1", &format!("learn/warm-up-{number}")));
@@ -92,7 +92,7 @@ fn no_warm_up_stands_for_a_control() {
 }
 
 #[test]
-fn a_second_suspect_waits_until_every_kind_of_fault_is_tried() {
+fn a_second_unconfirmed_finding_waits_until_every_fault_type_is_tried() {
     let mut lab = RecordedLab::new(DUPLICATE, &[]);
     lab.copy("check/create-configmaps-1-1-403", "check/writes-failing");
     for record in lab.experiments.get_mut("check/writes-failing").unwrap() {

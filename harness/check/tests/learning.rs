@@ -27,7 +27,7 @@ fn checked(program: Program) -> RecordedLab {
 }
 
 #[test]
-fn on_a_foreign_cluster_the_exercise_is_only_proposed_and_no_empty_dir_is_given_up() {
+fn on_a_foreign_cluster_the_exercise_is_only_proposed_and_no_empty_dir_is_deleted() {
     let mut lab = RecordedLab::new(DUPLICATE, &[]);
     lab.ownership = Ownership::Foreign;
     lab.copy("learn/requests", "learn/objects");
@@ -40,7 +40,7 @@ fn on_a_foreign_cluster_the_exercise_is_only_proposed_and_no_empty_dir_is_given_
 }
 
 #[test]
-fn only_what_it_watches_is_exercised() {
+fn only_watched_kinds_are_exercised() {
     let steps = steps(&checked(DUPLICATE));
     assert!(steps.contains("a-copy") && !steps.contains("certificates") && !steps.contains("issuers"));
 }
@@ -52,7 +52,7 @@ fn a_singleton_is_changed_instead_of_copied() {
 }
 
 #[test]
-fn a_passing_state_is_not_expected() {
+fn a_transient_state_is_not_expected() {
     let steps = steps(&checked(SLOW_OPERATOR));
     assert!(steps.contains(r#"".status.phase":"Ready""#) && !steps.contains("Provisioning"), "{steps}");
 }
@@ -121,7 +121,7 @@ fn a_controller_that_never_reaches_the_api_does_not_pass() {
 }
 
 #[test]
-fn a_program_that_need_not_watch_passes_without_a_request() {
+fn an_application_that_need_not_watch_passes_without_a_request() {
     assert_eq!(cut_off("operator", "get").check().verdict(), Verdict::Pass);
     assert_eq!(cut_off("another", "watch").check().verdict(), Verdict::Pass);
     let mut declared = cut_off("operator", "watch");

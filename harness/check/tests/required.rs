@@ -70,7 +70,7 @@ fn a_required_set_that_needs_more_than_an_hour_is_inconclusive() {
 }
 
 #[test]
-fn merged_shards_have_the_whole_required_set() {
+fn merged_shards_have_the_entire_required_set() {
     let checked = |shard| {
         let mut lab = RecordedLab::new(SLOW_OPERATOR, &[]);
         lab.limits.shard = shard;

@@ -23,7 +23,7 @@ fn lab(only: &[&str]) -> RecordedLab {
 }
 
 #[test]
-fn a_harm_that_needs_a_change_is_found_explained_and_replayed() {
+fn a_symptom_that_needs_a_change_is_found_explained_and_replayed() {
     let mut lab = lab(&[LOST]);
     let result = lab.check();
     let finding = &result.findings[0];
@@ -59,7 +59,7 @@ fn a_variation_that_fails_without_a_fault_gives_no_finding_and_no_pass() {
 }
 
 #[test]
-fn every_kind_of_fault_comes_before_the_first_variation() {
+fn every_fault_type_comes_before_the_first_variation() {
     let mut lab = lab(&[]);
     lab.check();
     let place = |id: &str| lab.plans.iter().position(|plan| plan.id == id).unwrap();
@@ -77,7 +77,7 @@ fn nothing_is_varied_on_a_foreign_cluster() {
 }
 
 #[test]
-fn the_control_of_a_finding_waits_whether_the_expected_objects_last() {
+fn the_control_of_a_finding_verifies_that_the_expected_objects_persist() {
     let mut lab = lab(&[LOST]);
     lab.check();
     let lingering = lab.plans.iter().filter(|plan| plan.screening.is_some_and(|screening| screening.lingers));

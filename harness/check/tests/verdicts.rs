@@ -45,7 +45,7 @@ pub fn lose_relay(lab: &mut RecordedLab, id: &str) {
 }
 
 #[test]
-fn each_broken_program_has_its_one_finding() {
+fn each_buggy_application_has_its_one_finding() {
     for (program, finding) in BROKEN {
         let result = RecordedLab::new(program, &[]).check();
         assert_eq!((result.verdict(), names(&result)), (Verdict::Fail, vec![finding]), "{result:?}");
@@ -53,7 +53,7 @@ fn each_broken_program_has_its_one_finding() {
 }
 
 #[test]
-fn sound_programs_pass_every_recorded_trial() {
+fn correct_applications_pass_every_recorded_trial() {
     for (program, trials) in [(SLOW_OPERATOR, 9), (SINGLETON, 9), (SOUND_LEADER, 3)] {
         let result = RecordedLab::new(program, &[]).check();
         assert_eq!(
@@ -86,7 +86,7 @@ fn a_trial_its_replay_and_the_check_of_the_written_file_agree() {
 }
 
 #[test]
-fn a_trial_without_a_result_is_tried_again_and_then_prevents_a_pass() {
+fn a_trial_without_a_result_is_retried_and_then_prevents_a_pass() {
     let checked = |spoiled: &[&str]| {
         let mut lab = RecordedLab::new(SINGLETON, &[]);
         lab.copy("check/watch-widgets-cut", "again/watch-widgets-cut");
@@ -113,7 +113,7 @@ fn a_failure_that_is_not_reproduced_is_flaky_and_no_pass() {
 }
 
 #[test]
-fn a_busy_machine_excuses_neither_wrong_work_nor_twice_the_limit() {
+fn cpu_contention_explains_neither_wrong_work_nor_twice_the_limit() {
     for (program, finding) in [BROKEN[0], BROKEN[1], BROKEN[3], BROKEN[4]] {
         let mut lab = RecordedLab::new(program, &[]);
         for record in lab.experiments.values_mut().flatten() {
@@ -126,7 +126,7 @@ fn a_busy_machine_excuses_neither_wrong_work_nor_twice_the_limit() {
 }
 
 #[test]
-fn an_accepted_finding_fails_nothing_and_hides_no_other_harm_of_its_trial() {
+fn an_accepted_finding_fails_nothing_and_hides_no_other_symptom_of_its_trial() {
     let (program, accepted) = BROKEN[3];
     let checked = |loses_objects: bool| {
         let mut lab = RecordedLab::new(program, &[LOST]);
@@ -204,7 +204,7 @@ fn a_control_waits_as_the_confirmation_does_and_a_duplicate_in_it_prevents_a_pas
 }
 
 #[test]
-fn other_jobs_count_as_contention_only_if_they_use_the_machine_up() {
+fn other_jobs_count_as_contention_only_if_they_saturate_the_host() {
     let is_contended = |is_check: bool, idle_percent: u64| {
         let mut lab = RecordedLab::new(DUPLICATE, &[LOST]);
         lab.check();

@@ -15,7 +15,7 @@ fn load(spec: &str) -> Result<ApplicationFile, SuiteError> {
 }
 
 #[test]
-fn mistakes_are_reported_with_their_place() {
+fn mistakes_are_reported_with_their_location() {
     for (spec, problem) in [
         ("", "has nothing to test"),
         ("assertions: [gap: {of: shpo, max: 1s}]", "no stream matches \"shpo\""),
@@ -31,7 +31,7 @@ fn mistakes_are_reported_with_their_place() {
 }
 
 #[test]
-fn it_fits_under_every_experiment_and_no_client_on_a_lost_node_judges_it() {
+fn an_application_fits_every_experiment_and_no_client_on_a_lost_node_judges_it() {
     let app = load(&format!(
         "{STREAM}, setup: [apply: {{files: [deploy]}}], assertions: [gap: {{of: shop, max: 20m}}]"
     ))

@@ -29,7 +29,7 @@ fn differences(action: &str, before: &Listing, now: &Listing) -> Vec<String> {
 }
 
 #[test]
-fn objects_that_are_twice_stale_or_created_again_are_differences() {
+fn objects_that_are_duplicated_stale_or_recreated_are_differences() {
     let action = "{patch: {object: a/widget/b, with: {}}, expect: {created: {a/configmaps: 1}, \
                   fields: {a/widget/b: {.status.size: 2}}, sameUid: [a/configmaps/b]}}";
     let state = |size: u32, uid: &str, second: &str| {

@@ -15,7 +15,7 @@ fn plan(objects: &[Value]) -> Plan {
 }
 
 #[test]
-fn control_planes_are_spared_only_if_no_pod_can_use_the_image_there() {
+fn control_plane_nodes_are_skipped_only_if_no_pod_can_use_the_image_there() {
     let plain = deployment("tolerations", json!([{"key": "gpu"}]));
     let mut confined = plan(std::slice::from_ref(&plain));
     assert_eq!(confined.nodes_for_image("shop:dev"), ImageNodes::Untainted);

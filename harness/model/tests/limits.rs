@@ -34,7 +34,7 @@ fn durations_counts_and_rates_have_limits() {
 }
 
 #[test]
-fn a_file_beyond_a_limit_is_refused() {
+fn a_file_beyond_a_limit_is_rejected() {
     let steps = |count: usize| {
         SOUND
             .replace(STEP, &format!("&s {STEP}"))

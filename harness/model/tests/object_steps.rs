@@ -104,7 +104,7 @@ fn the_mode_of_kube_proxy_that_a_release_changed_is_restored_and_other_settings_
 }
 
 #[test]
-fn only_the_workloads_own_pods_have_a_predicted_replacement() {
+fn only_canary_pods_have_a_predicted_replacement() {
     let has_budget = |settings: &str| {
         let text = format!(
             "{}  milestones: [{{name: m, when: replaced}}]\n  variants: [{{name: a, steps: [killPods: {settings}]}}]\n",
@@ -132,7 +132,7 @@ fn paths_are_relative_to_the_suite() {
 }
 
 #[test]
-fn wrong_steps_are_refused_with_their_field() {
+fn wrong_steps_are_rejected_with_their_field() {
     for (step, expected) in [
         ("waitFor: {milestone: nothing}", "waitFor.milestone: unknown milestone"),
         ("drain: {on: worker, for: 10s, within: 20s}", "drain.within: must not be longer"),

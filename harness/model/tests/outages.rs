@@ -144,7 +144,7 @@ fn an_outage_that_only_delayed_the_next_attempt_may_have_begun_with_the_fault() 
 }
 
 #[test]
-fn a_slow_answer_is_an_outage_from_request_to_answer() {
+fn a_slow_response_is_an_outage_from_request_to_response() {
     let slow = series(
         vec![sample(0, 5, None), sample(100_000, 900_000, None), sample(1_000_000, 1_000_005, None)],
         Some(Span::millis(500)),
@@ -163,7 +163,7 @@ fn an_ongoing_outage_has_no_end() {
 }
 
 #[test]
-fn a_sample_without_an_answer_repeats_the_previous_answer() {
+fn a_sample_without_a_response_repeats_the_previous_response() {
     let mut news = sample(0, 5, None);
     news.observed = Some(Observed::Served { pod: "a".into() });
     let mut same = sample(100, 105, None);
@@ -192,7 +192,7 @@ fn only(series: &Series) -> (u64, u64, [u64; 4]) {
 }
 
 #[test]
-fn a_hang_shorter_than_the_deadline_ends_with_the_delayed_answers() {
+fn a_hang_shorter_than_the_deadline_ends_with_the_delayed_responses() {
     // Requests sent from 104 to 143 ms complete at 143 ms, the last one in time.
     let hang =
         probed(
@@ -205,7 +205,7 @@ fn a_hang_shorter_than_the_deadline_ends_with_the_delayed_answers() {
 /// A resumed API server can take 20 ms to respond to its queued requests, out of order. That must not move
 /// the estimated end of the outage half a period earlier.
 #[test]
-fn out_of_order_answers_after_a_thaw_belong_to_the_same_outage() {
+fn out_of_order_responses_after_a_thaw_belong_to_the_same_outage() {
     let thawed = probed(|sent| {
         let at = match sent {
             110_000 => 147_000,
@@ -220,7 +220,7 @@ fn out_of_order_answers_after_a_thaw_belong_to_the_same_outage() {
 }
 
 #[test]
-fn refusals_are_estimated_to_begin_and_end_midway_between_attempts() {
+fn immediate_failures_are_estimated_to_begin_and_end_midway_between_attempts() {
     let refused = |sent| (sent + 200, Some(FailureClass::Refused));
     let down =
         probed(|sent| if (104_000..143_000).contains(&sent) { refused(sent) } else { (sent + 1_000, None) });
@@ -230,7 +230,7 @@ fn refusals_are_estimated_to_begin_and_end_midway_between_attempts() {
 }
 
 #[test]
-fn a_late_answer_that_others_overtook_does_not_end_an_outage() {
+fn a_late_response_that_others_overtook_does_not_end_an_outage() {
     // Requests sent from 104 to 143 ms complete 30 ms late, so the one sent at 150 overtakes the one sent at
     // 140.
     let late = probed(|sent| (sent + if (104_000..143_000).contains(&sent) { 30_000 } else { 1_000 }, None));
@@ -252,7 +252,7 @@ fn the_first_attempt_on_a_new_connection_does_not_make_an_outage_longer() {
 }
 
 #[test]
-fn an_answer_over_budget_is_an_outage_even_if_it_is_not_slow() {
+fn a_response_over_budget_is_an_outage_even_if_it_is_not_slow() {
     let held = series(
         vec![sample(0, 5, None), sample(100_000, 800_000, None), sample(200_000, 800_100, None)],
         None,

@@ -273,7 +273,7 @@ fn new_connections_follow_the_load_balancers_health_checks() {
 }
 
 #[test]
-fn kept_connections_depend_on_how_the_api_server_failed() {
+fn keep_alive_connections_depend_on_how_the_api_server_failed() {
     let config = Configuration::documented(36, 3);
     let high = |id: &str| interval(id, "kept connections through the load balancer", &config).1;
     // Connections are reset at once, but new ones may be routed to the dead server until its health checks

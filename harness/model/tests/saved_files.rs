@@ -67,7 +67,7 @@ fn every_kind_of_file_means_the_same_however_it_is_saved() {
 }
 
 #[test]
-fn a_code_page_is_refused_at_its_first_byte() {
+fn a_code_page_is_rejected_at_its_first_byte() {
     let error = yaml::decode("f", b"a: b\nname: caf\xe9\n").expect_err("Latin-1").to_string();
     assert_eq!(error, "f:2:10: this is not UTF-8 text (byte 0xE9): save the file as UTF-8");
 }
@@ -120,7 +120,7 @@ fn other_spellings_give_the_same_plan() {
 }
 
 #[test]
-fn a_slip_is_named_once_and_in_the_terms_of_the_file() {
+fn a_mistake_is_reported_once_and_in_the_terms_of_the_file() {
     let gap = "gap: {of: api/write/lb/reused, max: 3s}";
     for (from, to, says) in [
         ("kind: Experiment", "kind:", "2:1: kind: `kind` has no value"),

@@ -80,7 +80,7 @@ fn intervals_keep_their_coverage_with_random_censoring_times() {
 }
 
 #[test]
-fn twenty_trials_give_no_upper_end_of_the_99th_percentile() {
+fn twenty_repetitions_give_no_upper_end_of_the_99th_percentile() {
     let values: Vec<Value> = (1..=20).map(|x| Value::Exactly(f64::from(x))).collect();
     let p99 = percentile(&values, 0.99, 0.05).expect("there are values");
     assert_eq!((p99.estimate, p99.high), (Value::Exactly(20.0), None));

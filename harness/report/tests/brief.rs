@@ -35,7 +35,7 @@ fn a_passed_experiment_takes_two_lines_and_an_inconclusive_one_four() {
 }
 
 #[test]
-fn a_failed_set_up_names_its_cause_once_and_no_arithmetic() {
+fn a_failed_setup_names_its_cause_once_and_no_arithmetic() {
     const CAUSE: &str = "pod web-1 cannot start: the plugin ptp is missing";
     let mut first = runs::judged(&runs::files()["etcd-leader-loss-kill"]);
     first.milestones.iter_mut().for_each(|one| one.verdict = Verdict::Inconclusive);
@@ -61,7 +61,7 @@ fn a_failed_set_up_names_its_cause_once_and_no_arithmetic() {
 }
 
 #[test]
-fn trials_that_were_not_run_are_one_entry() {
+fn repetitions_that_were_not_run_are_one_entry() {
     let not_run = |trial: u32| ExperimentResult {
         trial,
         reasons: vec!["not run: the run was interrupted".into()],

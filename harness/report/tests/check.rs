@@ -75,7 +75,7 @@ fn a_pass_needs_no_extended_trial_and_a_flaky_one_is_an_error() {
 }
 
 #[test]
-fn a_trial_whose_experiment_failed_is_not_harmless() {
+fn a_trial_whose_experiment_failed_does_not_pass() {
     let RunResult { check, experiments, .. } = run(true);
     let mut check = check.unwrap();
     check.trials[0].outcome = recoup_model::result::TrialOutcome::Harmless;

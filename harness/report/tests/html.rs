@@ -28,7 +28,7 @@ fn nothing_is_fetched() {
 }
 
 #[test]
-fn every_experiment_has_a_summary_and_drawings() {
+fn every_experiment_has_a_summary_and_charts() {
     let run = fixtures::mixed();
     let page = html(&run);
     for (number, experiment) in run.experiments.iter().enumerate() {

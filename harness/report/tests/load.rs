@@ -22,7 +22,7 @@ fn a_load_is_drawn_by_time_and_by_rate() {
 }
 
 #[test]
-fn a_constant_rate_has_no_drawing_by_rate() {
+fn a_constant_rate_has_no_chart_by_rate() {
     let mut run = loads::loaded();
     run.experiments[0].loads[0].stages.truncate(1);
     run.experiments[0].loads[0].capacity = None;

@@ -16,7 +16,7 @@ fn reports_of_real_runs_are_short() {
 
 /// All repetitions failed, so that as many as possible have their own section.
 #[test]
-fn a_page_of_500_trials_is_below_5_mb() {
+fn a_page_of_500_repetitions_is_below_5_mb() {
     let one = ExperimentResult { verdict: Verdict::Fail, ..runs::judged(&runs::files()["etcd-quorum-loss"]) };
     let trials = (1..=500).map(|trial| ExperimentResult { trial, ..one.clone() });
     let size = html(&fixtures::run(trials.collect())).len();

@@ -38,7 +38,7 @@ fn texts_of_repeated_experiments() {
 }
 
 #[test]
-fn figures_are_from_one_cluster_and_every_report_names_its_trials() {
+fn statistics_are_from_one_cluster_and_every_report_names_its_repetitions() {
     let run = trials::two_clusters();
     let found = &run.repetitions[0];
     assert_eq!((found.milestones[1].n, found.elsewhere[0].trials.as_slice()), (4, [1, 2].as_slice()));
@@ -82,7 +82,7 @@ fn drift_is_flagged_in_every_report() {
 }
 
 #[test]
-fn three_trials_are_too_few_to_show_drift() {
+fn three_repetitions_are_too_few_to_show_drift() {
     let mut run = trials::drifting();
     run.experiments.retain(|e| e.trial <= 3);
     run.repetitions = repetitions(&run.experiments);
@@ -102,7 +102,7 @@ fn a_timeout_is_never_part_of_a_percentile() {
 }
 
 #[test]
-fn the_page_has_details_of_the_first_trial_and_those_that_did_not_pass() {
+fn the_page_has_details_of_the_first_repetition_and_those_that_did_not_pass() {
     let run = trials::drifting();
     let page = html(&run);
     // Six repetitions each: the first repetition of one experiment, and the first and sixth of the other.
@@ -122,7 +122,7 @@ fn the_page_has_details_of_the_first_trial_and_those_that_did_not_pass() {
 }
 
 #[test]
-fn every_trial_is_a_separate_test_case() {
+fn every_repetition_is_a_separate_test_case() {
     let xml = junit(&trials::drifting()).expect("a report");
     let report = Report::deserialize_from_str(&xml).expect("valid JUnit XML");
     let mut names: Vec<(String, String)> = Vec::new();
@@ -149,7 +149,7 @@ fn results_of_repeated_experiments_can_be_read_again() {
 }
 
 #[test]
-fn twenty_trials_detect_a_shift_of_half_a_second_but_not_of_a_tenth() {
+fn twenty_repetitions_detect_a_shift_of_half_a_second_but_not_of_a_tenth() {
     let change = |by: f64, count: u32| {
         let found = compare(&shifted(0.0, count), &shifted(by, count));
         (found.experiments[0].milestones[0].clone(), found.slower())
@@ -193,7 +193,7 @@ fn other_differences_between_the_runs_are_warnings() {
 }
 
 #[test]
-fn inconclusive_trials_are_left_out() {
+fn inconclusive_repetitions_are_omitted() {
     let mut run = trials::drifting();
     let broken = &mut run.experiments[2];
     broken.verdict = recoup_model::result::Verdict::Inconclusive;

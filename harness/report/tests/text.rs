@@ -76,7 +76,7 @@ fn a_simulated_run_says_so_in_every_text() {
 }
 
 #[test]
-fn one_simulated_experiment_marks_the_whole_run() {
+fn one_simulated_experiment_marks_the_entire_run() {
     let mut run = fixtures::mixed();
     run.experiments[4].simulated = true;
     assert!(terminal(&run).starts_with("SIMULATED"));
@@ -162,7 +162,7 @@ fn a_milestone_without_a_budget_is_no_test_case() {
 }
 
 #[test]
-fn an_observation_compares_new_with_kept_connections_after_an_outage() {
+fn an_observation_compares_new_with_keep_alive_connections_after_an_outage() {
     let mut result = fixtures::bare("observe", "", recoup_model::result::Verdict::Pass, 0.0, 60.0);
     let until = |end: f64, failed: u64| vec![fixtures::outage(10.0, Some(end), failed, &[])];
     result.streams = vec![

@@ -96,7 +96,7 @@ fn a_thawed_controller_manager_may_briefly_mark_nodes_as_not_ready() {
 /// Since Kubernetes 1.33, the kubelet of a control plane node uses the local API server, which needs the
 /// targeted etcd member.
 #[test]
-fn the_node_whose_own_control_plane_is_hit_is_no_bystander() {
+fn the_node_whose_own_control_plane_is_targeted_is_not_a_side_effect() {
     assert_eq!(not_ready(EXPECTS_NOTHING, "cp1").judged().bystanders, []);
     let scheduler = "signal: {process: kube-scheduler, on: {node: cp1}, signal: KILL}";
     let mut scenario = not_ready(EXPECTS_NOTHING, "cp1");
@@ -105,7 +105,7 @@ fn the_node_whose_own_control_plane_is_hit_is_no_bystander() {
 }
 
 #[test]
-fn a_lease_that_moves_though_its_holder_was_not_hit_is_reported() {
+fn a_lease_that_moves_though_its_holder_was_not_targeted_is_reported() {
     let moves = |lines: &str| kill(lines).leads(|t| if t < FAULT + 15.0 { "cp1_a" } else { "cp2_b" });
     assert_reported(moves, Change::LeaseMoves, Side::Target, "leaseMoves: target", "leaseMoves: others");
     let mut hit = moves(EXPECTS_NOTHING);
@@ -137,7 +137,7 @@ fn elected(scenario: Scenario) -> Scenario {
 }
 
 #[test]
-fn a_raft_leader_that_changes_though_a_follower_was_hit_is_reported() {
+fn a_raft_leader_that_changes_though_a_follower_was_targeted_is_reported() {
     let kill = "signal: {process: etcd, on: raftFollower, signal: KILL}";
     assert_reported(
         |lines| elected(Scenario::new(kill, lines, "cp2")),
@@ -263,14 +263,14 @@ fn a_controller_that_could_not_renew_its_lease_may_restart() {
 
 /// Records from older versions report changes but keep their verdicts.
 #[test]
-fn a_record_without_expects_reports_bystanders_without_judging_them() {
+fn a_record_without_expects_reports_side_effects_without_judging_them() {
     let judged = not_ready(EXPECTS_NOTHING, "w2").judged();
     assert_eq!((judged.verdict, only(&judged).verdict), (Verdict::Pass, Verdict::Skipped));
 }
 
 /// A retry must not hide a side effect.
 #[test]
-fn a_bystander_is_kept_even_if_the_fault_had_no_effect() {
+fn a_side_effect_is_kept_even_if_the_fault_had_no_effect() {
     let judged =
         Scenario { effective: false, ..not_ready(EXPECTS_NOTHING, "w2").expecting(EXPECTS_NOTHING) }.judged();
     assert_eq!((judged.verdict, judged.spoiled()), (Verdict::Inconclusive, false));

@@ -66,7 +66,7 @@ fn a_worker_that_is_off_says_nothing_about_a_service() {
 }
 
 #[test]
-fn a_declared_lease_has_milestones_and_assertions_and_is_no_bystander() {
+fn a_declared_lease_has_milestones_and_assertions_and_is_not_a_side_effect() {
     let lines = "  milestones: [{name: takeover, when: {newHolder: operator}, within: 20s}]\n  assertions: [{oldHolderStaysOut: operator}]";
     let result = scenario(KUBELET, lines).fails("shop", FailureClass::Refused, |_, t| t > 20.0).judged();
     assert_eq!((result.verdict, result.bystanders.len()), (Verdict::Pass, 0), "{:?}", result.reasons);
@@ -89,7 +89,7 @@ fn a_plan_names_its_leases_and_the_fields_that_it_changes() {
 }
 
 #[test]
-fn wrong_streams_are_refused_with_their_place() {
+fn wrong_streams_are_rejected_with_their_location() {
     for (stream, expected) in [
         ("api: {dns: a.b}", "built-in streams"),
         ("kube-scheduler: {lease: a/b}", "built-in streams"),

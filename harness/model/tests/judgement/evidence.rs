@@ -172,7 +172,7 @@ fn a_long_baseline_without_a_renewal_invalidates_the_lease_evidence() {
 }
 
 #[test]
-fn the_api_server_that_was_hit_refused_or_hung() {
+fn the_api_server_that_was_targeted_must_stop_responding() {
     let check = "kube-apiserver on cp1 stopped responding";
     let kill = || scenario("signal: {process: kube-apiserver, on: controlPlane, signal: KILL}", "cp1");
     holds(&kill().down("api/write/cp1", FAULT + 0.2, FAULT + 5.0), check);
@@ -243,7 +243,7 @@ fn a_leadership_change_in_the_baseline_is_inconclusive() {
 
 /// A node without Service routes is skipped, unless the experiment is about that node.
 #[test]
-fn an_unrouted_node_is_left_out_unless_it_is_needed() {
+fn an_unrouted_node_is_skipped_unless_it_is_needed() {
     let judged = |pattern: &str| {
         let lines = format!("  assertions:\n    - gap: {{of: {pattern}, max: 5s}}");
         let mut scenario = Scenario::new(&KUBELET.replace("30s", "15s"), &lines, "w1");

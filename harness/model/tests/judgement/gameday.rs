@@ -41,7 +41,7 @@ fn a_repair_counts_from_the_fault_to_the_end_of_the_last_outage() {
 }
 
 #[test]
-fn what_the_undo_has_mended_is_not_the_teams_repair() {
+fn recovery_after_the_undo_is_not_the_teams_repair() {
     for mended in [None, Some(55.0)] {
         let game = mended.into_iter().fold(game(), |game, at| game.and(at, remark(RemarkKind::Mended)));
         let result = game.down(USERS, 10.0, 51.0).judged();

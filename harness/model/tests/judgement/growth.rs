@@ -85,7 +85,7 @@ fn a_slow_kube_proxy_is_not_reported_as_stuck() {
 }
 
 #[test]
-fn a_service_that_no_longer_answers_is_named_with_its_node() {
+fn a_service_that_stops_responding_is_named_with_its_node() {
     let lost = Event::ServiceLost { step: 1, service: 3, services: 1000, nodes: vec!["w1".into()] };
     let result = scenario(|_| Some(100)).and(FAULT + 30.0, lost).judged().assertions.remove(0);
     assert_eq!(result.verdict, Verdict::Fail, "{}", result.detail);
@@ -97,7 +97,7 @@ fn a_service_that_no_longer_answers_is_named_with_its_node() {
 }
 
 #[test]
-fn kube_proxys_metrics_tell_why_new_services_do_not_answer() {
+fn kube_proxys_metrics_tell_why_new_services_do_not_respond() {
     let detail = |synced: Option<u64>, queued: Option<u64>| {
         let synced = synced.map(Span::seconds);
         let queued = queued.map(Span::seconds);

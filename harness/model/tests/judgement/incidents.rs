@@ -81,7 +81,7 @@ fn a_gap_of_streams_together_needs_all_of_them_to_fail_at_once() {
 }
 
 #[test]
-fn a_cure_needs_a_long_outage_of_its_kind_and_a_cluster_that_lacks_it() {
+fn a_suggested_fix_needs_a_long_outage_of_its_kind_and_a_cluster_that_lacks_it() {
     const HELD: &str = "staticPod: {pod: etcd, on: raftFollower, for: 30s}";
     const FROZEN: &str = "signal: {process: etcd, on: raftFollower, signal: STOP, for: 30s}";
     let cures = |step, lacks: &[Safeguard], down: &str, seconds: f64| {

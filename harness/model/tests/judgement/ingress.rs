@@ -50,7 +50,7 @@ fn an_ingress_controller_that_ignores_changes_is_stuck_and_kube_proxy_is_not_bla
 }
 
 #[test]
-fn a_slow_request_that_the_workload_gets_again_is_a_failure() {
+fn a_slow_request_that_a_canary_pod_receives_twice_is_a_failure() {
     let judged = |begun| {
         let requests =
             SlowRequests { sent: 20, given_up: 20, longest: Span::seconds(5), begun, under_way: begun };

@@ -323,7 +323,7 @@ fn a_container_of_the_control_plane_is_followed_through_a_restart() {
 }
 
 #[test]
-fn a_replacement_during_the_fault_is_found_in_lists_and_in_answers() {
+fn a_replacement_during_the_fault_is_found_in_lists_and_in_responses() {
     let scenario = |stream: &str| {
         let stream = stream.to_owned();
         let scenario = Scenario::new(STOP, &asserted("noReplacementDuringFault: {}"), "cp1").answering(
@@ -518,7 +518,7 @@ fn carried_out(scenario: &Scenario, seconds: f64) -> ExperimentResult {
 
 /// The API is unavailable during the 20 s operation. This counts even though the driver has not returned yet.
 #[test]
-fn an_operation_of_the_vendor_has_effects_while_it_is_carried_out() {
+fn a_vendor_operation_has_effects_while_it_runs() {
     let step = "operation: {name: roll}";
     let scenario = Scenario::new(step, &asserted("gap: {of: api/read/lb/new, max: 2s}"), "provider");
     let scenario = scenario.down("api/read/lb/new", FAULT + 5.0, FAULT + 12.0);

@@ -103,7 +103,7 @@ fn a_sustained_load_has_no_knee() {
 }
 
 #[test]
-fn refusals_mark_the_knee_and_the_required_rate_decides() {
+fn rejections_mark_the_knee_and_the_required_rate_decides() {
     let busy = |stage, slice: &mut Slice| {
         if stage >= 3 {
             refused(slice, slice.due / 20);
@@ -134,7 +134,7 @@ fn a_lease_may_go_without_renewal_for_as_long_as_its_settings_say() {
 }
 
 #[test]
-fn other_failures_count_like_refusals_but_a_single_one_is_tolerated() {
+fn other_failures_count_like_rejections_but_a_single_one_is_tolerated() {
     let failing = |count: u64| {
         ramp("400/s", move |stage, slice| {
             if stage == 4 {

@@ -34,7 +34,7 @@ fn inconclusive(run: &RunResult) -> Vec<String> {
 const END: Event = Event::RunFinished { interrupted: false };
 
 #[test]
-fn the_trials_after_a_cut_are_inconclusive_in_every_format() {
+fn the_repetitions_after_a_cut_are_inconclusive_in_every_format() {
     for format in [6, FORMAT] {
         let cut = run(
             format,
@@ -53,7 +53,7 @@ fn the_trials_after_a_cut_are_inconclusive_in_every_format() {
 }
 
 #[test]
-fn an_interrupted_run_lists_a_limited_number_of_trials() {
+fn an_interrupted_run_lists_a_limited_number_of_repetitions() {
     let found = inconclusive(&run(
         FORMAT,
         &["a"; 10_000],
@@ -77,7 +77,7 @@ fn a_run_that_an_error_ended_does_not_pass() {
 }
 
 #[test]
-fn what_was_left_out_on_purpose_is_not_missing() {
+fn what_was_skipped_on_purpose_is_not_missing() {
     // In released versions, a test run also lists the experiments that its filter excluded.
     assert_eq!(run(8, &["a", "b"], [passed("a", 1), END]).verdict(), Verdict::Pass);
     let stopped = run(FORMAT, &["a", "b"], [passed("a", 1), skipped("b", "stopped by --fail-fast")]);

@@ -45,7 +45,7 @@ fn each_party_fails_by_its_own_conditions() {
 }
 
 #[test]
-fn nobody_passes_an_experiment_that_is_in_doubt() {
+fn neither_cluster_nor_application_passes_an_invalid_experiment() {
     assert_eq!(verdicts(Scenario { effective: false, ..shop() }), [Inconclusive; 3]);
     assert_eq!(verdicts(shop().down(WRITES, 2.0, 6.0)), [Inconclusive; 3]);
     let node = "cp1".into();
@@ -58,7 +58,7 @@ fn nobody_passes_an_experiment_that_is_in_doubt() {
 }
 
 #[test]
-fn a_doubt_about_the_streams_of_the_application_leaves_the_cluster_its_verdict() {
+fn invalid_application_streams_do_not_affect_the_clusters_verdict() {
     assert_eq!(verdicts(shop().down("shop", 2.0, 25.0)), [Inconclusive, Pass, Inconclusive]);
     let lost = shop().fails("shop", FailureClass::Observer, |_, t| t > 30.0);
     assert_eq!(verdicts(lost.down(WRITES, 15.0, 25.0)), [Fail, Fail, Inconclusive]);

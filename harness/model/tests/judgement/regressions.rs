@@ -166,7 +166,7 @@ fn the_container_runtime_does_not_count_as_contention() {
 
 /// Contention does not explain why requests that must fail during the fault succeeded.
 #[test]
-fn contention_excuses_only_lateness() {
+fn contention_explains_only_lateness() {
     let asserted = asserted("fails: {of: api/write/cp2/reused}");
     let scenario = Scenario::new(STOP, &asserted, "cp1").down("etcd/put/cp1", FAULT, FAULT + 20.0);
     let judged = Scenario { more: used(|_| 650), undo: Some(FAULT + 20.0), ..scenario }.judged();
@@ -218,7 +218,7 @@ fn an_assertion_of_no_failures_tolerates_few_lost_samples() {
 
 /// A cluster was still unhealthy minutes after a five-second CPU burst, and recoup blamed the burst.
 #[test]
-fn brief_contention_does_not_excuse_a_cluster_that_stays_unhealthy() {
+fn brief_contention_does_not_explain_a_cluster_that_stays_unhealthy() {
     let unhealthy = |others: fn(f64) -> u64| {
         let scenario = kill(&asserted("gap: {of: api/write/*/reused, max: 1s}"));
         Scenario { more: used(others), after: vec!["cp2 is not ready".into()], ..scenario }.judged()
@@ -255,7 +255,7 @@ fn a_node_stall_is_not_attributed_to_the_fault() {
 }
 
 #[test]
-fn a_node_without_workload_pods_is_not_considered_stalled() {
+fn a_node_without_canary_pods_is_not_considered_stalled() {
     let gap = asserted("gap: {of: workload/service/w1, max: 0s}");
     let lines = format!("  probes: {{mesh: {{enabled: true}}}}\n{gap}");
     let scenario = Scenario::new("signal: {process: kube-proxy, on: worker, signal: KILL}", &lines, "cp1");
@@ -270,7 +270,7 @@ fn a_node_without_workload_pods_is_not_considered_stalled() {
 /// A hypervisor gave half of the host to others, and a worker that went NotReady failed an experiment without
 /// a fault.
 #[test]
-fn contention_excuses_a_bystander_in_an_experiment_without_a_fault() {
+fn contention_explains_a_side_effect_in_an_experiment_without_a_fault() {
     let judged = |others: fn(f64) -> u64| {
         let lines = asserted("gap: {of: workload/service/*, max: 1s}");
         let scenario = Scenario { more: used(others), ..Scenario::new("wait: 50s", &lines, "cp1") };
@@ -287,7 +287,7 @@ fn contention_excuses_a_bystander_in_an_experiment_without_a_fault() {
 /// Like other late recoveries, flapping is attributed to external CPU contention, but not to the cluster's
 /// own CPU use.
 #[test]
-fn only_external_contention_excuses_flapping() {
+fn only_external_contention_explains_flapping() {
     let judged = |others: u64| {
         let down = |_: u64, t: f64| (0.0..1.8).contains(&(t - FAULT)) || (4.0..4.6).contains(&(t - FAULT));
         let scenario = kill(&writes_within("4s")).fails("api/write/cp2", FailureClass::Timeout, down);
@@ -307,7 +307,7 @@ fn only_external_contention_excuses_flapping() {
 /// Five nodes and their probes saturated a slow host with two CPUs before the fault. After the etcd leader
 /// was killed, the load balancer took 25 s instead of 9 s to use its servers again. The host was the cause.
 #[test]
-fn a_machine_saturated_before_the_fault_excuses_the_cluster() {
+fn a_host_saturated_before_the_fault_invalidates_a_late_result() {
     let judged = |idle_before: u64, budget: &str| {
         let more = readings(|second, sum| {
             let idle = if second < FAULT { idle_before } else { 300 };
@@ -332,7 +332,7 @@ fn a_machine_saturated_before_the_fault_excuses_the_cluster() {
 
 /// On Kubernetes 1.36, no pod was ready for 20 s, and recoup blamed contention that had ended 30 s earlier.
 #[test]
-fn contention_does_not_excuse_a_later_outage() {
+fn contention_does_not_explain_a_later_outage() {
     let judged = |contention_from: f64| {
         let scenario = kill(&asserted("gap: {of: api/write/cp2/reused, max: 5s}"));
         let scenario = scenario.down("api/write/cp2", FAULT + 30.0, FAULT + 40.0);
@@ -347,7 +347,7 @@ fn contention_does_not_excuse_a_later_outage() {
 
 /// An outage was attributed to contention that began long after it.
 #[test]
-fn contention_does_not_excuse_an_earlier_outage() {
+fn contention_does_not_explain_an_earlier_outage() {
     let judged = |assertion: &str| {
         let scenario = kill(assertion).down("api/write/cp2", FAULT, FAULT + 8.0);
         Scenario { more: used(|second| if second < FAULT + 20.0 { 0 } else { 600 }), ..scenario }.judged()
@@ -386,7 +386,7 @@ fn briefly_and_always_busy(scenario: impl Fn() -> Scenario) -> [Verdict; 2] {
 
 /// After an unsafe restore of etcd, no worker ever started a pod again, and the host was blamed.
 #[test]
-fn brief_contention_does_not_excuse_a_recovery_that_never_came() {
+fn brief_contention_does_not_explain_a_recovery_that_never_came() {
     for lines in [writes_within("45s"), asserted("gap: {of: api/write/cp2/reused, max: 45s}")] {
         let verdicts = briefly_and_always_busy(|| kill(&lines).down("api/write/cp2", FAULT, 1000.0));
         assert_eq!(verdicts, [Verdict::Fail, Verdict::Inconclusive], "{lines}");
@@ -395,7 +395,7 @@ fn brief_contention_does_not_excuse_a_recovery_that_never_came() {
 
 /// Three of four requests failed for two minutes, and recoup blamed ten seconds of steal time.
 #[test]
-fn contention_excuses_only_the_requests_that_failed_in_it_or_soon_after() {
+fn contention_explains_only_the_requests_that_failed_in_it_or_soon_after() {
     let lines = asserted("succeeds: {of: api/write/cp2/reused}");
     let down =
         |lasts: f64| briefly_and_always_busy(|| kill(&lines).down("api/write/cp2", FAULT, FAULT + lasts));
@@ -404,7 +404,7 @@ fn contention_excuses_only_the_requests_that_failed_in_it_or_soon_after() {
 }
 
 #[test]
-fn contention_does_not_excuse_an_earlier_loss_of_a_lease() {
+fn contention_does_not_explain_an_earlier_loss_of_a_lease() {
     let verdicts = [FAULT, FAULT + 20.0].map(|from| {
         let scenario = kill(&asserted("sameHolder: kube-scheduler"));
         let scenario = scenario.leads(|t| if t < FAULT + 8.0 { "cp2_a" } else { "cp3_b" });
@@ -414,7 +414,7 @@ fn contention_does_not_excuse_an_earlier_loss_of_a_lease() {
 }
 
 #[test]
-fn a_busy_machine_is_a_reason_for_an_unsteady_baseline_and_not_for_a_refused_step() {
+fn a_busy_host_is_a_reason_for_an_unsteady_baseline_and_not_for_a_rejected_step() {
     let blames_machine = |scenario: Scenario| {
         let mut records = scenario.records();
         records.extend(used(|_| 650));

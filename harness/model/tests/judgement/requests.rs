@@ -86,7 +86,7 @@ impl Requests {
 }
 
 #[test]
-fn a_client_is_at_work_while_it_reads_but_not_while_it_only_holds_its_lease_and_its_watches() {
+fn a_client_is_active_while_it_reads_but_not_while_it_only_holds_its_lease_and_its_watches() {
     let mut requests = Requests::default();
     requests.send(1.0, "a", "get deployments web", 404);
     requests.send(1.2, "a", "update leases lock", 200);
@@ -101,7 +101,7 @@ fn a_client_is_at_work_while_it_reads_but_not_while_it_only_holds_its_lease_and_
 }
 
 #[test]
-fn only_requests_that_were_carried_out_after_the_baseline_are_too_many() {
+fn only_requests_that_were_executed_after_the_baseline_are_too_many() {
     let with_second = |status: u16| {
         let mut requests = Requests::with_cut_watch();
         requests.send(2.0, "a", "create pods", 200);
@@ -135,7 +135,7 @@ fn only_a_log_that_was_read_shows_that_there_was_no_panic() {
 const RETURN: &str = "watchesReturn: {within: 10s}";
 
 #[test]
-fn the_return_of_a_watch_is_timed_from_the_hit() {
+fn the_return_of_a_watch_is_timed_from_the_rule_match() {
     let back_after = |seconds: f64| {
         let mut requests = Requests::with_cut_watch();
         requests.send(HIT + seconds - 0.005, "a", "watch pods", 200);
@@ -152,7 +152,7 @@ fn the_return_of_a_watch_is_timed_from_the_hit() {
 }
 
 #[test]
-fn only_a_lasting_watch_of_the_pod_or_of_its_replacement_is_a_return() {
+fn only_a_sustained_watch_of_the_pod_or_of_its_replacement_is_a_return() {
     let verdict = |pod: &str, request: &str, status: u16, ends_at_once: bool| {
         let mut requests = Requests::with_cut_watch();
         requests.send(1.0, "peer", "watch pods", 200);
@@ -169,7 +169,7 @@ fn only_a_lasting_watch_of_the_pod_or_of_its_replacement_is_a_return() {
 }
 
 #[test]
-fn a_rule_without_a_hit_or_a_lost_relay_gives_no_verdict() {
+fn a_rule_without_a_match_or_a_lost_relay_gives_no_verdict() {
     let missed = Requests::default().judged(CUT, RETURN);
     assert_eq!(missed.verdict, Verdict::Inconclusive);
     assert!(missed.reasons[0].contains("the requests were get nodes"), "{:?}", missed.reasons);
@@ -219,7 +219,7 @@ fn a_write_counts_from_the_loss_of_the_lease_until_it_is_won_back() {
 }
 
 #[test]
-fn a_rule_that_cannot_work_is_refused_with_its_field() {
+fn a_rule_that_cannot_work_is_rejected_with_its_field() {
     for (step, expected) in [
         ("requests: {of: kubelet}", "exactly one of"),
         ("requests: {of: kublet, answer: 429}", "`kubelet`"),
@@ -280,7 +280,7 @@ fn a_rule_for_the_holder_shows_who_has_held_the_lock() {
 }
 
 #[test]
-fn only_the_start_of_a_new_container_excuses_a_write_without_the_lease() {
+fn only_the_start_of_a_new_container_allows_a_write_without_the_lease() {
     let verdict = |container: u32, seconds: f64| {
         let mut requests = Requests::with_cut_watch();
         requests.send(5.0, "a", "update leases lock", 200);
@@ -315,7 +315,7 @@ fn creations_of_different_objects_are_no_retries() {
 }
 
 #[test]
-fn a_request_has_resumed_when_enough_instances_succeed_for_good() {
+fn a_request_has_resumed_when_enough_instances_keep_succeeding() {
     let verdict = |sent: &[(f64, &str, u16)]| {
         let mut requests = Requests::with_cut_watch();
         requests.0.push(record(30.0, Event::PhaseStarted { phase: Phase::Recovery }));

@@ -103,7 +103,7 @@ fn simulated_results_say_so_everywhere() {
 }
 
 #[test]
-fn unknown_formats_and_invalid_records_are_refused() {
+fn unknown_formats_and_invalid_records_are_rejected() {
     assert_eq!(run_result(&[]), Err(RecordError::Empty));
     let other = RecordError::Format { found: FORMAT + 1, recoup: "0.1.0".into() };
     assert_eq!(run_result(&[start(FORMAT + 1)]), Err(other));
@@ -144,7 +144,7 @@ fn of_trials(instances: &[&str]) -> Repetition {
 }
 
 #[test]
-fn trials_of_two_clusters_are_not_pooled_in_one_statistic() {
+fn repetitions_of_two_clusters_are_not_pooled_in_one_statistic() {
     let found = of_trials(&["uid-1", "uid-1", "uid-2", "uid-2", "uid-2", "uid-2"]);
     assert_eq!((found.trials, found.instance.as_str()), (7, "uid-2"));
     let [other] = &found.elsewhere[..] else { panic!("{:?}", found.elsewhere) };
@@ -160,14 +160,14 @@ fn trials_of_two_clusters_are_not_pooled_in_one_statistic() {
 }
 
 #[test]
-fn the_later_cluster_counts_if_trial_counts_are_equal() {
+fn the_later_cluster_counts_if_repetition_counts_are_equal() {
     let found = of_trials(&["uid-1", "uid-1", "uid-2", "uid-2"]);
     assert_eq!((found.instance.as_str(), found.milestones[0].n), ("uid-2", 2));
     assert_eq!(found.elsewhere[0].trials, [1, 2]);
 }
 
 #[test]
-fn trials_without_a_cluster_identity_count_as_one_cluster() {
+fn repetitions_without_a_cluster_identity_count_as_one_cluster() {
     let found = of_trials(&["", "", ""]);
     assert_eq!((found.instance.as_str(), found.milestones[0].n), ("", 3));
     assert!(found.elsewhere.is_empty());
@@ -179,7 +179,7 @@ fn trials_without_a_cluster_identity_count_as_one_cluster() {
 }
 
 #[test]
-fn a_comparison_leaves_the_other_clusters_trials_out_and_says_so() {
+fn a_comparison_omits_the_other_clusters_repetitions_and_says_so() {
     let run = |instances: &[&str]| run_result(&trials_on(instances)).expect("a record");
     let before = run(&["uid-2", "uid-2", "uid-2"]);
     let compared = compare(&before, &run(&["uid-1", "uid-2", "uid-2", "uid-2"]));

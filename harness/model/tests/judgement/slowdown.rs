@@ -65,7 +65,7 @@ fn a_few_extra_milliseconds_are_not_a_slowdown_at_any_ratio() {
 /// On a fast host, 200 ms of network delay is 100 times the usual write latency. That must not fail
 /// apiserver/slow-network.
 #[test]
-fn a_fixed_delay_is_not_judged_more_harshly_on_a_fast_machine() {
+fn a_fixed_delay_is_not_judged_more_harshly_on_a_fast_host() {
     let delayed = |during: f64| {
         checked(
             &scenario("{of: api/write/lb/reused, p50: 60x}")
@@ -77,7 +77,7 @@ fn a_fixed_delay_is_not_judged_more_harshly_on_a_fast_machine() {
 }
 
 #[test]
-fn failed_attempts_are_not_left_out() {
+fn failed_attempts_are_not_omitted() {
     let fails = |assertion: &str| {
         let lost = |n: u64, t: f64| (FAULT..UNDO).contains(&t) && n.is_multiple_of(4);
         checked(&scenario(assertion).fails("api/write/lb", FailureClass::Refused, lost))

@@ -43,7 +43,7 @@ fn observed_cluster_behavior_is_not_retried() {
 }
 
 #[test]
-fn lost_samples_or_an_ineffective_fault_spoil_the_attempt() {
+fn lost_samples_or_an_ineffective_fault_invalidate_the_attempt() {
     let lost = |n: u64, t: f64| t > 20.0 && n.is_multiple_of(4);
     let few = kill(&asserted("gap: {of: api/write/cp2/reused, max: 5s}"));
     let few = few.fails("api/write/cp2", FailureClass::Observer, lost);
@@ -62,7 +62,7 @@ fn lost_samples_or_an_ineffective_fault_spoil_the_attempt() {
 
 /// recoup's pods are missing on a node that has just joined, which is not a failure of the cluster.
 #[test]
-fn a_node_that_joins_or_leaves_spoils_the_experiment() {
+fn a_node_that_joins_or_leaves_invalidates_the_experiment() {
     // The removal of the node may have caused the outage.
     let changed = gap("5s", 20.0).answering("nodes", |_, _, t| match nodes(&[]) {
         Observed::Nodes(mut list) if t > 20.0 => {
@@ -81,7 +81,7 @@ fn a_node_that_joins_or_leaves_spoils_the_experiment() {
 
 /// An operation may replace nodes, but must not leave fewer.
 #[test]
-fn a_node_that_an_operation_of_the_vendor_loses_spoils_the_experiment() {
+fn a_node_that_a_vendor_operation_loses_invalidates_the_experiment() {
     let gap = asserted("gap: {of: api/write/lb/reused, max: 5s}");
     let fewer = Scenario::new("operation: {name: roll}", &gap, "provider");
     let fewer = fewer.answering("nodes", |_, _, t| match nodes(&[]) {
@@ -93,7 +93,7 @@ fn a_node_that_an_operation_of_the_vendor_loses_spoils_the_experiment() {
 
 /// Autoscalers, upgrades and colleagues drain nodes, and the pods there fail.
 #[test]
-fn a_node_that_somebody_drains_spoils_the_experiment() {
+fn a_node_that_somebody_drains_invalidates_the_experiment() {
     for taint in ["node.kubernetes.io/unschedulable", "ToBeDeletedByClusterAutoscaler"] {
         let drained = gap("5s", 20.0).answering("nodes", move |_, _, t| match nodes(&[]) {
             Observed::Nodes(mut list) if t > 20.0 => {
@@ -110,7 +110,7 @@ fn a_node_that_somebody_drains_spoils_the_experiment() {
 
 /// A problem caused by recoup does not hide one caused by the cluster.
 #[test]
-fn a_finding_is_kept_in_a_spoiled_attempt() {
+fn a_finding_is_kept_in_an_invalid_attempt() {
     let lines = "  assertions:\n    - gap: {of: api/write/cp2/reused, max: 5s}\n    - gap: {of: api/write/elsewhere/reused, max: 1s}";
     let both = inconclusive(&kill(lines).down("api/write/cp2", FAULT + 1.0, FAULT + 6.05));
     assert_eq!((both.reasons.len(), both.findings.len()), (2, 1), "{:?}", both.reasons);
@@ -131,7 +131,7 @@ fn an_outage_over_budget_is_not_retried_after_a_steady_baseline() {
 
 /// A retry reports the measurements of the invalid attempt before it.
 #[test]
-fn unmet_assertions_of_a_spoiled_attempt_are_kept() {
+fn unmet_assertions_of_an_invalid_attempt_are_kept() {
     let milestone = kill(&within("{stable: api/write/cp2/reused}", "6s"));
     let blunt = milestone.down("api/write/cp2", FAULT + 1.0, FAULT + 21.0);
     let blunt = inconclusive(&Scenario { effective: false, ..blunt });

@@ -39,7 +39,7 @@ fn requests_that_are_late_because_of_a_stall_are_discarded() {
 }
 
 #[test]
-fn brief_stalls_do_not_excuse_a_hanging_cluster() {
+fn brief_stalls_do_not_explain_a_hanging_cluster() {
     let moments = (0..50).map(|n| stalled(30.0 + f64::from(n) * 0.1, 30.01 + f64::from(n) * 0.1));
     let judged = unanswered("1s", moments.collect());
     assert_eq!(judged.verdict, Verdict::Fail, "{:?}", judged.reasons);
