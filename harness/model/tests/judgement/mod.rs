@@ -1,7 +1,6 @@
 //! Tests of verdicts on synthetic records.
 
 mod balance;
-mod bystanders;
 mod common;
 mod declared;
 mod evidence;
@@ -21,8 +20,9 @@ mod operations;
 mod parties;
 mod regressions;
 mod requests;
+mod retries;
 mod run;
+mod side_effects;
 mod slowdown;
-mod spoiled;
 mod stalls;
 mod watchers;
