@@ -168,7 +168,7 @@ async fn a_cluster_that_cannot_be_created_leaves_logs_and_nothing_else() {
 
 #[tokio::test]
 #[ignore = "needs a kind cluster that recoup did not create"]
-async fn a_foreign_cluster_is_refused_listed_and_never_deleted() {
+async fn a_foreign_cluster_is_rejected_listed_and_never_deleted() {
     let (cluster, node) = adopt().await;
     let name = &cluster.fingerprint().cluster;
     let provider = KindProvider::default();

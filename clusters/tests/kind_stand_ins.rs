@@ -88,11 +88,11 @@ async fn obtain() {
 }
 
 #[tokio::test]
-async fn an_unhealthy_cluster_is_deleted_only_after_its_logs_are_kept_if_they_can_be_read() {
+async fn an_unhealthy_cluster_is_deleted_only_after_its_logs_are_saved_if_they_can_be_read() {
     if env::var_os("MOCK_DIR").is_some() {
         return obtain().await;
     }
-    let test = "an_unhealthy_cluster_is_deleted_only_after_its_logs_are_kept_if_they_can_be_read";
+    let test = "an_unhealthy_cluster_is_deleted_only_after_its_logs_are_saved_if_they_can_be_read";
     let (calls, printed) = run_inside(test, |_| ()).await;
     // The replacement cluster fails to start, so its logs are exported and it is deleted too.
     assert_eq!(calls, ["version", "export", "delete", "create", "export", "delete"], "{printed}");
@@ -107,11 +107,11 @@ async fn an_unhealthy_cluster_is_deleted_only_after_its_logs_are_kept_if_they_ca
 
 /// kind can report success on a host that lacks resources, for example if low inotify limits crash kubelets.
 #[tokio::test]
-async fn what_the_machine_has_too_little_of_is_reported_before_a_cluster_is_created() {
+async fn insufficient_host_resources_are_reported_before_a_cluster_is_created() {
     if env::var_os("MOCK_DIR").is_some() {
         return obtain().await;
     }
-    let test = "what_the_machine_has_too_little_of_is_reported_before_a_cluster_is_created";
+    let test = "insufficient_host_resources_are_reported_before_a_cluster_is_created";
     let (_, printed) = run_inside(test, |_| ()).await;
     // The engine reports no memory.
     let warning = "\nWARNING: memory: 0.0 GiB in total; profile single needs about 1.0 GiB";

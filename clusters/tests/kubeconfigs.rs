@@ -356,7 +356,7 @@ async fn a_replaced_token_is_read_again_and_a_401_until_then_is_no_outage() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_credential_plugin_that_never_answers_is_named() {
+async fn a_credential_plugin_that_hangs_is_named() {
     let lab = Lab::start("127.0.0.1").await.unwrap();
     let user = "exec: {apiVersion: client.authentication.k8s.io/v1, command: sleep, args: ['9'], \
                 interactiveMode: Never}";
@@ -548,7 +548,7 @@ async fn a_redirect_of_an_application_is_not_an_outage() {
 }
 
 #[tokio::test]
-async fn api_servers_that_do_not_answer_are_tried_at_the_same_time() {
+async fn api_servers_that_do_not_respond_are_probed_concurrently() {
     let lab = Lab::start("127.0.0.1").await.unwrap();
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = json!({ "ip": "127.0.0.1" });
@@ -666,7 +666,7 @@ async fn balancer(to: Arc<Mutex<SocketAddr>>) -> Result<SocketAddr> {
 }
 
 #[tokio::test]
-async fn an_unusable_setting_is_refused_with_the_name_of_its_field() {
+async fn an_unusable_setting_is_rejected_with_the_name_of_its_field() {
     let lab = Lab::start("127.0.0.1").await.unwrap();
     let prompts = "exec: {apiVersion: client.authentication.k8s.io/v1, command: sh, interactiveMode: Always}";
     let missing = "exec: {apiVersion: client.authentication.k8s.io/v1, command: no-such-plugin, \

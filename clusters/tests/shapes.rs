@@ -94,7 +94,7 @@ async fn assert_serves(cluster: &dyn Cluster) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "creates a kind cluster: about two minutes"]
-async fn one_control_plane_and_two_workers_run_the_experiments_that_fit() {
+async fn one_control_plane_node_and_two_workers_run_the_experiments_that_fit() {
     let shape = Shape::create("nodes: [{role: control-plane}, {role: worker}, {role: worker}]", &[], &[]);
     let cluster = shape.adopt().await;
     let nodes = cluster.fingerprint().nodes.iter().map(|node| (node.role, node.zone.as_ref()));
@@ -148,7 +148,7 @@ async fn on_a_dual_stack_cluster_experiments_that_drop_packets_are_skipped_with_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "creates a kind cluster: about two minutes"]
-async fn the_workload_runs_on_workers_that_all_have_a_taint() {
+async fn the_canary_pods_run_on_workers_that_all_have_a_taint() {
     let config = "\
 nodes:
 - role: control-plane

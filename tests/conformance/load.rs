@@ -55,7 +55,7 @@ async fn run(cluster: &dyn Cluster, load: &LoadStep) -> (Totals, BTreeMap<LoadVe
     (totals, verbs, left)
 }
 
-pub async fn requests_of_every_kind_are_answered_and_leave_nothing(cluster: &dyn Cluster) {
+pub async fn every_verb_succeeds_and_leaves_no_objects(cluster: &dyn Cluster) {
     let load: LoadStep = serde_json::from_str(LOAD).unwrap();
     let (totals, verbs, left) = run(cluster, &load).await;
     assert_eq!((totals.due, totals.sent, totals.answered), (100, 100, 100), "{verbs:?}");

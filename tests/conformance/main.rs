@@ -92,14 +92,14 @@ async fn conforms(provider: &Arc<dyn Provider>, wanted: &ClusterRequest) {
     }
     healthy(&*cluster).await;
     let fixture = cluster.fixture(&WorkloadSpec::default()).await.unwrap();
-    observations::every_probe_is_answered(&*cluster, &fixture).await;
+    observations::every_probe_succeeds(&*cluster, &fixture).await;
     observations::members_are_listed(&*cluster).await;
     observations::writes_are_read_back(&*cluster).await;
     observations::unknown_nodes_are_observer_errors(&*cluster).await;
     invariants::watchers_report_every_write(&*cluster).await;
     invariants::node_leases_are_renewed(&*cluster).await;
     invariants::audited_writes_name_the_lease_holder(&*cluster).await;
-    load::requests_of_every_kind_are_answered_and_leave_nothing(&*cluster).await;
+    load::every_verb_succeeds_and_leaves_no_objects(&*cluster).await;
     invariants::a_watcher_survives_its_server(&*cluster, &*cluster).await;
     actions::check_actions_and_undos(provider, cluster.clone()).await;
     healthy(&*cluster).await;

@@ -36,7 +36,7 @@ pub async fn members_are_listed(cluster: &dyn Cluster) {
     assert!(found.is_empty(), "{found:?}");
 }
 
-pub async fn every_probe_is_answered(cluster: &dyn Cluster, fixture: &Fixture) {
+pub async fn every_probe_succeeds(cluster: &dyn Cluster, fixture: &Fixture) {
     let fingerprint = cluster.fingerprint().clone();
     let open = cluster.capabilities().contains(&Capability::Metrics);
     for stream in all_probes().streams(&fingerprint.nodes, &fixture.unrouted) {

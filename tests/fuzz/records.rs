@@ -32,7 +32,7 @@ struct Original {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_mutated_record_is_judged_or_refused() {
+async fn a_mutated_record_is_judged_or_rejected() {
     let mut originals = Vec::new();
     for id in EXPERIMENTS {
         originals.push(original(&simulated(id).await));
@@ -45,7 +45,7 @@ async fn a_mutated_record_is_judged_or_refused() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn impossible_counters_and_times_are_judged_or_refused() {
+async fn impossible_counters_and_times_are_judged_or_rejected() {
     let lab = Lab::new().unwrap();
     let lines = original(&simulated("scheduler/under-load").await).lines;
     let changed = |change: &dyn Fn(usize, &mut Value)| {

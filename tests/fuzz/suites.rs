@@ -38,7 +38,7 @@ const JARGON: [&str; 12] = [
 ];
 
 #[test]
-fn a_mutated_suite_loads_within_its_limits_or_is_refused_in_plain_words() {
+fn a_mutated_suite_loads_within_its_limits_or_is_rejected_in_plain_words() {
     let value = |(name, text): &(&str, &str)| {
         serde_json::to_value(yaml::parse::<ExperimentFile>(name, text).unwrap()).unwrap()
     };
@@ -47,7 +47,7 @@ fn a_mutated_suite_loads_within_its_limits_or_is_refused_in_plain_words() {
 }
 
 #[test]
-fn no_signal_at_all_is_refused_before_its_pauses_are_predicted() {
+fn a_signal_count_of_zero_is_rejected_before_its_pauses_are_predicted() {
     let (_, text) = SUITES.iter().find(|(name, _)| *name == "kubelet/crash-patterns").unwrap();
     let text = text.replace("times: 5}", "times: 0}").replace("since: undo", "since: fault");
     assert!(load("s.yaml", &text).unwrap_err().to_string().contains("times: must be at least 1"));

@@ -15,7 +15,7 @@ pub const TESTS: &[(&str, fn())] = named![
     the_cluster_is_usable_after_a_dropped_fault,
     a_fault_that_was_over_or_never_began_is_an_error,
     an_undo_ends_a_long_fault_beside_one_that_is_over,
-    steps_that_an_expired_wait_has_left_out_are_not_injected,
+    steps_after_an_expired_wait_are_not_injected,
 ];
 
 /// A simulated run starts no reaper.
@@ -130,7 +130,7 @@ fn an_undo_ends_a_long_fault_beside_one_that_is_over() {
     });
 }
 
-fn steps_that_an_expired_wait_has_left_out_are_not_injected() {
+fn steps_after_an_expired_wait_are_not_injected() {
     runtime().block_on(async {
         let mut cluster = Cluster::get("ha", REAPER).await.unwrap();
         let waits = outage()

@@ -12,8 +12,8 @@ pub const TESTS: &[(&str, fn())] = named![
     a_recovery_that_is_slower_than_the_baseline_fails_its_test,
     without_a_cluster_tests_fail_but_can_be_listed,
     a_directory_without_suites_and_a_mistyped_header_are_failures,
-    variables_that_cannot_be_followed_are_refused,
-    a_suite_mounts_files_of_this_machine_only_with_consent,
+    invalid_or_conflicting_variables_are_rejected,
+    a_suite_mounts_host_files_only_with_consent,
 ];
 
 const SUITE: &str = "\
@@ -110,7 +110,7 @@ fn a_directory_without_suites_and_a_mistyped_header_are_failures() {
     check(test(&project(&mistyped), &[SIM], &["--list"]), false, &["chaos/mine.yaml:2"]);
 }
 
-fn variables_that_cannot_be_followed_are_refused() {
+fn invalid_or_conflicting_variables_are_rejected() {
     let project = project(SUITE);
     let disrupt = ("RECOUP_DISRUPT", "staging");
     for (variables, message) in [
@@ -125,7 +125,7 @@ fn variables_that_cannot_be_followed_are_refused() {
     }
 }
 
-fn a_suite_mounts_files_of_this_machine_only_with_consent() {
+fn a_suite_mounts_host_files_only_with_consent() {
     let project = project(&SUITE.replace("profile: ha", "profile: ../kind.yaml"));
     let config = "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4\nnodes: [{}, {}, role: worker, extraMounts: [{hostPath: data, containerPath: /d}]]\n";
     fs::write(project.path().join("kind.yaml"), config).unwrap();

@@ -141,7 +141,7 @@ async fn run(script: Script, has_data: bool, steps: &str) -> (ExperimentResult, 
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_application_that_is_not_whole_at_the_end_fails() {
+async fn an_application_that_is_unhealthy_at_the_end_fails() {
     let scripts: [Script; 3] = [
         |t| Ok(if t < 2 { ("ready", 0) } else { ("backOff", t / 40) }),
         // The pod is ready for a few seconds after each start.

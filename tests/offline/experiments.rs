@@ -71,7 +71,7 @@ macro_rules! areas {
         })*
 
         #[test]
-        fn no_area_is_left_out() {
+        fn every_area_is_tested() {
             for plan in plans(&[""]).unwrap() {
                 assert!(AREAS.iter().any(|area| plan.id.starts_with(area)), "{} is not run here", plan.id);
             }

@@ -84,7 +84,7 @@ fn the_suites_fail_if_every_experiment_was_skipped() {
 }
 
 #[test]
-fn the_suites_refuse_an_experiment_that_names_a_program() {
+fn the_suites_reject_an_experiment_that_names_an_executable() {
     let suite = "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {name: a/b}\nspec:\n  hypothesis: h\n  \
         profile: ha\n  assertions: [{gap: {of: api/read/lb/reused, max: 5s}}]\n  \
         variants: [{name: default, steps: [{operation: {name: x, driver: ./theirs}}]}]\n";

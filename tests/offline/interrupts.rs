@@ -122,7 +122,7 @@ async fn assert_nothing_left(lab: &Lab, ran: &FinishedRun, before: &[Vec<String>
 
 /// Regression: SIGCONT overtook SIGSTOP, and a process stayed frozen after its undo log entry and deadline were cleared.
 #[tokio::test(start_paused = true)]
-async fn a_cancel_between_an_injection_and_its_answer_does_not_undo_too_early() {
+async fn a_cancel_between_an_injection_and_its_response_does_not_undo_too_early() {
     // Two of these moments fall within each 400 ms in which a command is in flight.
     let moments: Vec<u64> = (0..1400).step_by(201_usize.div_ceil(thoroughness() as usize)).collect();
     for plan in faults() {
@@ -187,7 +187,7 @@ impl Interceptor for LostResponse {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_injection_with_a_lost_answer_is_undone_after_it_takes_effect() {
+async fn an_injection_with_a_lost_response_is_undone_after_it_takes_effect() {
     for plan in faults() {
         let mut lab = Lab::new().unwrap();
         lab.make(ClusterCreation::default()).await.unwrap();

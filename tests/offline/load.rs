@@ -206,7 +206,7 @@ async fn a_ramp_that_searches_for_the_limit_grows_exponentially_and_stops_at_ove
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_service_that_stops_answering_is_detected() {
+async fn a_service_that_stops_responding_is_detected() {
     let result = run(&lab(Forgetful), plan("kube-proxy/many-services/one-endpoint").unwrap()).await;
     assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reasons);
     let found = "worker2: service-3 stopped responding when the cluster had 0 Services";

@@ -233,7 +233,7 @@ async fn two_runs_from_two_folders_do_not_break_one_cluster_at_once() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_run_waits_for_a_undo_in_progress() {
+async fn a_run_waits_for_an_undo_in_progress() {
     let lab = Lab::new().unwrap();
     lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
     let plan = plan("scheduler/lease-expiry/kill").unwrap();

@@ -15,7 +15,7 @@ use recoup_tests::offline::{Lab, plan};
 const ID: &str = "etcd/leader-loss/kill";
 
 #[tokio::test(start_paused = true)]
-async fn judging_the_record_gives_the_recorded_result_in_every_figure() {
+async fn judging_the_record_gives_the_recorded_result_in_every_measurement() {
     let plans = [plan(ID).unwrap(), plan("kubelet/down").unwrap()];
     let ran = Lab::new().unwrap();
     let ran_at = ran.run(&plans, 3).await.unwrap();
@@ -95,11 +95,11 @@ async fn a_record_is_readable_wherever_it_is_truncated() {
     }
     write(&text[..lines[0].len() / 2]);
     assert!(matches!(read_run(&dead, true), Err(ReadError::Empty { .. })));
-    a_compressed_record_can_be_read_up_to_its_last_whole_line(&lab, &ran.dir);
+    a_compressed_record_can_be_read_up_to_its_last_complete_line(&lab, &ran.dir);
 }
 
 /// The complete file contains every record that the listener received.
-fn a_compressed_record_can_be_read_up_to_its_last_whole_line(lab: &Lab, dir: &Path) {
+fn a_compressed_record_can_be_read_up_to_its_last_complete_line(lab: &Lab, dir: &Path) {
     let whole = fs::read(dir.join(EVENTS)).unwrap();
     let records = lab.records();
     let cut = lab.runs().join("cut.jsonl.zst");

@@ -69,7 +69,7 @@ fn count(lab: &Lab, is: impl Fn(&Event) -> bool) -> usize {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_experiment_whose_replacement_has_no_room_is_skipped_with_the_node() {
+async fn an_experiment_without_a_schedulable_spare_worker_is_skipped_with_the_node() {
     let (lab, _) = lab(Unfit { is_cordoned: true, ..Unfit::default() });
     let plans = ["kubelet/down", "etcd/leader-loss/kill"].map(|id| plan(id).unwrap());
     let mut session = lab.session(&plans, 1, |_| ()).unwrap();
@@ -103,13 +103,13 @@ async fn errors(error: fn() -> ClusterError) -> (Vec<String>, u32) {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_final_cause_is_waited_for_once() {
+async fn a_permanent_setup_error_is_not_retried() {
     let found = errors(|| ClusterError::Blocked { what: "no pod starts".into(), why: "no CNI".into() }).await;
     assert_eq!(found, (vec!["no pod starts: no CNI".to_owned(); 4], 1));
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_set_up_that_times_out_is_waited_for_twice() {
+async fn a_setup_that_times_out_is_attempted_twice() {
     let late = || ClusterError::TimedOut {
         waited: Duration::from_secs(9),
         what: "pods".into(),
@@ -121,7 +121,7 @@ async fn a_set_up_that_times_out_is_waited_for_twice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_refused_node_port_does_not_end_the_run() {
+async fn a_rejected_node_port_does_not_end_the_run() {
     let refused = || ClusterError::Blocked { what: "no node port".into(), why: "quota".into() };
     let (lab, unfit) = lab(Unfit { refuses: Some(refused), ..Unfit::default() });
     let ran = lab.run(&vec![plan("kube-proxy/balance/external").unwrap(); 3], 1).await.unwrap();

@@ -108,7 +108,7 @@ fn is_injection(event: &Event) -> bool {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_installed_once_and_faults_hit_its_node() {
+async fn the_application_is_installed_once_and_faults_target_its_node() {
     let (lab, shop, plan) = shop();
     let plans = Vec::from_iter((1..=6).map(|trial| Plan { trial, ..plan.clone() }));
     assert_eq!(lab.run(&plans, 1).await.unwrap().run.verdict(), Verdict::Pass);
@@ -117,7 +117,7 @@ async fn it_is_installed_once_and_faults_hit_its_node() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_stays_when_an_inconclusive_experiment_makes_the_session_heal_the_cluster() {
+async fn the_application_stays_when_an_inconclusive_experiment_makes_the_session_heal_the_cluster() {
     let (lab, shop, plan) = shop();
     let aimless = Plan { steps: experiment("pause: {on: {node: nowhere}, for: 1s}").steps, ..plan.clone() };
     let ran = lab.run(&[aimless, plan], 1).await.unwrap().experiments;
@@ -126,7 +126,7 @@ async fn it_stays_when_an_inconclusive_experiment_makes_the_session_heal_the_clu
 }
 
 #[tokio::test(start_paused = true)]
-async fn it_is_installed_again_if_it_breaks_in_an_experiment_or_after_it() {
+async fn the_application_is_reinstalled_if_it_breaks_in_an_experiment_or_after_it() {
     let is_over = |event: &Event| matches!(event, Event::ExperimentFinished { .. });
     for (breaks, first) in [(is_injection as fn(&Event) -> bool, Verdict::Fail), (is_over, Verdict::Pass)] {
         let (lab, shop, plan) = shop();
@@ -143,7 +143,7 @@ async fn it_is_installed_again_if_it_breaks_in_an_experiment_or_after_it() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn the_run_ends_if_it_cannot_be_installed_twice() {
+async fn the_run_stops_after_two_failed_installations() {
     let (lab, shop, plan) = shop();
     shop.add('!');
     let ran = lab.run(&[plan.clone(), plan.clone(), plan], 1).await.unwrap().experiments;
@@ -154,7 +154,7 @@ async fn the_run_ends_if_it_cannot_be_installed_twice() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn sessions_hand_it_on_and_heal_removes_it_between_them_or_after_a_kill() {
+async fn sessions_share_the_application_and_heal_removes_it_between_them_or_after_a_kill() {
     let (mut lab, shop, plan) = shop();
     lab.shared = Some(SharedSetup::default());
     let provider = lab.provider.clone().unwrap();
@@ -171,7 +171,7 @@ async fn sessions_hand_it_on_and_heal_removes_it_between_them_or_after_a_kill() 
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_step_hits_the_same_node_if_it_is_shorter_and_an_earlier_one_is_left_out() {
+async fn a_step_targets_the_same_node_if_it_is_shorter_and_an_earlier_one_is_omitted() {
     let last =
         |lasts| format!("signal: {{process: kube-proxy, on: controlPlane, signal: STOP, for: {lasts}}}");
     let mut hit = Vec::new();

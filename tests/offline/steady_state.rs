@@ -122,7 +122,7 @@ async fn an_experiment_without_a_fault_needs_no_steady_state() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_inconclusive_experiment_is_retried_and_both_tries_are_reported() {
+async fn an_inconclusive_experiment_is_retried_and_both_attempts_are_reported() {
     let (lab, ran) = run_unstable(240, 2).await;
     let one = only(&ran);
     assert_eq!((one.verdict, one.earlier.len()), (Verdict::Pass, 1), "{:?}", one.reasons);

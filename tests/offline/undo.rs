@@ -241,7 +241,7 @@ fn with_driver(suite: &str) -> Plan {
 }
 
 #[tokio::test(start_paused = true)]
-async fn pods_start_and_applications_serve_during_a_harmless_operation() {
+async fn pods_start_and_applications_serve_during_a_nondisruptive_operation() {
     for suite in [
         include_str!("../../suites/acceptance/provider/pods.yaml"),
         include_str!("../../suites/acceptance/provider/applications.yaml"),

@@ -47,7 +47,7 @@ async fn the_next_step_begins_when_the_milestone_is_reached() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn no_further_fault_hits_a_cluster_that_has_not_recovered_and_nothing_passes() {
+async fn no_further_fault_is_injected_into_a_cluster_that_has_not_recovered_and_nothing_passes() {
     for (budget, verdict) in [("2s", Verdict::Fail), ("none", Verdict::Inconclusive)] {
         let (result, between) = run(budget, "2s").await;
         assert_eq!((result.verdict, between), (verdict, None), "{:?}", result.reasons);
