@@ -1,4 +1,4 @@
-//! Acceptance bundles: written, verified, and tampered with.
+//! Tests that `recoup accept` writes bundles, and that `recoup verify` detects changes to them.
 
 use std::{fs, path::Path, process::Command};
 
@@ -29,7 +29,7 @@ spec:
   variants: [{name: default, steps: [{operation: {name: fail-over}}]}]
 "#;
 
-/// Exit code and output of `recoup verify` for a copy of the bundle with a change.
+/// Applies `change` to a copy of the bundle, and returns the exit code and output of `recoup verify`.
 fn verify_with(dir: &Path, change: impl FnOnce(&Path)) -> (i32, String) {
     let copy = dir.join("copy");
     fs::create_dir(&copy).unwrap();
@@ -122,9 +122,9 @@ fn tampering_is_detected_from_the_record_despite_new_checksums() {
     };
 
     let answer = manipulated(|dir| edit(&dir.join("README.md"), "| yes |", "| NO |"));
-    assert_eq!(answer, (1, "README.md does not follow from the record\n".to_owned()));
+    assert_eq!(answer, (1, "README.md does not match the record\n".to_owned()));
     let figure = manipulated(|dir| edit(&dir.join("results.json"), "\"attempts\":", "\"attempts\":1"));
-    assert_eq!(figure, (1, "results.json does not follow from the record\n".to_owned()));
+    assert_eq!(figure, (1, "results.json does not match the record\n".to_owned()));
     let verdict =
         manipulated(|dir| edit(&dir.join("results.json"), "\"verdict\":\"pass\"", "\"verdict\":\"fail\""));
     let id = "scheduler/lease-expiry/kill";
@@ -138,7 +138,10 @@ fn tampering_is_detected_from_the_record_despite_new_checksums() {
     let (code, out) = manipulated(|dir| edit_record(dir, "\"recoup\":\"", "\"recoup\":\"9"));
     assert!(code == 3 && out.contains("README.md") && out.contains("use recoup 9"), "{code}: {out}");
     let (code, out) = manipulated(|dir| edit_record(dir, "\"format\":", "\"format\":99"));
-    assert!(code == 6 && out.contains("help: use the version of recoup that wrote it"), "{code}: {out}");
+    assert!(
+        code == 6 && out.contains("help: use the version of recoup that wrote the record"),
+        "{code}: {out}"
+    );
 }
 
 #[test]

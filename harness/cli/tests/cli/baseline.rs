@@ -17,7 +17,7 @@ pub fn run(dir: &Path, runs: &str, args: &[&str]) -> (i32, String, String) {
     (code, words, record.unwrap_or_default())
 }
 
-/// Writes baseline.yaml from five trials with short leases, and returns its text.
+/// Writes baseline.yaml from five repetitions with short Leases, and returns the file's contents.
 fn write_baseline(dir: &Path) -> String {
     let (code, text, record) =
         run(dir, "old", &[LEASE, "--profile", "ha-short-lease", "--repeat", "5", "--seed", "1"]);
@@ -38,10 +38,13 @@ fn what_passes_by_prediction_fails_by_a_baseline_after_five_tries() {
     assert_eq!(run(dir, "predicted", &[LEASE]).0, 0);
     let (code, text, record) = run(dir, "slow", &[&checked[..], &["--retries", "0"]].concat());
     assert_eq!(code, 1, "{text}");
-    assert!(text.contains("in 5 tries, each above the baseline's limit of"), "{text}");
-    assert!(text.contains("Slower than the baseline: new holder") && !text.contains("try 1 was"), "{text}");
+    assert!(text.contains("in 5 executions, each above the baseline's limit of"), "{text}");
+    assert!(
+        text.contains("Slower than the baseline: new holder") && !text.contains("attempt 1 was"),
+        "{text}"
+    );
     assert!(text.contains("0 passed, 1 failed, 0 inconclusive"), "{text}");
-    // The record has the limits.
+    // The record contains the limits, so `judge` does not need the baseline file.
     fs::remove_file(dir.join("baseline.yaml")).unwrap();
     let (code, judged, _) = run_recoup(dir, &["judge", &record]);
     assert!(code == 1 && judged.contains("No verdict differs"), "{judged}");
@@ -59,7 +62,7 @@ fn a_baseline_of_another_cluster_gives_no_verdict_and_a_wrong_one_runs_nothing()
             "workers: 2",
             "workers: 7",
             3,
-            "not comparable: the baseline is for sim, 3 control planes, 7 workers",
+            "not comparable: the baseline was measured on sim, 3 control plane nodes, 7 workers",
         ),
         ("\"new holder\"", "\"old name\"", 2, "has no milestone \"old name\": remove its line"),
         (LEASE, "mine/other", 2, "has no limit for any of these experiments"),
@@ -81,12 +84,12 @@ fn too_few_trials_make_no_baseline_and_another_file_is_never_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let (.., four) = run(dir, "four", &[LEASE, "--repeat", "4", "--seed", "1"]);
-    // A run that is named twice counts once.
+    // A run that is passed twice counts once.
     let (code, stdout, stderr) = run_recoup(dir, &["baseline", &four, &four]);
     assert!(code == 2 && stdout.is_empty() && stderr.contains("4 of 4 repetitions passed"), "{stderr}");
     let (.., more) = run(dir, "more", &[LEASE, "kubelet/crash-patterns/one", "--seed", "2"]);
     let (code, stdout, stderr) = run_recoup(dir, &["baseline", &four, &more]);
-    assert!(code == 3 && stdout.contains("trials: 5}") && stderr.contains("LEFT OUT  kubelet/"), "{stderr}");
+    assert!(code == 3 && stdout.contains("trials: 5}") && stderr.contains("OMITTED  kubelet/"), "{stderr}");
     fs::write(dir.join("mine.yaml"), "a: b\n").unwrap();
     assert_eq!(run_recoup(dir, &["baseline", &four, &more, "--out", "mine.yaml"]).0, 2);
     assert_eq!(fs::read_to_string(dir.join("mine.yaml")).unwrap(), "a: b\n");

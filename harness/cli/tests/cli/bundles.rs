@@ -1,10 +1,10 @@
-//! `verify` exits with 0 only for an honest bundle, whichever version made it.
+//! `recoup verify` exits with 0 only for an unmodified bundle, whichever version of recoup wrote it.
 
 use std::{fs, os::unix::fs::symlink, path::Path, process::Command};
 
 use super::{releases::SAMPLES, run_recoup};
 
-/// Exit code and output for a release's bundle with a change.
+/// Applies `change` to a copy of a release's bundle, and returns the exit code and output of `recoup verify`.
 fn verify(change: impl FnOnce(&Path)) -> (i32, String) {
     let dir = tempfile::tempdir().unwrap();
     for file in fs::read_dir(format!("{SAMPLES}/0dee392d/bundle")).unwrap() {
@@ -24,7 +24,7 @@ fn write_sums(dir: &Path) {
     shell(dir, "rm SHA256SUMS; sums=$(sha256sum *); echo \"$sums\" > SHA256SUMS");
 }
 
-/// The same for a replaced text, with new checksums.
+/// Like [`verify`], but replaces `from` with `to` in the file `name`, and recomputes the checksums.
 fn edited(name: &str, from: &str, to: &str) -> (i32, String) {
     verify(|dir| {
         let text = fs::read_to_string(dir.join(name)).unwrap();
@@ -69,7 +69,7 @@ fn a_changed_bundle_of_another_version_fails_despite_new_checksums() {
             "{name}, {to}: {code} {text}"
         );
     }
-    // The other version may have printed these differently.
+    // These edits are inconclusive, because the other version may have formatted the text differently.
     for (name, from, to) in [
         ("README.md", "1.33 s", "0.33 s"),
         ("report.html", "1.33 s", "0.33 s"),

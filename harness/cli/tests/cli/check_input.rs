@@ -1,4 +1,4 @@
-//! What `recoup check` finds in its input before it creates a cluster.
+//! Tests how `recoup check` validates its input before it creates a cluster.
 
 use std::fs;
 
@@ -30,7 +30,7 @@ fn shop(version: &str, spec: &str) -> String {
     format!("apiVersion: example.com/{version}\nkind: Shop\nmetadata: {{name: sample}}\nspec: {{{spec}}}\n")
 }
 
-/// Checks a project that also has these files. Returns the exit code and all output.
+/// Runs `recoup check` in a minimal kubebuilder project plus `files`. Returns the exit code and all output.
 fn check(files: &[(&str, &str)], args: &[&str]) -> (i32, String) {
     let dir = tempfile::tempdir().unwrap();
     for (name, text) in

@@ -88,14 +88,14 @@ fn a_bad_suite_file_exits_with_2_and_every_problem_has_a_location() {
 fn a_suite_with_an_insufficient_profile_exits_with_2() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("small.yaml"), SUITE.replace("profile: ha", "profile: single")).unwrap();
-    let says = ["mine/first cannot run on profile \"single\"", "2 control planes", "nothing was run"];
+    let says = ["mine/first cannot run on profile \"single\"", "2 control plane nodes", "nothing was run"];
     refused(dir.path(), &["run", "small.yaml", "--cluster", "sim"], 2, &says);
 }
 
 #[test]
 fn an_unresponsive_docker_socket_exits_with_4() {
     let dir = tempfile::tempdir().unwrap();
-    let says = ["docker", "help: "];
+    let says = ["cannot connect to Docker", "help: "];
     refused(dir.path(), &["run", "scheduler", "--cluster", "kind"], 4, &says);
     refused(dir.path(), &["run", "scheduler", "--adopt", "theirs"], 4, &says);
     refused(dir.path(), &["cluster", "list"], 4, &says);
@@ -110,7 +110,7 @@ fn an_unresponsive_docker_socket_exits_with_4() {
     // The certificates of a cluster can be read without Docker.
     let (code, stdout, _) = run_recoup(dir.path(), &["doctor", "--kubeconfig", "none.yaml"]);
     assert!(code == 4 && stdout.starts_with("MISSING  certificates: none.yaml"), "{stdout}");
-    assert!(!stdout.contains("docker"), "{stdout}");
+    assert!(!stdout.to_lowercase().contains("docker"), "{stdout}");
 }
 
 #[test]
@@ -177,7 +177,7 @@ fn doctor_only_warns_of_a_load_balancer_image_that_kind_will_download() {
     let mut doctor = recoup(dir.path(), &["doctor"]);
     let output = doctor.env("DOCKER_HOST", docker).env("PATH", dir.path()).output().unwrap();
     let (_, stdout, stderr) = read(&output);
-    let says = "warning  load balancer image: envoyproxy/envoy:v1.36.2 is not on this machine";
+    let says = "warning  load balancer image: envoyproxy/envoy:v1.36.2 is not available locally";
     assert!(stdout.contains(says), "{stdout}{stderr}");
 }
 
@@ -250,7 +250,7 @@ fn a_plan_names_the_source_of_the_settings_behind_its_predictions() {
     assert!(simulated.starts_with(heading), "{simulated}");
     assert!(simulated.contains("(the simulation's model)"), "{simulated}");
     assert!(!simulated.contains("documented") && !simulated.contains("(default of etcd)"), "{simulated}");
-    assert!(simulated.contains("mine, profile ha: 3 control planes, 2 workers"), "{simulated}");
+    assert!(simulated.contains("mine, profile ha: 3 control plane nodes, 2 workers"), "{simulated}");
     // A run reads the settings with these flags in place.
     let longer = plan(&["controller-manager/lease-tuning/long", "--cluster", "sim"]);
     let says = [
@@ -261,13 +261,13 @@ fn a_plan_names_the_source_of_the_settings_behind_its_predictions() {
     let other = plan(&["kube-proxy/many-services/nftables", "--cluster", "sim"]);
     let says = [
         "kube-proxy in nftables mode during the experiment",
-        "skipped: it needs a kube-proxy whose mode can be changed, which the simulation does not have",
+        "skipped: the experiment needs a kube-proxy whose mode can be changed, which the simulation does not have",
     ];
     assert!(says.iter().all(|what| other.contains(what)), "{other}");
     assert_eq!(listing(here), before);
     refused(here, &["plan", "--cluster", "sim", "--adopt", "theirs"], 2, &["need a real cluster"]);
     for named in [["--cluster", "kind"], ["--name", "mine"], ["--adopt", "theirs"]] {
-        refused(here, &["plan", named[0], named[1]], 4, &["docker", "help: "]);
+        refused(here, &["plan", named[0], named[1]], 4, &["cannot connect to Docker", "help: "]);
     }
 }
 
@@ -324,8 +324,8 @@ fn a_plan_for_a_kubeconfig_context_lists_skipped_experiments_and_changes_nothing
     let without = plan(&[]);
     for says in [
         "settings: read from context theirs, Kubernetes v1.36.2\n",
-        "  note: not testable: control-plane nodes: the API lists none\n",
-        "it would be skipped: it needs recoup's own pods",
+        "  note: not testable: control plane nodes: the API server lists none\n",
+        "it would be skipped: the experiment needs recoup's own pods",
         "nothing was changed",
     ] {
         assert!(without.contains(says), "{says:?} is missing:\n{without}");
@@ -360,13 +360,16 @@ fn an_exceeded_budget_exits_with_1_and_fail_fast_skips_the_rest() {
     assert!(dir.path().join("others").is_dir() && !dir.path().join("recoup-runs").exists());
 }
 
-/// A simulated run of one short experiment, and its directory.
+/// Runs one short experiment on the simulation, and returns the run directory.
 fn ran(dir: &Path) -> std::path::PathBuf {
     fs::write(dir.join("mine.yaml"), SUITE).unwrap();
     let (code, stdout, stderr) = run_recoup(dir, &["run", "mine.yaml", "--seed", "7", "--verbose"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     // Without Docker, `auto` falls back to the simulation and says why.
-    assert!(stderr.starts_with("SIMULATED, because kind is not usable here (docker"), "{stderr}");
+    assert!(
+        stderr.starts_with("SIMULATED, because kind is not usable here (cannot connect to Docker"),
+        "{stderr}"
+    );
     assert!(stdout.starts_with("SIMULATED") && stdout.contains("mine/first"), "{stdout}");
     let lines = ["phase: baseline", "step 1: SIGKILL", "evidence: ", "a new process (", "mine/first: PASS"];
     let mut rest = stderr.as_str();
@@ -390,7 +393,7 @@ fn a_run_writes_its_reports_and_judging_it_again_gives_the_same_result() {
     let (code, stdout, stderr) = run_recoup(dir.path(), &["judge", name]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(stdout.contains("No verdict differs from the recorded one."), "{stdout}");
-    assert_eq!(stderr, "", "a whole record gives no warning");
+    assert_eq!(stderr, "", "a complete record must not cause a warning");
     assert_eq!(listing(&run), before, "judge wrote something");
     let (code, stdout, _) = run_recoup(dir.path(), &["report", name, "--output", "json"]);
     assert_eq!(code, 0);
@@ -419,7 +422,7 @@ fn records_that_cannot_be_read(dir: &Path, good: &Path) {
         let (code, stdout, stderr) = run_recoup(dir, &[command, "killed"]);
         assert_eq!(code, if command == "judge" { 3 } else { 0 }, "{stdout}{stderr}");
         assert!(stderr.contains(&format!("events.jsonl:{}: ignored the last line", fault + 201)), "{stderr}");
-        assert!(stdout.contains("INCONCLUSIVE") && stdout.contains("record is cut"), "{stdout}");
+        assert!(stdout.contains("INCONCLUSIVE") && stdout.contains("record is truncated"), "{stdout}");
     }
     let mut damaged = lines.clone();
     damaged[3] = "{\"at\": 5, \"event\": \"nonsense\"}";
@@ -428,7 +431,7 @@ fn records_that_cannot_be_read(dir: &Path, good: &Path) {
     let format = recoup_model::record::event::FORMAT;
     let known = format!("reads formats 1 to {format}");
     write("future", &events.replacen(&format!("\"format\":{format}"), "\"format\":99", 1));
-    refused(dir, &["report", "future"], 6, &["its format is 99", &known, "help: "]);
+    refused(dir, &["report", "future"], 6, &["the record's format is 99", &known, "help: "]);
     write("empty", "");
     refused(dir, &["judge", "empty"], 6, &["no complete line"]);
     fs::create_dir_all(dir.join("recoup-runs/bare")).unwrap();
@@ -457,7 +460,7 @@ fn heal_reports_pending_undos_and_unreadable_undo_logs() {
     fs::write(run.join("ledger.jsonl"), "hello\n").unwrap();
     let (code, stdout, stderr) = run_recoup(dir.path(), &["heal"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
-    assert!(stdout.contains("it lists nothing to undo: "), "{stdout}");
+    assert!(stdout.contains("undo log that lists nothing to undo: "), "{stdout}");
     assert!(
         stdout.contains("ledger.jsonl:1: this version of recoup cannot read this undo log line"),
         "{stdout}"
@@ -466,7 +469,7 @@ fn heal_reports_pending_undos_and_unreadable_undo_logs() {
     fs::write(run.join("ledger.jsonl"), later).unwrap();
     let (code, stdout, stderr) = run_recoup(dir.path(), &["heal"]);
     assert_eq!(code, 8, "{stdout}{stderr}");
-    assert!(stdout.contains("it may list undos for c: "), "{stdout}");
+    assert!(stdout.contains("an unreadable undo log may list faults on c: "), "{stdout}");
 }
 
 #[test]
@@ -494,7 +497,7 @@ fn log_lines_name_their_step_and_any_experiment_can_use_the_mesh_probe() {
     assert!(acted, "{log}");
     let report = fs::read_to_string(only_run(dir.path()).join("report.html")).unwrap();
     assert!(report.contains("Network between nodes"), "{report}");
-    refused(dir.path(), &["list", "--log", "none/run.log"], 7, &["the log none/run.log"]);
+    refused(dir.path(), &["list", "--log", "none/run.log"], 7, &["the log file none/run.log"]);
 }
 
 #[test]
@@ -507,7 +510,7 @@ fn init_writes_an_experiment_that_runs_and_replaces_nothing() {
     assert_eq!(code, 0, "{said}");
     let (code, _, error) = run_recoup(dir.path(), &["init", "mine"]);
     assert_eq!(code, 2);
-    assert!(error.contains("mine/frozen.yaml exists already"), "{error}");
+    assert!(error.contains("mine/frozen.yaml already exists"), "{error}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! No program runs, and no real cluster is touched, unless the command line allows it.
+//! recoup runs a driver or uses a real cluster only if the command line allows it.
 
 use std::{
     fs,
@@ -17,7 +17,8 @@ use super::{
     api_server, make_old, read, recoup, run_recoup, write_script,
 };
 
-/// A directory with a driver that notes its calls, a suite that names it, and an acceptance file with that suite.
+/// Creates a directory with a driver that logs its calls, a suite that uses the driver, and an acceptance
+/// file that includes the suite.
 fn lab() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let driver = r#"echo "$*" >>calls; case "$1" in describe) echo fail-over ;; evidence) exit 1 ;; esac"#;
@@ -62,7 +63,7 @@ fn a_program_that_a_suite_names_is_refused_before_anything_runs() {
     }
 }
 
-/// Writes the undo log of a dead run, whose only entry asks this of the driver.
+/// Writes an untrusted undo log of a killed run. Its only entry calls the driver with `command`.
 fn sent_by_somebody(dir: &Path, command: &str) {
     let run = dir.join("sent/dead");
     fs::create_dir_all(&run).unwrap();
@@ -82,7 +83,7 @@ fn heal_runs_the_program_of_an_undo_log_only_by_the_command_that_it_prints() {
     let dir = lab.path();
     sent_by_somebody(dir, "undo");
     let (code, out, err) = run_recoup(dir, &["heal", "--runs", "sent"]);
-    assert!(code == 8 && out.contains("does not allow the program"), "{code}: {out}{err}");
+    assert!(code == 8 && out.contains("does not allow the driver"), "{code}: {out}{err}");
     assert_eq!(run_recoup(dir, &["heal", "--runs", "sent", "--driver", "other"]).0, 8);
     assert_eq!(calls(dir), "");
     let again = shlex::split(err.split('`').nth(1).unwrap()).unwrap();
@@ -122,7 +123,7 @@ fn the_simulation_is_refused_together_with_a_real_cluster() {
         let by_option = recoup(dir, &args).args(["--cluster", "sim"]).output().unwrap();
         let by_variable = recoup(dir, &args).env("RECOUP_CLUSTER", "sim").output().unwrap();
         for (code, _, err) in [read(&by_option), read(&by_variable)] {
-            assert!(code == 2 && err.contains("asks for the simulation"), "{args:?}: {code}: {err}");
+            assert!(code == 2 && err.contains("selects the simulation"), "{args:?}: {code}: {err}");
         }
     }
     assert!(!asked.load(SeqCst) && !dir.join("bundle").exists() && !dir.join("recoup-runs").exists());

@@ -1,4 +1,4 @@
-//! Exit code 0 means that everything asked for was measured and held.
+//! Exit code 0 means that everything the user selected was measured and passed.
 
 use std::{
     fs,
@@ -16,7 +16,7 @@ const PASSES: &str = "scheduler/lease-expiry/kill";
 /// The simulation has no disks.
 const SKIPPED: &str = "etcd/full-disk";
 
-/// The exit code, and everything that was printed.
+/// Runs recoup on the simulation, and returns the exit code and all output.
 fn simulate(dir: &Path, args: &[&str]) -> (i32, String) {
     let (code, stdout, stderr) = run_recoup(dir, &[args, &["--cluster", "sim", "--seed", "1"]].concat());
     (code, stdout + &stderr)
@@ -30,14 +30,14 @@ fn a_run_does_not_pass_if_something_that_it_names_was_skipped() {
     for (named, says) in [
         (&[SKIPPED][..], "0 passed"),
         (&[SKIPPED, "--repeat", "2"], "0 passed"),
-        (&[PASSES, SKIPPED], "asked for, but skipped: etcd/full-disk\n"),
-        (&[PASSES, "ingress"], "asked for, but skipped: ingress\n"),
-        (&[PASSES, "o.yaml"], "asked for, but skipped: other/operation\n"),
+        (&[PASSES, SKIPPED], "selected, but skipped: etcd/full-disk\n"),
+        (&[PASSES, "ingress"], "selected, but skipped: ingress\n"),
+        (&[PASSES, "o.yaml"], "selected, but skipped: other/operation\n"),
     ] {
         let (code, said) = simulate(dir, &[&["run"], named].concat());
         assert!(code == 3 && said.contains(says), "{named:?}: {code}: {said}");
     }
-    // A group stands for those of its experiments that the cluster allows.
+    // A group can pass even if the cluster supports only some of its experiments.
     let (code, said) = simulate(dir, &["run", "kube-proxy"]);
     assert!(code == 0 && !said.contains(" 0 skipped"), "{code}: {said}");
 }
@@ -83,7 +83,9 @@ fn experiments_after_the_cut_of_a_record_are_inconclusive_in_every_report() {
     {
         let (code, stdout, _) = run_recoup(dir, args);
         assert_eq!(code, expected, "{args:?}: {stdout}");
-        for says in [missing, "the record ends before it began", "1 passed, 0 failed, 1 inconclusive"] {
+        for says in
+            [missing, "the record stops before this experiment began", "1 passed, 0 failed, 1 inconclusive"]
+        {
             assert!(stdout.contains(says), "{args:?} does not say {says:?}: {stdout}");
         }
     }
@@ -100,7 +102,7 @@ fn experiments_without_a_cluster_are_inconclusive_in_the_record() {
     let (code, out, err) =
         run_recoup(dir, &["run", PASSES, SKIPPED, "--disrupt", "theirs", "--kubeconfig", "kubeconfig"]);
     assert_eq!(code, 4, "{err}");
-    assert_eq!(format!("{out}{err}").matches("not you").count(), 1, "the cause stands once: {out}{err}");
+    assert_eq!(format!("{out}{err}").matches("not you").count(), 1, "the cause must appear once: {out}{err}");
     let (code, stdout, _) = run_recoup(dir, &["judge", only_run(dir).to_str().unwrap()]);
     assert!(code == 3 && stdout.contains("2 inconclusive, 0 skipped") && stdout.contains("403"), "{stdout}");
 }
@@ -123,7 +125,10 @@ fn an_acceptance_needs_a_yes_to_a_required_question() {
 fn an_acceptance_does_not_fall_back_to_the_simulation() {
     let dir = tempfile::tempdir().unwrap();
     let (code, _, err) = run_recoup(dir.path(), &["accept", "managed", "--out", "bundle"]);
-    assert!(code == 4 && err.contains("docker") && !dir.path().join("recoup-runs").exists(), "{code}: {err}");
+    assert!(
+        code == 4 && err.contains("cannot connect to Docker") && !dir.path().join("recoup-runs").exists(),
+        "{code}: {err}"
+    );
 }
 
 #[test]

@@ -6,7 +6,7 @@ use super::{answer, engine, read, recoup, run_recoup, write_script};
 
 const QUICK: &str = "controller-manager/lease-expiry/kill";
 
-/// `recoup run` of an experiment with these variables: exit code, stdout, stderr.
+/// Runs one experiment with these environment variables, and returns the exit code, stdout and stderr.
 fn run(dir: &Path, variables: &[(&str, &str)], args: &[&str]) -> (i32, String, String) {
     let mut command = recoup(dir, &["run", QUICK]);
     read(&command.envs(variables.iter().copied()).args(args).output().unwrap())
@@ -31,8 +31,12 @@ fn in_ci_missing_docker_exits_with_4_instead_of_simulating() {
         ("GITLAB_CI", "true"),
         ("JENKINS_URL", "https://ci.example"),
     ] {
-        let says =
-            ["`auto` does not simulate", "docker does not answer", "help: ", "recoup run --cluster sim"];
+        let says = [
+            "`auto` does not fall back to a simulated cluster",
+            "cannot connect to Docker",
+            "help: ",
+            "recoup run --cluster sim",
+        ];
         refused(&[variable], &says);
     }
     // The simulation is still used if it is requested explicitly.
@@ -46,7 +50,7 @@ fn in_ci_missing_docker_exits_with_4_instead_of_simulating() {
     }
 }
 
-/// Regression: Podman was reported as an unresponsive Docker.
+/// Podman must not be reported as an unresponsive Docker engine.
 #[test]
 fn podman_is_refused_by_name() {
     let says = ["KIND_EXPERIMENTAL_PROVIDER is \"podman\"", "supports only Docker"];
@@ -76,10 +80,13 @@ fn a_node_agent_that_is_no_program_creates_no_cluster() {
     let path = dir.path().display().to_string();
     let variables =
         [("DOCKER_HOST", &*docker), ("PATH", &*path), ("RECOUP_NODE_BIN", "/dev/null"), ("CI", "true")];
-    refused(&variables, &["RECOUP_NODE_BIN names a file"]);
+    refused(&variables, &["RECOUP_NODE_BIN points to a file"]);
     let output = recoup(dir.path(), &["doctor"]).envs(variables).output().unwrap();
     let (code, stdout, _) = read(&output);
-    assert!(code == 4 && stdout.contains("MISSING  node agent: RECOUP_NODE_BIN names a file"), "{stdout}");
+    assert!(
+        code == 4 && stdout.contains("MISSING  node agent: RECOUP_NODE_BIN points to a file"),
+        "{stdout}"
+    );
 }
 
 /// The reason is the last cause in the chain of the client's error.
@@ -90,7 +97,7 @@ fn a_refused_docker_connection_is_reported_with_the_reason() {
     // The socket file remains, without a listener.
     drop(UnixListener::bind(&socket).unwrap());
     let docker = format!("unix://{}", socket.display());
-    refused(&[("DOCKER_HOST", &docker), ("CI", "true")], &["docker does not answer (Connection refused"]);
+    refused(&[("DOCKER_HOST", &docker), ("CI", "true")], &["cannot connect to Docker (Connection refused"]);
 }
 
 #[test]
@@ -99,7 +106,7 @@ fn a_fallback_prints_simulated_first_and_last() {
     let (code, stdout, stderr) = run_recoup(dir.path(), &["run", "--seed", "7"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
     assert!(stderr.contains(": 3 experiments, seed 7") && stderr.contains("; --all runs all "), "{stderr}");
-    let notice = "SIMULATED, because kind is not usable here (docker does not answer";
+    let notice = "SIMULATED, because kind is not usable here (cannot connect to Docker";
     assert!(stderr.starts_with(notice), "{stderr}");
     assert!(stdout.lines().last().unwrap().starts_with("SIMULATED PASS: 3 passed"), "{stdout}");
     assert_eq!(format!("{stderr}{stdout}").matches("SIMULATED").count(), 2, "{stderr}{stdout}");

@@ -1,4 +1,4 @@
-//! Which files a command reads, and how much of them.
+//! Tests how commands find suite files, and the size limits of suites and records.
 
 use std::{fs, io::Write, os::unix::fs::symlink, path::Path, process::Stdio};
 
@@ -57,14 +57,17 @@ fn a_file_of_the_user_takes_the_place_of_a_built_in_experiment_and_a_line_says_s
     write(here, "etcd/mine.yaml");
     let (_, out, err) = run_recoup(here, &["list", "etcd/"]);
     assert!(out.contains("My own words") && !out.contains("leader-loss"), "{out}");
-    assert!(err.contains("etcd/ is your directory"), "{err}");
+    assert!(err.contains("etcd/ selects your directory"), "{err}");
     let (_, out, err) = run_recoup(here, &["list", "etcd"]);
-    assert!(!out.contains("My own words") && err.contains("your directory is etcd/"), "{out}{err}");
+    assert!(
+        !out.contains("My own words") && err.contains("to select your directory, pass etcd/"),
+        "{out}{err}"
+    );
     for args in [["list", "etcd", "etcd/mine.yaml"], ["list", "etcd/mine.yaml", "etcd"]] {
         let (_, out, err) = run_recoup(here, &args);
         assert!(out.contains("My own words") && out.contains("leader-loss"), "{out}");
         assert_eq!(out.matches("etcd/member-loss").count(), 1, "{out}");
-        assert!(err.contains("etcd/mine.yaml takes the place of the built-in etcd/member-loss"), "{err}");
+        assert!(err.contains("etcd/mine.yaml replaces the built-in etcd/member-loss"), "{err}");
     }
 }
 

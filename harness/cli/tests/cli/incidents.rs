@@ -1,4 +1,4 @@
-//! Which of the incidents a command line selects.
+//! Tests the selection of experiments that restore etcd or upgrade the cluster.
 
 use crate::run_recoup;
 

@@ -1,4 +1,4 @@
-//! What users type, and what recoup says about it before it touches a cluster.
+//! Tests the errors and warnings for invalid input, which recoup prints before it uses a cluster.
 
 use std::{fs, process::Command};
 
@@ -7,7 +7,7 @@ use recoup_model::suite::API_VERSION;
 const CRD: &str =
     "{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition, metadata: {name: a.example.com}}";
 const OPERATOR: &str = "{apiVersion: apps/v1, kind: Deployment, metadata: {name: op}, spec: {template: {spec: {serviceAccountName: op}}}}";
-/// All input was accepted.
+/// This error shows that recoup accepted all input.
 const NEEDS_CLUSTER: &str = "a check needs a real cluster";
 
 fn output(files: &[(&str, &str)], line: &str) -> String {
@@ -32,18 +32,18 @@ fn suite(setup: &str, step: &str) -> String {
 fn a_step_that_cannot_work_gets_its_cure() {
     for (step, words) in [
         ("requests: {of: kubelet, answer: 429, match: {resource: deployment}}", "write `deployments`"),
-        ("requests: {of: kubelet, answer: 429, match: {resource: '*'}}", "leave it out to match all"),
+        ("requests: {of: kubelet, answer: 429, match: {resource: '*'}}", "omit the field to match all"),
         ("requests: {of: kubelet, answer: 429, match: {subresource: Status}}", "write `status`"),
-        ("requests: {of: kubelet, answer: 429, match: {verb: POST}}", "is `create`"),
-        ("requests: {of: kubelet, answer: '429'}", "answered with 429"),
-        ("requests: {of: kubelet, answer: 429, match: {resource: [pod, pods]}}", "answered with 429"),
+        ("requests: {of: kubelet, answer: 429, match: {verb: POST}}", "use the Kubernetes verb `create`"),
+        ("requests: {of: kubelet, answer: '429'}", "rejected with 429"),
+        ("requests: {of: kubelet, answer: 429, match: {resource: [pod, pods]}}", "rejected with 429"),
         ("requests: {of: kubelet, answer: 429, match: {resource: [pod, node]}}", "write `nodes`"),
-        ("requests: {of: kubelet, answer: 429, match: {resource: [pods, Node]}}", "in lower case"),
+        ("requests: {of: kubelet, answer: 429, match: {resource: [pods, Node]}}", "a lower-case plural"),
         ("requests: {of: kubelet, watches: late}", "`late` needs a value"),
-        ("requests: {of: local, kill: afterWrite}", "without a `process`"),
+        ("requests: {of: local, kill: afterWrite}", "unless `setup` starts it as a `process`"),
         (
             "staticPod: {pod: etcd, on: controlPlanes, count: 99, for: 5s}",
-            "needs 99 control planes and has 3",
+            "needs 99 control plane nodes, but the cluster has 3",
         ),
     ] {
         let said = output(&[("s.yaml", &suite("", step))], "plan s.yaml");
@@ -67,7 +67,7 @@ fn the_process_of_a_check_must_exist_and_be_the_only_operator() {
     for (manifest, command, words) in [
         (CRD, "sh", NEEDS_CLUSTER),
         (CRD, "./bin/manager", "build it first"),
-        (OPERATOR, "sh", "would hide its mistakes"),
+        (OPERATOR, "sh", "would hide its bugs"),
     ] {
         let said = output(&[("a.yaml", manifest)], &format!("check a.yaml -- {command}"));
         assert!(said.contains(words), "{said}");
@@ -81,7 +81,10 @@ fn files_of_recoup_may_lie_among_the_manifests_and_a_misspelt_finding_gets_a_war
     );
     let files = [("a.yaml", &*application), ("op.yaml", OPERATOR), ("s.yaml", &suite("", "wait: 1s"))];
     let said = output(&files, "check a.yaml");
-    assert!(said.contains(NEEDS_CLUSTER) && said.contains("`outtage` under `accepted` is no name"), "{said}");
+    assert!(
+        said.contains(NEEDS_CLUSTER) && said.contains("`outtage` under `accepted` is not a finding name"),
+        "{said}"
+    );
 }
 
 #[test]

@@ -21,7 +21,7 @@ fn in_mid_fault(dir: &Path) -> (Child, BufReader<std::process::ChildStderr>) {
     let mut line = String::new();
     while !line.contains("evidence: ") {
         line.clear();
-        assert_ne!(stderr.read_line(&mut line).unwrap(), 0, "the run ended without a fault");
+        assert_ne!(stderr.read_line(&mut line).unwrap(), 0, "the run exited before it injected a fault");
     }
     (child, stderr)
 }
@@ -38,7 +38,7 @@ fn ctrl_c_rolls_back_writes_the_reports_and_exits_with_130() {
         for says in ["interrupted: undoing", "undone: SIGCONT", "report.html", "error: interrupted"] {
             assert!(rest.iter().any(|line| line.contains(says)), "{says:?} is missing:\n{}", rest.join("\n"));
         }
-        assert!(stdout.contains("The run was interrupted"), "{stdout}");
+        assert!(stdout.contains("Results may be incomplete: the run was interrupted"), "{stdout}");
         let record = only_run(dir.path());
         assert!(record.join("junit.xml").exists() && record.join("results.json").exists());
         let (code, stdout, _) = run_recoup(dir.path(), &["heal"]);
@@ -65,7 +65,8 @@ fn a_killed_run_can_be_healed_judged_and_reported() {
     assert_eq!((code, stdout.starts_with("<?xml")), (0, true), "{stdout}");
 }
 
-/// The directory of a dead run that had yet to delete its cluster. The cluster was simulated, so it is already gone.
+/// Creates the directory of a run that was killed before it deleted its cluster. The cluster was simulated,
+/// so it is already gone.
 fn left_by_a_dead_run(dir: &Path) -> PathBuf {
     let run = dir.join("recoup-runs/dead");
     fs::create_dir_all(&run).unwrap();
@@ -148,7 +149,7 @@ fn a_full_disk_during_a_fault_rolls_back_keeps_the_record_and_exits_with_7() {
     };
     let broken = until("\"evidence\"", 2);
     let undone = until("\"undone\"", 1);
-    assert!(undone > broken + 4, "the limit must be met in mid-fault: {broken}, {undone}");
+    assert!(undone > broken + 4, "the limit must be reached during the fault: {broken}, {undone}");
     let blocks = usize::midpoint(broken, undone);
 
     let dir = tempfile::tempdir().unwrap();
@@ -158,8 +159,8 @@ fn a_full_disk_during_a_fault_rolls_back_keeps_the_record_and_exits_with_7() {
     assert!(stderr.contains("undone: "), "{stderr}");
     let record = only_run(dir.path());
     let cut = fs::read(record.join(EVENTS)).unwrap();
-    assert_eq!(cut.len(), blocks * 512, "every byte that the disk took");
-    // The first line names the run.
+    assert_eq!(cut.len(), blocks * 512, "the record must keep every byte that was written");
+    // Skip the first line, which contains the run's name.
     let whole = lines(&whole);
     let cut = lines(&cut);
     assert!(cut.iter().filter(|line| line.contains("\"evidence\"")).count() >= 2);

@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// A folder with a configuration that has these fields, and a suite that names it, both in `my/`.
+/// Creates a directory with `my/kind.yaml`, which has these fields, and `my/suite.yaml`, which uses it.
 fn project(fields: &str) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir(dir.path().join("my")).unwrap();
@@ -20,7 +20,7 @@ fn built_in_experiments_run_on_its_nodes_or_are_skipped_with_the_reason() {
     let mut command = recoup(dir.path(), &["run", "--cluster", "sim", "--smoke"]);
     let (code, out, err) = read(&command.env("RECOUP_KIND_CONFIG", "my/kind.yaml").output().unwrap());
     assert_eq!(code, 0, "{out}{err}");
-    assert!(out.contains("It needs 3 control planes and has 1"), "{out}");
+    assert!(out.contains("The experiment needs 3 control plane nodes, but the cluster has 1"), "{out}");
     let results = fs::read(only_run(dir.path()).join("results.json")).unwrap();
     let cluster = &serde_json::from_slice::<serde_json::Value>(&results).unwrap()["clusters"][0];
     assert_eq!(cluster["profile"], "./my/kind.yaml");
@@ -32,7 +32,7 @@ fn the_simulation_does_not_answer_for_a_feature_gate() {
     let dir = project("featureGates: {A: true}\nnodes: [{}, {role: worker}]");
     let (code, out, err) = run_recoup(dir.path(), &["run", "--cluster", "sim", "my/suite.yaml"]);
     assert_eq!(code, 3, "{out}{err}");
-    assert!(out.contains("the simulation does not have the featureGates of ./my/kind.yaml"), "{out}");
+    assert!(out.contains("the simulation does not support featureGates in ./my/kind.yaml"), "{out}");
 }
 
 #[test]
@@ -62,7 +62,7 @@ fn a_suite_mounts_nothing_unless_the_command_line_allows_it() {
     let (code, _, err) = run(&[]);
     assert!(code == 2 && err.contains("mounts /srv/data") && err.contains("--allow-host-access"), "{err}");
     for allowed in [&["--allow-host-access"][..], &["--kind-config", "my/kind.yaml"]] {
-        assert_eq!(run(allowed).0, 4, "it goes on to look for Docker: {allowed:?}");
+        assert_eq!(run(allowed).0, 4, "recoup must get as far as connecting to Docker: {allowed:?}");
     }
 }
 
@@ -71,7 +71,7 @@ fn two_configurations_cannot_share_a_name() {
     let dir = project("name: recoup-ha\nnodes: [{}, {role: worker}]");
     let (code, _, err) =
         run_recoup(dir.path(), &["run", "--cluster", "sim", "etcd/leader-loss", "my/suite.yaml"]);
-    assert!(code == 2 && err.contains("`name: recoup-ha` names one cluster"), "{err}");
+    assert!(code == 2 && err.contains("`name: recoup-ha` selects one cluster"), "{err}");
 }
 
 #[test]
@@ -88,6 +88,6 @@ fn a_plan_shows_added_nodes_and_the_application() {
     let small = plan(&[]);
     let large = plan(&["--add-nodes", "--app", app]);
     assert!(small.contains("SKIPPED") && small.contains("--add-nodes"), "{small}");
-    assert!(large.contains("3 control planes, 1 worker") && !large.contains("SKIPPED"), "{large}");
+    assert!(large.contains("3 control plane nodes, 1 worker") && !large.contains("SKIPPED"), "{large}");
     assert!(large.contains("no outage of shop is longer than 1 s"), "{large}");
 }

@@ -57,13 +57,13 @@ fn recoup(dir: &Path, args: &[&str]) -> Command {
     command
 }
 
-/// Exit code, stdout, stderr.
+/// Returns the exit code, stdout and stderr.
 fn read(output: &Output) -> (i32, String, String) {
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     (output.status.code().unwrap_or(-1), text(&output.stdout), text(&output.stderr))
 }
 
-/// Runs recoup to its end.
+/// Runs recoup until it exits, and returns the exit code, stdout and stderr.
 fn run_recoup(dir: &Path, args: &[&str]) -> (i32, String, String) {
     read(&recoup(dir, args).output().unwrap())
 }
@@ -92,7 +92,8 @@ fn engine(dir: &Path, each: impl Fn(UnixStream) + Send + 'static) -> String {
     format!("unix://{}", socket.display())
 }
 
-/// An API server without TLS. `answer` gives the status and the body for a request's first line. Returns its kubeconfig.
+/// Starts a fake API server without TLS, and returns its kubeconfig. The callback maps a request line to the
+/// status and body of the response.
 fn api_server(answer: impl Fn(&str) -> (&'static str, &'static str) + Send + Sync + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let kubeconfig = format!(
@@ -111,7 +112,7 @@ fn api_server(answer: impl Fn(&str) -> (&'static str, &'static str) + Send + Syn
     kubeconfig
 }
 
-/// Answers requests until the connection is closed.
+/// Responds to requests until the connection is closed.
 fn serve(mut stream: &TcpStream, answer: impl Fn(&str) -> (&'static str, &'static str)) -> io::Result<()> {
     let mut reader = BufReader::new(stream);
     loop {
@@ -145,7 +146,7 @@ fn write_script(dir: &Path, name: &str, script: &str) {
     assert!(written.unwrap().success());
 }
 
-/// Answers one request as a Docker engine without containers and images, and returns the request's first line.
+/// Responds to one request like a Docker engine without containers or images, and returns the request line.
 fn answer(mut stream: UnixStream) -> String {
     let mut request = Vec::new();
     let mut byte = [0];

@@ -1,4 +1,4 @@
-//! Steps that the simulation cannot stand in for, and milestones in a run's output.
+//! Tests steps that need a real cluster, and how a run prints milestones.
 
 use std::fs;
 

@@ -46,12 +46,12 @@ impl Api {
             ),
             () if request.contains("/configmaps") => ("200 OK", r#"{"metadata": {"resourceVersion": "1"}}"#),
             () if request.contains("/leases") => ("200 OK", r#"{"items": []}"#),
-            () => ("403 Forbidden", r#"{"message": "no right"}"#),
+            () => ("403 Forbidden", r#"{"message": "forbidden"}"#),
         }
     }
 }
 
-/// Reads up to a line with these words.
+/// Reads lines until one contains `words`.
 pub fn read_until(stderr: &mut impl BufRead, words: &str) {
     let mut line = String::new();
     let mut before = String::new();
@@ -79,9 +79,9 @@ fn an_outage_lies_within_its_bounds_and_sigterm_ends_the_observation_with_a_repo
     let mut command = recoup(dir.path(), &["observe", "--kubeconfig", "kubeconfig", "--max-outage", &budget]);
     let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
     let mut stderr = BufReader::new(child.stderr.take().unwrap());
-    read_until(&mut stderr, &format!("{stream} answers in"));
+    read_until(&mut stderr, &format!("{stream} responded in"));
 
-    // The true length of the outage is between these two, however busy the machine is.
+    // The true length of the outage is between `shortest` and `longest`, however busy the host is.
     let longest = Instant::now();
     api.down.store(true, SeqCst);
     let shortest = Instant::now();
@@ -90,7 +90,7 @@ fn an_outage_lies_within_its_bounds_and_sigterm_ends_the_observation_with_a_repo
     api.down.store(false, SeqCst);
     let longest = longest.elapsed();
 
-    read_until(&mut stderr, &format!("{stream} answers again"));
+    read_until(&mut stderr, &format!("{stream} recovered after"));
     send("TERM", &child);
     let mut rest = String::new();
     stderr.read_to_string(&mut rest).unwrap();
@@ -110,7 +110,7 @@ fn an_outage_lies_within_its_bounds_and_sigterm_ends_the_observation_with_a_repo
 fn an_interrupted_command_undoes_what_it_did_and_its_status_is_noted() {
     let dir = tempfile::tempdir().unwrap();
     let _api = Api::start(dir.path());
-    // The shell runs the trap only when the program that it waits for has ended.
+    // The shell runs the trap only after its foreground command exits.
     let script = "trap 'sleep 0.3; echo undone; exit 5' TERM; sh -c 'echo broken; exec sleep 60'; exit 1";
     write_script(dir.path(), "upgrade", script);
     let args = ["observe", "--kubeconfig", "kubeconfig", "--", "./upgrade"];

@@ -1,4 +1,5 @@
-//! `recoup observe` exits with 0 only if it measured what was asked for, and writes no secret.
+//! `recoup observe` exits with 0 only if it measured everything that the user requested. It never writes
+//! secrets.
 
 use std::{fs, io::BufReader, path::Path, process::Stdio, thread};
 
@@ -19,13 +20,13 @@ fn lab() -> TempDir {
     dir
 }
 
-/// The exit code, and everything that was printed.
+/// Runs `recoup observe`, and returns the exit code and all output.
 fn observe(dir: &Path, args: &[&str]) -> (i32, String) {
     let (code, stdout, stderr) = run_recoup(dir, &[&OBSERVE, args].concat());
     (code, stdout + &stderr)
 }
 
-/// The URL of an application that always answers with this status.
+/// Starts a server that always responds with `status`, and returns its URL.
 fn application(status: &'static str) -> String {
     let kubeconfig = api_server(move |_| (status, "{}"));
     kubeconfig.split('\'').nth(1).unwrap().to_owned()
@@ -96,7 +97,7 @@ fn an_observation_that_is_cut_short_does_not_pass() {
             recoup(dir.path(), &[&OBSERVE[..], &["--max-outage", "api/write/lb/reused=5s"], length].concat());
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
         let mut stderr = BufReader::new(child.stderr.take().unwrap());
-        read_until(&mut stderr, "api/write/lb/reused answers in");
+        read_until(&mut stderr, "api/write/lb/reused responded in");
         send("TERM", &child);
         let (code, stdout, _) = read(&child.wait_with_output().unwrap());
         assert_eq!((code, judged(dir.path())), (expected, verdict), "{length:?}: {stdout}");
@@ -129,7 +130,7 @@ fn a_failed_command_gives_its_exit_code_unless_a_budget_is_exceeded() {
             ("exit 42", &["--max-outage", "5s"], 42, 3),
             ("kill -KILL $$", &[], 137, 3),
             ("exit 42", &exceeded, 1, 1),
-            // Somebody else's directory takes the place of a report.
+            // A directory at a report's path prevents recoup from writing the report.
             ("mkdir \"$(echo recoup-runs/*)/junit.xml\"", &[], 7, 0),
         ] {
             scope.spawn(move || {
@@ -151,7 +152,7 @@ fn secrets_in_arguments_and_urls_reach_no_file() {
         "login",
         r#"echo "at https://me:s3cret-5@db/?t=s3cret-6"; echo "got ${1#*=} $*"; exit 1"#,
     );
-    // It never answers in time, and the message about that repeats the URL.
+    // This server never responds in time, and the timeout error contains the URL.
     let slow = api_server(|_| {
         thread::sleep(std::time::Duration::from_secs(1));
         ("200 OK", "{}")
@@ -174,7 +175,7 @@ fn secrets_in_arguments_and_urls_reach_no_file() {
 
 #[test]
 fn a_bare_budget_covers_declared_streams_and_their_secrets_reach_no_file() {
-    // It answers at first, and then repeats the secret in its errors.
+    // This server accepts three requests, and then returns errors that contain the secret.
     let count = std::sync::atomic::AtomicU32::new(0);
     let kubeconfig = api_server(move |_| match count.fetch_add(1, std::sync::atomic::Ordering::SeqCst) {
         0..3 => ("200 OK", "{}"),
@@ -209,7 +210,7 @@ fn a_bare_budget_covers_declared_streams_and_their_secrets_reach_no_file() {
 fn a_declared_stream_that_cannot_be_measured_is_refused() {
     let dir = lab();
     for (stream, why) in [
-        (format!("{{http: {{url: '{}'}}}}", application("404 Not Found")), "from this machine: 404"),
+        (format!("{{http: {{url: '{}'}}}}", application("404 Not Found")), "from this host: 404"),
         ("{dns: web.shop.svc.cluster.local}".to_owned(), "add --workload-image"),
     ] {
         fs::write(dir.path().join("streams.yaml"), format!("shop: {stream}")).unwrap();

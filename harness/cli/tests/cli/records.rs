@@ -1,4 +1,4 @@
-//! When `judge`, `report`, `merge` and `compare` exit with 0, and which run they take.
+//! Tests the exit codes of `judge`, `report`, `merge` and `compare`, and which run they read by default.
 
 use std::{fs, path::Path};
 
@@ -55,7 +55,7 @@ fn judge_and_merge_pass_only_whole_runs_in_which_something_passed() {
     ] {
         expect(dir, &format!("judge {name}"), code, says);
         expect(dir, &format!("merge {name} --out all"), code, says);
-        // Its task is the report, which says the same.
+        // `report` shows the same verdict, but exits with 0 whenever it can print the report.
         expect(dir, &format!("report {name}"), 0, says);
     }
     expect(dir, "merge passed failed --out all", 1, "1 passed, 1 failed");
@@ -82,7 +82,7 @@ fn judge_and_report_without_a_run_take_the_one_that_began_last() {
     let dir = lab.path();
     expect(dir, "judge", 2, "there is no run in recoup-runs");
     run(dir, "20260202T000000Z-1", &SUITE.replace("60s", "1s"), &[]);
-    // Written later, as after a download.
+    // The older run has the newer modification time, as it might after a download.
     run(dir, "20260101T000000Z-9", SUITE, &[]);
     fs::create_dir(dir.join("recoup-runs/logs")).unwrap();
     expect(dir, "judge", 1, "the latest run is recoup-runs/20260202T000000Z-1");
@@ -104,11 +104,11 @@ fn fail_on_slower_passes_only_if_a_difference_could_have_been_shown() {
     run(dir, "renamed", &SUITE.replace("name: new holder", "name: takeover"), &five("5"));
     run(dir, "skipped", include_str!("../../../../suites/etcd/full-disk.yaml"), &[]);
     copy(dir, "after", "cut", 1);
-    expect(dir, "compare before after --fail-on-slower", 0, "no difference shown");
+    expect(dir, "compare before after --fail-on-slower", 0, "no significant difference");
     for (runs, why) in [
         ("before before", "a run is compared with itself"),
         ("before once", "mine/lease: there are too few repetitions"),
-        ("before other", "mine/lease: the later run does not have it"),
+        ("before other", "mine/lease: the later run does not contain this experiment"),
         ("before renamed", "mine/lease: new holder was not compared"),
         ("before cut", "one of the runs is incomplete"),
         ("skipped after", "no experiment of the earlier run has a verdict"),

@@ -1,4 +1,5 @@
-//! What was written against a release, or by one, keeps working. `tests/releases/README.md` describes the samples.
+//! The command lines and files of every release keep working. `tests/releases/README.md` describes the
+//! samples.
 
 use std::{
     collections::BTreeSet,
@@ -84,7 +85,8 @@ fn sources(archive: &Path, dir: &Path) {
     let lost: Vec<String> =
         keys(&schema, &schema, "").difference(&keys(&today, &today, "")).cloned().collect();
     assert_eq!(lost, [""; 0], "keys that the schema of results.json has lost");
-    // With a real machine's use, and with a load.
+    // The simulated run covers the keys for loads, and the release's run covers those for the host's CPU
+    // usage.
     succeed(dir, &["run", "--cluster", "sim", "--seed", "1", "scheduler/under-load"]);
     for run in [only_run(dir), Path::new(SAMPLES).join("0dee392d/run")] {
         let results = parse(&succeed(dir, &["report", run.to_str().unwrap(), "-o", "json"]));
@@ -92,7 +94,7 @@ fn sources(archive: &Path, dir: &Path) {
     }
 }
 
-/// A schema with those that it refers to or chooses from.
+/// Returns `schema` and all schemas that it includes through `$ref`, `anyOf` or `oneOf`.
 fn forms<'a>(schema: &'a Value, root: &'a Value) -> Vec<&'a Value> {
     let referred = schema["$ref"].as_str().map(|place| root.pointer(&place[1..]).unwrap());
     let choices = ["anyOf", "oneOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten();
@@ -113,7 +115,7 @@ fn keys(schema: &Value, root: &Value, path: &str) -> BTreeSet<String> {
 }
 
 fn has_required_keys(value: &Value, schema: &Value, root: &Value) {
-    // Of an optional value, the first form is the value.
+    // For an optional value, the first entry of `anyOf` is the value's schema.
     let schema = schema["anyOf"].get(0).unwrap_or(schema);
     let schema = schema["$ref"].as_str().map_or(schema, |place| root.pointer(&place[1..]).unwrap());
     for item in value.as_array().into_iter().flatten() {
@@ -132,7 +134,7 @@ fn has_required_keys(value: &Value, schema: &Value, root: &Value) {
 
 fn record(file: &Path, dir: &Path) {
     let text = String::from_utf8(zstd::decode_all(fs::File::open(file).unwrap()).unwrap()).unwrap();
-    // As the release stored it.
+    // Releases before record format 8 stored the record uncompressed.
     if parse(text.lines().next().unwrap())["format"].as_u64() < Some(8) {
         fs::write(dir.join("events.jsonl"), &text).unwrap();
     } else {
@@ -142,7 +144,7 @@ fn record(file: &Path, dir: &Path) {
     let finished = text.lines().filter(|line| line.contains(r#""event":"experimentFinished""#));
     let finished: Vec<Value> = finished.map(|line| parse(line)["result"].take()).collect();
     assert!(!finished.is_empty());
-    // A retry takes the place of the attempt before it.
+    // A retry replaces the result of the previous attempt.
     let is_same = |one: &Value, other: &Value| one["id"] == other["id"] && one["trial"] == other["trial"];
     for one in &finished {
         let last = finished.iter().rfind(|other| is_same(one, other)).unwrap();
@@ -163,7 +165,7 @@ fn record(file: &Path, dir: &Path) {
     }
     if let Ok(written) = fs::read_to_string(file.with_file_name("results.json")) {
         let mut written = parse(&written);
-        // It is that of the version that reads the record.
+        // Ignore `format`, which depends on the version of recoup that reads the record.
         written["format"].take();
         contains(&reported, &written, "results.json");
     }
@@ -171,7 +173,7 @@ fn record(file: &Path, dir: &Path) {
     assert!([0, 1, 3].contains(&code), "{stdout}{stderr}");
 }
 
-/// Every value of `old` is in the same place in `new`.
+/// Asserts that every value of `old` has the same path in `new`.
 fn contains(new: &Value, old: &Value, place: &str) {
     match old {
         Value::Null => {}
@@ -236,7 +238,7 @@ fn former_spellings_of_formats_and_files_mean_the_same() {
 pub const SPOILED: &str = "\
 apiVersion: recoup/v1
 kind: Experiment
-metadata: {name: mine/spoiled}
+metadata: {name: mine/retried}
 spec:
   hypothesis: Writes continue.
   profile: ha
@@ -252,7 +254,7 @@ fn tries_count_the_first_attempt_and_options_come_before_variables() {
         fs::write(dir.path().join("s.yaml"), SPOILED).unwrap();
         let mut run = recoup(dir.path(), &["run", "s.yaml", "--cluster", "sim", "--seed", "1", "--verbose"]);
         let (code, _, stderr) = read(&run.args(args).envs(variables.iter().copied()).output().unwrap());
-        (code, stderr.matches("mine/spoiled: INCONCLUSIVE").count())
+        (code, stderr.matches("mine/retried: INCONCLUSIVE").count())
     };
     assert_eq!(attempts(&[("RECOUP_TRIES", "3")], &[]), (3, 3));
     assert_eq!(attempts(&[("RECOUP_RETRIES", "2")], &["--tries", "1"]), (3, 1));

@@ -25,7 +25,7 @@ fn results(dir: &Path, run: &str) -> serde_json::Value {
 
 const TWO: [&str; 2] = ["scheduler/lease-expiry/kill", "etcd/leader-loss/kill"];
 
-/// Both experiments were run six times.
+/// Checks the output and results of a run that repeated both experiments six times.
 fn trials_run_in_rounds_and_are_reported_together(
     dir: &Path,
     (name, stdout, stderr): &(String, String, String),
@@ -42,7 +42,7 @@ fn trials_run_in_rounds_and_are_reported_together(
     let repetitions = results["repetitions"].as_array().unwrap();
     assert_eq!(repetitions.len(), 2);
     assert_eq!(repetitions[0]["verdicts"]["pass"], 6);
-    // Each trial's own figures, not six times the last one's.
+    // Each repetition must have its own measurements, not a copy of the last repetition's.
     let holder = |e: &serde_json::Value| e["milestones"][0]["measure"]["value"].clone();
     let lease = results["experiments"].as_array().unwrap().iter().filter(|e| e["id"] == TWO[0]);
     let figures: std::collections::BTreeSet<String> = lease.map(|e| holder(e).to_string()).collect();
@@ -81,7 +81,7 @@ fn trials_are_reported_together_and_a_run_is_compared_with_another() {
     let second = ran.0;
     let (code, stdout, stderr) = run_recoup(dir.path(), &["compare", &first, &second, "--fail-on-slower"]);
     assert_eq!(code, 0, "two runs of one model do not differ:\n{stdout}{stderr}");
-    assert!(stdout.contains("SIMULATED") && stdout.contains("no difference shown"), "{stdout}");
+    assert!(stdout.contains("SIMULATED") && stdout.contains("no significant difference"), "{stdout}");
     assert!(stdout.contains(&format!("only {second} has {}", TWO[1])), "{stdout}");
     let (code, json, _) = run_recoup(dir.path(), &["compare", &first, &second, "--output", "json"]);
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();

@@ -1,4 +1,4 @@
-//! What reaches the screen: little, and only text.
+//! Terminal output is short, and contains no control characters or CI workflow commands from user input.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use super::{releases::SPOILED, run_recoup};
 #[test]
 fn a_passed_experiment_takes_three_lines_and_an_inconclusive_one_six() {
     let dir = tempfile::tempdir().unwrap();
-    fs::write(dir.path().join("spoiled.yaml"), SPOILED).unwrap();
+    fs::write(dir.path().join("retried.yaml"), SPOILED).unwrap();
     let output = |more: &[&str]| {
         let args = ["run", "--cluster", "sim", "--seed", "1", "etcd/leader-loss/kill"];
         let (_, stdout, stderr) = run_recoup(dir.path(), &[&args, more].concat());
@@ -16,7 +16,7 @@ fn a_passed_experiment_takes_three_lines_and_an_inconclusive_one_six() {
     let one = output(&[]);
     assert_eq!(one.matches("SIMULATED").count(), 2, "{one}");
     let passed = output(&["kubelet/down", "scheduler/under-load"]);
-    let open = output(&["spoiled.yaml", "--retries", "3"]);
+    let open = output(&["retried.yaml", "--retries", "3"]);
     // The rerun command is printed once per run, not per experiment.
     assert_eq!(open.matches("To rerun ").count(), 1, "{open}");
     let more =

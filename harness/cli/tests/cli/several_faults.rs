@@ -49,7 +49,7 @@ fn a_milestone_counts_from_the_step_that_it_names_and_is_about_its_nodes() {
     };
     assert_eq!((leader.from, leader.verdict), (result.faults[1].from, Verdict::Pass));
     assert_eq!(long.0 - short.0, result.faults[1].from.since(result.faults[0].from));
-    assert_eq!(worker.measure, Measure::Unknown, "the frozen worker is no target of step 3");
+    assert_eq!(worker.measure, Measure::Unknown, "the frozen worker is not a target of step 3");
     assert_eq!(leader.prediction, None);
     let (code, text, _) = with("[{name: leader, when: newLeader, since: {step: 3}, within: 500ms}]", &RUN);
     assert_eq!(code, 1, "{text}");
@@ -69,10 +69,10 @@ fn the_plan_says_from_which_step_each_milestone_counts() {
 #[test]
 fn a_step_that_is_no_fault_and_a_prediction_for_a_later_fault_are_refused() {
     for (fields, says) in [
-        ("since: {step: 0}", "step 0 of the variant \"default\" is no fault"),
-        ("since: {step: 2}", "step 2 of the variant \"default\" is no fault"),
-        ("since: {step: 4}", "step 4 of the variant \"default\" is no fault"),
-        ("since: {step: 3}, within: predicted", "as it counts from a later fault"),
+        ("since: {step: 0}", "step 0 of the variant \"default\" is not a fault"),
+        ("since: {step: 2}", "step 2 of the variant \"default\" is not a fault"),
+        ("since: {step: 4}", "step 4 of the variant \"default\" is not a fault"),
+        ("since: {step: 3}, within: predicted", "because it is measured from a later fault"),
     ] {
         let (code, text, _) = with(&format!("[{{name: a, when: newLeader, {fields}}}]"), &["list"]);
         assert!(code == 2 && text.contains(says), "{fields}: {text}");
@@ -82,9 +82,8 @@ fn a_step_that_is_no_fault_and_a_prediction_for_a_later_fault_are_refused() {
 #[test]
 fn milestones_without_a_budget_get_a_warning_that_says_why() {
     let (_, text, _) = with("[{name: leader, when: newLeader}]", &RUN);
-    let says =
-        "no milestone has a budget (\"leader\"), because recoup does not predict times of several faults";
+    let says = "no milestone has a budget (\"leader\"), because recoup cannot predict recovery times for combined faults";
     assert!(text.contains(says), "{text}");
     let dir = tempfile::tempdir().unwrap();
-    assert_eq!(run_recoup(dir.path(), &["list"]).2, "", "no built-in experiment deserves it");
+    assert_eq!(run_recoup(dir.path(), &["list"]).2, "", "no built-in experiment may cause this warning");
 }

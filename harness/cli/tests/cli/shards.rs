@@ -1,4 +1,4 @@
-//! `--shard`, and what `recoup merge` makes of shards, on the simulation.
+//! Tests `--shard` and the merging of shards, on the simulation.
 
 use std::fs;
 
@@ -23,7 +23,7 @@ fn shards_run_everything_once_and_a_missing_one_is_named() {
         ["versions.md", "versions.html"].map(|name| fs::read_to_string(dir.join("part").join(name)).unwrap());
     for text in files.iter().chain([&stdout]) {
         assert!(
-            text.contains("lacks the shard 2/3") && text.contains("Kubernetes 1.99 has no run"),
+            text.contains("has no results for shard 2/3") && text.contains("Kubernetes 1.99 has no run"),
             "{text}"
         );
     }

@@ -1,4 +1,4 @@
-//! Clusters that must not be touched, and names that cannot work: refused at once, in one sentence.
+//! recoup does not modify unrelated clusters, and rejects invalid names with a one-line error.
 
 use std::{
     fs,
@@ -9,8 +9,8 @@ use std::{
 
 use crate::{api_server, engine, read, recoup, run_recoup};
 
-/// Runs `recoup heal` with a Docker engine that has one kind cluster, whose node has these mounts, no files, and runs no
-/// command. Returns the exit code, stdout, and the requests that would change something.
+/// Runs `recoup heal` against a fake Docker engine with one kind cluster. The cluster's node has these mounts
+/// and no files, and every exec fails. Returns the exit code, stdout and the mutating requests.
 fn heal(dir: &Path, mounts: &'static str) -> (i32, String, Vec<String>) {
     let (report, requests) = mpsc::channel();
     let host = engine(dir, move |mut stream| {
@@ -64,6 +64,6 @@ fn a_mistyped_context_is_one_line() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("config"), api_server(|_| ("200 OK", "{}"))).unwrap();
     let (code, out, err) = run_recoup(dir.path(), &["run", "--kubeconfig", "config", "--disrupt", "thiers"]);
-    let expected = "error: config: the command line names the context \"thiers\", which is not defined; defined are: theirs\n";
+    let expected = "error: config: the command line refers to the context \"thiers\", which is not defined; available: theirs\n";
     assert_eq!((code, &*out, &*err), (4, "", expected));
 }

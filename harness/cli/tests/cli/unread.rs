@@ -23,7 +23,7 @@ fn full_socket() -> (UnixStream, OwnedFd) {
     (unread, writer.into())
 }
 
-/// The exit code, if the process ends in time.
+/// Returns the exit code if the process exits within `limit`.
 fn wait(child: &mut Child, limit: Duration) -> Option<i32> {
     let deadline = Instant::now() + limit;
     while Instant::now() < deadline {
@@ -91,7 +91,7 @@ fn a_run_whose_result_nobody_reads_can_be_interrupted() {
     let mut lines = BufReader::new(child.stderr.take().unwrap()).lines();
     assert!(lines.any(|line| line.unwrap().contains("report.html")), "no report was written");
     let reading = thread::spawn(move || lines.for_each(drop));
-    // The first signals may come before it prints the result.
+    // The first signals may arrive before recoup prints the result.
     let code = (0..100).find_map(|_| {
         send("INT", &child);
         wait(&mut child, Duration::from_millis(200))

@@ -11,7 +11,7 @@ use std::{
 
 use super::{api_server, run_recoup};
 
-/// A killed pod is never replaced within 1 ms.
+/// Writes a suite that kills a pod and expects a replacement `within` this time. `1ms` always fails.
 fn write_suite(dir: &Path, within: &str) {
     let suite = format!(
         "{{apiVersion: recoup/v1, kind: Experiment, metadata: {{name: own/heal}}, spec: {{hypothesis: h, profile: single, \
@@ -24,7 +24,7 @@ fn watch(dir: &Path, more: &[&str]) -> (i32, String, String) {
     run_recoup(dir, &[&["watch", "heal.yaml", "--cluster", "sim", "--interval", "5s..20s"], more].concat())
 }
 
-/// A server of the test's, by its URL.
+/// Starts a fake HTTP server, and returns its URL.
 fn server(answer: impl Fn(&str) -> (&'static str, &'static str) + Send + Sync + 'static) -> String {
     api_server(answer).split('\'').nth(1).unwrap().to_owned()
 }
@@ -95,10 +95,10 @@ fn mistakes_are_refused_before_any_round() {
     let dir = tempfile::tempdir().unwrap();
     write_suite(dir.path(), "1m");
     for (more, cure) in [
-        (&["--objective", "own/heal:bak=99% within 5s over 1h"][..], "the milestones are: back"),
+        (&["--objective", "own/heal:bak=99% within 5s over 1h"][..], "use one of these milestones: back"),
         (&["--hours", "9-17", "--time-zone", "Europe/Berln"], "Europe/Berlin"),
         (&["--webhook", "hooks.example.com/s3cret"], "http://"),
-        (&["--repeat", "2"], "leave it out"),
+        (&["--repeat", "2"], "remove --repeat"),
     ] {
         let (code, _, log) = watch(dir.path(), more);
         assert!(code == 2 && log.contains(cure) && !log.contains("s3cret"), "{log}");
