@@ -145,7 +145,7 @@ fn tampering_is_detected_from_the_record_despite_new_checksums() {
 }
 
 #[test]
-fn a_driver_is_asked_for_its_operations_before_anything_is_run() {
+fn the_operations_of_a_driver_are_listed_before_any_experiment_runs() {
     let lab = tempfile::tempdir().unwrap();
     let dir = lab.path();
     fs::write(dir.join("o.yaml"), OPERATION).unwrap();
@@ -184,7 +184,7 @@ fn an_invalid_acceptance_file_is_rejected_with_the_error_location() {
 }
 
 #[test]
-fn a_cluster_without_faults_keeps_the_promises_of_managed_offerings() {
+fn a_cluster_without_faults_meets_the_slos_of_managed_offerings() {
     let lab = tempfile::tempdir().unwrap();
     let suites = concat!(env!("CARGO_MANIFEST_DIR"), "/../../suites/acceptance/provider");
     let questions = format!(

@@ -28,7 +28,7 @@ fn write_baseline(dir: &Path) -> String {
 }
 
 #[test]
-fn what_passes_by_prediction_fails_by_a_baseline_after_five_tries() {
+fn a_time_within_the_prediction_fails_the_baseline_after_five_attempts() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     write_baseline(dir);
@@ -53,7 +53,7 @@ fn what_passes_by_prediction_fails_by_a_baseline_after_five_tries() {
 }
 
 #[test]
-fn a_baseline_of_another_cluster_gives_no_verdict_and_a_wrong_one_runs_nothing() {
+fn a_baseline_of_another_cluster_is_inconclusive_and_an_invalid_baseline_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let good = write_baseline(dir);
@@ -80,7 +80,7 @@ fn a_baseline_of_another_cluster_gives_no_verdict_and_a_wrong_one_runs_nothing()
 }
 
 #[test]
-fn too_few_trials_make_no_baseline_and_another_file_is_never_replaced() {
+fn too_few_repetitions_make_no_baseline_and_another_file_is_never_replaced() {
     let dir = tempfile::tempdir().unwrap();
     let dir = dir.path();
     let (.., four) = run(dir, "four", &[LEASE, "--repeat", "4", "--seed", "1"]);

@@ -42,7 +42,7 @@ fn edit_record(dir: &Path, edit: impl FnOnce(&str) -> String) {
 }
 
 #[test]
-fn an_honest_bundle_of_another_version_verifies_whatever_its_wording() {
+fn an_unmodified_bundle_of_another_version_verifies_whatever_its_wording() {
     let (code, text) = verify(|_| ());
     assert!(code == 0 && text.ends_with("its SIMULATED answers: 1 yes\n"), "{text}");
     let (code, text) = edited("README.md", "shows each experiment", "has every experiment");
@@ -82,7 +82,7 @@ fn a_changed_bundle_of_another_version_fails_despite_new_checksums() {
 }
 
 #[test]
-fn a_recorded_verdict_that_the_samples_do_not_give_is_not_verified() {
+fn a_recorded_verdict_that_the_samples_do_not_support_is_not_verified() {
     let (code, text) =
         verify(|dir| edit_record(dir, |text| text.replacen("\"within\":\"1m\"", "\"within\":\"1ms\"", 1)));
     assert!(code == 3 && text.contains("PASS, and the record gives etcd/leader-loss/kill: FAIL"), "{text}");

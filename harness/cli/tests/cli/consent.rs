@@ -36,7 +36,7 @@ fn calls(dir: &Path) -> String {
 }
 
 #[test]
-fn a_program_that_a_suite_names_is_refused_before_anything_runs() {
+fn a_driver_without_consent_is_rejected_before_anything_runs() {
     let lab = lab();
     let dir = lab.path();
     let questions = fs::read_to_string(dir.join("x.yaml")).unwrap();
@@ -78,7 +78,7 @@ fn sent_by_somebody(dir: &Path, command: &str) {
 }
 
 #[test]
-fn heal_runs_the_program_of_an_undo_log_only_by_the_command_that_it_prints() {
+fn heal_runs_the_driver_of_an_undo_log_only_with_the_suggested_flag() {
     let lab = lab();
     let dir = lab.path();
     sent_by_somebody(dir, "undo");
@@ -107,7 +107,7 @@ fn the_reaper_runs_a_driver_that_it_was_given() {
 }
 
 #[test]
-fn the_simulation_is_refused_together_with_a_real_cluster() {
+fn the_simulation_is_rejected_together_with_a_real_cluster() {
     let lab = lab();
     let dir = lab.path();
     let asked = Arc::new(AtomicBool::new(false));

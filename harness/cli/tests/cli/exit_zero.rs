@@ -23,7 +23,7 @@ fn simulate(dir: &Path, args: &[&str]) -> (i32, String) {
 }
 
 #[test]
-fn a_run_does_not_pass_if_something_that_it_names_was_skipped() {
+fn a_run_does_not_pass_if_a_selected_experiment_was_skipped() {
     let lab = tempfile::tempdir().unwrap();
     let dir = lab.path();
     fs::write(dir.join("o.yaml"), OPERATION).unwrap();
@@ -43,7 +43,7 @@ fn a_run_does_not_pass_if_something_that_it_names_was_skipped() {
 }
 
 #[test]
-fn a_run_of_nothing_is_refused() {
+fn an_empty_selection_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     fs::create_dir(dir.path().join("empty")).unwrap();
     fs::write(dir.path().join("blank.yaml"), "# nothing\n").unwrap();
@@ -67,7 +67,7 @@ fn a_run_whose_reports_cannot_be_written_exits_with_7() {
 }
 
 #[test]
-fn experiments_after_the_cut_of_a_record_are_inconclusive_in_every_report() {
+fn experiments_missing_from_a_truncated_record_are_inconclusive_in_every_report() {
     let lab = tempfile::tempdir().unwrap();
     let dir = lab.path();
     let missing = "etcd/leader-loss/kill";

@@ -52,7 +52,7 @@ fn in_ci_missing_docker_exits_with_4_instead_of_simulating() {
 
 /// Podman must not be reported as an unresponsive Docker engine.
 #[test]
-fn podman_is_refused_by_name() {
+fn podman_is_rejected_by_name() {
     let says = ["KIND_EXPERIMENTAL_PROVIDER is \"podman\"", "supports only Docker"];
     refused(&[("KIND_EXPERIMENTAL_PROVIDER", "podman"), ("RECOUP_CLUSTER", "kind")], &says);
     let podman = "unix:///run/user/1000/podman/podman.sock";
@@ -73,7 +73,7 @@ fn in_ci_missing_kind_exits_with_4() {
 
 /// Without the agent, recoup could not lock the cluster.
 #[test]
-fn a_node_agent_that_is_no_program_creates_no_cluster() {
+fn a_node_agent_that_is_not_a_binary_creates_no_cluster() {
     let dir = tempfile::tempdir().unwrap();
     let docker = engine(dir.path(), |stream| drop(answer(stream)));
     write_script(dir.path(), "kind", "echo kind v0.33.0 go1.26 linux/amd64");

@@ -39,7 +39,7 @@ fn a_mounted_config_map_has_each_experiment_once_and_a_clash_names_both_files() 
 }
 
 #[test]
-fn other_yaml_in_a_directory_is_left_alone_unless_it_is_named() {
+fn other_yaml_in_a_directory_is_ignored_unless_it_is_named() {
     let dir = tempfile::tempdir().unwrap();
     let here = dir.path();
     write(here, "mine/suite.yaml");
@@ -51,7 +51,7 @@ fn other_yaml_in_a_directory_is_left_alone_unless_it_is_named() {
 }
 
 #[test]
-fn a_file_of_the_user_takes_the_place_of_a_built_in_experiment_and_a_line_says_so() {
+fn a_suite_file_replaces_a_built_in_experiment_with_a_note() {
     let dir = tempfile::tempdir().unwrap();
     let here = dir.path();
     write(here, "etcd/mine.yaml");
@@ -72,7 +72,7 @@ fn a_file_of_the_user_takes_the_place_of_a_built_in_experiment_and_a_line_says_s
 }
 
 #[test]
-fn a_pipe_is_read_in_any_encoding_and_a_device_is_refused() {
+fn a_pipe_is_read_in_any_encoding_and_a_device_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = recoup(dir.path(), &["list", "/dev/stdin"]);
     let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();

@@ -10,7 +10,7 @@ fn listed(name: &str) -> Vec<String> {
 }
 
 #[test]
-fn an_unsafe_variant_is_selected_only_by_its_whole_id() {
+fn an_unsafe_variant_is_selected_only_by_its_full_id() {
     assert_eq!(listed("etcd/restore"), ["etcd/restore/safe"]);
     assert_eq!(listed("etcd/restore/unsafe"), ["etcd/restore/unsafe"]);
     assert!(listed("etcd").iter().all(|id| !id.ends_with("/unsafe")));

@@ -29,7 +29,7 @@ fn suite(setup: &str, step: &str) -> String {
 }
 
 #[test]
-fn a_step_that_cannot_work_gets_its_cure() {
+fn an_invalid_step_is_rejected_with_a_suggested_fix() {
     for (step, words) in [
         ("requests: {of: kubelet, answer: 429, match: {resource: deployment}}", "write `deployments`"),
         ("requests: {of: kubelet, answer: 429, match: {resource: '*'}}", "omit the field to match all"),
@@ -75,7 +75,7 @@ fn the_process_of_a_check_must_exist_and_be_the_only_operator() {
 }
 
 #[test]
-fn files_of_recoup_may_lie_among_the_manifests_and_a_misspelt_finding_gets_a_warning() {
+fn recoup_files_among_the_manifests_are_ignored_and_a_misspelt_finding_gets_a_warning() {
     let application = format!(
         "apiVersion: {API_VERSION}\nkind: Application\nmetadata: {{name: a}}\nspec: {{setup: [apply: {{files: [.]}}], accepted: [outtage]}}"
     );

@@ -28,7 +28,7 @@ fn built_in_experiments_run_on_its_nodes_or_are_skipped_with_the_reason() {
 }
 
 #[test]
-fn the_simulation_does_not_answer_for_a_feature_gate() {
+fn the_simulation_skips_experiments_with_a_feature_gate() {
     let dir = project("featureGates: {A: true}\nnodes: [{}, {role: worker}]");
     let (code, out, err) = run_recoup(dir.path(), &["run", "--cluster", "sim", "my/suite.yaml"]);
     assert_eq!(code, 3, "{out}{err}");

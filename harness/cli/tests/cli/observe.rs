@@ -64,14 +64,14 @@ pub fn read_until(stderr: &mut impl BufRead, words: &str) {
 
 /// Both cases mostly wait, so they run in parallel.
 #[test]
-fn an_observation_with_and_without_a_command_can_be_ended() {
+fn an_observation_with_and_without_a_command_can_be_stopped() {
     thread::scope(|scope| {
-        scope.spawn(an_interrupted_command_undoes_what_it_did_and_its_status_is_noted);
-        an_outage_lies_within_its_bounds_and_sigterm_ends_the_observation_with_a_report();
+        scope.spawn(an_interrupted_command_can_clean_up_and_its_exit_status_is_recorded);
+        an_outage_lies_within_its_bounds_and_sigterm_stops_the_observation_with_a_report();
     });
 }
 
-fn an_outage_lies_within_its_bounds_and_sigterm_ends_the_observation_with_a_report() {
+fn an_outage_lies_within_its_bounds_and_sigterm_stops_the_observation_with_a_report() {
     let dir = tempfile::tempdir().unwrap();
     let api = Api::start(dir.path());
     let stream = "api/write/lb/reused";
@@ -107,7 +107,7 @@ fn an_outage_lies_within_its_bounds_and_sigterm_ends_the_observation_with_a_repo
     assert!(low <= longest && shortest <= high, "{low:?} to {high:?}, and it took {shortest:?}");
 }
 
-fn an_interrupted_command_undoes_what_it_did_and_its_status_is_noted() {
+fn an_interrupted_command_can_clean_up_and_its_exit_status_is_recorded() {
     let dir = tempfile::tempdir().unwrap();
     let _api = Api::start(dir.path());
     // The shell runs the trap only after its foreground command exits.
@@ -149,7 +149,7 @@ fn a_budget_that_matches_no_stream_exits_with_2_before_observing() {
 }
 
 #[test]
-fn a_period_without_pauses_and_a_timeout_of_zero_are_refused() {
+fn a_zero_period_or_timeout_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     for option in ["--period", "--timeout"] {
         let (code, stdout, stderr) = run_recoup(dir.path(), &["observe", option, "0s"]);

@@ -38,7 +38,7 @@ fn judged(dir: &Path) -> i32 {
 }
 
 #[test]
-fn a_bare_budget_covers_the_urls() {
+fn a_budget_without_a_stream_covers_the_urls() {
     let down = application("503 Service Unavailable");
     let up = application("200 OK");
     let (code, said) = observe(lab().path(), &["--for", "2s", "--url", &down, "--max-outage", "300ms"]);
@@ -48,7 +48,7 @@ fn a_bare_budget_covers_the_urls() {
 }
 
 #[test]
-fn a_url_that_cannot_be_measured_is_refused() {
+fn a_url_that_cannot_be_measured_is_rejected() {
     let dir = lab();
     let missing = application("404 Not Found");
     let up = application("200 OK");
@@ -61,7 +61,7 @@ fn a_url_that_cannot_be_measured_is_refused() {
 }
 
 #[test]
-fn a_file_without_budgets_is_refused() {
+fn a_file_without_budgets_is_rejected() {
     let dir = lab();
     for text in ["", "# - {of: api/read/lb/new, max: 5s}\n", "[]\n", "---\n", "null\n"] {
         fs::write(dir.path().join("budgets.yaml"), text).unwrap();
@@ -105,7 +105,7 @@ fn an_observation_that_is_cut_short_does_not_pass() {
 }
 
 #[test]
-fn a_command_that_cannot_be_started_is_refused() {
+fn a_command_that_cannot_be_started_is_rejected() {
     let dir = lab();
     for (command, says) in [
         ("no-such-program", "`no-such-program` does not exist"),
@@ -174,7 +174,7 @@ fn secrets_in_arguments_and_urls_reach_no_file() {
 }
 
 #[test]
-fn a_bare_budget_covers_declared_streams_and_their_secrets_reach_no_file() {
+fn a_budget_without_a_stream_covers_declared_streams_and_their_secrets_reach_no_file() {
     // This server accepts three requests, and then returns errors that contain the secret.
     let count = std::sync::atomic::AtomicU32::new(0);
     let kubeconfig = api_server(move |_| match count.fetch_add(1, std::sync::atomic::Ordering::SeqCst) {
@@ -207,7 +207,7 @@ fn a_bare_budget_covers_declared_streams_and_their_secrets_reach_no_file() {
 }
 
 #[test]
-fn a_declared_stream_that_cannot_be_measured_is_refused() {
+fn a_declared_stream_that_cannot_be_measured_is_rejected() {
     let dir = lab();
     for (stream, why) in [
         (format!("{{http: {{url: '{}'}}}}", application("404 Not Found")), "from this host: 404"),

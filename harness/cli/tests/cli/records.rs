@@ -40,7 +40,7 @@ fn expect(dir: &Path, line: &str, code: i32, says: &str) {
 }
 
 #[test]
-fn judge_and_merge_pass_only_whole_runs_in_which_something_passed() {
+fn judge_and_merge_pass_only_complete_runs_in_which_something_passed() {
     let lab = tempfile::tempdir().unwrap();
     let dir = lab.path();
     run(dir, "passed", SUITE, &["--seed", "1"]);

@@ -26,7 +26,7 @@ fn results(dir: &Path, run: &str) -> serde_json::Value {
 const TWO: [&str; 2] = ["scheduler/lease-expiry/kill", "etcd/leader-loss/kill"];
 
 /// Checks the output and results of a run that repeated both experiments six times.
-fn trials_run_in_rounds_and_are_reported_together(
+fn repetitions_run_in_rounds_and_are_reported_together(
     dir: &Path,
     (name, stdout, stderr): &(String, String, String),
 ) {
@@ -73,11 +73,11 @@ fn runs_in_several_processes_get_one_report() {
 }
 
 #[test]
-fn trials_are_reported_together_and_a_run_is_compared_with_another() {
+fn repetitions_are_reported_together_and_a_run_is_compared_with_another() {
     let dir = tempfile::tempdir().unwrap();
     let (first, ..) = run(dir.path(), &[TWO[0], "--repeat", "6", "--seed", "1"]);
     let ran = run(dir.path(), &[TWO[0], TWO[1], "--repeat", "6", "--seed", "2"]);
-    trials_run_in_rounds_and_are_reported_together(dir.path(), &ran);
+    repetitions_run_in_rounds_and_are_reported_together(dir.path(), &ran);
     let second = ran.0;
     let (code, stdout, stderr) = run_recoup(dir.path(), &["compare", &first, &second, "--fail-on-slower"]);
     assert_eq!(code, 0, "two runs of one model do not differ:\n{stdout}{stderr}");

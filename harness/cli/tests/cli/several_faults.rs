@@ -67,7 +67,7 @@ fn the_plan_says_from_which_step_each_milestone_counts() {
 }
 
 #[test]
-fn a_step_that_is_no_fault_and_a_prediction_for_a_later_fault_are_refused() {
+fn since_rejects_a_non_fault_step_and_a_prediction_for_a_later_fault() {
     for (fields, says) in [
         ("since: {step: 0}", "step 0 of the variant \"default\" is not a fault"),
         ("since: {step: 2}", "step 2 of the variant \"default\" is not a fault"),

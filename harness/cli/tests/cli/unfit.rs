@@ -52,7 +52,7 @@ fn heal_leaves_a_cluster_that_it_cannot_lock_as_it_is_and_fails() {
 }
 
 #[test]
-fn a_name_that_is_too_long_for_kind_is_refused_before_docker_is_asked() {
+fn a_name_that_is_too_long_for_kind_is_rejected_before_docker_is_contacted() {
     let dir = tempfile::tempdir().unwrap();
     let (code, _, err) = run_recoup(dir.path(), &["run", "--name", &"a".repeat(45)]);
     assert_eq!((code, err.lines().count()), (2, 1), "{err}");

@@ -41,13 +41,13 @@ const RUN: [&str; 6] = ["run", "--cluster", "sim", "--seed", "7", "scheduler/lea
 #[test]
 fn a_run_with_blocked_output_finishes_or_can_be_interrupted() {
     thread::scope(|scope| {
-        scope.spawn(a_run_whose_stderr_nobody_reads_comes_to_its_end);
+        scope.spawn(a_run_whose_stderr_nobody_reads_finishes);
         scope.spawn(a_run_whose_result_nobody_reads_can_be_interrupted);
         a_run_whose_stderr_nobody_reads_can_be_interrupted();
     });
 }
 
-fn a_run_whose_stderr_nobody_reads_comes_to_its_end() {
+fn a_run_whose_stderr_nobody_reads_finishes() {
     let dir = tempfile::tempdir().unwrap();
     let (_unread, stderr) = full_socket();
     let mut child = recoup(dir.path(), &RUN).stdout(Stdio::piped()).stderr(stderr).spawn().unwrap();

@@ -37,7 +37,7 @@ fn rounds(dir: &Path) -> Vec<String> {
 }
 
 #[test]
-fn the_window_outlasts_a_restart_and_the_webhook_hears_only_of_changes() {
+fn the_window_survives_a_restart_and_the_webhook_receives_only_changes() {
     let dir = tempfile::tempdir().unwrap();
     let posts = Arc::new(Mutex::new(Vec::new()));
     let heard = Arc::clone(&posts);
@@ -91,7 +91,7 @@ fn a_watch_that_never_may_run_injects_nothing_and_does_not_pass() {
 }
 
 #[test]
-fn mistakes_are_refused_before_any_round() {
+fn invalid_options_are_rejected_before_any_round() {
     let dir = tempfile::tempdir().unwrap();
     write_suite(dir.path(), "1m");
     for (more, cure) in [
@@ -120,7 +120,7 @@ fn rounds_count_only_for_their_own_cluster() {
 }
 
 #[test]
-fn a_bad_round_is_made_up_for_only_within_its_window() {
+fn a_bad_round_is_offset_only_within_its_window() {
     for (objective, wanted) in [("100% over 1m", 1), ("50% over 1h", 0)] {
         let dir = tempfile::tempdir().unwrap();
         write_suite(dir.path(), "1ms");
