@@ -14,6 +14,7 @@ use recoup_model::{
     action::Process,
     cluster::observation::{LEASES, holder_node},
     faults::Effect,
+    figure,
     record::event::ComponentWrite,
     result::{Kind, Topic, Verdict},
     time::{Offset, Span},
@@ -111,7 +112,8 @@ fn check_lease(timeline: &Timeline, lease: &str, writes: &[ComponentWrite]) -> J
     let spans: Vec<String> = spans.map(|span| format!("{} writes by {}", span.len(), span[0].node)).collect();
     let mut detail = format!("{}, never two instances at once", spans.join(", then "));
     if waited > 0 {
-        detail += &format!("; {waited} more writes had been queued in a frozen API server");
+        detail +=
+            &format!("; {} had been queued in a frozen API server", figure::count(waited, "more write"));
     }
     if let Some(last) = thawed.iter().max() {
         detail += &format!(

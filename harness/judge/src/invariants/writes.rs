@@ -9,6 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use recoup_model::{
     cluster::observation::{Endpoint, Observation, Observed, SLOTS},
     faults::{Declared, Effect},
+    figure,
     record::event::read_back_name,
     time::Offset,
 };
@@ -156,8 +157,8 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
         ));
     }
     let overwritten = format!(
-        "{} writes, {} of them {word}, cannot be checked because later writes overwrote them",
-        all - there.all,
+        "{}, {} of them {word}, cannot be checked because later writes overwrote them",
+        figure::count(all - there.all, "write"),
         during - there.during
     );
     if there.all == 0 || (during > 0 && there.during == 0) {
@@ -260,9 +261,10 @@ fn missing<'t>(
             }
         }
         if let Some(first) = missing.iter().min() {
-            let count = missing.len();
+            let writes: String = figure::count(missing.len(), "write");
+            let are: &str = if missing.len() == 1 { "is" } else { "are" };
             lost.push(format!(
-                "{count} writes of {stream}, starting with write {first}, are missing when read through \
+                "{writes} of {stream}, starting with write {first}, {are} missing when read through \
                  {through}"
             ));
         }

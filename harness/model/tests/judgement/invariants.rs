@@ -404,7 +404,7 @@ fn a_write_queued_in_a_frozen_api_server_is_not_a_violation() {
     let waited = late(FAULT + 31.0);
     assert_eq!(waited.verdict, Verdict::Pass, "{}", waited.detail);
     assert!(
-        waited.detail.contains("1 more writes had been queued in a frozen API server"),
+        waited.detail.contains("1 more write had been queued in a frozen API server"),
         "{}",
         waited.detail
     );

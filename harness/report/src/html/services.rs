@@ -144,7 +144,7 @@ fn stages(kind: &str, all: &[Series]) -> Markup {
         (table("figures", &columns, &rows))
         p.note {
             "The last four columns describe kube-proxy: the mean duration of a rule sync, the mean time \
-             from an endpoint"
+             from an endpoint "
             "change until the rules reflect it, its CPU usage as a percentage of one core, and the number \
              of rules."
         }
