@@ -9,10 +9,13 @@ use k8s_openapi::{
     api::core::v1::{Endpoints, Namespace, Node as ApiNode},
     apimachinery::pkg::version::Info,
 };
-use recoup_model::cluster::{
-    configuration::Certificate,
-    observation::{Conn, Endpoint, Failure, FailureClass, Freshness},
-    topology::{Fingerprint, Node, NodeRole, ProviderKind},
+use recoup_model::{
+    cluster::{
+        configuration::Certificate,
+        observation::{Conn, Endpoint, Failure, FailureClass, Freshness},
+        topology::{Fingerprint, Node, NodeRole, ProviderKind},
+    },
+    credentials::proxy_note,
 };
 
 use super::{
@@ -151,9 +154,7 @@ fn notes(target: &Target) -> Vec<String> {
     }
     if let Some(proxy) = &target.proxy {
         let proxy = proxy.uri().host().unwrap_or_default();
-        notes.push(format!(
-            "requests went through the proxy {proxy}, so the measurements include its outages and latency"
-        ));
+        notes.push(proxy_note(proxy));
     }
     notes
 }

@@ -15,6 +15,15 @@ const NAMES: [&str; 8] =
 /// The characters that may surround the `=` or `:` after a secret's name.
 const QUOTES: [char; 4] = ['\\', '"', '\'', ' '];
 
+/// The text before and after the host in a [`proxy_note`]. Acceptance bundles redact everything in between.
+pub const AROUND_PROXY_HOST: (&str, &str) = ("requests went through the proxy ", ": ");
+
+/// The note for a cluster that recoup reached through the proxy at `host`.
+pub fn proxy_note(host: &str) -> String {
+    let (before, after) = AROUND_PROXY_HOST;
+    format!("{before}{host}{after}the measurements include its outages and latency")
+}
+
 /// Whether a variable's name suggests a secret, for example `DB_PASSWORD`.
 pub fn is_secret_name(name: &str) -> bool {
     NAMES.iter().any(|end| name.to_ascii_lowercase().ends_with(end))

@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use recoup_model::credentials::{HIDDEN, hide_in_urls};
+use recoup_model::credentials::{AROUND_PROXY_HOST, HIDDEN, hide_in_urls};
 use serde_json::json;
 
 /// Replaces everything that identifies a cluster and its users. Equal names get equal replacements, so the record's
@@ -138,7 +138,7 @@ fn hide_names(line: &str) -> String {
         let first = parts.next().unwrap_or_default().to_owned();
         parts.fold(first, |text, part| text + before + "..." + &part[part.find(after).unwrap_or_default()..])
     };
-    let named = [(r#"User \""#, r#"\""#), (r#"in the namespace \""#, r#"\""#), ("through the proxy ", ":")];
+    let named = [(r#"User \""#, r#"\""#), (r#"in the namespace \""#, r#"\""#), AROUND_PROXY_HOST];
     named.into_iter().fold(line.to_owned(), hide)
 }
 
@@ -161,6 +161,8 @@ fn replace_hosts(line: &str) -> String {
 
 #[cfg(test)]
 mod tests {
+    use recoup_model::credentials::proxy_note;
+
     use super::*;
 
     #[test]
@@ -208,8 +210,12 @@ mod tests {
         let refused = "403 User \"me@corp\" cannot list \"pods\" in the namespace \"team-x\"";
         let refused = json!({ "message": refused }).to_string();
         assert_eq!(hide_names(&refused), refused.replace("me@corp", "...").replace("team-x", "..."));
-        let note = "requests went through the proxy gate.corp: the measurements include its outages";
-        assert_eq!(hide_names(note), note.replace("gate.corp", "..."));
+        let note = |host: &str| json!({ "message": proxy_note(host), "step": 1 }).to_string();
+        for host in ["gate.corp", "[fd00::1]"] {
+            assert_eq!(hide_names(&note(host)), note("..."));
+        }
+        let unrelated = r#"{"detail":"it had not renewed its Lease through the proxy for 5 s","step":1}"#;
+        assert_eq!(hide_names(unrelated), unrelated);
     }
 
     #[test]

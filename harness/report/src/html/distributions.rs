@@ -53,7 +53,11 @@ pub(super) fn distributions(experiment: &ExperimentResult, names: &Names) -> Mar
                 p.note {
                     "Boxes span p50 to p99 with a tick at p90; lines show the 95 % confidence intervals. \
                      The axis is logarithmic. The numbers are p50 · p90 · p99."
-                    @if streams.len() > drawn.len() { " Of the " (streams.len()) " probes that the verdict depends on, these " (drawn.len()) " slowed down most." }
+                    // Keep the order of these numbers: `verify` compares it with the reports of older releases.
+                    @if streams.len() > drawn.len() {
+                        " These " (drawn.len()) " slowed down most, of the " (streams.len())
+                        " probes that the verdict depends on."
+                    }
                 }
             }
             details {
