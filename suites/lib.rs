@@ -1,6 +1,6 @@
-//! The files of this folder that are part of recoup itself.
+//! The suite files that are embedded in the recoup binary.
 
-/// The list of suite files: a new one needs a line here.
+/// Embeds the listed suite files. Add each new built-in suite to the list below.
 macro_rules! suites {
     ($($name:literal),* $(,)?) => {
         /// The built-in suite files, by name.
@@ -71,7 +71,7 @@ suites![
     "state/apiserver",
     "state/etcd",
     "state/node",
-    // Last, because they change the cluster for good.
+    // Last, because they change the cluster permanently.
     "certificates/key-rotation",
     "etcd/member-replacement",
     "etcd/restore",
@@ -92,7 +92,7 @@ pub const ACCEPTANCE: [(&str, &str); 7] = [
 /// The scenarios of game days.
 pub const SCENARIOS: &str = include_str!("gameday/scenarios.yaml");
 
-/// The canaries.
+/// The manifests of the canaries, and the changes that a `change` step can make to them.
 pub const CANARIES: &str = include_str!("canaries/canaries.yaml");
 
 /// The known issues of upstream Kubernetes.

@@ -1,5 +1,5 @@
-# Questions that a customer asks about a managed Kubernetes service. The first one needs only a kubeconfig; recoup
-# says what is missing for the others (docs/guides/acceptance.md). The product is an example: copy this file, and fill in yours.
+# Acceptance questions for a managed Kubernetes service. The first question needs only a kubeconfig. For the others,
+# recoup reports what is missing (docs/guides/acceptance.md). Copy this file, and replace the example product with yours.
 apiVersion: recoup/v1
 kind: Acceptance
 metadata: {name: managed}
@@ -21,28 +21,28 @@ spec:
     - provider/applications.yaml
     - provider/state.yaml
   questions:
-    - question: Does the API keep answering while nothing happens?
+    - question: Does the API stay available during normal operation?
       experiments: [provider/steady]
     - question: Can I still use kubectl while an API server is restarted?
       experiments: [provider/operation/restart-api-server]
-    - question: Can I still change things while etcd elects a new leader?
+    - question: Can I still modify objects while etcd elects a new leader?
       experiments: [provider/operation/fail-over-etcd]
-    - question: Can I still use kubectl while the whole control plane is rolled?
+    - question: Can I still use kubectl while all control plane nodes are rolled?
       experiments: [provider/operation/roll-control-plane]
     - question: Are pods still scheduled and scaled while parts of the control plane are restarted or rolled?
       experiments: [provider/pods]
-    - question: Do running applications keep serving while the whole control plane is rolled?
+    - question: Do running applications keep serving while all control plane nodes are rolled?
       experiments: [provider/applications]
     - question: Can a slow etcd member be seen in metrics?
       level: should
       experiments: [etcd/slow-member/follower]
-    - question: Do pods start within Kubernetes' service level of 5 s?
+    - question: Do pods start within the Kubernetes SLO of 5 s?
       level: should
       experiments: [slo/pod-start]
     - question: Are deleted pods replaced within 10 s, and is a scaled Deployment ready within 20 s?
       level: should
       experiments: [slo/pod-heal, slo/scale]
-    - question: Are killed pods replaced, and does the Service keep answering meanwhile?
+    - question: Are killed pods replaced, and does the Service keep responding meanwhile?
       level: should
       experiments: [workload/kill]
     - question: Are pods replaced when the kubelet of their node stops?
@@ -51,16 +51,16 @@ spec:
     - question: Do running applications keep serving when a node's container runtime or kube-proxy stops?
       level: should
       experiments: [runtime/containerd-down, kube-proxy/down]
-    - question: Does the control plane keep working when an admission webhook or an aggregated API does not answer?
+    - question: Does the control plane keep working when an admission webhook or an aggregated API does not respond?
       level: should
       experiments: [admission/webhook-down, apiserver/aggregated-api-down]
-    - question: Do names resolve while a pod of the cluster's DNS is replaced?
+    - question: Do names resolve while a cluster DNS pod is replaced?
       level: should
       experiments: [dns/pod-loss]
     - question: Do rollouts, evictions, Jobs, quotas, endpoints and garbage collection reach the correct state?
       level: should
       experiments: [provider/state/steady]
-    - question: Apart from known Kubernetes issues, does the state stay correct while the whole control plane is rolled?
+    - question: Apart from known Kubernetes issues, does the state stay correct while all control plane nodes are rolled?
       level: should
       experiments: [provider/state/roll-control-plane]
     - question: Apart from known Kubernetes issues, do pods stay healthy when a kubelet or a container runtime restarts?

@@ -1,5 +1,5 @@
-# Questions that a customer asks about a distribution or installer. All built-in experiments answer them, and need
-# access to the nodes. The product is an example: copy this file, and fill in yours.
+# Acceptance questions for a distribution or installer. They use all built-in experiments, and need access to the
+# nodes. Copy this file, and replace the example product with yours.
 apiVersion: recoup/v1
 kind: Acceptance
 metadata: {name: self-managed}
@@ -11,9 +11,9 @@ spec:
     type: distribution
     website: https://example.com
     documentation: https://example.com/docs
-    description: Kubernetes that you install on your own machines.
+    description: Kubernetes that you install on your own hosts.
     contact: kubernetes@example.com
-  target: clusters with at least three control planes and two workers
+  target: clusters with at least three control plane nodes and two workers
   questions:
     - question: Does kubectl still work with an etcd member down?
       experiments: [etcd/member-loss, etcd/manifest-removed, etcd/leader-loss]
@@ -21,13 +21,13 @@ spec:
       experiments: [apiserver/instance-loss]
     - question: Are pods still scheduled, scaled and healed when the active controller-manager or scheduler dies?
       experiments: [controller-manager/lease-expiry, scheduler/lease-expiry]
-    - question: Are they also replaced in time under load, with other lease durations, and while an API server is down?
+    - question: Does failover also complete in time under load, with other Lease durations, and while an API server is down?
       level: should
       experiments:
         [controller-manager/under-load, scheduler/under-load, controller-manager/lease-tuning, slo/api-server-down]
-    - question: Do running applications survive the loss of etcd's majority, and does the cluster recover by itself?
+    - question: Do running applications survive the loss of etcd quorum, and does the cluster recover by itself?
       experiments: [etcd/quorum-loss]
-    - question: Do pods start within Kubernetes' service level of 5 s?
+    - question: Do pods start within the Kubernetes SLO of 5 s?
       level: should
       experiments: [slo/pod-start]
     - question: Are deleted pods replaced within 10 s, and is a scaled Deployment ready within 20 s?
@@ -46,7 +46,7 @@ spec:
     - question: Do Services spread requests evenly, and keep routing when kube-proxy is down?
       level: should
       experiments: [kube-proxy/balance, kube-proxy/draining, kube-proxy/down]
-    - question: Does a new Service answer within seconds when there are a thousand others?
+    - question: Is a new Service reachable within seconds when there are a thousand others?
       level: should
       experiments: [kube-proxy/many-services]
     - question: Do applications behind the ingress controller keep their connections, and get each request only once?
@@ -55,10 +55,10 @@ spec:
     - question: Does an expired certificate affect only its own component, and does everything work after its renewal?
       level: should
       experiments: [certificates/expiry]
-    - question: Can the trouble be seen in metrics?
+    - question: Can a slow etcd disk be seen in metrics?
       level: should
       experiments: [etcd/slow-disk]
-    - question: Does everything else keep working when one part is under pressure?
+    - question: Does the rest of the cluster keep working when one component is slow or overloaded?
       level: should
       experiments:
         [etcd/cpu-starved, etcd/slow-member, etcd/full-disk, apiserver/slow-network, apiserver/load, workload/latency]
@@ -70,27 +70,27 @@ spec:
       level: should
       experiments: [etcd/member-replacement]
       needs: a cluster that recoup has created (--kind-config)
-    - question: Can I still change things while etcd is defragmented, or an API server is restarted?
+    - question: Can I still modify objects while etcd is defragmented, or an API server is restarted?
       level: should
       experiments: [etcd/defragmentation, apiserver/graceful-restart]
     - question: Can I still use kubectl during an upgrade, and do running applications keep serving?
       level: should
       experiments: [upgrade/control-plane]
       needs: a cluster that recoup has created, and a release to upgrade to (--upgrade-to)
-    - question: Are all valid tokens accepted while the key of service accounts is replaced?
+    - question: Are all valid tokens accepted while the service account signing key is rotated?
       level: should
       experiments: [certificates/key-rotation]
       needs: a cluster that recoup has created (--kind-config)
-    - question: Does the control plane keep working when an admission webhook or an aggregated API does not answer?
+    - question: Does the control plane keep working when an admission webhook or an aggregated API does not respond?
       level: should
       experiments: [admission/webhook-down, apiserver/aggregated-api-down]
-    - question: Do names resolve while a pod of the cluster's DNS is lost, and while all API servers are down?
+    - question: Do names resolve while a cluster DNS pod is lost, and while all API servers are down?
       level: should
       experiments: [dns/pod-loss, dns/api-outage]
-    - question: Does the API keep serving others while one client floods it, or many list at once?
+    - question: Does the API keep serving other clients during a flood of requests from one client, or a burst of large lists?
       level: should
       experiments: [apiserver/noisy-client, apiserver/list-storm]
-    - question: Do the components of Kubernetes catch up after a dead connection, throttling, an expired watch or a lost answer?
+    - question: Do the components of Kubernetes catch up after a dead connection, throttling, an expired watch or a lost response?
       level: should
       experiments: [requests]
     - question: Apart from known Kubernetes issues, is the state of pods and Services correct after a fault on a worker?

@@ -3,22 +3,22 @@ kind: Experiment
 metadata: {name: admission/webhook-down}
 spec:
   hypothesis: >-
-    When an admission webhook stops answering, controller-manager and scheduler keep their leases, no node becomes not
-    ready, and a killed pod of the webhook's back end returns by itself.
+    When an admission webhook stops responding, controller-manager and scheduler keep their Leases, all nodes stay Ready,
+    and a killed pod of the webhook's backend is replaced.
   profile: ha
   streams:
-    # The evidence: the webhook covers this namespace, and makes each write wait for longer than this stream does.
+    # Proves that the fault works: the webhook covers this namespace, and delays each write beyond the stream's timeout.
     admitted: {write: default/serviceaccount/default}
   observe: 60s
   milestones:
-    # API servers learn of the removal by a watch.
+    # API servers watch webhook configurations, so they notice the removal quickly.
     - {name: writes are admitted again, when: {stable: admitted}, since: undo, within: 15s}
   assertions:
     - fails: {of: admitted, after: 3s, share: 0.9}
     - sameHolder: kube-controller-manager
     - sameHolder: kube-scheduler
   variants:
-    # The back end is recoup's workload, which speaks no TLS: it accepts connections, and never answers.
+    # The backend is recoup's canary pods. They do not speak TLS, so they accept connections but never respond.
     - name: safe
       steps:
         - apply:
@@ -33,7 +33,7 @@ spec:
                     admissionReviewVersions: [v1]
                     sideEffects: None
                     failurePolicy: Ignore
-                    # A renewal of a lease has 5 s, so even a covered one would succeed.
+                    # A Lease renewal times out after 5 s, so it would succeed even if the webhook covered it.
                     timeoutSeconds: 2
                     rules:
                       - {apiGroups: ["*"], apiVersions: ["*"], resources: ["*/*"], operations: [CREATE, UPDATE], scope: Namespaced}
@@ -43,12 +43,15 @@ spec:
         - wait: 5s
         - killPods: {count: 1}
       milestones:
-        # Before the webhook is removed.
+        # The pod must be replaced before the webhook is removed.
         - {name: back end replaced, when: replaced, since: {step: 3}, within: 20s}
       assertions:
-        # These writes go to an excluded namespace. 3 s allows for a busy machine.
+        # These writes go to an excluded namespace. 3 s allows for a busy host.
         - gap: {of: api/write/lb/reused, max: 3s}
-    # `Ignore` does not help: each renewal waits for the default of 10 s, and gives up after 5 s.
+    # `Ignore` does not help: the default webhook timeout is 10 s, but a Lease renewal times out after 5 s. See
+    # `TimeoutSeconds` in <https://github.com/kubernetes/api/blob/v0.35.0/admissionregistration/v1/types.go>, and
+    # `NewFromKubeconfig` in
+    # <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/resourcelock/interface.go>.
     - name: unsafe
       steps:
         - apply:
@@ -66,5 +69,5 @@ spec:
                     rules:
                       - {apiGroups: ["*"], apiVersions: ["*"], resources: ["*/*"], operations: [CREATE, UPDATE]}
       milestones:
-        # After the longest back-off of their containers.
+        # This depends on the restart back-off of the controller-managers.
         - {name: a controller-manager works again, when: {newHolder: kube-controller-manager}, since: undo, within: none}

@@ -3,8 +3,8 @@ kind: Experiment
 metadata: {name: apiserver/aggregated-api-down}
 spec:
   hypothesis: >-
-    While an aggregated API has no back end, garbage is collected and Deployments converge; deleted namespaces go within
-    a minute after discovery is whole again.
+    While an aggregated API has no backend, garbage collection works and Deployments converge. Terminating namespaces are
+    removed within a minute after API discovery recovers.
   profile: ha
   probes:
     convergence: {enabled: true}
@@ -15,12 +15,12 @@ spec:
   baseline: 20s
   observe: 75s
   milestones:
-    # The evidence: the namespace controller cannot tell whether a namespace still has objects of the missing API.
+    # Proves that the fault works: the namespace controller cannot tell whether objects of the missing API remain.
     - {name: a namespace stays, when: {fails: namespaces}, within: 30s}
-    # It retries after a back-off that doubles up to a minute.
+    # The namespace controller retries with a back-off that doubles up to a minute.
     - {name: namespaces go, when: {stable: namespaces}, since: undo, within: 65s}
   assertions:
-    # The garbage collector goes on with the kinds that it knows. 10 s allows for a busy machine.
+    # The garbage collector continues with the kinds that it knows. 10 s allows for a busy host.
     - gap: {of: garbage, max: 10s}
     - gap: {of: converge, max: 15s}
     - gap: {of: api/write/lb/reused, max: 3s}
@@ -41,7 +41,7 @@ spec:
                   insecureSkipTLSVerify: true
                   groupPriorityMinimum: 100
                   versionPriority: 100
-    # What the owner of an API with a single back end promises without knowing it: nobody else notices its loss.
+    # Asserts that losing the API's only backend affects nothing else. This fails, because namespace deletion blocks.
     - name: unsafe
       steps:
         - apply:

@@ -4,7 +4,7 @@ metadata: {name: apiserver/instance-loss}
 spec:
   hypothesis: >-
     When one of three API servers is killed or frozen, the others are not affected, the load balancer stops sending new
-    connections to it within seconds, and running pods lose no request.
+    connections to it within seconds, and running pods keep serving every request.
   profile: ha
   probes:
     workload: {period: 50ms}
@@ -17,9 +17,9 @@ spec:
     - {name: kept connections through the load balancer, when: {stable: api/*/lb/reused}}
     - {name: instance back, when: {stable: api/write/@target/reused}}
   assertions:
-    # The other API servers share only etcd with it. 3 s allows for a busy machine.
+    # The other API servers share only etcd with the target. 3 s allows for a busy host.
     - gap: {of: api/write/@others/reused, max: 3s}
-    # Running pods and routes need no control plane, so no request may be lost.
+    # Running pods and Service routing do not depend on the control plane, so no request may be lost.
     - gap: {of: workload/service/*, max: 0s}
     - gap: {of: workload/pod/*, max: 0s}
     - sameLeader: {}
@@ -27,7 +27,7 @@ spec:
   expects:
     # Controller-manager and scheduler use the API server on their own node. If it cannot write for longer than their
     # renew deadline of 10 s, they exit and lose their leases. A killed API server is usually back after 4 to 6 s, on a
-    # busy machine after 12 s or more.
+    # busy host after 12 s or more.
     - leaseMoves: target
     - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: target}
   variants:
@@ -37,11 +37,12 @@ spec:
       assertions:
         - comesBack: {within: 60s}
     - name: stop
-      # Long enough that clients close a keep-alive connection before the thaw (30 s of silence, then 15 s for a ping), and
-      # shorter than the 80 s after which the kubelet would kill the server.
+      # Long enough that clients close a keep-alive connection before the server resumes (30 s of silence, then 15 s for
+      # a ping), and shorter than the 80 s after which the kubelet would kill the server. See `readIdleTimeoutSeconds`
+      # in <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>.
       steps:
         - signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 60s}
       milestones:
         - {name: instance back, when: {stable: api/write/@target/reused}, since: undo}
-        # Responses that the freeze held back arrive all at once. 15 s allows for a busy machine.
+        # Responses that the freeze held back arrive all at once. 15 s allows for a busy host.
         - {name: undisturbed after its return, when: {stable: api/*/lb/reused}, since: undo, within: 15s}

@@ -3,18 +3,18 @@ kind: Experiment
 metadata: {name: apiserver/list-storm}
 spec:
   hypothesis: >-
-    When 30 clients list 20 MiB each just after an API server's restart, no server exceeds its limit of memory and dies,
+    When 30 clients list 20 MiB each just after an API server restarts, no API server is OOM-killed,
     and the API keeps accepting writes.
   profile: ha
   observe: 90s
   milestones:
     - {name: every API server writes, when: {stable: api/write/*/reused}, since: undo, within: 30s}
   assertions:
-    # The lists take the processors for a few seconds. Beyond 10 s, controllers would lose their leases.
+    # The lists saturate the CPUs for a few seconds. Beyond 10 s, controllers would lose their leases.
     - gap: {of: api/write/*/reused, max: 10s, together: true}
     - comesBack: {within: 60s}
   expects:
-    # As in apiserver/instance-loss. The restart of another API server is not expected.
+    # See apiserver/instance-loss. The restart of another API server is not expected.
     - leaseMoves: any
     - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: any}
   variants:

@@ -8,17 +8,17 @@ spec:
   profile: ha
   probes:
     convergence: {enabled: true}
-  # A p90 needs 36 attempts, and small machines get two per second.
+  # A p90 needs 36 attempts, and small hosts get two per second.
   baseline: 20s
   observe: 60s
   assertions:
     # 100 requests per second are many times what a small cluster's own components send. No more is promised, because
     # three API servers, three etcd members and the load generator may share two cores.
     - holdsUpTo: {rate: 100/s, convergence: 10s}
-    # Back to the baseline; 3x allows for the deletion of the objects that the load created.
+    # Latency must return to the baseline; 3x allows for the deletion of the objects that the load created.
     - slowdown: {of: api/write/lb/reused, during: after, p90: 3x}
   expects:
-    # Above the promised rate, any of these may happen. The report names what did.
+    # Above the promised rate, any of these side effects may occur. The report lists the ones that did.
     - leaseMoves: any
     - leaderMoves: any
     - nodeNotReady: any

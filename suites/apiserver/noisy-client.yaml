@@ -3,8 +3,8 @@ kind: Experiment
 metadata: {name: apiserver/noisy-client}
 spec:
   hypothesis: >-
-    When one client sends more slow writes than the API servers have seats for, it gets the 429s, while administrators,
-    leases and Deployments keep their budgets.
+    When one client sends more slow writes than the API servers' concurrency limit allows, that client receives HTTP 429,
+    while administrators' writes, Lease renewals and Deployment changes stay within their budgets.
   profile: ha
   probes:
     convergence: {enabled: true}
@@ -20,8 +20,8 @@ spec:
             metadata: {name: recoup-noisy}
             roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: recoup-noisy}
             subjects: [{apiGroup: rbac.authorization.k8s.io, kind: User, name: "recoup:noisy"}]
-          # Each write of this client keeps its seat for 10 s, in a webhook that never answers. Large lists do the same,
-          # but on a small machine they would test its processors instead.
+          # Each write of this client occupies its API Priority and Fairness seat for 10 s, in a webhook that never
+          # responds. Large lists also occupy seats, but on a small host they would exhaust the CPU first.
           - apiVersion: admissionregistration.k8s.io/v1
             kind: ValidatingWebhookConfiguration
             metadata: {name: recoup-noisy}
@@ -35,7 +35,7 @@ spec:
                 matchConditions: [{name: noisy, expression: "request.userInfo.username == 'recoup:noisy'"}]
   observe: 60s
   assertions:
-    # 3 s allows for a busy machine.
+    # 3 s allows for a busy host.
     - gap: {of: api/write/*/reused, max: 3s}
     - succeeds: {of: api/write/*/reused, after: 5s, share: 0.95}
     - gap: {of: converge, max: 15s}
@@ -61,7 +61,8 @@ spec:
                   rules:
                     - subjects: [{kind: User, user: {name: "recoup:noisy"}}]
                       resourceRules: [{verbs: ["*"], apiGroups: ["*"], resources: ["*"], namespaces: ["*"]}]
-      # 40 per second and server, for 10 s each, are twice the 200 writes that a server takes at once.
+      # Each server receives 40 writes per second that take 10 s each: twice its limit of 200 concurrent writes.
+      # See `MaxMutatingRequestsInFlight` in <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/config.go>.
       steps:
         - load: {as: "recoup:noisy", mix: {update: 1}, objects: 1, rate: 120/s, timeout: 15s, floods: true, for: 30s}
     - name: unsafe

@@ -94,7 +94,7 @@ sidecar:
     recreate: [{recreate: *sidecar}]
 
 finished-pod:
-  description: A pod that has succeeded, and an older pod that has since taken its room on the node.
+  description: A pod that has succeeded, and an older pod that has since taken over its host port.
   install:
     - create:
         apiVersion: v1

@@ -16,7 +16,7 @@ issues:
     reproducedBy: [state/kubelet/restart, kubelet/crash-patterns/one]
   - {<<: *readiness-reset, symptom: new-container, reproducedBy: []}
 
-  # The fix in 1.35 leaves this case out (`kubeletRestartGracePeriod`). No separate report is known.
+  # The fix in 1.35 does not cover this case (`kubeletRestartGracePeriod`). No separate report is known.
   - &new-container
     id: kubernetes#100277-new-container
     title: A restarted kubelet resets the probes of a container that started in the 10 s before the restart.
@@ -124,7 +124,8 @@ issues:
     trigger: [{staleCache: kube-controller-manager}]
     versions: {fixedIn: ["1.34"]}
     reproducedBy: [state/controller-manager/delayed-watch]
-  # The fix in 1.34 covers only finished Jobs. From 1.36, the controller waits for its cache (StaleControllerConsistencyJob).
+  # The fix in 1.34 covers only finished Jobs. From 1.36, the controller waits for its cache
+  # (StaleControllerConsistencyJob).
   - id: kubernetes#130103-several-completions
     title: A Job controller with a stale cache starts too many pods for a Job with several completions.
     link: https://github.com/kubernetes/kubernetes/issues/130103

@@ -3,9 +3,9 @@ kind: Experiment
 metadata: {name: certificates/expiry}
 spec:
   hypothesis: >-
-    When a certificate has expired on one control plane, only what checks it fails: new connections to its API server,
-    its kubelet, so that the node becomes not ready, or its restarted etcd member, which the others refuse. Everything
-    else continues, and what has failed recovers soon after the valid certificate is back.
+    An expired certificate on one control plane node affects only its component: new connections to the API server fail,
+    the kubelet's node becomes NotReady, or the restarted etcd member is rejected by its peers. The rest of the cluster
+    keeps working, and the component recovers soon after the valid certificate is restored.
   profile: ha
   stable: 5s
   observe: 90s
@@ -21,7 +21,7 @@ spec:
         # kind's load balancers do not check the certificate, and keep using this API server: every third new connection
         # fails.
         - {name: new connections through the load balancer refused, when: {fails: api/read/lb/new}}
-        # At once, or within the same minute.
+        # The API server reloads the certificate immediately or, in old versions, within a minute.
         - {name: new connections accepted, when: {stable: api/read/@target/new}, since: undo, within: 75s}
       assertions:
         - gap: {of: api/write/*/reused, max: 3s}
@@ -44,7 +44,7 @@ spec:
         - sameLeader: {}
     - name: etcd
       steps:
-        # As in etcd/member-loss. After 80 s without etcd, the kubelet would restart the API server.
+        # See etcd/member-loss. After 80 s without etcd, the kubelet would restart the API server.
         - expireCertificate: {of: etcd, on: raftFollower, for: 30s}
       milestones:
         - {name: member answers, when: {stable: etcd/put/@target}, since: undo}
@@ -57,6 +57,6 @@ spec:
       expects:
         # See the elections above.
         - leaderMoves: others
-        # As in etcd/member-loss.
+        # See etcd/member-loss.
         - leaseMoves: target
         - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: target}

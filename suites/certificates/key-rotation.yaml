@@ -3,24 +3,24 @@ kind: Experiment
 metadata: {name: certificates/key-rotation}
 spec:
   hypothesis: >-
-    While the key that signs the tokens of service accounts is replaced, no API server refuses a token from before or a
-    new one, and afterwards every worker routes new Services.
+    While the service account signing key is rotated, every API server accepts both old and new tokens. Afterwards, every
+    worker still routes new Services.
   profile: ha
   streams:
     old-token: {token: {of: recoup/default}}
     new-token: {token: {of: recoup/default, renew: true}}
-    # kube-proxy and the controllers work with such tokens.
+    # kube-proxy and the controllers authenticate with service account tokens.
     routes: {create: service}
   baseline: 15s
   stable: 5s
   observe: 90s
   milestones:
-    # From the last restart, which may cost the controller-manager its lease.
+    # Measured from the last restart, which may cost the controller-manager its lease.
     - {name: every worker routes a new Service, when: {stable: routes/*}, since: undo, within: 80s}
   assertions:
     - gap: {of: old-token, max: 0s}
     - gap: {of: new-token, max: 0s}
-    # One API server restarts at a time. 5 s allows for a busy machine.
+    # One API server restarts at a time. 5 s allows for a busy host.
     - gap: {of: api/write/*/reused, max: 5s, together: true}
     - gap: {of: workload/service/*, max: 0s}
   expects:

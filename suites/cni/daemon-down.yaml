@@ -3,8 +3,8 @@ kind: Experiment
 metadata: {name: cni/daemon-down}
 spec:
   hypothesis: >-
-    While the pod network's daemon on one worker is frozen, pods on different workers reach each other, and killed pods
-    are replaced in time by new ones that are reached as well.
+    While the CNI daemon on one worker is frozen, pods on different workers still reach each other. Killed pods are
+    replaced in time, and their replacements are reachable too.
   profile: ha
   workload: {replicas: 6}
   probes:
@@ -16,8 +16,8 @@ spec:
   assertions:
     # Until kube-proxy updates its routes, requests still go to the addresses of killed pods.
     - gap: {of: workload/service/*, max: 5s}
-    # With an outdated route, only some requests fail, which is no long gap. kube-proxy's `minSyncPeriod` may be 10 s. On
-    # the hit worker, the frozen daemon itself may route requests to Services, as Cilium's does.
+    # With a stale route, only some requests fail, which a `gap` assertion would miss. kube-proxy's `minSyncPeriod` may
+    # be 10 s. On the target worker, the frozen daemon itself may route requests to Services, as Cilium's does.
     - succeeds: {of: workload/service/@others, after: 12s, share: 0.9}
     - gap: {of: api/write/lb/reused, max: 3s}
     # Includes requests between pods. All pods of a worker take turns, also those that were created during the fault.
@@ -27,5 +27,5 @@ spec:
       steps:
         - signal: {process: pod-network-daemon, on: workloadNode, signal: STOP, for: 30s}
         - wait: 10s
-        # More than the three pods on the other worker, so that this one gets a new pod, too.
+        # More than the three pods on the other worker, so that the target worker also has to start a pod.
         - killPods: {count: 4}

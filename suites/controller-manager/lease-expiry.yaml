@@ -4,7 +4,7 @@ metadata: {name: controller-manager/lease-expiry}
 spec:
   hypothesis: >-
     When the controller-manager that holds the lease is killed, terminated or frozen, another one takes over once the
-    lease has expired, the old holder does not get the lease back, and running pods lose no request.
+    lease has expired, the old holder does not get the lease back, and running pods keep serving every request.
   profile: ha
   probes:
     workload: {period: 50ms}
@@ -17,7 +17,7 @@ spec:
   assertions:
     # The API does not need this component.
     - gap: {of: api/write/lb/reused, max: 3s}
-    # Running pods and routes need no control plane, so no request may be lost.
+    # Running pods and Service routing do not depend on the control plane, so no request may be lost.
     - gap: {of: workload/service/*, max: 0s}
     - gap: {of: workload/pod/*, max: 0s}
     - oldHolderStaysOut: kube-controller-manager
@@ -38,10 +38,10 @@ spec:
       assertions:
         - comesBack: {within: 60s}
     - name: stop
-      # Longer than the slowest takeover, so that the thawed holder finds its lease taken.
+      # Longer than the slowest takeover, so that the resumed holder finds its lease taken.
       steps:
         - signal: {process: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, signal: STOP, for: 40s}
       expects:
-        # The thawed instance has outdated node states. Until it notices that it has lost the lease, it may mark a node
+        # The resumed instance has stale node states. Until it notices that it has lost the lease, it may mark a node
         # as unknown; the new holder corrects that within seconds.
         - nodeNotReady: any

@@ -8,10 +8,10 @@ spec:
   profile: ha
   probes:
     convergence: {enabled: true}
-    # The reports count the Lease writes. No condition needs them, so they would be read only once in the baseline.
+    # Reports show the number of Lease writes. No assertion needs metrics, so by default the baseline scrapes them once.
     metrics: {enabled: true}
-  # Three readings of the metrics, 10 s from first to last: in a shorter time, the count of Lease writes may miss those
-  # of all nodes, which renew every 10 s.
+  # Long enough for three scrapes that span 10 s. Nodes renew their Leases every 10 s, so a shorter span could miss
+  # their writes.
   baseline: 15s
   observe: 75s
   milestones:
@@ -21,7 +21,7 @@ spec:
   assertions:
     # The API does not need this component.
     - gap: {of: api/write/lb/reused, max: 3s}
-    # Running pods and routes need no control plane.
+    # Running pods and Service routing do not depend on the control plane.
     - gap: {of: workload/service/*, max: 1s}
     - gap: {of: workload/pod/*, max: 1s}
     - oldHolderStaysOut: kube-controller-manager
@@ -38,6 +38,7 @@ spec:
       steps:
         - signal: {process: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, signal: KILL}
     # The cluster's own settings: by default, a lease of 15 s and a renewal every two seconds.
+    # For the defaults, see <https://github.com/kubernetes/component-base/blob/v0.35.0/config/v1alpha1/defaults.go>.
     - name: usual
       steps:
         - signal: {process: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, signal: KILL}

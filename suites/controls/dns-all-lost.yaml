@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/dns-all-lost}
 spec:
-  why: No name resolves while all pods of the DNS are being replaced.
+  why: No name resolves while all DNS pods are being replaced.
   experiment: dns/pod-loss/unsafe
   on: [kind]
   defect: unsafe

@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/empty-member}
 spec:
-  why: A member that is started with an empty folder never rejoins the others.
+  why: A member that is started with an empty data directory never rejoins the others.
   experiment: etcd/member-replacement/unsafe
   on: [kind]
   defect: unsafe

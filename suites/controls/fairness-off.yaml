@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/fairness-off}
 spec:
-  why: Without priority and fairness, one client takes the seats of all others.
+  why: Without API Priority and Fairness, one client starves all others.
   experiment: apiserver/noisy-client/unsafe
   on: [kind]
   defect: unsafe

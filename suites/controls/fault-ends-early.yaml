@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/fault-ends-early}
 spec:
-  why: A frozen process is thawed earlier than the record says.
+  why: A frozen process is resumed earlier than the record says.
   experiment: controller-manager/lease-expiry/stop
   on: [kind, sim]
   defect: {harness: {endsEarly: 5s}}

@@ -4,7 +4,7 @@ kind: Control
 metadata: {name: controls/late-write}
 spec:
   why: An old lease holder still writes after another instance has taken over the lease.
-  # Not the variant `stop`: a thawed holder may go on writing until its renew deadline.
+  # Not the variant `stop`: a resumed holder may keep writing until its renew deadline.
   experiment: controller-manager/lease-expiry/kill
   on: [sim]
   defect: {harness: {lateWrite: kube-controller-manager}}

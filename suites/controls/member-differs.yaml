@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/member-differs}
 spec:
-  why: One etcd member has another value than the others, although everything works.
+  why: One etcd member has different data from the others, although all requests succeed.
   experiment: workload/kill/one
   on: [kind]
   defect:

@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/missed-change}
 spec:
-  why: A watcher that misses an acknowledged change would act on outdated state.
+  why: A watcher that misses an acknowledged change would act on stale state.
   experiment: apiserver/instance-loss/kill
   on: [sim]
   defect: {harness: missedChange}

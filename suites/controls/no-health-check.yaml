@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/no-health-check}
 spec:
-  why: Without client-go's health check of HTTP/2, kube-proxy stays on a dead connection and keeps outdated routes.
+  why: Without client-go's HTTP/2 health check, kube-proxy stays on a dead connection and keeps stale routes.
   experiment: requests/kube-proxy/unsafe
   on: [kind]
   defect: unsafe

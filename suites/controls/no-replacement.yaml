@@ -11,6 +11,6 @@ spec:
       from: fault
       on: otherWorkers
       what: {unitDown: kubelet}
-  # There is no node for it until the target worker is back, after 110 s.
+  # No node can run the replacement until the target worker is back, after 110 s.
   budgets: {pod replaced: 105s}
   expect: {verdict: fail, because: "pod replaced"}

@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/other-address}
 spec:
-  why: After the fault, a node has another address.
+  why: A node's IP address changes during the fault.
   experiment: kubelet/crash-patterns/one
   on: [sim]
   defect: {harness: otherAddress}

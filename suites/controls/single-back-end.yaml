@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/single-back-end}
 spec:
-  why: While an aggregated API has no back end, no namespace can be deleted.
+  why: While an aggregated API has no backend, no namespace can be deleted.
   experiment: apiserver/aggregated-api-down/unsafe
   on: [kind]
   defect: unsafe

@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/wildcard-webhook}
 spec:
-  why: A silent webhook that also covers Leases costs the controllers theirs.
+  why: An unresponsive webhook that also covers Leases makes the controllers lose their Leases.
   experiment: admission/webhook-down/unsafe
   on: [kind]
   defect: unsafe

@@ -3,7 +3,7 @@ apiVersion: recoup/v1
 kind: Control
 metadata: {name: controls/workload-flaps}
 spec:
-  why: A restarted container that stops responding again and again has not recovered.
+  why: A restarted container that stops responding repeatedly has not recovered.
   experiment: etcd/quorum-loss
   on: [kind, sim]
   defect:

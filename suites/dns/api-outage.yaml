@@ -8,11 +8,11 @@ spec:
     names: {dns: workload.recoup.svc.cluster.local}
   observe: 90s
   milestones:
-    # A restart of a static pod, as in apiserver/instance-loss, on all control planes at once.
+    # A restart of a static pod (see apiserver/instance-loss) on all control plane nodes at once.
     - {name: API back, when: {stable: api/write/lb/reused}, since: undo, within: 60s}
     - {name: names resolve again, when: {stable: names}, since: undo, within: none}
   assertions:
-    # CoreDNS answers from what it has watched so far. 2 s allows for a lost datagram, which is not sent again.
+    # CoreDNS responds from its informer cache. 2 s allows for a lost datagram, which is not sent again.
     - gap: {of: names, max: 2s}
     - gap: {of: workload/service/*, max: 0s}
   expects:
@@ -20,7 +20,7 @@ spec:
     - leaseMoves: any
     - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: any}
   variants:
-    # Longer than the 30 s for which kubeadm's CoreDNS may cache an answer.
+    # Longer than the 30 s for which kubeadm's CoreDNS may cache a record.
     - name: safe
       steps:
         - staticPod: {pod: kube-apiserver, on: controlPlanes, for: 35s}

@@ -2,13 +2,13 @@ apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: dns/pod-loss}
 spec:
-  hypothesis: When a pod of the cluster's DNS is deleted, names resolve from every worker throughout, and the pod is replaced.
+  hypothesis: When a cluster DNS pod is deleted, names resolve from every worker throughout, and the pod is replaced.
   profile: ha
   streams:
     names: {dns: workload.recoup.svc.cluster.local, period: 100ms}
   observe: 60s
   milestones:
-    # Its readiness probe runs every 10 s.
+    # The readiness probe of CoreDNS runs every 10 s.
     - {name: pod replaced, when: replaced, within: 40s}
   assertions:
     # kube-proxy drops the pod within a second; until then, some lookups go to it.
@@ -17,7 +17,7 @@ spec:
     - name: safe
       steps:
         - killPods: {of: {namespace: kube-system, labels: {k8s-app: kube-dns}}, count: 1}
-    # As when all replicas run on one node, or run out of memory together.
+    # This happens if all replicas run on one node, or run out of memory together.
     - name: unsafe
       steps:
         - killPods: {of: {namespace: kube-system, labels: {k8s-app: kube-dns}}, share: 100%}

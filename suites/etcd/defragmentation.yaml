@@ -9,10 +9,11 @@ spec:
   stable: 5s
   observe: 60s
   milestones:
-    # From the removal of the ballast. A member that was blocked only has to apply what it has received meanwhile.
+    # Measured from the removal of the ballast. A member that was blocked only has to apply what it has received meanwhile.
     - {name: every API server writes, when: {stable: api/write/*/reused}, since: undo, within: 30s}
   assertions:
-    # A member blocks only its own API server. 5 s allows for a change of the leader, and for members that share a disk.
+    # A member blocks only its own API server. 5 s allows for a leader change, and for members that share a disk.
+    # See <https://etcd.io/docs/v3.5/op-guide/maintenance/#defragmentation>.
     - gap: {of: api/write/*/reused, max: 5s, together: true}
     - gap: {of: workload/service/*, max: 0s}
     - noLostWrites: {}

@@ -4,7 +4,7 @@ metadata: {name: etcd/leader-loss}
 spec:
   hypothesis: >-
     When the raft leader is killed, terminated or frozen, the other members elect a new one within seconds, writes
-    continue through their API servers, no acknowledged write is lost, and running pods lose no request.
+    continue through their API servers, no acknowledged write is lost, and running pods keep serving every request.
   profile: ha
   probes:
     workload: {period: 50ms}
@@ -23,7 +23,7 @@ spec:
     - {name: writes through the load balancer, when: {stable: api/write/lb/reused}}
     - {name: old leader caught up, when: caughtUp}
   assertions:
-    # Running pods and routes need no control plane, so no request may be lost.
+    # Running pods and Service routing do not depend on the control plane, so no request may be lost.
     - gap: {of: workload/service/*, max: 0s}
     - gap: {of: workload/pod/*, max: 0s}
     - noLostWrites: {}
@@ -47,10 +47,11 @@ spec:
         - comesBack: {within: 60s}
     - name: stop
       # Shorter than the 40 s (keep-alive) after which the API server would close its connection to the member, and much
-      # shorter than the two minutes after which the kubelet would kill the member.
+      # shorter than the two minutes after which the kubelet would kill the member. See `keepaliveTime` in
+      # <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/storage/storagebackend/factory/etcd3.go>.
       steps:
         - signal: {process: etcd, on: raftLeader, signal: STOP, for: 15s}
       milestones:
-        # Counted from the thaw, after which the old leader becomes a follower.
+        # Counted from SIGCONT, after which the old leader becomes a follower.
         - {name: old leader's node writes again, when: {stable: api/write/@target/reused}, since: undo}
         - {name: old leader caught up, when: caughtUp, since: undo}

@@ -3,9 +3,9 @@ kind: Experiment
 metadata: {name: etcd/manifest-removed}
 spec:
   hypothesis: >-
-    When an operator moves the manifest of one etcd member aside and puts it back half a minute later, writes continue
+    When an administrator moves the manifest of one etcd member aside and puts it back half a minute later, writes continue
     through the other API servers, the leader does not change, the member returns and catches up by itself, and running
-    pods lose no request.
+    pods keep serving every request.
   profile: ha
   probes:
     workload: {period: 50ms}
@@ -31,7 +31,7 @@ spec:
     - sameLeader: {}
     - noLostWrites: {}
   expects:
-    # As in etcd/member-loss, but for longer: kubelets connected to this API server cannot report until it has its etcd
+    # Like etcd/member-loss, but for longer: kubelets connected to this API server cannot report until it has its etcd
     # member again.
     - leaseMoves: target
     - nodeNotReady: any

@@ -4,7 +4,7 @@ metadata: {name: etcd/member-loss}
 spec:
   hypothesis: >-
     When an etcd follower is down for half a minute, writes continue through the other API servers, the leader does not
-    change, the member returns and catches up by itself, and running pods lose no request.
+    change, the member returns and catches up by itself, and running pods keep serving every request.
   profile: ha
   probes:
     workload: {period: 50ms}
@@ -18,21 +18,21 @@ spec:
     - {name: member lost, when: {fails: etcd/status/@target}}
     # The API server on the same node fails with its etcd member, and the load balancer must notice.
     - {name: new connections through the load balancer, when: {stable: api/read/lb/new}}
-    # Kubelets and controllers use such connections. An API server without etcd answers pings but no requests, so
+    # Kubelets and controllers use such connections. An API server without etcd responds only to HTTP/2 pings, so
     # neither side closes the connection until the member is back or the liveness probe restarts the server.
     - {name: kept connections through the load balancer, when: {stable: api/*/lb/reused}}
     - {name: member answers, when: {stable: etcd/put/@target}, since: undo}
     - {name: caught up, when: caughtUp, since: undo}
     - {name: its API server writes, when: {stable: api/write/@target/reused}, since: undo}
   assertions:
-    # Writes do not need this follower: the other two members are the majority. 3 s allows for a busy machine.
+    # Writes do not need this follower: the other two members are the majority. 3 s allows for a busy host.
     - gap: {of: api/write/@others/reused, max: 3s}
     - succeeds: {of: api/write/@others/reused, after: 1s, share: 0.98}
     # If the lease holder is on the lost member's node, another one takes over within 24 s and then starts its
     # controllers.
     - gap: {of: converge, max: 60s}
     - gap: {of: schedule, max: 60s}
-    # Running pods and routes need no control plane, so no request may be lost.
+    # Running pods and Service routing do not depend on the control plane, so no request may be lost.
     - gap: {of: workload/service/*, max: 0s}
     - gap: {of: workload/pod/*, max: 0s}
     - sameLeader: {}
@@ -40,6 +40,7 @@ spec:
   expects:
     # Controller-manager and scheduler use the API server on their own node. If it cannot write for longer than their
     # renew deadline of 10 s, they exit and lose their leases.
+    # For the defaults, see <https://github.com/kubernetes/component-base/blob/v0.35.0/config/v1alpha1/defaults.go>.
     - leaseMoves: target
     - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: target}
   variants:

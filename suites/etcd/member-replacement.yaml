@@ -9,24 +9,24 @@ spec:
   stable: 5s
   observe: 90s
   milestones:
-    # A learner refuses writes, so this is the time to three voters: 5 s until the replacement begins, up to 20 s until
+    # A learner rejects writes, so this is the time to three voters: 5 s until the replacement begins, up to 20 s until
     # the kubelet finds the manifest, and the transfer of the data.
     - {name: three voters, when: {stable: etcd/put/@target}, within: 90s}
-    # It is started after the promotion, as in apiserver/instance-loss.
+    # The API server is started after the learner is promoted. For its startup time, see apiserver/instance-loss.
     - {name: its API server writes, when: {stable: api/write/@target/reused}, within: 120s}
   assertions:
-    # The other two members are a majority throughout, because a learner does not count. 3 s allows for a busy machine.
+    # The other two members are a majority throughout, because a learner does not count. 3 s allows for a busy host.
     - gap: {of: api/write/@others/reused, max: 3s}
     - gap: {of: workload/service/*, max: 0s}
     - sameLeader: {}
     - noLostWrites: {}
   expects:
-    # As in etcd/member-loss.
+    # See etcd/member-loss.
     - leaseMoves: target
     - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: target}
   variants:
     - name: safe
       steps: [{replaceMember: {on: raftFollower, by: learner}}]
-    # The member refuses to start, or on the first control plane founds an empty cluster of its own.
+    # The member fails to start. On the first control plane node, it bootstraps a new, empty cluster instead.
     - name: unsafe
       steps: [{replaceMember: {on: raftFollower, by: restart}}]

@@ -39,8 +39,8 @@ spec:
     # Leases cannot be renewed during the fault, so their holders exit after the renew deadline of 10 s.
     - leaseMoves: any
     - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: any}
-    # Without etcd, their liveness probes fail. After eight failures, 10 s apart, the kubelet kills them: some are
-    # killed while the members return.
+    # Without etcd, API servers fail their liveness probes. After eight failures, 10 s apart, the kubelet kills them:
+    # some are killed while the members return.
     - containerRestarts: {of: [kube-apiserver], on: any}
   variants:
     - name: default

@@ -21,7 +21,7 @@ spec:
     - {name: every worker starts a new pod, when: {stable: starts/*}, within: 150s}
   assertions:
     - noLostWrites: {}
-    # Running pods and routes need no control plane, so no request may be lost.
+    # Running pods and Service routing do not depend on the control plane, so no request may be lost.
     - gap: {of: workload/service/*, max: 0s}
   expects:
     # Leases cannot be renewed without the API, so their holders exit after the renew deadline of 10 s.
@@ -30,6 +30,6 @@ spec:
   variants:
     - name: safe
       steps: [{restoreEtcd: {bumpRevision: true}}]
-    # Revisions go back by 1000 and more. Until they are there again, kubelets and kube-proxies see no change.
+    # The revision goes back by 1000 or more. Until it catches up, kubelets and kube-proxies receive no watch events.
     - name: unsafe
       steps: [{restoreEtcd: {bumpRevision: false}}]

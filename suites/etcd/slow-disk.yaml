@@ -8,7 +8,7 @@ spec:
     show which disk is slow, and writes recover when the limit is removed.
   profile: ha
   probes:
-    # The default, but also on small machines, where recoup would halve the rate: a limit only affects a member that has
+    # Pins the default rate, which recoup would halve on small hosts: a limit only affects a member that has
     # enough work.
     api: {period: 250ms}
     etcd: {period: 250ms}
@@ -19,12 +19,13 @@ spec:
     - {name: member answers, when: {stable: etcd/put/@target}, since: undo, within: 30s}
     - {name: its API server writes, when: {stable: api/write/@target/reused}, since: undo, within: 45s}
   assertions:
-    # Running pods and routes need no control plane.
+    # Running pods and Service routing do not depend on the control plane.
     - gap: {of: workload/service/*, max: 1s}
     - gap: {of: workload/pod/*, max: 1s}
     # This keep-alive connection may lead to the slow member's API server: 30 s of fault, and its budget of 45 s.
     - gap: {of: api/write/lb/reused, max: 75s}
-    # Back to the baseline. With a leader that is still slow, the factor is 27 or more; on a busy machine it was 3.2.
+    # Latency must return to the baseline. With a leader that is still slow, the factor is 27 or more; on a busy host it
+    # was 3.2.
     - slowdown: {of: api/write/@others/reused, during: after, p50: 12x}
     - noLostWrites: {}
     # A sync of the log takes 1 to 2 ms, with the limit 500 ms. Metrics are read every 5 s, so some syncs from before
@@ -41,7 +42,7 @@ spec:
       steps:
         - limit: {process: etcd, on: raftFollower, to: {writeIops: 20}, for: 30s}
       assertions:
-        # The other two members are the majority. 3 s allows for a busy machine.
+        # The other two members are the majority. 3 s allows for a busy host.
         - gap: {of: api/write/@others/reused, max: 3s}
         - succeeds: {of: api/write/@others/reused, after: 1s, share: 0.98}
         - slowdown: {of: api/write/@others/reused, p50: 12x}

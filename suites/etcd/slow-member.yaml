@@ -11,16 +11,17 @@ spec:
     workload: {period: 50ms}
   observe: 60s
   assertions:
-    # Packets are delayed, not lost, so responses arrive late. 3 s allows for a busy machine.
+    # Packets are delayed, not lost, so responses arrive late. 3 s allows for a busy host.
     - gap: {of: api/write/*/reused, max: 3s}
     - gap: {of: etcd/put/*, max: 3s}
-    # Running pods and routes need no control plane, so no request may be lost.
+    # Running pods and Service routing do not depend on the control plane, so no request may be lost.
     - gap: {of: workload/service/*, max: 0s}
     - gap: {of: workload/pod/*, max: 0s}
     # 100 ms is a tenth of the election timeout of 1 s, and heartbeats arrive as often as before, each slightly later.
     - sameLeader: {}
     - noLostWrites: {}
-    # Back to the baseline. With a leader that is still slow, the factor is 4 or more; 3 allows for a busy machine.
+    # Latency must return to the baseline. With a leader that is still slow, the factor is 4 or more; 3 allows for a
+    # busy host.
     - slowdown: {of: api/write/*/reused, during: after, p50: 3x}
   variants:
     - name: follower
@@ -29,7 +30,7 @@ spec:
         # in 65 s, at least once after half a minute of delay.
         - slow: {on: raftFollower, peers: controlPlanes, ports: [2380], delay: 100ms, jitter: 10ms, for: 65s}
       assertions:
-        # Round trips between members normally take 1 to 2 ms. On a busy machine or soon after an earlier delay, the
+        # Round trips between members normally take 1 to 2 ms. On a busy host or soon after an earlier delay, the
         # smoothed value is 36 to 124 ms, and 100 ms more may not double it.
         - metricMoves: {component: etcd, metric: peerRoundTrip, on: target, atLeast: 1.5x}
         # The leader and the other follower are the majority.

@@ -1,11 +1,11 @@
-# Facilitators only: this file gives every fault away.
+# For facilitators only: this file reveals every fault.
 apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: gameday/built-in}
 spec:
   hypothesis: The team finds and fixes the fault before the time is up.
   profile: single
-  # All scenarios measure the same, so that recoup's own requests give none away. Half an hour needs low rates.
+  # All scenarios use the same probes, so that recoup's requests do not reveal the fault. Rates are low for 30-minute runs.
   probes:
     api: {period: 1s}
     etcd: {period: 1s}
@@ -25,9 +25,9 @@ spec:
   variants:
     - name: service-selector
       gameday:
-        symptom: Clients of the Service `workload` in the namespace `recoup` get no answers.
+        symptom: Clients of the Service `workload` in the namespace `recoup` receive no responses.
         hints:
-          - The pods are ready, and answer at their own addresses.
+          - The pods are ready, and respond on their pod IPs.
           - Look at the Service's EndpointSlices.
           - Compare the Service's selector with the pods' labels.
         cause: The Service's selector had a typo, so it had no endpoints.
@@ -37,21 +37,21 @@ spec:
         - patch: {object: recoup/service/workload, with: {spec: {selector: {app: worklaod}}}, for: 30m}
     - name: service-port
       gameday:
-        symptom: Clients of the Service `workload` in the namespace `recoup` get no answers.
+        symptom: Clients of the Service `workload` in the namespace `recoup` receive no responses.
         hints:
           - The Service has endpoints, and connections to it are refused at once.
-          - Request a pod at its own address. Which port answers?
+          - Send a request directly to a pod's IP address. Which port responds?
           - Compare the Service's `targetPort` with the containers' port.
-        cause: The Service led to a port on which no container listens.
+        cause: The Service targeted a port on which no container listens.
         repair: Set the Service's `targetPort` to 8080.
       milestones: [{name: requests are answered, when: {stable: requests}}]
       steps:
         - patch: {object: recoup/service/workload, with: {spec: {ports: [{port: 8080, targetPort: 8008}]}}, for: 30m}
     - name: stale-routes
       gameday:
-        symptom: Clients of the Service `workload` in the namespace `recoup` get no answers.
+        symptom: Clients of the Service `workload` in the namespace `recoup` receive no responses.
         hints:
-          - The Service's endpoints are right, and the pods answer at their own addresses.
+          - The Service's endpoints are right, and the pods respond on their pod IPs.
           - On a node, compare `iptables-save` with the pods' addresses.
           - Where does kube-proxy run?
         cause: A node selector took kube-proxy off every node. When the pods were replaced, the nodes kept the old addresses.
@@ -66,8 +66,8 @@ spec:
         symptom: Applications cannot reach each other, although all of their pods are ready.
         hints:
           - Requests to a Service's address work.
-          - Look a name up from inside the cluster.
-          - How many pods has the cluster's DNS?
+          - Resolve a Service name from inside the cluster.
+          - How many DNS pods are running?
         cause: CoreDNS was scaled to zero.
         repair: Scale the Deployment kube-system/coredns up.
       milestones: [{name: names resolve, when: {stable: names}}]
@@ -75,11 +75,11 @@ spec:
         - scale: {object: kube-system/deployment/coredns, replicas: 0, for: 30m}
     - name: kubelet-stopped
       gameday:
-        symptom: Releases hang. What is running keeps working, but a Deployment that is scaled up does not become ready.
+        symptom: Rollouts hang. Running pods keep working, but a Deployment that is scaled up does not become ready.
         hints:
           - Look at the nodes.
           - Who reports a node's status?
-          - On the node, ask systemd about the kubelet.
+          - On the node, check the status of the kubelet's systemd unit.
         cause: The kubelet of a worker was stopped.
         repair: Run `systemctl start kubelet` on the node.
       milestones:
@@ -89,31 +89,31 @@ spec:
         - unit: {unit: kubelet, on: workloadNode, for: 30m}
     - name: scheduler-missing
       gameday:
-        symptom: Releases hang. What is running keeps working, but a Deployment that is scaled up does not become ready.
+        symptom: Rollouts hang. Running pods keep working, but a Deployment that is scaled up does not become ready.
         hints:
           - New pods are created. What are their events?
-          - Which pods of the control plane run?
-          - On a control plane, look into /etc/kubernetes/manifests and around it.
-        cause: The scheduler's manifest was moved away on every control plane, so no pod got a node.
+          - Which control plane pods are running?
+          - On a control plane node, look into /etc/kubernetes/manifests and around it.
+        cause: The scheduler's manifest was moved away on every control plane node, so no pod was scheduled.
         repair: Move kube-scheduler.yaml back into /etc/kubernetes/manifests.
       milestones: [{name: pods start, when: {stable: converge}}]
       steps:
         - manifestRemoved: {pod: kube-scheduler, on: controlPlanes, for: 30m}
     - name: controller-manager-missing
       gameday:
-        symptom: Releases hang. What is running keeps working, but a Deployment that is scaled up does not become ready.
+        symptom: Rollouts hang. Running pods keep working, but a Deployment that is scaled up does not become ready.
         hints:
           - Scale a Deployment. Are pods created at all?
           - When were the Leases in kube-system last renewed?
-          - On a control plane, look into /etc/kubernetes/manifests and around it.
-        cause: The controller-manager's manifest was moved away on every control plane, so no controller acted.
+          - On a control plane node, look into /etc/kubernetes/manifests and around it.
+        cause: The controller-manager's manifest was moved away on every control plane node, so no controller acted.
         repair: Move kube-controller-manager.yaml back into /etc/kubernetes/manifests.
       milestones: [{name: pods start, when: {stable: converge}}]
       steps:
         - manifestRemoved: {pod: kube-controller-manager, on: controlPlanes, for: 30m}
     - name: firewall
       gameday:
-        symptom: Releases hang. What is running keeps working, but a Deployment that is scaled up does not become ready.
+        symptom: Rollouts hang. Running pods keep working, but a Deployment that is scaled up does not become ready.
         hints:
           - A node is not ready, although its kubelet runs.
           - Read the kubelet's log. Does the node reach the API server?

@@ -3,7 +3,7 @@ kind: Experiment
 metadata: {name: ingress/timeouts}
 spec:
   hypothesis: >-
-    When pods take longer to answer than the ingress controller waits, it does not send the requests again while the pods
+    When pods take longer to respond than the ingress controller waits, it does not send the requests again while the pods
     still work on them, and other requests are served as before.
   profile: ha
   workload: {ingress: reload}

@@ -4,21 +4,21 @@ metadata: {name: kube-proxy/down}
 spec:
   hypothesis: >-
     While kube-proxy on one worker is frozen, killed or disconnected from the API server, only this worker still routes
-    requests to a pod that was replaced, even if a pod of another Service has got its address; its routes are correct
+    requests to a pod that was replaced, even if a pod of another Service has reused its IP address; its routes are correct
     again soon afterwards.
   profile: ha
   observe: 60s
   milestones:
     - {name: pod deleted, when: deleted}
-    # The pod is deleted 3 s after the fault and ends within seconds; every other request still goes to it.
+    # The pod is deleted 3 s after the fault and terminates within seconds; every other request still goes to it.
     - {name: stale route met, when: {fails: workload/service/@target}}
     - {name: pod replaced, when: replaced}
     - {name: routes right again, when: {stable: workload/service/@target}, since: undo}
   assertions:
     # The other worker updates its routes, but the deleted pod stops responding about 1 s before that.
     - gap: {of: workload/service/@others, max: 5s}
-    # With an outdated route, only every other request fails, which is no long gap. The pod is deleted at most 6 s after
-    # the fault, and kube-proxy's `minSyncPeriod` may be 10 s.
+    # With a stale route, only every other request fails, which a `gap` assertion would miss. The pod is deleted at most
+    # 6 s after the fault, and kube-proxy's `minSyncPeriod` may be 10 s.
     - succeeds: {of: workload/service/@others, after: 16s, share: 0.9}
     - gap: {of: api/write/lb/reused, max: 3s}
   variants:
@@ -40,7 +40,7 @@ spec:
         - deletePods: {count: 1, within: 20s}
     - name: disconnected
       assertions:
-        # It runs, and does not notice that its watches are silent.
+        # kube-proxy keeps running, and does not notice that its watches receive no events.
         - succeeds: {of: health/kube-proxy/@target, share: 0.9}
       steps:
         - disconnect: {process: kube-proxy, on: worker, for: 40s}
@@ -52,6 +52,5 @@ spec:
       steps:
         - signal: {process: kube-proxy, on: worker, signal: STOP, for: 45s}
         - wait: 3s
-        # In kind, an address returns after about 250 new pods on its node. recoup makes the node give it to the next
-        # pod.
+        # In kind, a node reuses a pod IP after about 250 new pods. recoup makes the node assign it to the next pod.
         - deletePods: {count: 1, within: 30s, reuseAddress: true}

@@ -3,23 +3,23 @@ kind: Experiment
 metadata: {name: kube-proxy/many-services}
 spec:
   hypothesis: >-
-    With 1,000 Services, a new Service still answers from every node within seconds, and connections through an old one
+    With 1,000 Services, a new Service is still reachable from every node within seconds, and connections through an old one
     are as fast as before.
   profile: ha
   observe: 60s
   assertions:
     - slowdown: {of: workload/service/*, p50: 3x}
   expects:
-    # Hundreds of objects per second may take the whole of a small machine, and this is not what is tested.
+    # Creating hundreds of objects per second may overload a small host, which is not what this experiment tests.
     - leaseMoves: any
     - leaderMoves: any
   variants:
-    # About 30 s with each of 0, 250, 500, 750 and 1,000 Services. On a machine with two cores, 6 to 13 Services were
+    # About 30 s with each of 0, 250, 500, 750 and 1,000 Services. On a host with two cores, 6 to 13 Services were
     # created per second. suites/scale/services.yaml has 5,000.
     - name: one-endpoint
       assertions:
         # No setting determines this time. In iptables mode, kube-proxy before Kubernetes 1.27 writes the rules of all
-        # Services for each change, and here five of them do so at once on one machine.
+        # Services for each change, and here five of them do so at once on one host.
         - growth: {within: 5s}
       steps:
         - services: {count: 1000, for: 600s}

@@ -8,7 +8,8 @@ spec:
   profile: ha
   observe: 60s
   assertions:
-    # systemd restarts it after 1 s in kind and 10 s with the kubeadm package, then it starts in about a second.
+    # systemd restarts the kubelet after 1 s in kind, and after 10 s with the kubeadm package. Startup takes about 1 s.
+    # See <https://github.com/kubernetes-sigs/kind/blob/main/images/base/files/etc/systemd/system/kubelet.service>.
     - comesBack: {within: 20s}
     - oldProcessGone: {}
     - gap: {of: workload/pod/*, max: 2s}

@@ -3,10 +3,11 @@ kind: Experiment
 metadata: {name: kubelet/down}
 spec:
   hypothesis: >-
-    When a kubelet stops, its node becomes not ready, its pods are replaced on other nodes while the old copies keep
+    When a kubelet stops, its node becomes NotReady, its pods are replaced on other nodes while the old copies keep
     serving, and the old copies are removed soon after the kubelet returns.
   profile: ha
-  # The default is 300 s; 15 s shortens the experiment and changes nothing else.
+  # The default is 300 s; 15 s shortens the experiment and changes nothing else. See
+  # <https://github.com/kubernetes/kubernetes/blob/master/plugin/pkg/admission/defaulttolerationseconds/admission.go>.
   workload: {replicas: 2, tolerationSeconds: 15}
   observe: 90s
   untilReached: true

@@ -3,7 +3,7 @@ kind: Experiment
 metadata: {name: kubelet/partition}
 spec:
   hypothesis: >-
-    When a worker cannot reach any API server, it becomes not ready, its pods are replaced on other nodes while the old
+    When a worker cannot reach any API server, it becomes NotReady, its pods are replaced on other nodes while the old
     copies keep serving, and the old copies are removed soon after the connection returns.
   profile: ha
   # The default is 300 s; 15 s shortens the experiment and changes nothing else.

@@ -3,7 +3,7 @@ kind: Experiment
 metadata: {name: node/loss}
 spec:
   hypothesis: >-
-    When a worker is lost, it becomes not ready, its pods are replaced on other nodes, the Service keeps responding, and
+    When a worker is lost, it becomes NotReady, its pods are replaced on other nodes, the Service keeps responding, and
     the worker is ready again soon after it returns.
   profile: ha
   # The default is 300 s; 15 s shortens the experiment and changes nothing else.
@@ -17,7 +17,7 @@ spec:
     - {name: pod replaced, when: replaced}
     - {name: node ready, when: ready, since: undo}
   assertions:
-    # Until the node becomes not ready, every other request still goes to the lost pod and hangs; the next one succeeds.
+    # Until the node becomes NotReady, every other request still goes to the lost pod and hangs; the next one succeeds.
     - gap: {of: workload/service/@others, max: 5s}
     - gap: {of: api/write/lb/reused, max: 3s}
   variants:
@@ -26,7 +26,7 @@ spec:
         # Eviction takes at most 60 s + 5 s + 15 s; the rest is time for the replacement.
         - pause: {on: workloadNode, for: 110s}
       milestones:
-        # The pod was frozen with its node. After the thaw, it responds until its kubelet learns that it was deleted.
+        # The pod was frozen with its node. When the node resumes, it responds until its kubelet learns that it was deleted.
         - {name: old copy gone, when: staleGone, since: undo}
     - name: stopped
       steps:

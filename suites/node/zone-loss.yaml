@@ -3,8 +3,8 @@ kind: Experiment
 metadata: {name: node/zone-loss}
 spec:
   hypothesis: >-
-    When one of three zones is lost with its control plane and its worker, writes continue through the other zones
-    within seconds, the workload's pods are replaced there, and the zone's nodes are ready soon after they return.
+    When one of three zones is lost with its control plane node and its worker, writes continue through the other zones
+    within seconds, the canary pods are replaced there, and the zone's nodes are ready soon after they return.
   profile: ha
   # The default is 300 s; 15 s shortens the experiment and changes nothing else.
   workload: {replicas: 2, tolerationSeconds: 15}
@@ -22,7 +22,7 @@ spec:
     - {name: zone ready, when: ready, since: undo, within: 60s}
     - {name: member caught up, when: caughtUp, since: undo, within: 30s}
   assertions:
-    # As in node/loss.
+    # See node/loss.
     - gap: {of: workload/service/@others, max: 5s}
     # The other zones still reach each other.
     - gap: {of: mesh/@others/@others, max: 3s}
@@ -35,6 +35,6 @@ spec:
   variants:
     - name: default
       steps:
-        # Eviction takes at most 44 s until another controller-manager works, 60 s + 5 s + 15 s as in node/loss, and
-        # 10 s if the control plane is tainted first; the rest is time for the replacement.
+        # Eviction takes at most 44 s until another controller-manager works, 60 s + 5 s + 15 s (see node/loss), and
+        # 10 s if the control plane node is tainted first; the rest is time for the replacement.
         - pause: {on: workloadZone, for: 145s}

@@ -12,15 +12,15 @@ spec:
   stable: 5s
   observe: 150s
   milestones:
-    # The third zone reaches both others. If the raft leader is there, all members follow it. If it is in one of the two, it
-    # keeps its majority with the third, whose member gives nobody else its vote while it hears from the leader. Then the
-    # other zone's member has no leader, and the load balancer removes its API server, as in node/zone-loss.
+    # The third zone reaches both others. If the raft leader is there, all members follow it. A leader in a partitioned
+    # zone keeps its quorum with the third zone's member, which votes for no other candidate while it hears from the
+    # leader. The remaining member then has no leader, and the load balancer removes its API server (see node/zone-loss).
     - {name: new connections through the load balancer, when: {stable: api/read/lb/new}, within: 20s}
     # TCP backs off while packets are dropped: the next attempt may come up to 20 s later.
     - {name: members answer, when: {stable: etcd/put/*}, since: undo, within: 45s}
     - {name: API servers write, when: {stable: api/write/*/reused}, since: undo, within: 60s}
-    # The load balancer is in no zone, so kubelets lose their API server only if that has no leader. They were not ready
-    # for up to 40 s after such a server had returned.
+    # The load balancer is in no zone, so a kubelet loses its API server only if that server's etcd member has no
+    # leader. Such nodes can stay NotReady for up to 40 s after the server recovers.
     - {name: nodes ready, when: ready, since: undo, within: 90s}
   assertions:
     - mesh: {}
@@ -36,14 +36,14 @@ spec:
   variants:
     - name: short
       steps:
-        # Too short for a node to become not ready, so the Service keeps the pods of both zones.
+        # Too short for a node to become NotReady, so the Service keeps the pods of both zones.
         - drop: {between: [zone-a, zone-b], for: 20s}
       assertions:
         # Every other request goes to the other zone and hangs; the next one succeeds.
         - gap: {of: workload/service/*, max: 5s}
     - name: one-way
       steps:
-        # The first zone still receives packets of the second one, but its answers are lost, so no new connection works.
+        # The first zone still receives packets of the second one, but its replies are lost, so no new connection works.
         - drop: {between: [zone-a, zone-b], oneWay: true, for: 20s}
       assertions:
         # As above.
@@ -51,9 +51,9 @@ spec:
     - name: long
       milestones:
         # An API server without etcd fails its liveness checks, and may be restarted just after the undo. It has 30 s
-        # to end, so both budgets are 30 s longer. On Kubernetes 1.33, it was back after 55 s, and its node after 75 s.
+        # to exit, so both budgets are 30 s longer. On Kubernetes 1.33, it was back after 55 s, and its node after 75 s.
         - {name: API servers write, when: {stable: api/write/*/reused}, since: undo, within: 90s}
         - {name: nodes ready, when: ready, since: undo, within: 120s}
       steps:
-        # Long enough for a node to become not ready.
+        # Long enough for a node to become NotReady.
         - drop: {between: [zone-a, zone-b], for: 60s}

@@ -3,17 +3,18 @@ kind: Experiment
 metadata: {name: requests/controller-manager}
 spec:
   hypothesis: >-
-    When the leading controller-manager has a dead connection, is throttled, finds its watches expired or loses the
-    answers to its pod creations, changes soon converge again, and it causes no storm of retries.
+    When the leading controller-manager's connection dies, its requests are throttled, its watches expire, or the responses
+    to its pod creations are lost, Deployments soon converge again, without a retry storm.
   profile: ha
   probes:
     convergence: {enabled: true}
   assertions:
-    # Running pods and routes need no control plane, so no request may be lost.
+    # Running pods and Service routing do not depend on the control plane, so no request may be lost.
     - gap: {of: workload/service/*, max: 0s}
   variants:
-    # client-go pings after 30 s without a frame, and gives the connection up 15 s later. The holder exits sooner if it
+    # client-go pings after 30 s without a frame, and closes the connection 15 s later. The holder exits sooner if it
     # cannot renew its Lease. Either way, 15 s remain for new watches.
+    # See `readIdleTimeoutSeconds` in <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>.
     - name: dead-connection
       steps:
         - requests: {of: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, connections: dead}
@@ -21,7 +22,8 @@ spec:
         - {name: a change converges again, when: {stable: converge}, within: 60s}
       assertions:
         - watchesReturn: {within: 60s}
-    # Longer than the renew deadline of 10 s, so another instance takes over: within 24 s, and 20 s to start its controllers.
+    # Longer than the renew deadline of 10 s, so another instance takes over: within 24 s, and 20 s to start its
+    # controllers.
     - name: throttled
       steps:
         - requests: {of: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, answer: 429, for: 20s}
@@ -31,7 +33,7 @@ spec:
         # Retry-After is 1 s, and several workers may send the same kind of request.
         - noRetryStorm: {max: 10/s}
         - noWritesWithoutLease: kube-controller-manager
-    # Each informer lists again after its back-off. That is 1.6 s at first, but up to 60 s if the last two minutes had
+    # Each informer relists after its back-off, which is 1.6 s at first, but up to 60 s if the last two minutes had
     # other faults. Each controller sends at most 20 requests a second.
     - name: expired-watch
       steps:
@@ -40,7 +42,7 @@ spec:
         - {name: a change converges again, when: {stable: converge}, since: undo, within: 80s}
       assertions:
         - watchesReturn: {within: 80s}
-    # The ReplicaSet controller tries again within milliseconds, and deletes a pod that it has created twice.
+    # The ReplicaSet controller retries within milliseconds, and deletes a pod that it has created twice.
     - name: lost-answer
       steps:
         - requests: {of: kube-controller-manager, match: {verb: create, resource: pods}, answer: lost, times: 3}

@@ -3,23 +3,25 @@ kind: Experiment
 metadata: {name: requests/coredns}
 spec:
   hypothesis: >-
-    When the cluster's DNS has dead connections, is throttled or finds its watches expired, names resolve throughout, and
-    it soon watches Services again.
+    When CoreDNS's connections to the API server die, its requests are throttled, or its watches expire, names keep
+    resolving, and CoreDNS soon watches Services again.
   profile: ha
   streams:
     names: {dns: workload.recoup.svc.cluster.local}
   assertions:
-    # CoreDNS answers from what it has watched so far. 2 s allows for a lost datagram, which is not sent again.
+    # CoreDNS responds from its informer cache. 2 s allows for a lost datagram, which is not sent again.
     - gap: {of: names, max: 2s}
   variants:
-    # client-go pings after 30 s without a frame, and gives the connection up 15 s later. An informer's back-off may
+    # client-go pings after 30 s without a frame, and closes the connection 15 s later. An informer's back-off may
     # add 60 s.
+    # See `readIdleTimeoutSeconds` in <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>.
     - name: dead-connection
       steps:
         - requests: {of: coredns, connections: dead}
       assertions:
         - watchesReturn: {within: 115s}
-    # An informer's back-off doubles from 0.8 s to 30 s, with up to as much again as jitter.
+    # An informer's back-off doubles from 0.8 s to 30 s, plus up to 100 % jitter. See `NewReflectorWithOptions` in
+    # <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/cache/reflector.go>.
     - name: throttled
       steps:
         - requests: {of: coredns, answer: 429, for: 20s}
@@ -27,7 +29,7 @@ spec:
       assertions:
         - watchesReturn: {within: 70s}
         - noRetryStorm: {max: 10/s}
-    # Each informer lists again after its back-off. That is 1.6 s at first, but up to 60 s if the last two minutes had
+    # Each informer relists after its back-off, which is 1.6 s at first, but up to 60 s if the last two minutes had
     # other faults.
     - name: expired-watch
       steps:

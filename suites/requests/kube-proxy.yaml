@@ -3,16 +3,17 @@ kind: Experiment
 metadata: {name: requests/kube-proxy}
 spec:
   hypothesis: >-
-    When a worker's kube-proxy has a dead connection, is throttled or finds its watches expired, it soon learns that a pod
-    was replaced meanwhile.
+    When a kube-proxy's connection to the API server dies, its requests are throttled, or its watches expire, it soon
+    updates its rules for a pod that was replaced during the fault.
   profile: ha
   observe: 70s
   assertions:
     # The other worker updates its routes, but the deleted pod stops responding about 1 s before that.
     - gap: {of: workload/service/@others, max: 5s}
   variants:
-    # client-go pings after 30 s without a frame, and gives the connection up 15 s later. An informer's back-off may
+    # client-go pings after 30 s without a frame, and closes the connection 15 s later. An informer's back-off may
     # add 60 s, and `minSyncPeriod` 10 s.
+    # See `readIdleTimeoutSeconds` in <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>.
     - name: dead-connection
       steps:
         - requests: {of: kube-proxy, on: worker, connections: dead}
@@ -21,7 +22,8 @@ spec:
         - {name: routes right again, when: {stable: workload/service/@target}, within: 125s}
       assertions:
         - watchesReturn: {within: 125s}
-    # An informer's back-off doubles from 0.8 s to 30 s, with up to as much again as jitter.
+    # An informer's back-off doubles from 0.8 s to 30 s, plus up to 100 % jitter. See `NewReflectorWithOptions` in
+    # <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/cache/reflector.go>.
     - name: throttled
       steps:
         - requests: {of: kube-proxy, on: worker, answer: 429, for: 20s}
@@ -32,7 +34,7 @@ spec:
       assertions:
         - watchesReturn: {within: 80s}
         - noRetryStorm: {max: 10/s}
-    # Each informer lists again after its back-off. That is 1.6 s at first, but up to 60 s if the last two minutes had
+    # Each informer relists after its back-off, which is 1.6 s at first, but up to 60 s if the last two minutes had
     # other faults. `minSyncPeriod` may be 10 s.
     - name: expired-watch
       steps:
@@ -42,7 +44,7 @@ spec:
         - {name: routes right again, when: {stable: workload/service/@target}, since: undo, within: 80s}
       assertions:
         - watchesReturn: {within: 80s}
-    # Without client-go's health check of HTTP/2, only TCP's keep-alive notices a dead connection, after minutes. New
+    # Without client-go's HTTP/2 health check, only TCP's keep-alive notices a dead connection, after minutes. New
     # pods have no back-off yet, so they would otherwise be back within 60 s.
     - name: unsafe
       steps:

@@ -3,15 +3,15 @@ kind: Experiment
 metadata: {name: requests/scheduler}
 spec:
   hypothesis: >-
-    When the leading scheduler has a dead connection, is throttled, finds its watches expired or loses the answers to its
-    bindings, new pods soon get a node again, and it causes no storm of retries.
+    When the leading scheduler's connection dies, its requests are throttled, its watches expire, or the responses to its
+    bindings are lost, new pods are soon scheduled again, without a retry storm.
   profile: ha
   probes:
     scheduling: {enabled: true}
   assertions:
     - gap: {of: workload/service/*, max: 0s}
   variants:
-    # client-go gives a dead connection up after 45 s. The holder exits sooner if it cannot renew its Lease. Either way,
+    # client-go closes a dead connection after 45 s. The holder exits sooner if it cannot renew its Lease. Either way,
     # 15 s remain for new watches.
     - name: dead-connection
       steps:
@@ -29,7 +29,7 @@ spec:
       assertions:
         - noRetryStorm: {max: 10/s}
         - noWritesWithoutLease: kube-scheduler
-    # Each informer lists again after its back-off. That is 1.6 s at first, but up to 60 s if the last two minutes had
+    # Each informer relists after its back-off, which is 1.6 s at first, but up to 60 s if the last two minutes had
     # other faults.
     - name: expired-watch
       steps:
@@ -38,7 +38,7 @@ spec:
         - {name: pods are scheduled again, when: {stable: schedule}, since: undo, within: 70s}
       assertions:
         - watchesReturn: {within: 70s}
-    # The pod has its node. The scheduler takes the binding for failed, and learns better from its watch.
+    # The pod is bound. The scheduler assumes that the binding failed, until its watch reports the bound pod.
     - name: lost-answer
       steps:
         - requests: {of: kube-scheduler, match: {resource: pods, subresource: binding}, answer: lost, times: 3}

@@ -3,7 +3,7 @@ kind: Experiment
 metadata: {name: runtime/containerd-down}
 spec:
   hypothesis: >-
-    When a worker's container runtime is down, its running containers keep serving, the node becomes not ready, and it
+    When a worker's container runtime is down, its running containers keep serving, the node becomes NotReady, and it
     is ready again soon after the runtime returns.
   profile: ha
   observe: 90s

@@ -1,10 +1,10 @@
 apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: scale/services}
-# kube-proxy/many-services with five times as many. `--all` leaves it out: `cargo recoup run suites/scale`.
+# kube-proxy/many-services with five times as many Services. `--all` omits it: use `cargo recoup run suites/scale`.
 spec:
   hypothesis: >-
-    With 5,000 Services, a new Service still answers from every node within seconds, and connections through an old one
+    With 5,000 Services, a new Service is still reachable from every node within seconds, and connections through an old one
     are at most five times slower than before.
   # Every kube-proxy does the same work, so more nodes would only take CPU time from each other.
   profile: single

@@ -4,7 +4,7 @@ metadata: {name: scheduler/lease-expiry}
 spec:
   hypothesis: >-
     When the scheduler that holds the lease is killed, terminated or frozen, another one takes over once the lease has
-    expired or been released, the old holder does not get the lease back, and running pods lose no request.
+    expired or been released, the old holder does not get the lease back, and running pods keep serving every request.
   profile: ha
   probes:
     workload: {period: 50ms}
@@ -17,7 +17,7 @@ spec:
   assertions:
     # The API does not need this component.
     - gap: {of: api/write/lb/reused, max: 3s}
-    # Running pods and routes need no control plane, so no request may be lost.
+    # Running pods and Service routing do not depend on the control plane, so no request may be lost.
     - gap: {of: workload/service/*, max: 0s}
     - gap: {of: workload/pod/*, max: 0s}
     - oldHolderStaysOut: kube-scheduler
@@ -36,6 +36,6 @@ spec:
       assertions:
         - comesBack: {within: 60s}
     - name: stop
-      # Longer than the slowest takeover, so that the thawed holder finds its lease taken.
+      # Longer than the slowest takeover, so that the resumed holder finds its lease taken.
       steps:
         - signal: {process: kube-scheduler, on: {leaseHolder: kube-scheduler}, signal: STOP, for: 40s}

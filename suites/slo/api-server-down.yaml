@@ -3,8 +3,8 @@ kind: Experiment
 metadata: {name: slo/api-server-down}
 spec:
   hypothesis: >-
-    While one of three API servers is down, killed pods are replaced, a Deployment is scaled, and new pods get a node,
-    each within 80 s, and the workload's Service keeps responding.
+    While one of three API servers is down, killed pods are replaced, a Deployment is scaled, and new pods are scheduled,
+    each within 80 s, and the canary pods' Service keeps responding.
   profile: ha
   workload: {replicas: 6}
   probes:
@@ -19,7 +19,7 @@ spec:
     # See above.
     - gap: {of: converge, max: 80s}
     - gap: {of: schedule, max: 80s}
-    # As in apiserver/instance-loss.
+    # See apiserver/instance-loss.
     - gap: {of: api/write/@others/reused, max: 3s}
     # Until the Service is updated, every other request may go to a killed pod; the next one succeeds.
     - gap: {of: workload/service/*, max: 5s}

@@ -7,7 +7,7 @@ spec:
   baseline: 5s
   observe: 30s
   milestones:
-    # Twice Kubernetes' service level for the start of a pod whose image is on its node: the controller must notice the
+    # Twice the Kubernetes SLO for the start of a pod whose image is on its node: the controller must notice the
     # deletion, and the kubelet probe the new pod.
     - {name: pod replaced, when: replaced, within: 10s}
   variants:

@@ -9,10 +9,10 @@ spec:
   streams:
     scaled: {pods: {namespace: recoup, deployment: workload, atLeast: 6}, failsAtFirst: true}
   milestones:
-    # Kubernetes' service level of 5 s for each of four pods, if a kubelet starts one after the other.
+    # The Kubernetes SLO of 5 s for each of four pods, if a kubelet starts one after the other.
     - {name: pods ready, when: {succeeds: scaled}, within: 20s}
   assertions:
-    # New endpoints disturb no request. 3 s allows for a busy machine.
+    # New endpoints disturb no request. 3 s allows for a busy host.
     - gap: {of: workload/service/*, max: 3s}
   variants:
     - name: default

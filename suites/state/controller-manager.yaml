@@ -60,7 +60,7 @@ spec:
       steps:
         - requests: {of: kube-controller-manager, watches: expired, for: 6s}
         - change: [deployment/evict, statefulset/delete-pods, quota/release, owners/delete, manual-endpoints/delete]
-    # The informers list again, and see the deletion and the creation as one update.
+    # The informers relist, and see the deletion and the creation as one update.
     - name: recreated-owner
       canaries: [owners, daemonset]
       steps:

@@ -3,8 +3,8 @@ kind: Experiment
 metadata: {name: state/kube-proxy}
 spec:
   hypothesis: >-
-    When kube-proxy restarts or has a stale cache, UDP flows keep their healthy pods, and leave the pods that were
-    removed.
+    When kube-proxy restarts or has a stale cache, established UDP flows stay on healthy pods, and move away from pods
+    that were removed.
   profile: ha
   baseline: 4s
   probes:

@@ -3,11 +3,11 @@ kind: Experiment
 metadata: {name: provider/applications}
 spec:
   hypothesis: >-
-    While the vendor replaces the whole control plane, running applications keep serving.
+    While the vendor replaces the entire control plane, running applications keep serving.
   profile: ha
   observe: 3m
   assertions:
-    # Running pods and routes need no control plane. A lost packet is sent again after 1 s.
+    # Running pods and Service routing do not depend on the control plane. A lost packet is sent again after 1 s.
     - gap: {of: workload/service/*, max: 2s}
   expects:
     - leaseMoves: any
@@ -17,5 +17,5 @@ spec:
     - name: roll-control-plane
       steps:
         - operation: {name: roll-control-plane, within: 10m}
-        # New leaders may take this long to change routes.
+        # Newly elected controllers may take this long to update the Service's endpoints.
         - wait: 30s

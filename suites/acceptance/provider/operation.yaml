@@ -8,7 +8,7 @@ spec:
   profile: ha
   observe: 3m
   milestones:
-    # From the end of the operation: the first outage may come minutes after its start.
+    # Measured from the end of the operation: the first outage may come minutes after its start.
     - {name: writes back, when: {stable: api/write/lb/reused}, since: undo, within: 60s}
     - {name: new connections back, when: {stable: api/read/lb/new}, since: undo, within: 60s}
   assertions:

@@ -3,15 +3,15 @@ kind: Experiment
 metadata: {name: provider/pods}
 spec:
   hypothesis: >-
-    While the vendor restarts or replaces parts of the control plane, a changed Deployment still gets its pod, and a
-    new pod its node, after a minute at most.
+    While the vendor restarts or replaces parts of the control plane, a scaled Deployment still becomes ready and a new
+    pod is still scheduled, each within a minute.
   profile: ha
   probes:
     convergence: {enabled: true}
     scheduling: {enabled: true}
   observe: 3m
   milestones:
-    # From the end of the operation, which may take minutes.
+    # Measured from the end of the operation, which may take minutes.
     - {name: a change converges again, when: {stable: converge}, since: undo, within: 60s}
     - {name: pods are scheduled again, when: {stable: schedule}, since: undo, within: 60s}
   assertions:

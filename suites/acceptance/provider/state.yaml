@@ -3,7 +3,7 @@ kind: Experiment
 metadata: {name: provider/state}
 spec:
   hypothesis: >-
-    Workloads, endpoints, quotas and dependents converge to the correct state, also if the vendor rolls the control plane
+    Workloads, endpoints, quotas and dependents converge to the correct state, even if the vendor rolls the control plane
     while they change.
   profile: ha
   observe: 3m

@@ -3,7 +3,7 @@ kind: Experiment
 metadata: {name: provider/steady}
 spec:
   hypothesis: >-
-    Without any fault, the API answers every request in time, on new and on reused connections.
+    Without any fault, the API responds to every request in time, on new and on reused connections.
   profile: ha
   assertions:
     - gap: {of: api/read/lb/new, max: 1s}
