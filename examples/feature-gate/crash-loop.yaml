@@ -2,7 +2,7 @@ apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: feature-gate/crash-loop}
 spec:
-  hypothesis: With the shorter restart back-off, a scheduler that crashes four times in a row is soon back each time.
+  hypothesis: With the shorter restart back-off, a scheduler that crashes four times in a row restarts quickly each time.
   profile: ./kind.yaml
   assertions:
     # The back-off is 0, 1, 2 and 4 s with the gate, and 0, 10, 20 and 40 s without it.

@@ -2,7 +2,7 @@ apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: placement/drain}
 spec:
-  hypothesis: The shop answers while one of its nodes is drained.
+  hypothesis: The shop responds while one of its nodes is drained.
   profile: ha
   setup:
     - loadImage: shop:dev

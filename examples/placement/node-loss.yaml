@@ -2,7 +2,7 @@ apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: placement/node-loss}
 spec:
-  hypothesis: The shop answers again once Kubernetes has noticed that one of its nodes is lost.
+  hypothesis: The shop responds again once Kubernetes has noticed that one of its nodes is lost.
   profile: ha
   setup:
     - loadImage: shop:dev
@@ -10,7 +10,7 @@ spec:
   streams:
     shop: {http: {service: shop/web, port: 80, path: /healthz, expect: {status: 200}}}
   assertions:
-    # A silent node counts as lost after 50 s. Until then, the Service still leads to its pods.
+    # A node becomes NotReady 50 s after its last heartbeat. Until then, the Service still routes to its pods.
     - succeeds: {of: shop/@others, after: 62s}
   variants:
     - name: together

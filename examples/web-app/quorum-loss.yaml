@@ -2,7 +2,7 @@ apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: shop/quorum-loss}
 spec:
-  hypothesis: The shop answers, and its name resolves, while etcd has no quorum.
+  hypothesis: The shop responds, and its name resolves, while etcd has no quorum.
   profile: ha
   setup:
     - loadImage: shop:dev

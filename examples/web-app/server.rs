@@ -1,4 +1,4 @@
-//! The shop: it needs five seconds to start, and then answers every request with 200.
+//! The shop's web server. It takes five seconds to start, and then responds to every request with HTTP 200.
 
 use std::{
     io::{self, BufRead, BufReader, Write},

@@ -1,4 +1,5 @@
-//! The operator with a ConfigMap for each Widget and a finalizer, and with the fault that `FAULT` names.
+//! A variant of the operator with planted bugs, selected by the environment variable `FAULT`. It creates a
+//! ConfigMap for each Widget, and uses a finalizer to delete it.
 
 #[path = "../src/election.rs"]
 mod election;
@@ -22,7 +23,7 @@ use tokio::{
 const FINALIZER: &str = "example.com/config-map";
 /// A request on a dead connection would otherwise wait for minutes.
 const RECONCILE_LIMIT: Duration = Duration::from_secs(8);
-/// In seconds. kube gives up a silent watch soon after its timeout.
+/// The watch timeout, in seconds. kube reconnects a dead watch soon after this time.
 const WATCH_TIMEOUT: u32 = 30;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -32,9 +33,9 @@ enum Fault {
     Create,
     /// The finalizer is removed before the ConfigMap.
     Finalizer,
-    /// A leader that has lost the Lease goes on working.
+    /// A leader keeps reconciling after it has lost the Lease.
     Lease,
-    /// A failed reconciliation is repeated at once.
+    /// A failed reconciliation is retried without back-off.
     BackOff,
 }
 
@@ -135,7 +136,7 @@ async fn main() -> anyhow::Result<()> {
             election.acquire().await;
             tokio::select! {
                 () = operator.clone().control() => {}
-                () = lead() => println!("the Lease is lost"),
+                () = lead() => println!("lost the Lease"),
             }
         }
     };

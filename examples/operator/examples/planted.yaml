@@ -1,4 +1,4 @@
-# What planted.rs needs beside the RBAC of ../deploy.
+# The RBAC permissions that planted.rs needs in addition to those in ../deploy.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata: {name: planted, namespace: widgets}

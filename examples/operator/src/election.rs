@@ -1,4 +1,4 @@
-//! Leader election by a Lease. An update with an outdated `resourceVersion` fails, so only one candidate wins.
+//! Lease-based leader election. An update with a stale `resourceVersion` fails, so only one candidate wins.
 
 use std::time::Duration;
 
@@ -8,9 +8,9 @@ use kube::{Api, Client, api::PostParams};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 const LEASE: &str = "widget-operator";
-/// Others take the Lease when they have seen no change of it for this long.
+/// A candidate takes over the Lease after it has observed no change to the Lease for this long.
 const DURATION: Duration = Duration::from_secs(10);
-/// The leader stops when it could not renew for this long: before another can begin.
+/// The leader stops if it cannot renew the Lease for this long, before another candidate can take over.
 const RENEW_DEADLINE: Duration = Duration::from_secs(7);
 const PERIOD: Duration = Duration::from_secs(1);
 const REQUEST_LIMIT: Duration = Duration::from_secs(3);
@@ -27,7 +27,7 @@ impl Election {
 
     /// Returns when this pod holds the Lease.
     pub async fn acquire(&self) {
-        // By this pod's own clock, which may differ from the holder's.
+        // Measure expiry on this pod's clock, which may differ from the holder's.
         let mut version = None;
         let mut changed = Instant::now();
         loop {
@@ -52,7 +52,7 @@ impl Election {
         }
     }
 
-    /// Renews the Lease, and returns when it may be lost.
+    /// Keeps renewing the Lease. Returns when this pod may have lost it.
     pub async fn keep(&self) {
         let mut deadline = Instant::now() + RENEW_DEADLINE;
         while Instant::now() + PERIOD < deadline {
@@ -66,13 +66,13 @@ impl Election {
         }
     }
 
-    /// Gives up the Lease, if this pod holds it.
+    /// Releases the Lease, if this pod holds it.
     pub async fn release(&self) -> anyhow::Result<()> {
         timeout(REQUEST_LIMIT, self.pass_to(None)).await??;
         Ok(())
     }
 
-    /// Writes the next holder; false if this pod is not the current one.
+    /// Sets the Lease's holder to `next`. Returns false if this pod is not the current holder.
     async fn pass_to(&self, next: Option<&str>) -> kube::Result<bool> {
         let lease = self.leases.get(LEASE).await?;
         if holder(&lease) != Some(&self.identity) {

@@ -1,4 +1,4 @@
-//! An operator that copies each Widget's `.spec.size` to its `.status.size`. One of its pods leads.
+//! An operator with leader election that copies each Widget's `.spec.size` to its `.status.size`.
 
 mod election;
 mod widgets;

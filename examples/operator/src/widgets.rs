@@ -1,4 +1,4 @@
-//! The controller of Widgets.
+//! The Widget controller.
 
 use std::{sync::Arc, time::Duration};
 
@@ -10,9 +10,10 @@ use kube::{
 };
 use serde_json::json;
 
-/// The pause after a failed request. With kube's default, which grows to 30 s, the operator would idle after an outage.
+/// The delay before a retry. kube's default back-off grows to 30 s, which would slow recovery from an outage.
 const RETRY: Duration = Duration::from_secs(1);
-/// In seconds. kube notices a dead connection only after the watch's timeout, which is almost five minutes by default.
+/// The watch timeout, in seconds. kube notices a dead connection only after this time, which is almost five
+/// minutes by default.
 const WATCH_TIMEOUT: u32 = 30;
 
 /// Reconciles the Widgets of the operator's namespace, until the future is dropped.
@@ -39,7 +40,7 @@ async fn reconcile(widget: Arc<DynamicObject>, widgets: Arc<Api<DynamicObject>>)
     Ok(Action::await_change())
 }
 
-/// Always [`RETRY`].
+/// A back-off that always waits for [`RETRY`].
 struct Constant;
 
 impl Iterator for Constant {

@@ -1,4 +1,5 @@
-//! A test with assertions of its own: it breaks the API under its own client, and undoes that when it has seen enough.
+//! A test with its own assertions: it stops the API server, checks that its client fails, and then undoes the
+//! fault.
 
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ async fn a_client_works_again_after_an_api_outage() -> anyhow::Result<()> {
     let fault = cluster.inject(outage).await?;
     // If this fails, the panic undoes the fault.
     let during = tokio::time::timeout(Duration::from_secs(2), namespaces.get("default")).await;
-    assert!(!matches!(during, Ok(Ok(_))), "the API has answered");
+    assert!(!matches!(during, Ok(Ok(_))), "the API server responded during the outage");
 
     let outcome = fault.undo().await?.passed()?;
     println!("{outcome}");

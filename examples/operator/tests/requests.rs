@@ -1,4 +1,4 @@
-//! The operator's controller in the test's own process, behind recoup's proxy. This needs no image.
+//! Runs the operator's controller in the test process, behind recoup's proxy. No image is needed.
 
 #[path = "../src/widgets.rs"]
 mod widgets;

@@ -1,4 +1,4 @@
-# One pod on each node that takes pods, and at most one of them evicted at a time.
+# One pod on each schedulable node, and at most one of them evicted at a time.
 apiVersion: apps/v1
 kind: Deployment
 metadata: {name: web, namespace: shop}

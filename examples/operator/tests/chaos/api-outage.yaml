@@ -12,7 +12,7 @@ spec:
     widgets: {reconcile: {object: widgets/widget/a, change: .spec.size, until: .status.size}}
   observe: 2m
   milestones:
-    # The difference between these two is the operator's share.
+    # The difference between these two milestones is the operator's own recovery time.
     - {name: API back, when: {succeeds: api/write/lb/reused}, since: undo, within: none}
     - {name: reconciles again, when: {succeeds: widgets/*}, since: undo, within: 60s}
   variants:

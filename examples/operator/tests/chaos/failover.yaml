@@ -17,9 +17,9 @@ spec:
       steps:
         - killPods: {of: {holderOf: operator}}
       milestones:
-        # The Lease lasts 10 s. A leader that has the time to give it up is followed sooner.
+        # The Lease lasts 10 s. Failover is faster if the leader releases the Lease before it exits.
         - {name: takeover, when: {newHolder: operator}, within: 20s}
-    # The kubelet restarts the container in the same pod, which still holds the Lease: there need be no takeover.
+    # The kubelet restarts the container in the same pod, which still holds the Lease, so there may be no failover.
     - name: crashed
       steps:
         - killPods: {of: {holderOf: operator}, signal: KILL}
