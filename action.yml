@@ -1,48 +1,48 @@
 name: recoup
-description: Breaks the control plane of a kind cluster on this runner, and fails if it does not recover in time.
+description: Injects faults into the control plane of a kind cluster, and fails if the cluster does not recover in time.
 
 inputs:
   suites:
-    description: Which experiments, and further arguments of `recoup run`, separated by spaces or line breaks. Without any, the quick set runs.
+    description: The experiments to run, and other arguments of `recoup run`, separated by spaces or line breaks. Defaults to the quick set.
     default: ""
   kubernetes:
-    description: A Kubernetes version of clusters/versions.yaml, as in 1.36. Without one, the default of that list.
+    description: A Kubernetes version from clusters/versions.yaml, for example 1.36. Defaults to that file's default version.
     default: ""
   kind-config:
     description: The path of your own kind configuration, which replaces the profile of every experiment.
     default: ""
   add-nodes:
-    description: "`true` adds the control planes and workers that the experiments need to your kind configuration."
+    description: "`true` adds the control plane nodes and workers that the experiments need to your kind configuration."
     default: "false"
   app:
-    description: "The path of a file of `kind: Application`. It is installed once, and put under every experiment."
+    description: "The path of an Application file. recoup installs the application once, and checks it in every experiment."
     default: ""
   check:
-    description: The arguments of `recoup check`, as in `deploy/ --load-image shop:dev`. It then runs in place of `recoup run`.
+    description: Runs `recoup check` with these arguments instead of `recoup run`, for example `deploy/ --load-image shop:dev`.
     default: ""
   explore:
-    description: The arguments of `recoup explore`, for example `--for 1h`. It then runs in place of `recoup run`.
+    description: Runs `recoup explore` with these arguments instead of `recoup run`, for example `--for 1h`.
     default: ""
   kind-version:
-    description: The kind release, as in v0.33.0. Without one, that of clusters/versions.yaml.
+    description: The kind release to install, for example v0.33.0. Defaults to the release in clusters/versions.yaml.
     default: ""
   baseline:
-    description: The path of a file of `recoup baseline`. A recovery that is slower than its limit there fails.
+    description: The path of a baseline file written by `recoup baseline`. An experiment fails if a recovery exceeds its limit in that file.
     default: ""
   shard:
-    description: K/N, as in 2/6, runs part K of N parts that take equally long. Without it, all experiments run.
+    description: K/N, for example 2/6. Splits the experiments into N shards of similar duration, and runs shard K. Defaults to no sharding.
     default: ""
   fail-on:
-    description: "`inconclusive` also fails the job if an experiment gave no verdict; `fail` only if the cluster failed one, or if none passed."
+    description: "With `inconclusive`, the job fails if an experiment fails or is inconclusive. With `fail`, it fails only if an experiment fails or none passes."
     default: inconclusive
   name:
-    description: The name of the artifact with the report and the record. Each job of a matrix needs its own.
+    description: The name of the artifact that holds the report and the record. Each job of a matrix needs a unique name.
     default: recoup
 
 runs:
   using: composite
   steps:
-    # A release has programs for its tag; any other commit is compiled.
+    # Download the binary for a release tag. Build any other ref from source.
     - name: recoup
       shell: bash
       env:
@@ -52,7 +52,7 @@ runs:
         cd "$GITHUB_ACTION_PATH"
         to="$RUNNER_TEMP/recoup" program="recoup-$(uname -m)-linux"
         mkdir -p "$to"
-        # Inside another action, github.action_ref is the outer one's. The runner unpacks into _actions/OWNER/NAME/REF.
+        # In a nested action, github.action_ref refers to the outer action. The runner unpacks into _actions/OWNER/NAME/REF.
         if [[ $PWD =~ /_actions/([^/]+/[^/]+)/(.+)$ ]] &&
           gh release download "${BASH_REMATCH[2]}" --repo "${BASH_REMATCH[1]}" --pattern "$program" --pattern "$program.sha256" --dir "$to"; then
           (cd "$to" && sha256sum --check "$program.sha256")
@@ -62,7 +62,7 @@ runs:
           install "$to/target/debug/recoup" "$to/recoup"
         fi
         echo "$to" >> "$GITHUB_PATH"
-    # A node image belongs to a kind release; the runner's own may be another one.
+    # Node images are built for a specific kind release, which may differ from the runner's preinstalled one.
     - name: kind
       shell: bash
       env:
@@ -70,12 +70,12 @@ runs:
         KUBERNETES: ${{ inputs.kubernetes }}
       run: |
         cd "$GITHUB_ACTION_PATH"
-        # A block of YAML ends with a line break.
+        # Trim the trailing newline of a YAML block scalar.
         KIND=$(xargs <<<"$KIND") KUBERNETES=$(xargs <<<"$KUBERNETES")
         go install "sigs.k8s.io/kind@${KIND:-$(sed -n 's/^  release: //p' clusters/versions.yaml)}"
         PATH="$(go env GOPATH)/bin:$PATH"
         go env GOPATH | sed 's|$|/bin|' >> "$GITHUB_PATH"
-        # kind itself downloads the image of a version that is named.
+        # If a Kubernetes version is specified, kind pulls its image.
         scripts/setup ${KUBERNETES:+--no-image}
     - name: run
       shell: bash

@@ -1,4 +1,4 @@
-# What every change must pass. No cluster: live.yml has those.
+# The checks that every change must pass. They need no cluster; live.yml runs the tests on real clusters.
 name: ci
 on:
   push:
@@ -11,7 +11,7 @@ permissions:
 concurrency:
   # A group keeps only one pending run, so each commit of main has its own.
   group: ci-${{ github.ref == 'refs/heads/main' && github.sha || github.ref }}
-  # A newer push makes the older result worthless.
+  # A newer push makes the older run obsolete.
   cancel-in-progress: ${{ github.ref != 'refs/heads/main' }}
 
 env:
@@ -41,7 +41,7 @@ jobs:
         run: shellcheck scripts/book scripts/setup scripts/protoc scripts/release scripts/kernel-test/* scripts/github-run .ci/run examples/run examples/*/build-image
       - name: workflows
         run: go run github.com/rhysd/actionlint/cmd/actionlint@v1.7.12
-      - name: the checksums of kind are those of its release
+      - name: the kind checksums match the published release
         run: |
           release=$(sed -n 's/^  release: //p' clusters/versions.yaml)
           for arch in amd64 arm64; do
@@ -57,7 +57,7 @@ jobs:
       matrix:
         os: [ubuntu-24.04, ubuntu-24.04-arm]
     env:
-      # On a runner with Docker, `auto` would choose by what the runner happens to have.
+      # With `auto`, the cluster type would depend on the tools that the runner happens to have.
       RECOUP_CLUSTER: sim
       NEXTEST: "0.9.116"
     steps:
@@ -74,7 +74,7 @@ jobs:
       - run: ./scripts/setup && cargo test --locked
       - name: every experiment on the simulated cluster
         run: cargo test --locked --test suites -- --include-ignored
-      - name: names in the list of tests are the same on every cluster
+      - name: test names do not depend on the cluster type
         run: |
           cargo test --locked --test suites -- --list | grep -x 'etcd::leader-loss::kill: test'
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
@@ -82,18 +82,18 @@ jobs:
           path: ~/.cargo/bin/cargo-nextest
           key: cargo-nextest-${{ env.NEXTEST }}-${{ matrix.os }}
       - run: command -v cargo-nextest || cargo install --locked "cargo-nextest@$NEXTEST"
-      - name: the same in two partitions of nextest, merged
+      - name: every experiment in two nextest partitions, then merged
         run: |
           export RECOUP_RUNS="$RUNNER_TEMP/partitions"
           for part in 1 2; do
             cargo nextest run --locked --test suites --run-ignored all --partition "count:$part/2"
           done
           cargo recoup merge "$RECOUP_RUNS"/* --out "$RUNNER_TEMP/merged"
-          # Every experiment, each in a run of its own.
+          # nextest starts one run per experiment. The merged results must contain all of them.
           test "$(jq '.experiments | map(.id) | unique | length' "$RUNNER_TEMP/merged/results.json")" = "$(cargo recoup list --output json | jq length)"
-      - name: the bench's own tests
+      - name: the tests of the benchmarks
         run: cargo test --locked --workspace --bin recoup-bench
-      - name: junit.xml is valid, and other programs can read it
+      - name: junit.xml is valid, and other tools can read it
         run: |
           python3 -m venv "$RUNNER_TEMP/python"
           export PATH="$RUNNER_TEMP/python/bin:$PATH"
@@ -109,7 +109,7 @@ jobs:
           etree.XMLSchema(file=schema).assertValid(etree.parse(file))
           assert JUnitXml.fromfile(file).tests > 0
           END
-          # Simulated runs normally have no failures: this one has all verdicts.
+          # Simulated runs normally have no failures, so also check a snapshot that has every verdict.
           sed -n '/^<?xml/,$p' harness/report/tests/snapshots/report__text__junit_of_a_mixed_run.snap > "$RUNNER_TEMP/mixed.xml"
           for file in recoup-runs/*/junit.xml "$RUNNER_TEMP/mixed.xml"; do
             python3 "$RUNNER_TEMP/check.py" "$RUNNER_TEMP/junit-10.xsd" "$file"
@@ -117,7 +117,7 @@ jobs:
           done
       - name: summary
         if: always()
-        run: cat recoup-runs/*/summary.md >> "$GITHUB_STEP_SUMMARY" || echo 'No run came as far as a summary.' >> "$GITHUB_STEP_SUMMARY"
+        run: cat recoup-runs/*/summary.md >> "$GITHUB_STEP_SUMMARY" || echo 'No run wrote a summary.' >> "$GITHUB_STEP_SUMMARY"
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         if: always()
         with:
@@ -126,7 +126,7 @@ jobs:
           if-no-files-found: warn
           retention-days: 14
 
-  # A bare checkout, cargo and a C compiler: nothing else may be needed to build.
+  # The build must need only a checkout, cargo and a C compiler.
   bare:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
@@ -136,7 +136,7 @@ jobs:
         with: {persist-credentials: false}
       - run: cargo build --locked
 
-  # The ways to install recoup of docs/start/install.md that need a build.
+  # The installation methods in docs/start/install.md that build from source.
   install:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -1,5 +1,5 @@
-# One job per Kubernetes version and shard, and one table of all in the summary. live.yml and nightly.yml call it, and so
-# may other repositories: see docs/guides/ci.md.
+# A reusable workflow that runs one job per Kubernetes version and shard, and merges the results into one table.
+# live.yml and nightly.yml call it, and so can other repositories: see docs/guides/ci.md.
 name: clusters
 on:
   workflow_call:
@@ -13,27 +13,27 @@ on:
         type: string
         required: true
       minutes:
-        description: The limit of a job that runs experiments.
+        description: The timeout of each job that runs experiments, in minutes.
         type: number
         required: true
       kubernetes:
-        description: Versions of clusters/versions.yaml, separated by spaces. Without any, all of them.
+        description: Kubernetes versions from clusters/versions.yaml, separated by spaces. Defaults to all of them.
         type: string
         default: ""
       shards:
-        description: The number of jobs that share the experiments of a version.
+        description: The number of jobs across which each version's experiments are split.
         type: number
         default: 1
       baseline:
-        description: The path of a file of `recoup baseline`.
+        description: The path of a baseline file written by `recoup baseline`.
         type: string
         default: ""
       repository:
-        description: recoup's repository, as in OWNER/recoup, if the caller is another one.
+        description: recoup's repository, for example OWNER/recoup. Required if you call this workflow from another repository.
         type: string
         default: ""
       ref:
-        description: Its tag or commit.
+        description: The tag or commit of recoup to use.
         type: string
         default: ""
 
@@ -43,11 +43,11 @@ permissions:
 env:
   CARGO_TERM_COLOR: always
   RUSTUP_TOOLCHAIN: "1.95"
-  # One run may call this workflow for experiments and for a search, and the names of its artifacts must be unique.
+  # One run may call this workflow twice, with and without `explore`. Artifact names must be unique within a run.
   PREFIX: ${{ inputs.explore && 'explore-' || '' }}
 
 jobs:
-  # versions.yaml is the one list; building recoup here too saves every job of the matrix that time.
+  # Derives the matrix from versions.yaml, and builds recoup once for all of its jobs.
   build:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
@@ -74,8 +74,8 @@ jobs:
           KUBERNETES: ${{ inputs.kubernetes }}
           SHARDS: ${{ inputs.shards }}
         run: |
-          versions=$(cargo xtask versions --json | jq -c --arg wanted "$KUBERNETES" '
-            . as $all | [$wanted | scan("[^[:space:],]+")] | unique
+          versions=$(cargo xtask versions --json | jq -c --arg requested "$KUBERNETES" '
+            . as $all | [$requested | scan("[^[:space:],]+")] | unique
             | if . == [] then $all else map(. as $one
               | first($all[] | select(.kubernetes == $one)) // error("unknown version of Kubernetes: \($one)")) end')
           shards=$(jq -cn --argjson n "$SHARDS" '[range(1; $n + 1) | {number: ., of: $n}]')
@@ -99,7 +99,7 @@ jobs:
         version: ${{ fromJSON(needs.build.outputs.versions) }}
         shard: ${{ fromJSON(needs.build.outputs.shards) }}
     steps:
-      # The caller's suites and baseline, and beside them recoup's action.
+      # Check out the caller's suites and baseline, and then recoup's action.
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
@@ -149,7 +149,7 @@ jobs:
           status=0
           bin/recoup merge "${records[@]}" --out report --kubernetes "$(jq -r 'map(.kubernetes) | join(",")' <<<"$VERSIONS")" ||
             status=$?
-          if [ -f report/versions.md ]; then cat report/versions.md; else echo 'There is no table: the log says why.'; fi \
+          if [ -f report/versions.md ]; then cat report/versions.md; else echo 'The results could not be merged. See the job log.'; fi \
             >> "$GITHUB_STEP_SUMMARY"
           exit "$status"
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0

@@ -1,4 +1,4 @@
-# The node agent against real kernels (docs/internals/kernel-test.md), and the build on a system that is not Linux.
+# Tests the node agent against real kernels (docs/internals/kernel-test.md), and checks the build on macOS.
 name: kernel
 on:
   push:
@@ -30,7 +30,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal
-      - name: netem, which Ubuntu's kernels for clouds may have in a package of its own
+      - name: load netem, which Ubuntu's cloud kernels may ship in a separate package
         run: |
           if ! sudo modprobe sch_netem; then
             sudo apt-get update -q
@@ -63,5 +63,5 @@ jobs:
         with: {persist-credentials: false}
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target aarch64-unknown-linux-musl
       - run: cargo check --locked --workspace
-      - name: the agent in it is a program for Linux, although clusters/build.rs only warns if it is not
+      - name: the embedded node agent is a Linux binary (clusters/build.rs only warns if it is not)
         run: file target/debug/build/recoup-clusters-*/out/recoup-node | grep ELF

@@ -1,4 +1,4 @@
-# The quick set on a real cluster of every Kubernetes version of clusters/versions.yaml.
+# Runs the quick set on a kind cluster for each Kubernetes version in clusters/versions.yaml.
 name: live
 on:
   push:
@@ -21,7 +21,7 @@ jobs:
       arguments: --smoke
       minutes: 45
 
-  # The examples, with the library as a user's crate has it.
+  # Runs the examples, which use the library the way a user's crate does.
   examples:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -1,4 +1,4 @@
-# Every experiment and a search for new bugs on every Kubernetes version of clusters/versions.yaml, and a build of the
+# Runs every experiment and `recoup explore` on each Kubernetes version in clusters/versions.yaml, and builds the
 # library with the newest dependencies.
 name: nightly
 on:

@@ -1,4 +1,4 @@
-# The files of a release, for a version's tag. scripts/release builds and tries them.
+# Publishes a release for a version tag. scripts/release builds and tests its files.
 name: release
 on:
   push:
@@ -32,7 +32,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target "$TARGET"
-      # For the parts that are written in C.
+      # For the dependencies that contain C code.
       - run: sudo apt-get update && sudo apt-get install --yes musl-tools
       - run: scripts/release --target "$TARGET" release
       - uses: actions/attest-build-provenance@a2bbfa25375fe432b6a289bc6b6cd05ecd0c4c32 # v4.1.0
@@ -58,7 +58,7 @@ jobs:
         with:
           path: release
           merge-multiple: true
-      # A tag that was moved, such as v1, has a release already.
+      # A moving tag such as v1 already has a release.
       - run: |
           if gh release view "$GITHUB_REF_NAME"; then
             gh release upload "$GITHUB_REF_NAME" --clobber release/*

@@ -1,8 +1,8 @@
-# recoup with kind, Helm, kubectl and Docker's command, for machines on which only containers reach the nodes' addresses:
-# docs/start/install.md. To build it, in the root of the repository:
+# recoup with kind, Helm, kubectl and the Docker CLI, for hosts on which only containers can reach the nodes' addresses.
+# See docs/start/install.md. To build the image, run this in the root of the repository:
 #   docker build --tag recoup --file scripts/container/Dockerfile .
 FROM rust:1.95-trixie AS build
-# kind runs Docker's command. The timer that wakes a paused node is a shell script, which BusyBox runs.
+# kind needs the Docker CLI. The timer that unpauses a node is a shell script, which BusyBox runs.
 RUN apt-get update && apt-get install --yes --no-install-recommends busybox docker-cli kubectl
 # Debian has no Helm.
 ARG HELM=v3.19.0
@@ -14,7 +14,7 @@ WORKDIR /src
 COPY . .
 RUN scripts/setup --kind
 RUN cargo install --locked --path harness/cli --features etcd-client
-# The programs, the libraries that they load, and the certificates of public authorities.
+# Collect the binaries, their shared libraries, and the public CA certificates.
 RUN mkdir -p /image/usr/bin /image/tmp /image/root && chmod 1777 /image/tmp && ln -s usr/bin /image/bin && \
     for name in busybox docker helm kind kubectl recoup; do cp "$(command -v $name)" /image/usr/bin || exit; done && \
     cp --parents --dereference $(ldd /image/usr/bin/* | grep -o '/lib[^ ]*' | sort -u) \

@@ -1,5 +1,5 @@
-//! `accuracy`: measures every kind of outage at every probe period, on an idle and a busy machine. Reports a table, the
-//! raw figures, and whether the goals were met.
+//! `accuracy`: measures every type of outage at every probe period, on an idle and a busy host. Reports a
+//! table, the raw measurements, and whether the goals were met.
 
 use std::time::Duration;
 
@@ -22,10 +22,10 @@ use super::{
 /// cluster together the CPU share of one thread, so continuous busy loops would starve the cluster.
 const CORE_SHARE_WITH_CLUSTER: f64 = 0.75;
 
-/// Measures, writes the table and judges it.
+/// Runs the measurements, writes the table, and checks the accuracy goals.
 ///
 /// # Errors
-/// If something could not be measured, or a goal was missed; what was measured is written first.
+/// If a measurement fails or a goal is missed. The results so far are written first.
 pub fn run(args: &args::Accuracy) -> Result<()> {
     let mut report = Report::new(Machine::read(), args.seed);
     let measured = measure_all(args, &mut report);
@@ -35,7 +35,7 @@ pub fn run(args: &args::Accuracy) -> Result<()> {
     measured?;
     let missed_goals = report.missed_goals();
     if missed_goals.is_empty() {
-        eprintln!("every goal was reached");
+        eprintln!("all accuracy goals were met");
         return Ok(());
     }
     for goal in &missed_goals {
@@ -99,7 +99,7 @@ mod tests {
     use super::*;
     use crate::{rows::Figures, script::Mode};
 
-    /// A long period: the machine may stall for a period or more, and the bounds must still contain the true times.
+    /// A long period: the host may stall for a period or more, and the bounds must still contain the true times.
     const PERIOD: Duration = Duration::from_millis(50);
 
     fn quick(seed: u64) -> Rows {
@@ -131,7 +131,7 @@ mod tests {
             // A stalled prober sees false outages, so such a run is inconclusive.
             let disturbed = delay > PERIOD.as_secs_f64() * 1e3 / 4.0;
             assert!(disturbed, "{}", wrong.join("\n"));
-            eprintln!("seed {seed} is inconclusive: the machine stalled for {delay:.0} ms");
+            eprintln!("seed {seed} is inconclusive: the host stalled for {delay:.0} ms");
         }
     }
 }

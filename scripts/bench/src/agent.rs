@@ -1,4 +1,4 @@
-//! The node agent as a process on this machine.
+//! The node agent as a process on this host.
 
 use std::{os::unix::fs::PermissionsExt as _, path::Path, process::Child};
 
@@ -11,7 +11,7 @@ pub fn install(program: &Path) -> Result<()> {
     Ok(std::fs::set_permissions(program, std::fs::Permissions::from_mode(0o755))?)
 }
 
-/// A running program, which is stopped on drop.
+/// A child process that is killed on drop.
 pub struct Running(pub Child);
 
 impl Drop for Running {

@@ -63,7 +63,7 @@ pub struct Http {
     /// Duration of each measurement of the cost.
     #[arg(long = "for", default_value = "20s")]
     pub duration: Span,
-    /// Number of outages of each kind that are compared with the stopwatch.
+    /// Number of outages of each type to compare with the server's own timestamps.
     #[arg(long, default_value_t = 40)]
     pub outages: usize,
     /// Output directory for http.md and http.json.
@@ -77,7 +77,8 @@ pub struct Mesh {
     /// Node counts to measure.
     #[arg(long, value_delimiter = ',', default_value = "5,10,20,50")]
     pub nodes: Vec<u8>,
-    /// Time between two requests of a pair; with more than 90 pairs it is up to four times as long, as in experiments.
+    /// Time between two requests of a node pair. Like in experiments, it is up to four times longer above 90
+    /// pairs.
     #[arg(long, default_value = "1s")]
     pub period: Span,
     /// Duration of each measurement.

@@ -1,4 +1,5 @@
-//! `baseline`: the CPU time that probing adds to a machine with a kind cluster at rest, for any version of recoup.
+//! `baseline`: measures the CPU time that probing adds to a host with an idle kind cluster, for any version
+//! of recoup.
 
 use std::{
     fmt::Write as _,
@@ -23,9 +24,9 @@ use serde::Serialize;
 
 use crate::{machine::Machine, table::write};
 
-/// The machine is measured for this long before a run, and after it: a multiple of the kubelets' period of 10 s.
+/// How long the idle host is measured before and after a run: a multiple of the kubelets' 10 s period.
 const REST: Duration = Duration::from_secs(20);
-/// The cluster is at rest this long after a run.
+/// How long the cluster takes to become idle after a run.
 const SETTLE: Duration = Duration::from_secs(5);
 /// A reading that is due at the end of the baseline is recorded within this time.
 const LATE: Duration = Duration::from_millis(500);
@@ -33,7 +34,8 @@ const LATE: Duration = Duration::from_millis(500);
 /// Arguments of `baseline`.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Args {
-    /// The programs to compare. Each uses the cluster that an earlier `recoup run` has kept; nothing else may run.
+    /// The recoup binaries to compare. They reuse the cluster of an earlier `recoup run`. The host must be
+    /// otherwise idle.
     #[arg(required = true)]
     recoup: Vec<PathBuf>,
     /// The id or the file of one experiment [default: a cordon after a baseline of 30 s].
@@ -44,7 +46,7 @@ pub struct Args {
     out: PathBuf,
 }
 
-/// Busy cores of the whole machine, and of recoup's process.
+/// The CPU usage of the host and of recoup's process, in cores.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Row<'a> {
@@ -54,14 +56,14 @@ struct Row<'a> {
     own: f64,
 }
 
-/// Measures each program, and writes the table.
+/// Measures each binary, and writes the table.
 ///
 /// # Errors
-/// If a run has no baseline with readings of the machine.
+/// If a run recorded fewer than two CPU readings during its baseline.
 pub fn run(args: &Args) -> Result<()> {
     let machine = Machine::read();
     let mut text = format!("# Cost of a baseline\n\n{}. In cores:\n\n", machine.describe());
-    text += "| program | at rest | in the baseline | added | by recoup's process |\n| --- | ---: | ---: | ---: | ---: |\n";
+    text += "| binary | idle | in the baseline | added | by recoup's process |\n| --- | ---: | ---: | ---: | ---: |\n";
     let mut before = at_rest()?;
     let mut rows = Vec::new();
     for recoup in &args.recoup {
@@ -83,15 +85,15 @@ fn cores(from_ms: u64, to_ms: u64, time: Duration) -> f64 {
 }
 
 fn at_rest() -> Result<f64> {
-    let busy = || total().map(|all| all.busy_ms).context("the machine's CPU use can be read on Linux only");
+    let busy = || total().map(|all| all.busy_ms).context("the host's CPU use can be read on Linux only");
     let before = busy()?;
     thread::sleep(REST);
     Ok(cores(before, busy()?, REST))
 }
 
-/// The busy cores of the machine and of recoup in a baseline. The verdict does not matter.
+/// Returns the CPU usage of the host and of recoup during a baseline, in cores. The verdict is ignored.
 fn measure(recoup: &Path, args: &Args) -> Result<[f64; 2]> {
-    // It is kept, because `recoup heal` needs the undo log of a run that ends badly.
+    // Keep the directory, because `recoup heal` needs the undo log if the run crashes.
     fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
     let dir = tempfile::Builder::new().prefix("baseline-").tempdir_in(&args.out)?.keep();
     let cordon = dir.join("cordon.yaml");
@@ -102,15 +104,15 @@ fn measure(recoup: &Path, args: &Args) -> Result<[f64; 2]> {
     let status = Command::new(recoup).args(options).arg(&runs).arg(experiment).status()?;
     let run =
         fs::read_dir(runs).into_iter().flatten().flatten().map(|entry| entry.path()).find(|one| one.is_dir());
-    let readings = readings(&run.with_context(|| format!("it has left no record ({status})"))?)?;
+    let readings = readings(&run.with_context(|| format!("recoup wrote no record ({status})"))?)?;
     let [(from, first), .., (to, last)] = readings[..] else {
-        bail!("its baseline lacks two readings of the machine, which come every 5 s ({status})");
+        bail!("the baseline has fewer than two CPU readings, which are taken every 5 s ({status})");
     };
     let time = to.since(from);
     Ok([cores(first.busy_ms, last.busy_ms, time), cores(first.harness_ms, last.harness_ms, time)])
 }
 
-/// The readings of the machine from the start of the probes to the first fault.
+/// The host's CPU readings from the start of the probes to the first fault.
 fn readings(run: &Path) -> Result<Vec<(Offset, Processors)>> {
     let mut all = Vec::new();
     let mut end = Offset(u64::MAX);

@@ -8,7 +8,7 @@ use super::script::{Mode, seeds};
 
 /// The timeout of an attempt, in periods. Matches the default probes (1 s at 100 ms).
 const TIMEOUT: u32 = 10;
-/// How late [`Mode::Late`] answers, in periods.
+/// The response delay of [`Mode::Late`], in periods.
 const LATE: u32 = 3;
 /// Both connection types are probed on every target, each by its own stream.
 pub const CONNS: [Conn; 2] = [Conn::New, Conn::Reused];
@@ -22,7 +22,7 @@ pub struct Cell {
     pub tls: bool,
     /// The number of outages.
     pub outages: usize,
-    /// The seed of its outage script.
+    /// The seed of the target's outage script.
     pub seed: u64,
 }
 

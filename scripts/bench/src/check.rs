@@ -1,4 +1,4 @@
-//! Where the time of `recoup check` goes, for several builds of recoup side by side.
+//! `check`: breaks down the duration of `recoup check`, to compare several builds of recoup.
 
 use std::{
     collections::BTreeMap,
@@ -22,7 +22,7 @@ use crate::{machine::Machine, table::write};
 /// Arguments of `check`.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Args {
-    /// Builds of recoup, which run one after the other; or the directories of checks that they have run.
+    /// recoup binaries to run one after another, or the run directories of finished checks.
     #[arg(required = true)]
     builds: Vec<PathBuf>,
     /// Output directory for check.md, check.json and the runs.
@@ -39,9 +39,10 @@ pub struct Args {
 struct Profile {
     version: String,
     whole: u64,
-    /// From the installed application to the first trial.
+    /// The time from the application's installation to the first trial.
     learning: f64,
-    /// By the kind of a trial that has passed, and by the purpose of any other experiment; the shortest first.
+    /// Experiment durations in ascending order. Passed trials are grouped by type, and other experiments by
+    /// purpose.
     experiments: BTreeMap<String, Vec<f64>>,
 }
 
@@ -52,14 +53,14 @@ pub fn run(args: &Args) -> Result<()> {
     for build in &args.builds {
         let dir = if build.is_dir() { build.clone() } else { run_check(build, args)? };
         let profile = Profile::of(&read_run(&dir, false)?.recorded)
-            .with_context(|| format!("{} has no trial of a check", dir.display()))?;
+            .with_context(|| format!("{} is not a check, or has no trials", dir.display()))?;
         profile.describe(&mut text)?;
         profiles.push(profile);
     }
     write(&args.out, "check", &text, &serde_json::to_string_pretty(&profiles)?)
 }
 
-/// Returns the run's directory.
+/// Runs a check with the given binary, and returns the run directory.
 fn run_check(program: &Path, args: &Args) -> Result<PathBuf> {
     fs::create_dir_all(&args.out)?;
     let runs = tempfile::Builder::new().prefix("check-").tempdir_in(&args.out)?.keep();
@@ -67,11 +68,11 @@ fn run_check(program: &Path, args: &Args) -> Result<PathBuf> {
     command.args(["check", "--runs"]).arg(&runs).args(&args.arguments);
     let status = command.status().with_context(|| program.display().to_string())?;
     ensure!(matches!(status.code(), Some(0 | 1 | 3)), "{} has no verdict: {status}", program.display());
-    Ok(fs::read_dir(&runs)?.next().context("the check has written no run")??.path())
+    Ok(fs::read_dir(&runs)?.next().context("the check wrote no run directory")??.path())
 }
 
 impl Profile {
-    /// An experiment's time lasts until the next one starts on its cluster, so that the repair of its damage counts.
+    /// Counts each experiment until the next one starts on the same cluster, to include the time for repairs.
     fn of(run: &RunResult) -> Option<Profile> {
         let check = run.check.as_ref()?;
         let mut next_starts: BTreeMap<&str, Offset> = BTreeMap::new();

@@ -11,7 +11,7 @@ use recoup_model::cluster::{
 };
 use serde::{Deserialize, Serialize};
 
-/// Servers by name.
+/// The test servers, by name.
 pub struct Targets {
     fingerprint: Fingerprint,
     servers: BTreeMap<String, HttpTarget>,
@@ -20,16 +20,16 @@ pub struct Targets {
 /// The address of a test server.
 #[derive(Serialize, Deserialize)]
 pub struct Address {
-    /// Its name.
+    /// The server's name.
     pub name: String,
-    /// Its URL.
+    /// The server's URL.
     pub url: String,
-    /// Its certificate, as DER.
+    /// The server's certificate in DER format, if it uses TLS.
     pub authority: Option<Vec<u8>>,
 }
 
 impl Targets {
-    /// Does not connect yet.
+    /// Creates a client for each server, without connecting.
     pub fn new(addresses: &[Address]) -> Result<Targets> {
         let mut servers = BTreeMap::new();
         let mut nodes = Vec::new();
@@ -67,7 +67,7 @@ pub fn fingerprint(nodes: Vec<Node>) -> Fingerprint {
 }
 
 fn not_here() -> Failure {
-    Failure::new(FailureClass::Observer, "the bench's targets answer only reads")
+    Failure::new(FailureClass::Observer, "the benchmark's test servers support only reads")
 }
 
 #[async_trait]

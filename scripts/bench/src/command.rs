@@ -17,34 +17,34 @@ pub enum Bench {
     Accuracy(Accuracy),
     /// Measure the CPU time and memory of the harness at different probe rates.
     Overhead(Overhead),
-    /// Measure the CPU time that the probes of a baseline add to a kind cluster at rest, recoup included.
+    /// Measure the CPU time that probing adds to an idle kind cluster, including recoup's own.
     Baseline(baseline::Args),
-    /// Show where the time of `recoup check` goes, for several builds of recoup.
+    /// Break down the duration of `recoup check`, for several builds of recoup.
     Check(check::Args),
-    /// Measure what a suite's HTTP streams cost, and compare their outages with a stopwatch in the server.
+    /// Measure the cost of HTTP streams, and compare their outages with the server's own timestamps.
     Http(Http),
     /// Measure the cost per node of the `mesh` probe, with different numbers of simulated nodes.
     Mesh(Mesh),
-    /// Run the same experiments in recoup, Chaos Toolkit and PowerfulSeal: their verdicts, the outages that they notice, and
-    /// their cost.
+    /// Run the same experiments in recoup, Chaos Toolkit and PowerfulSeal, and compare verdicts, detected
+    /// outages and resource usage.
     Peers(peers::Args),
-    /// Measure the delay, the rate and the memory of the proxy for `requests` steps, beside a direct connection.
+    /// Compare the latency, throughput and memory of the proxy for `requests` steps with a direct connection.
     Proxy,
-    /// A server for `proxy`, in a process of its own.
+    /// Run a server process for `proxy`.
     #[command(hide = true)]
     ProxyServe {
-        /// The URL behind the proxy. Without it, this is the stand-in for the API server.
+        /// The proxy's upstream URL. If omitted, run the fake API server instead.
         api: Option<String>,
     },
     /// Kill runs with SIGKILL at random moments, and count what is left behind on the nodes.
     Soak(soak::Soak),
-    /// Servers for `overhead` and `http`, in a process of their own.
+    /// Run the server process for `overhead` and `http`.
     #[command(hide = true)]
     Serve {
         /// Number of servers.
         #[arg(long)]
         count: usize,
-        /// Without TLS.
+        /// Serve plain HTTP instead of TLS.
         #[arg(long)]
         plain: bool,
     },
@@ -56,7 +56,8 @@ impl Bench {
     /// # Errors
     /// If the measurement fails or misses a goal.
     pub fn run(&self) -> Result<()> {
-        // Probers are the same program in every build, and users' tests run HTTP streams and the proxy in a development build.
+        // Probers are the same binary in every build, and users' tests run HTTP streams and the proxy in a
+        // development build.
         ensure!(
             !cfg!(debug_assertions)
                 || matches!(

@@ -33,7 +33,7 @@ use super::{
     witness::{Freeze, Witness, slow_by_itself},
 };
 
-/// Before the first freeze, and after the last one.
+/// How long to probe before the first freeze and after the last one.
 const SETTLE: Duration = Duration::from_secs(4);
 /// Extra uptime between freezes, for the server to clear its backlog.
 const BETWEEN: Duration = Duration::from_millis(300);
@@ -53,7 +53,7 @@ pub fn run(name: &str, args: &args::Accuracy, busy: bool, rows: &mut Rows) -> Re
         let cluster = cluster(name).await?;
         cluster.fixture(&WorkloadSpec::default()).await?;
         let node = cluster.fingerprint().with_role(NodeRole::ControlPlane).next().cloned();
-        let node = node.context("there is no control plane")?;
+        let node = node.context("the cluster has no control plane node")?;
         let process = Frozen::find(node.address)?;
         let identity = process.identity()?;
         let clock = Clock::start();
@@ -90,7 +90,7 @@ pub fn run(name: &str, args: &args::Accuracy, busy: bool, rows: &mut Rows) -> Re
         let fingerprint = cluster.fingerprint();
         Ok(format!(
             "{}: API server of {} ({}, Kubernetes {}), frozen {} times; after resuming, it took a median of {:.1} ms \
-             to answer all pending requests.",
+             to respond to all pending requests.",
             cpu_state(busy),
             node.name,
             fingerprint.provider,
@@ -107,7 +107,10 @@ async fn cluster(name: &str) -> Result<Arc<dyn Cluster>> {
     let listed = provider.list().await?.into_iter().find(|listed| listed.name == name);
     let profile = listed.and_then(|listed| listed.profile).with_context(|| {
         let up = Remedy::ClusterUp { profile: "single".to_owned(), name: Some(name.to_owned()) };
-        format!("recoup created no cluster {name:?}: see `{}`, or make it with `{up}`", Remedy::ClusterList)
+        format!(
+            "recoup has no cluster named {name:?}: see `{}`, or create it with `{up}`",
+            Remedy::ClusterList
+        )
     })?;
     let wanted = ClusterRequest::new(&profile, Some(name.to_owned()))?;
     Ok(provider.obtain(&wanted, &|message| eprintln!("{message}")).await?.0)
@@ -170,7 +173,7 @@ impl Frozen {
             }
         }
         let [number] = found[..] else {
-            bail!("{} processes of this machine are the API server of {address}; one is needed", found.len());
+            bail!("expected one API server process for {address} on this host, but found {}", found.len());
         };
         let process = Pid::from_raw(number).context("invalid process ID")?;
         // The guard reads until this process exits for any reason, then resumes the API server.
@@ -188,12 +191,12 @@ impl Frozen {
                 "/proc/{}/root/etc/kubernetes/pki/apiserver-kubelet-client.{end}",
                 self.process.as_raw_pid()
             );
-            both.extend(fs::read(&path).with_context(|| format!("{path}, as root"))?);
+            both.extend(fs::read(&path).with_context(|| format!("cannot read {path}; run as root"))?);
         }
         Ok(both)
     }
 
-    /// Waits until all threads have stopped, which can take a while on a busy machine, and returns the time. Prints a
+    /// Waits until all threads have stopped, which can take a while on a busy host, and returns the time. Prints a
     /// message and returns `None` on timeout.
     fn stopped(&self, clock: Clock) -> Result<Option<Offset>> {
         let deadline = clock.now().plus(STOPS_WITHIN);
@@ -205,7 +208,7 @@ impl Frozen {
             }
             if now > deadline {
                 eprintln!(
-                    "{} after SIGSTOP threads of the API server are in state {going}",
+                    "{} after SIGSTOP, some API server threads are still in state {going}",
                     Span(STOPS_WITHIN)
                 );
                 return Ok(None);
@@ -214,10 +217,10 @@ impl Frozen {
         }
     }
 
-    /// The states of its threads that are not stopped, a letter each.
+    /// The states of the API server's threads that have not stopped, one letter per thread.
     fn going(&self) -> Result<String> {
         let tasks = format!("/proc/{}/task", self.process.as_raw_pid());
-        let tasks = fs::read_dir(tasks).context("the API server ended")?.flatten();
+        let tasks = fs::read_dir(tasks).context("the API server exited")?.flatten();
         let states = tasks.filter_map(|task| {
             let stat = fs::read_to_string(task.path().join("stat")).ok()?;
             // The state follows the name, which is in parentheses and may contain any character.

@@ -21,7 +21,7 @@ const USUAL: Duration = Duration::from_millis(2);
 pub struct Stall {
     /// When the thread should have woken.
     pub from: Offset,
-    /// When it woke.
+    /// When the thread actually woke.
     pub to: Offset,
 }
 

@@ -1,5 +1,5 @@
-//! `http`: what the HTTP streams of a suite cost, and how their outages compare with a stopwatch in the server. Requests
-//! "from a worker" go through a real prober on a loopback address.
+//! `http`: measures the cost of HTTP streams, and compares their outages with the server's own timestamps.
+//! Requests "from a worker" go through a real prober on a loopback address.
 
 use std::{
     collections::BTreeMap,
@@ -48,7 +48,7 @@ const SETTLE: Duration = Duration::from_secs(2);
 const PROBER: Ipv4Addr = Ipv4Addr::new(127, 0, 2, 1);
 /// The goal for ten streams: percent of a core, and MiB.
 const GOAL: (f64, f64) = (5.0, 10.0);
-/// Each way to send a request.
+/// Every combination of request origin and connection type.
 const WAYS: [(Origin, Connection); 4] = [
     (Origin::Here, Connection::New),
     (Origin::Here, Connection::Kept),
@@ -56,7 +56,7 @@ const WAYS: [(Origin, Connection); 4] = [
     (Origin::Workers, Connection::Kept),
 ];
 
-/// What streams cost more than none.
+/// The resource usage of the streams, relative to a run without streams.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Cost {
@@ -80,29 +80,29 @@ struct Compared {
     outages: usize,
     /// True outages that were reported as one, with bounds that contain their start and end.
     within_bounds: usize,
-    /// Reported outages that overlap no true one.
+    /// Reported outages that do not overlap a true outage.
     invented: usize,
-    /// The reported length less the true one.
+    /// The mean of the reported length minus the true length.
     mean_error_ms: f64,
     worst_error_ms: f64,
 }
 
-/// Measures both, and writes the tables.
+/// Measures cost and accuracy, and writes the tables.
 ///
 /// # Errors
-/// If it cannot be measured, or a goal is missed; the tables are written first.
+/// If a measurement fails, or a goal is missed. For a missed goal, the tables are still written.
 pub fn run(args: &args::Http) -> Result<()> {
     let (costs, compared) = measure(args)?;
     let machine = Machine::read();
     let mut text = format!("# HTTP streams\n\n{}.\n\n", machine.describe());
     writeln!(
         text,
-        "{} streams at 100 ms, less a run without streams. CPU in percent of a core.\n",
+        "{} streams at 100 ms, relative to a run without streams. CPU in percent of a core.\n",
         args.streams
     )?;
     writeln!(
         text,
-        "| from | connection | TLS | answers/s | CPU | memory | CPU of the prober |\n| --- | --- | --- |{}",
+        "| from | connection | TLS | responses/s | CPU | memory | CPU of the prober |\n| --- | --- | --- |{}",
         " ---: |".repeat(4)
     )?;
     for Cost { from, connection, tls, answered_per_second, cpu, prober_cpu, memory_mib } in &costs {
@@ -144,7 +144,7 @@ pub fn run(args: &args::Http) -> Result<()> {
     );
     ensure!(
         compared.iter().all(|one| one.within_bounds == one.outages),
-        "an outage is outside of its bounds"
+        "a true outage was outside the reported bounds"
     );
     Ok(())
 }
@@ -185,7 +185,7 @@ impl Observer for Requests {
     }
 }
 
-/// Begins to send these requests.
+/// Starts one stream for each request in `all`.
 fn start(all: &[Http], rate: Rate, clock: Clock) -> Result<Probing> {
     let mut streams = BTreeMap::new();
     let mut planned = Vec::new();
@@ -206,12 +206,13 @@ fn settings(url: &str, (from, connection): (Origin, Connection)) -> Http {
 }
 
 async fn costs(args: &args::Http, prober: u32) -> Result<Vec<Cost>> {
-    // Per second: answers, CPU time of this process and of the prober. And the memory at the end.
+    // Returns responses per second, the CPU usage of this process and of the prober, and the final memory
+    // usage.
     let used = async |all: &[Http]| {
         let clock = Clock::start();
         let seconds = args.duration.0.as_secs_f64();
         let probing = start(all, Http::default().rate(), clock)?;
-        let read = || anyhow::Ok((clock.now(), usage()?, used_by(prober).context("the prober has ended")?));
+        let read = || anyhow::Ok((clock.now(), usage()?, used_by(prober).context("the prober exited")?));
         sleep(SETTLE).await;
         let before = read()?;
         sleep(args.duration.0).await;
@@ -230,7 +231,7 @@ async fn costs(args: &args::Http, prober: u32) -> Result<Vec<Cost>> {
         for (from, connection) in WAYS {
             let streams = vec![settings(&server.addresses[0].url, (from, connection)); args.streams];
             let (answered_per_second, cpu, prober_cpu, memory) = used(&streams).await?;
-            ensure!(answered_per_second > 0.0, "no request from {from:?} was answered");
+            ensure!(answered_per_second > 0.0, "no request from {from:?} succeeded");
             let cpu = cpu - idle_cpu;
             let memory_mib = memory - idle_memory;
             all.push(Cost { from, connection, tls, answered_per_second, cpu, prober_cpu, memory_mib });
@@ -239,7 +240,7 @@ async fn costs(args: &args::Http, prober: u32) -> Result<Vec<Cost>> {
     Ok(all)
 }
 
-/// Lets servers play outages of known length, each requested in every way.
+/// Runs outages of known length on test servers, and probes each server in all [`WAYS`].
 async fn compare(count: usize, servers: &Runtime) -> Result<Vec<Compared>> {
     let clock = Clock::start();
     let modes = [Mode::Refuse, Mode::Reset, Mode::Hang];

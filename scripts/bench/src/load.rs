@@ -13,7 +13,7 @@ use super::per_core::PerCore;
 /// The mean length of one cycle of work and pause.
 const TURN: Duration = Duration::from_millis(4);
 
-/// Burns that share of every core until dropped.
+/// Uses `share` of every core until the returned value is dropped.
 pub fn burners(share: f64) -> PerCore {
     PerCore::start(move |core| {
         // Avoid synchronizing with other threads or with a probe period.

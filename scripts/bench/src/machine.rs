@@ -1,10 +1,10 @@
-//! The machine details that are reported with each measurement.
+//! The host details that are reported with each measurement.
 
 use std::fs;
 
 use serde::Serialize;
 
-/// The machine, and how busy it was before the measurement.
+/// The host, and how busy it was before the measurement.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Machine {

@@ -70,7 +70,7 @@ pub struct Probing {
 }
 
 impl Probing {
-    /// Begins to probe; needs a runtime.
+    /// Starts the probes. Must be called within a Tokio runtime.
     pub fn start(streams: Vec<Stream>, observer: Arc<dyn Observer>, clock: Clock) -> Result<Probing> {
         let dir = tempfile::tempdir()?;
         let recorder = Recorder::create(&dir.path().join("events.jsonl"), clock, Arc::new(|_| {}))?;
@@ -140,7 +140,7 @@ async fn play_and_probe(group: &[Cell], period: Duration, servers: &Runtime) -> 
     let heartbeat = Heartbeat::start(clock);
     let mut truths: Vec<Vec<Truth>> = vec![Vec::new(); group.len()];
     for _ in group {
-        let (number, played) = receiver.recv().await.context("a target ended early")?;
+        let (number, played) = receiver.recv().await.context("a test server stopped early")?;
         truths[number] = played?;
     }
     sleep(period * AFTER).await;

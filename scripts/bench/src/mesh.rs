@@ -33,23 +33,23 @@ use super::{
     overhead::usage,
 };
 
-/// Programs start and connections are made before anything is counted.
+/// Warm-up time for starting the processes and opening connections.
 const SETTLE: Duration = Duration::from_secs(2);
 
 /// Measures each number of nodes, and prints the table.
 ///
 /// # Errors
-/// If a program does not start, or a port that it needs is in use.
+/// If a process does not start, or a port that it needs is in use.
 pub fn run(args: &args::Mesh) -> Result<()> {
     println!("{}. CPU in percent of a core.\n", Machine::read().describe());
     println!(
-        "| nodes | period of a pair | requests/s | answered | CPU: a prober | a pod | the harness | memory of a prober | p50 | p99 |"
+        "| nodes | period of a pair | requests/s | succeeded | CPU: a prober | a pod | the harness | memory of a prober | p50 | p99 |"
     );
     println!("|{}", " ---: |".repeat(10));
     args.nodes.iter().try_for_each(|nodes| measure(*nodes, args.period, args.duration.0).map(drop))
 }
 
-/// Prints a row, and returns the percentage of requests that were answered.
+/// Prints a row, and returns the percentage of requests that succeeded.
 fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
     let node = |number: u8| {
         let address = IpAddr::from([127, 0, 1, number]);
@@ -59,7 +59,7 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
     let mesh = RateSpec { enabled: Some(true), period: Some(period), ..RateSpec::default() };
     let mut streams = ProbeSpecs { mesh, ..ProbeSpecs::default() }.streams(&nodes, &[]);
     streams.retain(|one| matches!(one.observation, Observation::Mesh { .. } | Observation::PodMesh { .. }));
-    let period = streams.first().context("a mesh has at least two nodes")?.rate.period;
+    let period = streams.first().context("a mesh needs at least two nodes")?.rate.period;
 
     let dir = tempfile::tempdir()?;
     let program = dir.path().join("recoup-node");
@@ -113,7 +113,8 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
 /// CPU time in milliseconds and resident memory in KiB, of all these processes.
 fn used(processes: &[Running]) -> Result<(u64, u64)> {
     processes.iter().try_fold((0, 0), |(cpu, memory), Running(process)| {
-        let used = used_by(process.id()).context("a prober or the pods have ended, see above")?;
+        let used =
+            used_by(process.id()).context("a prober or the pod process exited; see its output above")?;
         Ok((cpu + used.cpu_ms, memory + used.rss_kib))
     })
 }

@@ -29,7 +29,7 @@ use super::{
 /// The same as the default probes: ten per second for each stream.
 const PERIOD: Duration = Duration::from_millis(100);
 const TIMEOUT: Duration = Duration::from_secs(1);
-/// Connections are made and the first records written before anything is counted.
+/// Warm-up time for opening connections and writing the first records.
 const SETTLE: Duration = Duration::from_secs(2);
 /// The highest rate measured with new TLS connections, which are expensive and rare in suites.
 const MOST_NEW: u32 = 300;
@@ -58,7 +58,7 @@ struct Used {
 /// Measures every rate and writes the table.
 ///
 /// # Errors
-/// If it cannot be measured.
+/// If a measurement fails.
 pub fn run(args: &args::Overhead) -> Result<()> {
     let machine = Machine::read();
     let most = args.rates.iter().max().copied().unwrap_or(0);
@@ -131,7 +131,7 @@ fn markdown(machine: &Machine, all: &[Used]) -> Result<String> {
     writeln!(text, "TLS, every stream ten times a second; CPU in thousandths of one core.\n")?;
     writeln!(
         text,
-        "| connections | probes/s wanted | made | failed | CPU | memory | growth | sent late: median | worst |"
+        "| connections | probes/s requested | achieved | failed | CPU | memory | growth | sent late: median | worst |"
     )?;
     writeln!(text, "| --- |{}", " ---: |".repeat(8))?;
     for used in all {
@@ -153,7 +153,7 @@ pub(super) struct Servers {
 }
 
 impl Servers {
-    /// Servers with TLS.
+    /// Starts `count` servers with TLS.
     pub(super) fn start(count: usize) -> Result<Servers> {
         Servers::start_with(count, true)
     }
@@ -169,7 +169,7 @@ impl Servers {
         let addresses: Vec<Address> =
             serde_json::from_str(&line).with_context(|| format!("the servers printed {line:?}"))?;
         if addresses.len() != count {
-            bail!("{} servers instead of {count}", addresses.len());
+            bail!("expected {count} servers, but {} started", addresses.len());
         }
         Ok(Servers { process, addresses })
     }

@@ -10,7 +10,7 @@ use std::{
 
 use super::machine::cores;
 
-/// The threads; they end when this is dropped.
+/// One thread per core. The threads stop on drop.
 pub struct PerCore {
     stop: Arc<AtomicBool>,
     threads: Vec<JoinHandle<()>>,

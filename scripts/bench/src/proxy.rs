@@ -1,7 +1,7 @@
-//! `proxy`: what the proxy of `requests` steps costs, beside a direct connection to a stand-in for the API server.
+//! `proxy`: compares the proxy for `requests` steps with a direct connection to a fake API server.
 //!
-//! The client, the proxy and the stand-in are three processes. The direct connection has no TLS, so the difference
-//! includes that. The relay on a node is not part of it.
+//! The client, the proxy and the fake API server are separate processes. The direct connection has no TLS, so
+//! the difference includes the cost of TLS. The relay on a node is not measured.
 
 use std::{
     convert::Infallible,
@@ -43,7 +43,7 @@ const OBJECT: &[u8] = &[b' '; 4000];
 const CLIENTS: usize = 8;
 const LOAD: Duration = Duration::from_secs(5);
 
-/// What a server prints when it listens.
+/// The connection details that a server prints once it is listening.
 #[derive(Default, Serialize, Deserialize)]
 struct Listening {
     url: String,
@@ -51,30 +51,30 @@ struct Listening {
     token: String,
 }
 
-/// A server in a process of its own, which ends with its standard input.
+/// A server process, which exits when its standard input is closed.
 struct Server {
     child: Child,
     at: Listening,
 }
 
 impl Server {
-    /// The stand-in, or the proxy in front of it.
+    /// Starts a proxy in front of `api`, or the fake API server if `api` is `None`.
     fn start(api: Option<&Server>) -> Result<Server> {
         let mut command = Command::new(std::env::current_exe()?);
         command.arg("proxy-serve").args(api.map(|api| &api.at.url));
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let line = BufReader::new(child.stdout.take().context("no output")?).lines().next();
-        Ok(Server { at: serde_json::from_str(&line.context("the server has ended")??)?, child })
+        Ok(Server { at: serde_json::from_str(&line.context("the server exited")??)?, child })
     }
 
-    /// Its peak of resident memory, in MiB.
+    /// The server's peak resident memory, in MiB.
     fn peak(&self) -> Result<f64> {
         let status = fs::read_to_string(format!("/proc/{}/status", self.child.id()))?;
         let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.strip_suffix("kB"));
         Ok(kib.context("no VmHWM")?.trim().parse::<f64>()? / 1024.0)
     }
 
-    /// HTTP/1.1 is the worst case: each watch has a connection of its own.
+    /// Returns an HTTP/1.1 client. This is the worst case, because each watch needs its own connection.
     fn client(&self) -> Result<impl AsyncFn(&str) -> Result<reqwest::Response>> {
         let mut roots = rustls::RootCertStore::empty();
         roots.add_parsable_certificates([self.at.certificate.clone().into()]);
@@ -118,7 +118,7 @@ impl Server {
 /// # Errors
 /// If a request fails.
 pub fn run() -> Result<()> {
-    // For clients that name no provider. The servers inherit the limit.
+    // Set the default crypto provider. Then raise the open file limit, which the servers inherit.
     let _ = rustls::crypto::ring::default_provider().install_default();
     let files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })?;
@@ -149,7 +149,7 @@ pub fn run() -> Result<()> {
         let mut open = Vec::new();
         for _ in 0..WATCHES {
             let mut watch = get(WATCH).await?;
-            watch.chunk().await?.context("a watch has ended")?;
+            watch.chunk().await?.context("a watch closed early")?;
             open.push(watch);
         }
         println!("| peak memory with {} watches | | {:.0} MiB |", open.len(), proxy.peak()?);
@@ -157,10 +157,10 @@ pub fn run() -> Result<()> {
     })
 }
 
-/// Serves until standard input ends: as the stand-in or, with its URL, as the proxy.
+/// Runs a proxy for the URL `api`, or else the fake API server, until standard input is closed.
 ///
 /// # Errors
-/// If it cannot listen.
+/// If the server cannot listen.
 pub fn serve(api: Option<String>) -> Result<()> {
     let runtime = real_time()?;
     let _inside = runtime.enter();

@@ -1,4 +1,4 @@
-//! The figures of the accuracy measurement, by row of its table.
+//! The accuracy measurements, grouped by table row.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -24,7 +24,7 @@ pub struct Key {
     pub mode: Mode,
     /// Whether each request uses a new connection.
     pub new: bool,
-    /// Through TLS.
+    /// Whether the target uses TLS.
     pub tls: bool,
 }
 
@@ -35,7 +35,7 @@ impl Key {
     }
 }
 
-/// A row's figures.
+/// The measurements of one row.
 #[derive(Clone, Debug, Default)]
 pub struct Figures {
     /// The comparison with the ground truth.

@@ -12,7 +12,7 @@ use super::{heartbeat::Stall, target::Truth};
 pub struct Score {
     /// True outages that were long enough that they had to be detected.
     pub outages: usize,
-    /// The number of these that were not detected.
+    /// How many of the `outages` were not detected.
     pub missed: usize,
     /// True outages that were merged with an earlier one.
     pub merged: usize,
@@ -131,8 +131,8 @@ const ALLOWED_ERROR: f64 = 10.0;
 const ALLOWED_BIAS: f64 = 1.0;
 /// The number of outages per batch mean.
 const BATCH: usize = 20;
-/// The significance threshold, in standard errors. Chance exceeds it for one figure in 370, and a table has on the
-/// order of a hundred.
+/// The significance threshold, in standard errors. One measurement in 370 exceeds it by chance, and a table
+/// has about a hundred.
 const LUCK: f64 = 3.0;
 
 /// The signed distance from the true interval, in milliseconds: positive if later, zero if inside.

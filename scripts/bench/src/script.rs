@@ -12,13 +12,13 @@ use tokio::time::Instant;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Mode {
-    /// Its listener and its connections are closed.
+    /// The server closes its listener and its connections.
     Refuse,
     /// Connections are accepted and then reset.
     Reset,
     /// Connections and requests wait until the outage ends.
     Hang,
-    /// Each request is answered three periods late.
+    /// Each response is delayed by three periods.
     Late,
     /// Like `refuse`, with short uptimes between outages.
     Flap,
@@ -47,9 +47,9 @@ impl fmt::Display for Mode {
 /// An uptime and the outage that follows it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutageCycle {
-    /// In service for this long.
+    /// The uptime before the outage.
     pub up: Duration,
-    /// Then down for this long.
+    /// The length of the outage.
     pub down: Duration,
 }
 
@@ -72,7 +72,7 @@ const BURST: usize = 3;
 /// its square: Roberts' R2 sequence).
 const EVENLY: [f64; 2] = [0.754_877_666_246_692_7, 0.569_840_290_998_053_2];
 
-/// `count` outages of a target that is probed with that period.
+/// Generates `count` outages for a target that is probed every `period`.
 pub fn script(mode: Mode, period: Duration, count: usize, seed: u64) -> Vec<OutageCycle> {
     let mut rng = StdRng::seed_from_u64(seed);
     // The time since the start, in periods. Its fractional part is the phase between two probes.

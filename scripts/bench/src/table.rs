@@ -1,4 +1,4 @@
-//! The figures as a Markdown table and as JSON.
+//! Formats the measurements as a Markdown table and as JSON.
 
 use std::{collections::BTreeSet, fmt::Write as _, fs, path::Path, time::Duration};
 
@@ -14,11 +14,11 @@ use super::{
 
 /// A row's labels and results.
 pub struct Row {
-    /// The first columns.
+    /// The label columns.
     pub name: Vec<String>,
     /// The probes' period.
     pub period: Span,
-    /// The figures.
+    /// The row's measurements.
     pub figures: Figures,
 }
 
@@ -26,7 +26,7 @@ pub struct Row {
 pub struct Report {
     machine: Machine,
     seed: u64,
-    /// By period, CPU state, kind of outage, connection and protocol.
+    /// The measurements by period, CPU state, outage type, connection and protocol.
     pub rows: Rows,
     /// The share of total CPU time in use during the measurement, by CPU state.
     pub loads: Vec<(bool, Option<f64>)>,
@@ -55,7 +55,7 @@ impl Report {
         all.collect()
     }
 
-    /// Writes accuracy.md and accuracy.json, and prints the first.
+    /// Writes accuracy.md and accuracy.json, and prints the Markdown.
     pub fn write(&self, dir: &Path) -> Result<()> {
         let markdown = self.markdown()?;
         let figures = serde_json::to_string_pretty(&self.json())?;
@@ -81,7 +81,7 @@ impl Report {
         let keys: BTreeSet<Key> = self.rows.keys().map(|key| Key { tls: false, ..*key }).collect();
         let row = |wanted: Key| {
             let Key { busy, period, mode, new, .. } = wanted;
-            let conn = if new { "new" } else { "kept" };
+            let conn = if new { "new" } else { "keep-alive" };
             let name = [cpu_state(busy).into(), Span(period).to_string(), mode.to_string(), conn.into()];
             Row::sum(name.to_vec(), period, &self.rows, |key| Key { tls: false, ..*key } == wanted)
         };
@@ -105,7 +105,7 @@ impl Report {
         let stalled = worst(|f| f.stalled);
         writeln!(
             text,
-            "Probes were sent up to {latest:.0} ms late. The longest stall (of the machine or of a \
+            "Probes were sent up to {latest:.0} ms late. The longest stall (of the host or of a \
              real server) lasted {stalled:.0} ms."
         )?;
         for cluster in &self.clusters {
@@ -114,7 +114,7 @@ impl Report {
         let head = "\nErrors are measured minus true, in milliseconds; ± is the 95 % interval of the mean. \
                     Missed: longer than two periods, but undetected or merged with another outage. Outside: \
                     not within the stated bounds. Extra: seen, but not caused by the target. Unknown: near a stall \
-                    of half a period or longer (of the machine or of a real \
+                    of half a period or longer (of the host or of a real \
                     server); counted but not scored.\n";
         writeln!(text, "{head}")?;
         table(&mut text, &["load", "period", "what"], &self.summary())?;
@@ -197,7 +197,7 @@ fn table(text: &mut String, columns: &[&str], rows: &[Row]) -> Result<()> {
     Ok(())
 }
 
-/// Writes both files, and prints the Markdown.
+/// Writes `NAME.md` and `NAME.json` to `dir`, and prints the Markdown.
 pub fn write(dir: &Path, name: &str, markdown: &str, json: &str) -> Result<()> {
     fs::create_dir_all(dir).with_context(|| dir.display().to_string())?;
     for (end, text) in [("md", markdown), ("json", json)] {
@@ -210,7 +210,7 @@ pub fn write(dir: &Path, name: &str, markdown: &str, json: &str) -> Result<()> {
 }
 
 impl Row {
-    /// Sums the figures whose keys match `fits` into one row.
+    /// Sums the measurements whose keys match `fits` into one row.
     pub fn sum(name: Vec<String>, period: Duration, rows: &Rows, fits: impl Fn(&Key) -> bool) -> Option<Row> {
         let mut sum = Figures::default();
         let mut any = false;

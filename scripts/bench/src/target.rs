@@ -26,13 +26,13 @@ use super::script::{Mode, OutageCycle, end};
 /// A true outage. Its start and end each lie between two clock readings, taken just before and just after.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 pub struct Truth {
-    /// Its beginning.
+    /// The bounds of the outage's start.
     pub start: (Offset, Offset),
-    /// Its end.
+    /// The bounds of the outage's end.
     pub end: (Offset, Offset),
 }
 
-/// What a target does with requests now.
+/// How a target currently handles requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Behavior {
     Up,
@@ -60,7 +60,7 @@ impl Target {
         let [high, low] = number.to_be_bytes();
         let listener = TcpListener::bind(SocketAddr::from(([127, 77, high, low], 0)))
             .await
-            .context("a loopback address other than 127.0.0.1: only Linux has them by default")?;
+            .context("cannot bind a loopback address other than 127.0.0.1; only Linux has them by default")?;
         let address = listener.local_addr()?;
         let (authority, tls) =
             if tls { identity(address).map(|(a, t)| (Some(a), Some(t)))? } else { (None, None) };
@@ -77,13 +77,13 @@ impl Target {
         })
     }
 
-    /// Its URL.
+    /// The server's URL.
     pub fn url(&self) -> String {
         let scheme = if self.tls.is_some() { "https" } else { "http" };
         format!("{scheme}://{}", self.address)
     }
 
-    /// Its certificate, as DER.
+    /// The server's certificate in DER format, if it uses TLS.
     pub fn authority(&self) -> Option<&[u8]> {
         self.authority.as_deref()
     }
@@ -151,7 +151,7 @@ impl Target {
         Ok((before, clock.now()))
     }
 
-    /// Accepts and serves until then.
+    /// Accepts and serves connections until the given time.
     async fn attend(&mut self, until: Instant) {
         let mut over = std::pin::pin!(sleep_until(until));
         // A hung process accepts nothing: connections wait in the kernel's queue.

@@ -26,22 +26,22 @@ use super::{heartbeat::Stall, target::Truth};
 const PORT: u16 = 6443;
 /// The object to read. It exists in every kubeadm cluster, and is served from the cache, like the probes' reads.
 const OBJECT: &str = "/api/v1/namespaces/kube-system/configmaps/kubeadm-config?resourceVersion=0";
-/// Number of persistent connections, used in turn. A resumed server answers them about 10 ms apart; with too few, the
-/// measured connection would often be the last.
+/// Number of persistent connections, used in turn. A resumed server serves them about 10 ms apart; with too
+/// few, the measured connection would often be the last.
 const CONNECTIONS: usize = 10;
 /// Total requests per period, at least 10 ms apart, because a backlog slows the server's recovery.
 const IN_TURN: (u32, Duration) = (3, Duration::from_millis(10));
-/// A server that has not answered by then is slow for a reason other than the freeze.
+/// The request timeout. A server that takes longer is slow for a reason other than the freeze.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A request of the witness.
 #[derive(Clone, Copy, Debug)]
 pub struct WitnessRequest {
-    /// When it was sent.
+    /// When the request was sent.
     pub sent: Offset,
-    /// When it was answered, or failed.
+    /// When the response arrived, or the request failed.
     pub over: Offset,
-    /// It was answered.
+    /// Whether the request succeeded.
     pub answered: bool,
 }
 
@@ -51,7 +51,7 @@ impl WitnessRequest {
     }
 }
 
-/// One freeze: each end of it lies between two readings of the clock.
+/// One freeze. Its start and its end each lie between two clock readings.
 #[derive(Clone, Copy, Debug)]
 pub struct Freeze {
     /// Just before SIGSTOP, and just after all threads had stopped.

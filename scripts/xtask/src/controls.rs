@@ -1,4 +1,4 @@
-//! The table of controls: what is broken on purpose, and whether it was caught.
+//! Generates the table of controls: each deliberate defect, and whether recoup detected it.
 
 use recoup_model::{cluster::topology::ProviderKind, result::Verdict, suite::yaml};
 use std::{collections::BTreeMap, fs, path::Path};
@@ -50,7 +50,7 @@ pub fn rows(root: &Path) -> Result<String> {
         let name = file.file_stem().unwrap_or_default().to_string_lossy();
         rows.push(row(&name, spec, caught.remove(&*name).unwrap_or_default()));
     }
-    anyhow::ensure!(caught.is_empty(), "{CAUGHT} names what is no control: {:?}", caught.keys());
+    anyhow::ensure!(caught.is_empty(), "{CAUGHT} lists unknown controls: {:?}", caught.keys());
     Ok(table(
         &["control", "defect that must be noticed", "experiment", "expected verdict", "noticed on"],
         rows,

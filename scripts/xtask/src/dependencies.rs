@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use crate::output;
 
-/// What one crate may not depend on.
+/// The forbidden dependencies of one crate.
 struct Rule {
     package: &'static str,
     /// If set, only direct dependencies count, not transitive ones.
@@ -19,7 +19,7 @@ const RULES: &[Rule] = &[
     Rule {
         package: "recoup-judge",
         direct: false,
-        // This covers the model, on which it depends.
+        // This rule also covers the model, because the judge depends on it.
         forbidden: &["tokio", "kube", "bollard", "reqwest", "etcd-client"],
         why: "the model and the judge are pure: the same record always gives the same verdict",
     },
@@ -35,53 +35,53 @@ const RULES: &[Rule] = &[
             "reqwest",
             "etcd-client",
         ],
-        why: "a report is made from what was recorded and cannot reach a cluster",
+        why: "reports are built from the record, and must not access a cluster",
     },
     Rule {
         package: "recoup-import",
         direct: false,
         forbidden: &["recoup-clusters", "recoup-engine", "tokio", "reqwest"],
-        why: "an import runs nothing and cannot reach a cluster",
+        why: "an import only converts files, and must not access a cluster",
     },
     Rule {
         package: "recoup-check",
         direct: false,
         forbidden: &["recoup-clusters", "recoup-engine", "tokio", "reqwest"],
-        why: "a check writes plans for the one runner, and cannot reach a cluster by itself",
+        why: "a check only generates plans for the runner, and must not access a cluster",
     },
     Rule {
         package: "recoup-explore",
         direct: false,
         forbidden: &["recoup-clusters", "recoup-engine", "tokio", "reqwest"],
-        why: "a search writes suites for the one runner, and cannot reach a cluster by itself",
+        why: "a search only generates suites for the runner, and must not access a cluster",
     },
     Rule {
         package: "recoup-clusters",
         direct: false,
         forbidden: &["recoup-engine", "recoup-judge", "recoup-report"],
-        why: "a provider knows nothing of experiments, verdicts and reports",
+        why: "providers must be independent of experiments, verdicts and reports",
     },
     Rule {
         package: "recoup-engine",
         direct: true,
         forbidden: &["recoup-report", "kube", "k8s-openapi", "bollard", "etcd-client", "reqwest"],
-        why: "the engine sees a cluster through the provider's trait alone, and makes no reports",
+        why: "the engine must access clusters only through the provider traits, and must not write reports",
     },
     Rule {
         package: "recoup-runner",
         direct: true,
         forbidden: &["clap", "indicatif", "recoup-import", "kube", "k8s-openapi", "bollard", "etcd-client"],
-        why: "the runner knows no command line and no terminal, and sees a cluster through the provider's trait alone",
+        why: "the runner must be independent of the CLI, and access clusters only through the provider traits",
     },
     Rule {
         package: "recoup",
         direct: true,
         forbidden: &["kube", "k8s-openapi", "bollard", "etcd-client"],
-        why: "the command line sees a cluster through the provider's trait alone",
+        why: "the CLI must access clusters only through the provider traits",
     },
 ];
 
-/// What a user of the library does not compile.
+/// Crates that only the CLI needs. Users of the library must not have to compile them.
 const OF_THE_COMMAND: [&str; 6] =
     ["clap_complete", "clap_mangen", "prometheus", "recoup-check", "recoup-explore", "recoup-import"];
 
@@ -102,15 +102,17 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
     for (package, allowed) in ON_NODES {
         let mut names = dependencies(root, package, true)?;
         names.retain(|name| !allowed.contains(&name.as_str()));
-        let why = "every build waits until the node agent is compiled again";
+        let why = "the node agent is compiled separately, so each dependency slows down every build";
         found.extend(names.iter().map(|name| format!("{package} depends on {name}: {why}")));
     }
     let library = tree(root, &["--package", "recoup", "--no-default-features"])?;
     let wrong = OF_THE_COMMAND.iter().filter(|name| library.contains(**name));
-    found.extend(wrong.map(|name| format!("the library depends on {name}: only the feature `command` may")));
+    found.extend(
+        wrong.map(|name| format!("the library depends on {name}: move it behind the `command` feature")),
+    );
     let mut readers = tree(root, &["--workspace", "--invert", "serde-saphyr", "--depth", "1"])?;
     readers.retain(|name| name.starts_with("recoup") && name != "recoup-model");
-    let why = "reads YAML by itself: only recoup_model::suite::yaml does";
+    let why = "depends on the YAML parser directly: use recoup_model::suite::yaml";
     found.extend(readers.iter().map(|name| format!("{name} {why}")));
     Ok(found)
 }

@@ -1,4 +1,4 @@
-//! `cargo xtask docs`: writes the generated parts of the documentation, or says where they are stale.
+//! `cargo xtask docs`: regenerates parts of the documentation, or reports the stale files.
 
 use std::{collections::BTreeMap, fs, path::Path};
 
@@ -24,7 +24,7 @@ pub fn run(root: &Path, check: bool) -> Result<()> {
     let exit_rs = read("harness/cli/src/exit.rs")?;
     let codes = reference::exit_codes(&exit_rs)?.into_iter().map(|(code, what)| vec![code, what]);
     let plans = builtin()?;
-    // Each generated block by the file that contains it.
+    // The file, marker name and content of each generated block.
     let blocks = [
         ("README.md", "experiments", areas(&plans)),
         ("docs/reference/experiments.md", "suites", suites(&plans)),
@@ -54,14 +54,14 @@ pub fn run(root: &Path, check: bool) -> Result<()> {
         }
     }
     match (stale.is_empty(), check) {
-        (true, _) => println!("the generated parts are as the source has them"),
+        (true, _) => println!("the generated documentation is up to date"),
         (false, true) => bail!("stale: {}; run `cargo xtask docs`", stale.join(", ")),
         (false, false) => {}
     }
     Ok(())
 }
 
-/// The variants of each experiment by its name, as in `etcd/leader-loss`.
+/// Groups the variants by experiment name, for example `etcd/leader-loss`.
 fn experiments(plans: &[Plan]) -> Vec<(&str, Vec<&Plan>)> {
     let named = plans.iter().map(|plan| {
         let end = plan.id.match_indices('/').nth(1).map_or(plan.id.len(), |(end, _)| end);
@@ -140,7 +140,7 @@ mod tests {
 
     use super::*;
 
-    /// Stale generated parts are found where developers look first: in `cargo test`.
+    /// Reports stale documentation in `cargo test`, where developers look first.
     #[test]
     fn the_generated_parts_are_fresh() {
         let update = std::env::var_os("UPDATE_DOCS").is_some();
@@ -179,7 +179,7 @@ mod tests {
         let table = times(&builtin().unwrap());
         let row = table.lines().find(|line| line.starts_with("| scheduler/lease-expiry/term |")).unwrap();
         let cells: Vec<&str> = row.split(" | ").collect();
-        // From 1.37 on, a scheduler that ends is sure to release its lease.
+        // From 1.37 on, the scheduler always releases its Lease when it exits.
         assert!(cells[2] == cells[3] && cells[3] != cells[4], "{row}");
         assert!(cells[3] == "up to 30 s" && cells[4].starts_with("up to 9.6 s"), "{row}");
     }

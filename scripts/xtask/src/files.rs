@@ -17,18 +17,18 @@ const HERE: &str = "scripts/xtask/src/files.rs";
 
 /// Banned words: the file suffix (empty for all files), the word, and the reason.
 const WORDS: &[(&str, &str, &str)] = &[
-    (".rs", "todo!(", "write it or leave it out"),
-    (".rs", "unimplemented!(", "write it or leave it out"),
-    (".rs", "process::exit", "it skips every destructor, and with them the undoing of faults"),
-    (".rs", "#[allow(", "use #[expect(…, reason = …)]: it says why, and ends when it is no longer needed"),
-    ("", "TODO", "an open end belongs into an issue"),
-    ("", "FIXME", "an open end belongs into an issue"),
-    ("", "/home/", "a path of one machine"),
-    ("", "/Users/", "a path of one machine"),
-    ("", "registry.k8s.io", "nothing is pulled from a registry"),
-    ("", "k8s.gcr.io", "nothing is pulled from a registry"),
-    ("", "quay.io", "nothing is pulled from a registry"),
-    ("", "ghcr.io", "nothing is pulled from a registry"),
+    (".rs", "todo!(", "implement it or remove it"),
+    (".rs", "unimplemented!(", "implement it or remove it"),
+    (".rs", "process::exit", "it skips destructors, so faults would not be undone"),
+    (".rs", "#[allow(", "use #[expect(…, reason = …)], which warns when it becomes unnecessary"),
+    ("", "TODO", "track open work in an issue"),
+    ("", "FIXME", "track open work in an issue"),
+    ("", "/home/", "this path exists on only one host"),
+    ("", "/Users/", "this path exists on only one host"),
+    ("", "registry.k8s.io", "recoup must work without a registry"),
+    ("", "k8s.gcr.io", "recoup must work without a registry"),
+    ("", "quay.io", "recoup must work without a registry"),
+    ("", "ghcr.io", "recoup must work without a registry"),
 ];
 
 /// All rule violations.
@@ -41,13 +41,13 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
         problems.extend(breaches(path, &text));
         if path.ends_with(".md") {
             let dead = links(&text).into_iter().filter(|link| !leads_somewhere(&root.join(path), link));
-            problems.extend(dead.map(|link| format!("{path}: the link to {link} leads nowhere")));
+            problems.extend(dead.map(|link| format!("{path}: broken link to {link}")));
         }
     }
     Ok(problems)
 }
 
-/// Links and pictures of a Markdown text that lead to files or headings.
+/// The targets of the local links and images in a Markdown text.
 fn links(text: &str) -> Vec<&str> {
     let targets = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
     targets.filter(|target| !target.is_empty() && !target.contains("://")).collect()
@@ -61,7 +61,7 @@ fn leads_somewhere(file: &Path, link: &str) -> bool {
     target.exists() && (heading.is_empty() || has_heading())
 }
 
-/// The anchors that GitHub makes of the headings of a Markdown text.
+/// The anchors that GitHub generates for the headings in a Markdown text.
 fn anchors(text: &str) -> BTreeSet<String> {
     let mut in_code = false;
     let headings = text.lines().filter(|line| {
@@ -82,7 +82,7 @@ fn breaches(path: &str, text: &str) -> Vec<String> {
             .push(format!("{path}: {} bytes, more than {README_BYTES}: move something to docs/", text.len()));
     }
     if path.ends_with(".yml") {
-        // GitHub runs no job of a workflow that it cannot read.
+        // GitHub does not run a workflow with invalid YAML, so CI could not report the error.
         found.extend(yaml::parse::<IgnoredAny>(path, text).err().map(|error| error.to_string()));
     }
     let depth = path.matches('/').count();
@@ -90,7 +90,7 @@ fn breaches(path: &str, text: &str) -> Vec<String> {
     for (index, line) in text.lines().enumerate() {
         let mut say = |what: &str| found.push(format!("{path}:{}: {what}", index + 1));
         if path != HERE {
-            // A folder of kind's Envoy image, the same everywhere.
+            // This path is inside kind's Envoy image, so it does not depend on the host.
             let line = line.replace("/home/envoy/", "");
             for (_, word, why) in
                 WORDS.iter().filter(|(end, word, _)| path.ends_with(end) && line.contains(word))
@@ -98,9 +98,9 @@ fn breaches(path: &str, text: &str) -> Vec<String> {
                 say(&format!("{word:?}: {why}"));
             }
         }
-        // Relative to the file; a script's own folder is the root's child, so the rule is one step lenient there.
+        // Paths count as relative to the file. This is lenient for scripts, which usually run from the root.
         if path != LOOKS_OUTSIDE && line.contains(&outside) {
-            say("a path that leaves the repository");
+            say("this path points outside the repository");
         }
     }
     found

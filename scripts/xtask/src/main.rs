@@ -21,7 +21,7 @@ use std::{
 use anyhow::{Context as _, Result, bail, ensure};
 use clap::{Parser, Subcommand};
 
-/// What this repository checks and generates about itself.
+/// Maintenance tasks for this repository.
 #[derive(Parser)]
 #[command(name = "cargo xtask", bin_name = "cargo xtask")]
 struct Args {
@@ -33,19 +33,19 @@ struct Args {
 enum Task {
     /// Check the dependencies between the crates and between the providers, and the rules for files.
     Check,
-    /// Write the generated parts of the documentation again.
+    /// Regenerate the generated parts of the documentation.
     Docs {
-        /// Change nothing; fail where something would change.
+        /// Fail if a file is stale, instead of writing it.
         #[arg(long)]
         check: bool,
     },
     /// List the Kubernetes versions of clusters/versions.yaml.
     Versions {
-        /// As a JSON list, for a workflow's matrix.
+        /// Print a JSON list, for a workflow's matrix.
         #[arg(long)]
         json: bool,
     },
-    /// Write README.md's picture: the first experiment of a run's report, as Chromium shows it.
+    /// Take the screenshot for README.md: the first experiment of a run's report, rendered by Chromium.
     Picture {
         /// The run's directory.
         run: PathBuf,
@@ -74,7 +74,7 @@ fn run(task: &Task) -> Result<()> {
             // Report all problems, one per line.
             problems.iter().for_each(|problem| eprintln!("{problem}"));
             ensure!(problems.is_empty(), "{} problem(s)", problems.len());
-            println!("dependencies, file sizes, words, links and the paths in workflows are in order");
+            println!("no problems in dependencies, file sizes, vocabulary, links or workflow paths");
             Ok(())
         }
         Task::Docs { check } => docs::run(&root, *check),
@@ -103,7 +103,7 @@ fn picture(root: &Path, run: &Path) -> Result<()> {
     Ok(())
 }
 
-/// The repository: two folders above this crate.
+/// The repository root, two folders above this crate.
 fn root() -> Result<PathBuf> {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
     here.ancestors().nth(2).map(Path::to_owned).context("this crate is not in scripts/xtask")

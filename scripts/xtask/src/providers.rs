@@ -1,4 +1,4 @@
-//! Checks that no provider imports another, and that what they share imports none.
+//! Checks that no provider imports another provider, and that shared code imports no provider.
 
 use std::{fs, path::Path};
 
@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result};
 
 /// The folders of `clusters/` that are providers.
 const PROVIDERS: [&str; 3] = ["existing", "kind", "sim"];
-/// What may name every provider, in `clusters/`.
+/// The entries of `clusters/` that may import any provider.
 const ABOVE: [&str; 3] = ["lib.rs", "select.rs", "tests"];
 
 /// All imports that break the rule.
@@ -29,7 +29,7 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
     Ok(found)
 }
 
-/// The breaches in one file, whose path is relative to `clusters/`.
+/// The violations in one file, whose path is relative to `clusters/`.
 fn breaches(path: &str, text: &str) -> Vec<String> {
     let own = path.split('/').next().unwrap_or_default();
     if ABOVE.contains(&own) {
@@ -43,11 +43,11 @@ fn breaches(path: &str, text: &str) -> Vec<String> {
         .flat_map(first_segments)
         .collect();
     let others = PROVIDERS.into_iter().filter(|provider| *provider != own && imported.contains(provider));
-    let why = "what providers share lies beside them, and knows none of them";
+    let why = "move shared code into a module that does not depend on any provider";
     others.map(|provider| format!("clusters/{path} imports the provider {provider}: {why}")).collect()
 }
 
-/// The first name of the path at the beginning of `tree`, or of each path in its braces.
+/// The first segment of the import path at the start of `tree`, or of each path in its braces.
 fn first_segments(tree: &str) -> Vec<&str> {
     fn name(path: &str) -> &str {
         path.trim_start().split(|c: char| !c.is_alphanumeric() && c != '_').next().unwrap_or_default()

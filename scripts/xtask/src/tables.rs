@@ -20,7 +20,7 @@ fn escape(cell: &str) -> String {
     cell.split_whitespace().collect::<Vec<_>>().join(" ").replace('|', "\\|")
 }
 
-/// `file` with the part between its markers of that name replaced.
+/// Returns `file` with the text between the markers for `name` replaced by `part`.
 ///
 /// # Errors
 /// If a marker is missing. Otherwise the part would silently never be updated.

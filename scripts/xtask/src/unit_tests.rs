@@ -1,4 +1,4 @@
-//! Finds unit tests that `cargo test` leaves out, because their library has `test = false`.
+//! Finds unit tests that `cargo test` never runs, because their library has `test = false`.
 
 use std::{fs, path::Path};
 
@@ -6,7 +6,7 @@ use anyhow::Result;
 
 use crate::repository_files;
 
-/// One problem for each file with such tests.
+/// Returns one problem for each file whose unit tests never run.
 pub fn check(root: &Path) -> Result<Vec<String>> {
     let files = repository_files(root)?;
     let mut problems = Vec::new();

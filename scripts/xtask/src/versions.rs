@@ -1,4 +1,5 @@
-//! `cargo xtask versions`: the Kubernetes versions of clusters/versions.yaml, for people and for a workflow's matrix.
+//! `cargo xtask versions`: lists the Kubernetes versions in clusters/versions.yaml, as text or as a workflow
+//! matrix.
 
 use recoup_model::suite::yaml;
 use std::{fs, path::Path};
@@ -6,7 +7,7 @@ use std::{fs, path::Path};
 use anyhow::{Context as _, Result, ensure};
 use serde::{Deserialize, Serialize};
 
-/// The one list of versions. The provider that uses it reads its other fields.
+/// The list of supported versions. The kind provider reads its other fields.
 const FILE: &str = "clusters/versions.yaml";
 
 #[derive(Deserialize)]
@@ -22,7 +23,7 @@ struct Version {
     kind: String,
 }
 
-/// Prints the versions, one a line with its image and kind release, or as a JSON list of objects.
+/// Prints one version per line with its image and kind release, or a JSON list of objects.
 ///
 /// # Errors
 /// If the file cannot be read, is empty or names a version twice.
@@ -41,10 +42,10 @@ pub fn run(root: &Path, json: bool) -> Result<()> {
 
 fn parse(text: &str) -> Result<Vec<Version>> {
     let Versions { versions } = yaml::parse(FILE, text)?;
-    ensure!(!versions.is_empty(), "{FILE} names no version: a matrix of none would pass");
+    ensure!(!versions.is_empty(), "{FILE} lists no versions, so CI would test nothing");
     for (index, Version { kubernetes, .. }) in versions.iter().enumerate() {
         let twice = versions[..index].iter().any(|earlier| earlier.kubernetes == *kubernetes);
-        ensure!(!twice, "{FILE} names {kubernetes} twice");
+        ensure!(!twice, "{FILE} lists {kubernetes} twice");
     }
     Ok(versions)
 }

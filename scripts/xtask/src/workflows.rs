@@ -1,4 +1,5 @@
-//! The files that workflows and the action name must exist: otherwise, only a push would show that one was renamed.
+//! Checks that the paths in workflows and in the action exist. Otherwise, a renamed file would be noticed
+//! only after a push.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -9,7 +10,7 @@ use crate::repository_files;
 /// Prefixes that stand for the root of the repository.
 const ROOTS: [&str; 4] = ["$GITHUB_ACTION_PATH/", "$GITHUB_WORKSPACE/", "./.recoup/", "./"];
 
-/// Every named path that is not in the repository.
+/// Returns one problem for each referenced path that is not in the repository.
 pub fn check(root: &Path) -> Result<Vec<String>> {
     let listed = repository_files(root)?;
     let files: BTreeSet<&str> = listed.iter().map(String::as_str).collect();

@@ -34,7 +34,7 @@ fn the_action_shows_a_summary_and_annotations_and_respects_fail_on() {
         ::warning title=kubelet/down::no evidence\n";
     let shown = ("## recoup: FAIL\n", annotations);
     // The results of earlier steps are still on disk.
-    let no_results = ("There are no results: the log of this job says why.\n", "");
+    let no_results = ("recoup wrote no results. See the job log.\n", "");
     // 1 is a failed experiment, 3 an inconclusive one, and 4 a cluster that is missing.
     for (fail_on, status, ends, (text, annotations)) in [
         ("fail", "1", 1, shown),

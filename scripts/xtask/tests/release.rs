@@ -1,26 +1,27 @@
-//! scripts/release, with stand-ins for cargo and for the program that it builds.
+//! Tests scripts/release, with fakes for cargo and for the binary that it builds.
 #![cfg(target_os = "linux")]
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::{env, fs, path::Path, process::Command};
 
-/// Notes its arguments, and writes the program where cargo would.
-const CARGO: &str = r#"echo "$@" >"$LAB/arguments"
+/// A fake cargo that records its arguments, and writes the binary where cargo would.
+const CARGO: &str = r#"echo "$@" >"$TEST_DIR/arguments"
 to=$CARGO_TARGET_DIR/$(echo "$@" | sed -n 's/.*--target \([^ ]*\).*/\1/p')/release
-mkdir -p "$to" && cp "$LAB/recoup" "$to""#;
+mkdir -p "$to" && cp "$TEST_DIR/recoup" "$to""#;
 
-/// Saves an image with an agent, and passes every run.
+/// A fake recoup that saves an image with an agent, and passes every run.
 const RECOUP: &str = r#"[ "$1" = image ] || exit 0
 mkdir 1a && echo agent >recoup-workload && tar -cf 1a/layer.tar recoup-workload && tar -cf "$3" 1a"#;
 
 /// Runs the script with the arguments `arguments`, then `check` in the directory `out`. Returns the exit code and
 /// all output.
 fn release(arguments: &str, changed: &[(&str, &str)], check: &str) -> (Option<i32>, String) {
-    let lab = tempfile::tempdir().unwrap();
+    let dir = tempfile::tempdir().unwrap();
     for (name, script) in [("cargo", CARGO), ("recoup", RECOUP), ("ldd", "exit 1")].iter().chain(changed) {
-        fs::write(lab.path().join(format!("{name}.txt")), format!("#!/bin/sh\n{script}\n")).unwrap();
+        fs::write(dir.path().join(format!("{name}.txt")), format!("#!/bin/sh\n{script}\n")).unwrap();
     }
-    // A program that this process had written could still be open in another test's child.
+    // Let the shell create the executables. A file written here could still be open in another test's child
+    // process.
     let script = format!(
         "for name in cargo recoup ldd; do install $name.txt $name; done; \"$0\" {arguments}; status=$?; \
          cd out && {check}; exit $status"
@@ -28,10 +29,10 @@ fn release(arguments: &str, changed: &[(&str, &str)], check: &str) -> (Option<i3
     let output = Command::new("sh")
         .args(["-c", &script])
         .arg(Path::new(env!("CARGO_MANIFEST_DIR")).join("../release"))
-        .current_dir(&lab)
-        .env("PATH", format!("{}:{}", lab.path().display(), env::var("PATH").unwrap()))
-        .env("LAB", lab.path())
-        .env("CARGO_TARGET_DIR", lab.path().join("builds"))
+        .current_dir(&dir)
+        .env("PATH", format!("{}:{}", dir.path().display(), env::var("PATH").unwrap()))
+        .env("TEST_DIR", dir.path())
+        .env("CARGO_TARGET_DIR", dir.path().join("builds"))
         .output()
         .unwrap();
     (output.status.code(), String::from_utf8([output.stdout, output.stderr].concat()).unwrap())
@@ -58,7 +59,7 @@ fn a_program_that_would_not_work_is_not_packed() {
     for (broken, why) in [
         (("recoup", "[ \"$1\" != image ]"), "would only simulate clusters"),
         (("recoup", &*fails_runs), "does not pass on the simulation"),
-        (("ldd", "echo 'libc.so.6 => /lib/libc.so.6'"), "recoup needs these libraries"),
+        (("ldd", "echo 'libc.so.6 => /lib/libc.so.6'"), "recoup is not static"),
     ] {
         let (code, said) = release("out", &[broken], "echo \"files: $(ls).\"");
         assert!(code == Some(1) && said.contains(why) && said.contains("files: ."), "{said}");
@@ -72,7 +73,7 @@ fn wrong_arguments_are_refused_before_the_build() {
         ("--target", 2, "usage: "),
         ("--help", 2, "usage: "),
         ("a b", 2, "usage: "),
-        ("--target s390x-unknown-linux-gnu out", 1, "build it on such a machine"),
+        ("--target s390x-unknown-linux-gnu out", 1, "build it on a matching host"),
     ] {
         let (code, said) = release(arguments, &no_build, "true");
         assert!(code == Some(expected) && said.contains(why), "{arguments}: {code:?} {said}");

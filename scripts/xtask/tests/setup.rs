@@ -1,4 +1,4 @@
-//! Tests scripts/setup with missing or old tools, using stand-ins for everything that would change this machine.
+//! Tests scripts/setup with missing or old tools, using fakes for every command that would change this host.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::{
@@ -58,7 +58,7 @@ fn call(command: &str, stand_ins: &[(&str, &str)]) -> (bool, String, Option<Stri
     (output.status.success(), said, fs::read_to_string(dir.path().join("bin/kind")).ok())
 }
 
-/// Writes a program to the file after `-o`.
+/// A fake curl that writes a placeholder to the file after `-o`.
 const CURL: &str = r#"while [ "$1" != -o ]; do shift; done; echo program >"$2""#;
 
 #[test]
@@ -67,7 +67,7 @@ fn kind_is_installed_only_with_the_checksum_of_its_release() {
     assert!(said.contains("its SHA-256 differs") && said.contains("SIMULATED"), "{said}");
     assert_eq!(installed, None, "{said}");
     let (said, installed) = set_up(&[("curl", CURL), ("sha256sum", "exit 0")]);
-    assert!(said.contains("ready: Docker and kind are there"), "{said}");
+    assert!(said.contains("ready: Docker and kind are available"), "{said}");
     assert_eq!(installed.as_deref(), Some("program\n"), "{said}");
 }
 
@@ -122,16 +122,16 @@ fn the_default_node_image_is_downloaded_if_there_is_none() {
     esac"#;
     let (said, _) = set_up(&[("kind", "exit 0"), ("docker", docker)]);
     assert!(said.contains("pulled kindest/node:v1.36.4@sha256:0"), "{said}");
-    assert!(said.contains("ready: Docker and kind are there"), "{said}");
+    assert!(said.contains("ready: Docker and kind are available"), "{said}");
     let (said, _) = set_up(&[("kind", "exit 0"), ("docker", &docker.replace("echo", "exit 1; echo"))]);
-    let says = "the download failed; on another machine: docker pull kindest/node:v1.36.4 && docker save";
+    let says = "the download failed; on another host: docker pull kindest/node:v1.36.4 && docker save";
     assert!(said.contains(says) && said.contains("SIMULATED"), "{said}");
 }
 
-/// Installs kind, because it is missing.
+/// Fakes that let the script download kind, which is missing.
 const NO_KIND: [(&str, &str); 2] = [("curl", CURL), ("sha256sum", "exit 0")];
 
-/// Membership in the group `docker` alone counts only from the next login on.
+/// Membership in the `docker` group takes effect only at the next login.
 #[test]
 fn the_user_who_calls_it_can_use_docker_at_once() {
     let stand_ins = [
@@ -187,7 +187,7 @@ fn without_a_recent_rust_it_fails_before_it_installs_anything() {
         let advice =
             concat!("recoup needs Rust ", env!("CARGO_PKG_RUST_VERSION"), " or later: install it from");
         assert!(!succeeded && said.contains(advice) && installed.is_none(), "{said}");
-        // Nothing is compiled if recoup is there.
+        // Rust is not needed if recoup is already installed.
         let (said, installed) = set_up(&[&stand_ins[..], &[("recoup", "exit 0")]].concat());
         assert!(installed.is_some(), "{said}");
     }

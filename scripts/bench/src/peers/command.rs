@@ -1,4 +1,4 @@
-//! The comparison, and its tables.
+//! Runs the comparison with other tools, and writes its tables.
 
 use std::{
     fmt::Write as _,
@@ -24,24 +24,24 @@ use crate::{machine::Machine, table::write};
 /// The lengths of the outages in milliseconds, and how often each occurs.
 const LENGTHS: [u64; 6] = [30, 60, 120, 300, 600, 1200];
 const TIMES: usize = 5;
-/// Milliseconds between two outages: every tool gets an answer in between.
+/// Milliseconds between two outages: long enough for every tool to receive a response.
 const PAUSES: std::ops::Range<u64> = 1200..2200;
-/// Seconds that the outages fit into.
+/// The length of the window that contains all outages, in seconds.
 const ALL_OUTAGES: u64 = 75;
 
 /// Arguments of `peers`.
 #[derive(clap::Args, Clone, Debug)]
 pub struct Args {
-    /// A kind cluster that nothing else uses: its nodes are cordoned at times. Needs kubectl and GNU time.
+    /// An otherwise unused kind cluster. The benchmark cordons its nodes, and needs kubectl and GNU time.
     #[arg(long)]
     cluster: String,
-    /// recoup's program: an absolute path, or a name in the PATH.
+    /// The recoup binary: an absolute path, or a name in the PATH.
     #[arg(long, default_value = "recoup")]
     pub(super) recoup: PathBuf,
-    /// That of Chaos Toolkit, with chaostoolkit-kubernetes.
+    /// The Chaos Toolkit command, with chaostoolkit-kubernetes installed.
     #[arg(long, default_value = "chaos")]
     pub(super) chaos: PathBuf,
-    /// That of PowerfulSeal [default: it is left out].
+    /// The PowerfulSeal command [default: PowerfulSeal is skipped].
     #[arg(long)]
     pub(super) powerfulseal: Option<PathBuf>,
     /// Compare only the outages and the cost of recoup and Chaos Toolkit at the same period.
@@ -52,7 +52,7 @@ pub struct Args {
     out: PathBuf,
 }
 
-/// One experiment in one tool.
+/// The result of one experiment in one tool.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Verdict {
@@ -67,12 +67,12 @@ struct Verdict {
 #[serde(rename_all = "camelCase")]
 struct Noticed {
     tool: String,
-    /// For each of [`LENGTHS`], the outages that one of its requests met.
+    /// For each of [`LENGTHS`], the number of outages during which the tool sent a request.
     met: Vec<usize>,
     outcome: Outcome,
 }
 
-/// The shortest length from which on every outage was met.
+/// The shortest length such that the tool sent a request during every outage of at least that length.
 fn shortest(met: &[usize]) -> Option<u64> {
     LENGTHS.iter().zip(met).rev().take_while(|(_, met)| **met == TIMES).last().map(|(length, _)| *length)
 }
@@ -81,7 +81,7 @@ struct Bench<'a> {
     args: &'a Args,
     shop: Shop,
     gate: Gate,
-    /// Where the tools run.
+    /// The tools' working directory.
     dir: PathBuf,
 }
 
@@ -107,7 +107,7 @@ pub fn run(args: &Args) -> Result<()> {
     let is_right = |one: &Verdict| one.outcome.verdict == if one.is_broken { "fail" } else { "pass" };
     ensure!(
         verdicts.iter().all(is_right),
-        "a verdict does not fit the shop's state; see {}",
+        "a verdict does not match the shop's state; see {}",
         bench.dir.display()
     );
     Ok(())
@@ -137,7 +137,8 @@ impl Bench<'_> {
         Ok(all)
     }
 
-    /// The first experiment with a long pause, in which the outages occur. Every tool gets the same ones.
+    /// Runs the first experiment with a long pause, and injects the same outages for every tool during the
+    /// pause.
     fn noticed(&self, tool: Tool) -> Result<Noticed> {
         self.shop.prepare(State::Healthy)?;
         let experiment = Experiment { name: "outages", pause: ALL_OUTAGES, ..ALL[0] };
@@ -151,7 +152,7 @@ impl Bench<'_> {
             };
             let met = LENGTHS.map(|length| (0..TIMES).filter(|_| is_met(length)).count());
             let outcome =
-                running.join().map_err(|_| anyhow!("the thread of {} has panicked", tool.name()))??;
+                running.join().map_err(|_| anyhow!("the thread for {} panicked", tool.name()))??;
             Ok(Noticed { tool: tool.name(), met: met.to_vec(), outcome })
         })
     }
@@ -159,7 +160,7 @@ impl Bench<'_> {
 
 fn markdown(machine: &Machine, verdicts: &[Verdict], noticed: &[Noticed]) -> Result<String> {
     let cost = |one: &Outcome| format!("{:.1} s | {:.0} MiB", one.cpu_seconds, one.memory_mib);
-    let mut text = format!("# recoup beside other tools\n\n{}.\n\n", machine.describe());
+    let mut text = format!("# recoup compared with other tools\n\n{}.\n\n", machine.describe());
     text +=
         "| experiment | shop | tool | verdict | CPU | memory |\n| --- | --- | --- | --- | ---: | ---: |\n";
     for Verdict { experiment, is_broken, tool, outcome } in verdicts {
@@ -167,7 +168,7 @@ fn markdown(machine: &Machine, verdicts: &[Verdict], noticed: &[Noticed]) -> Res
         writeln!(text, "| {experiment} | {state} | {tool} | {} | {} |", outcome.verdict, cost(outcome))?;
     }
     let lengths: String = LENGTHS.iter().map(|length| format!(" {length} ms |")).collect();
-    writeln!(text, "\nOutages that a request met, of {TIMES} of each length, in {ALL_OUTAGES} s:\n")?;
+    writeln!(text, "\nOutages that affected a request, out of {TIMES} per length, in {ALL_OUTAGES} s:\n")?;
     writeln!(text, "| tool |{lengths} all from | in its report | CPU | memory |")?;
     writeln!(text, "| --- |{}", " ---: |".repeat(LENGTHS.len() + 4))?;
     for Noticed { tool, met, outcome } in noticed {

@@ -1,25 +1,25 @@
-//! The experiments, in the formats of both other tools.
+//! The experiments, in the formats of Chaos Toolkit and PowerfulSeal.
 
 use serde_json::{Value, json};
 
 use super::shop::{NAMESPACE, REPLICAS, SELECTOR, State};
 
-/// Pods of the shop are deleted, and after a pause something is checked.
+/// An experiment that deletes pods of the shop, waits, and then checks the shop.
 #[derive(Clone, Copy, Debug)]
 pub struct Experiment {
-    /// Its name in the tables.
+    /// The experiment's name in the tables.
     pub name: &'static str,
     /// How many pods are deleted.
     pub kills: u32,
-    /// The seconds until the check.
+    /// The time until the check, in seconds.
     pub pause: u64,
     /// The check counts pods, instead of sending a request.
     pub counts: bool,
-    /// The state of the shop in which it must fail.
+    /// The state of the shop in which the experiment must fail.
     pub broken: State,
 }
 
-/// A pod of the shop needs five seconds to start.
+/// All experiments. Their pauses allow for the five seconds that a pod of the shop takes to start.
 pub const ALL: [Experiment; 3] = [
     Experiment { name: "one-pod", kills: 1, pause: 3, counts: false, broken: State::OneReplica },
     Experiment { name: "pod-count", kills: 1, pause: 15, counts: true, broken: State::Cordoned },
@@ -27,7 +27,7 @@ pub const ALL: [Experiment; 3] = [
 ];
 
 impl Experiment {
-    /// As an experiment of Chaos Toolkit.
+    /// Converts the experiment to Chaos Toolkit's format.
     pub fn for_chaos_toolkit(&self, url: &str) -> Value {
         let python = |module: &str, function: &str, arguments: Value| json!({ "type": "python", "module": module, "func": function, "arguments": arguments });
         let (tolerance, provider) = if self.counts {
@@ -41,7 +41,7 @@ impl Experiment {
             "title": self.name,
             "description": "The shop survives the loss of pods.",
             "steady-state-hypothesis": {
-                "title": "The shop is well",
+                "title": "The shop is healthy",
                 "probes": [{ "type": "probe", "name": "shop", "tolerance": tolerance, "provider": provider }],
             },
             "method": [{
@@ -51,7 +51,7 @@ impl Experiment {
         })
     }
 
-    /// As a policy of PowerfulSeal.
+    /// Converts the experiment to a PowerfulSeal policy.
     pub fn for_powerfulseal(&self, url: &str) -> Value {
         let pods = json!([{ "labels": { "namespace": NAMESPACE, "selector": SELECTOR } }]);
         let check = if self.counts {

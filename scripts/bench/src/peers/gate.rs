@@ -1,4 +1,4 @@
-//! A proxy in front of the shop that causes outages of known length, and counts the requests that meet them.
+//! A proxy in front of the shop that causes outages of known length, and counts the affected requests.
 
 use std::{
     net::{Ipv4Addr, SocketAddr},
@@ -17,9 +17,9 @@ use tokio::{
     runtime::Runtime,
 };
 
-/// The proxy.
+/// A TCP proxy that can reject connections on demand.
 pub struct Gate {
-    /// The URL of the shop through it.
+    /// The shop's URL through the proxy.
     pub url: String,
     shared: Arc<Shared>,
 }
@@ -31,7 +31,7 @@ struct Shared {
 }
 
 impl Gate {
-    /// Serves on a port of this machine for as long as the runtime lives.
+    /// Serves on a port of this host for as long as the runtime lives.
     pub fn open(runtime: &Runtime, shop: SocketAddr) -> Result<Gate> {
         let listener = runtime.block_on(TcpListener::bind((Ipv4Addr::LOCALHOST, 0)))?;
         let gate = Gate { url: format!("http://{}/", listener.local_addr()?), shared: Arc::default() };
@@ -50,7 +50,7 @@ impl Gate {
         Ok(gate)
     }
 
-    /// Closes new connections for some time. True if there was one.
+    /// Rejects new connections for `length`. Returns true if any connection was rejected.
     pub fn outage(&self, length: Duration) -> bool {
         self.shared.refused.store(0, SeqCst);
         self.shared.is_closed.store(true, SeqCst);

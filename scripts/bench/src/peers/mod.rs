@@ -1,5 +1,5 @@
-//! `peers`: the same experiments in recoup, Chaos Toolkit and PowerfulSeal, on one cluster. recoup runs what
-//! `recoup import` makes of Chaos Toolkit's files.
+//! `peers`: runs the same experiments in recoup, Chaos Toolkit and PowerfulSeal, on one cluster. recoup's
+//! suites are converted from the Chaos Toolkit files with `recoup import`.
 
 mod command;
 mod experiments;

@@ -12,36 +12,36 @@ use anyhow::{Context as _, Result, ensure};
 
 /// The shop's namespace.
 pub const NAMESPACE: &str = "shop";
-/// The label of its pods.
+/// The label selector for the shop's pods.
 pub const SELECTOR: &str = "app=web";
-/// The number of its pods.
+/// The shop's replica count.
 pub const REPLICAS: u32 = 2;
 const ACCOUNT: &str = "recoup-bench";
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/web-app");
 
-/// How well the shop can bear the loss of a pod.
+/// Whether the shop can tolerate the loss of a pod.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
-    /// It can.
+    /// The shop has a second replica, and a replacement can be scheduled.
     Healthy,
-    /// It has no second pod.
+    /// The shop has only one replica.
     OneReplica,
-    /// No node takes a new pod.
+    /// All nodes are cordoned, so no replacement can be scheduled.
     Cordoned,
 }
 
-/// The shop on its cluster. It is removed when this is dropped.
+/// The deployed shop, which is deleted on drop.
 pub struct Shop {
     /// The cluster's kubeconfig.
     pub kubeconfig: PathBuf,
-    /// One for an account that may change only the shop. PowerfulSeal asks for an API that Kubernetes has removed, and goes on
-    /// only if it is forbidden to.
+    /// A kubeconfig for a service account that can change only the shop. PowerfulSeal calls an API that
+    /// Kubernetes has removed, and continues only if that call is forbidden.
     pub restricted: PathBuf,
-    /// Its context.
+    /// The cluster's kubeconfig context.
     pub context: String,
 }
 
-/// What a command printed, if it succeeded.
+/// Runs a command and returns its stdout. Fails if the command fails.
 pub fn output(command: &mut Command) -> Result<String> {
     let out = command.output().with_context(|| format!("{command:?}"))?;
     ensure!(out.status.success(), "{command:?}: {}: {}", out.status, String::from_utf8_lossy(&out.stderr));
@@ -49,7 +49,7 @@ pub fn output(command: &mut Command) -> Result<String> {
 }
 
 impl Shop {
-    /// Builds and deploys it. The kubeconfig is written into `dir`.
+    /// Builds and deploys the shop, and writes the kubeconfigs to `dir`.
     pub fn deploy(cluster: &str, dir: &Path) -> Result<Shop> {
         let kubeconfig = dir.join("kubeconfig");
         fs::write(&kubeconfig, output(Command::new("kind").args(["get", "kubeconfig", "--name", cluster]))?)?;
@@ -90,7 +90,7 @@ impl Shop {
         command
     }
 
-    /// Its node port.
+    /// The address of the shop's NodePort.
     pub fn address(&self) -> Result<SocketAddr> {
         let node =
             output(&mut self.kubectl("get nodes --output jsonpath={.items[0].status.addresses[0].address}"))?;
@@ -98,7 +98,7 @@ impl Shop {
         Ok(SocketAddr::new(node.parse()?, port.parse()?))
     }
 
-    /// Brings it into a state, with all of its pods ready and no other left.
+    /// Puts the shop into `state`, with all replicas ready and no terminating pods.
     pub fn prepare(&self, state: State) -> Result<()> {
         let replicas = if state == State::OneReplica { 1 } else { REPLICAS };
         output(&mut self.kubectl("uncordon --selector kubernetes.io/hostname"))?;
@@ -114,13 +114,13 @@ impl Shop {
         Ok(())
     }
 
-    /// Returns when one of its pods changes, which it does when it is deleted.
+    /// Waits until a pod of the shop changes, which happens when the tool deletes it.
     pub fn wait_for_fault(&self) -> Result<()> {
         let mut watch = self.kubectl("get pods --watch-only --output name --request-timeout 2m");
         let mut watch = watch.stdout(Stdio::piped()).spawn().context("kubectl")?;
         let changed = watch.stdout.take().and_then(|out| BufReader::new(out).lines().next());
         watch.kill().and_then(|()| watch.wait())?;
-        changed.context("the tool has deleted no pod")?.map(drop).context("kubectl")
+        changed.context("the tool deleted no pod")?.map(drop).context("kubectl")
     }
 }
 

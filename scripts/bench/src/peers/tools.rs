@@ -19,7 +19,7 @@ use super::{
 /// A tool, and how it is run.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Tool {
-    /// recoup, with the import of Chaos Toolkit's file.
+    /// recoup, running a suite imported from the Chaos Toolkit file.
     Recoup,
     /// Chaos Toolkit. With a period in seconds, it also checks during the experiment.
     ChaosToolkit(Option<f64>),
@@ -27,22 +27,22 @@ pub enum Tool {
     PowerfulSeal,
 }
 
-/// What a tool said, and what that cost.
+/// A tool's verdict and resource usage.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Outcome {
     /// `pass`, `fail` or `inconclusive`.
     pub verdict: String,
-    /// The outages of the shop in its report.
+    /// The number of outages that the tool reported.
     pub outages: usize,
     /// User and system time.
     pub cpu_seconds: f64,
-    /// The largest resident memory.
+    /// Peak resident memory.
     pub memory_mib: f64,
 }
 
 impl Tool {
-    /// Its name in the tables.
+    /// The tool's name in the tables.
     pub fn name(self) -> String {
         match self {
             Tool::Recoup => "recoup".to_owned(),
@@ -105,13 +105,14 @@ impl Tool {
             let (verdict, outages) = self.verdict(dir, status.success())?;
             let cost = fs::read_to_string(dir.join("cost"))?;
             let cost: Vec<f64> = cost.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
-            let [user, system, kib] = cost[..] else { bail!("GNU time has written {cost:?}") };
+            let [user, system, kib] = cost[..] else { bail!("unexpected output from GNU time: {cost:?}") };
             Ok(Outcome { verdict, outages, cpu_seconds: user + system, memory_mib: kib / 1024.0 })
         };
         read().with_context(|| format!("{} has no result; see {}", self.name(), dir.join("output").display()))
     }
 
-    /// From the tool's own report: an exit code does not tell a failed experiment from a crash.
+    /// Reads the verdict and the outage count from the tool's report. An exit code cannot distinguish a
+    /// failed experiment from a crash.
     fn verdict(self, dir: &Path, has_succeeded: bool) -> Result<(String, usize)> {
         let json = |path: PathBuf| anyhow::Ok(serde_json::from_slice::<Value>(&fs::read(path)?)?);
         let items = |list: &Value| list.as_array().cloned().unwrap_or_default();
@@ -134,14 +135,14 @@ impl Tool {
                 };
                 (verdict.to_owned(), met.chunk_by(|a, b| a == b).filter(|alike| !alike[0]).count())
             }
-            // By default, it exits with 0 after a failed step.
+            // By default, PowerfulSeal exits with 0 after a failed step.
             Tool::PowerfulSeal
                 if fs::read_to_string(dir.join("output"))?.contains("Step returned failure") =>
             {
                 ("fail".to_owned(), 0)
             }
             Tool::PowerfulSeal if has_succeeded => ("pass".to_owned(), 0),
-            Tool::PowerfulSeal => bail!("it has ended without a failed step"),
+            Tool::PowerfulSeal => bail!("PowerfulSeal exited with an error, but reported no failed step"),
         })
     }
 }

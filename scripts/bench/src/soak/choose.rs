@@ -13,7 +13,7 @@ use recoup_model::{
 
 /// The soak's own experiments, for faults that all built-in suites hold for too long.
 const OWN: [(&str, &str); 1] = [("soak/short", include_str!("short.yaml"))];
-/// Longer holds would only make a soak longer.
+/// Experiments with longer faults are skipped, because they would only slow the soak test down.
 const LONGEST_HOLD_S: f64 = 60.0;
 /// Extra time after the last step, which covers the undo and a little more.
 const AFTER_S: f64 = 7.0;
@@ -21,7 +21,7 @@ const AFTER_S: f64 = 7.0;
 /// baseline restarts if no cluster change completes during it.
 const BASELINES: [&str; 2] = ["5s", "10s"];
 /// A node that removes a load's objects waits until the namespace is deleted: 4 s, or 90 s if it contains Services. The
-/// rest allows for slow requests on a busy machine.
+/// rest allows for slow requests on a busy host.
 const REMOVING: Duration = Duration::from_secs(120);
 
 /// An experiment and the suite file that defines it.
@@ -52,11 +52,11 @@ pub struct Choice {
     pub index: usize,
     /// The run's seed.
     pub seed: u64,
-    /// How far into the run it is killed, from 0 to 1.
+    /// When to kill the run, as a fraction of its length from 0 to 1.
     pub share: f64,
 }
 
-/// The built-in experiments of a profile that are short enough and the soak's own, each in a suite file of its own.
+/// The profile's short built-in experiments and the soak test's own, each as a separate suite file.
 ///
 /// # Errors
 /// If a suite cannot be shortened.
@@ -89,7 +89,7 @@ pub fn carried(mut candidates: Vec<Candidate>, cluster: &dyn Cluster) -> Vec<Can
     candidates.retain(|one| {
         let lacks = cluster_lacks(&one.plan, cluster);
         if !lacks.is_empty() {
-            eprintln!("{} is left out: {}", one.plan.id, lacks.join("; "));
+            eprintln!("skipping {}: {}", one.plan.id, lacks.join("; "));
         }
         lacks.is_empty()
     });

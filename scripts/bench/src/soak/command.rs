@@ -11,7 +11,7 @@ use clap::{Args, ValueEnum};
 
 use super::{kill::Kill, kind, sim, table};
 
-/// The arguments.
+/// Arguments of `soak`.
 #[derive(Args)]
 pub struct Soak {
     /// Number of runs to kill.
@@ -26,7 +26,7 @@ pub struct Soak {
     /// Name of the kind cluster. It must have been created by recoup, and be healthy and otherwise unused.
     #[arg(long, default_value = "recoup-ha")]
     pub name: String,
-    /// The program that is killed [default: target/debug/recoup].
+    /// The recoup binary to run and kill [default: target/debug/recoup].
     #[arg(long)]
     pub recoup: Option<PathBuf>,
     /// On every Nth kill, also kill the reaper, so that cleanup depends on the nodes' own deadlines. 0 disables this.
@@ -36,7 +36,7 @@ pub struct Soak {
     /// heal` has only the cluster's state to work from. 0 disables this.
     #[arg(long, default_value_t = 3)]
     pub whole_tree: u64,
-    /// A line of JSON per kill goes here [default: target/soak-CLUSTER-SEED.jsonl].
+    /// Output file, with one line of JSON per kill [default: target/soak-CLUSTER-SEED.jsonl].
     #[arg(long)]
     pub out: Option<PathBuf>,
     /// Resume with the same seed, and append the remaining kills to the output file.
@@ -47,12 +47,12 @@ pub struct Soak {
     pub only: String,
 }
 
-/// Where runs are killed.
+/// The type of cluster for the soak test.
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum On {
     /// A real cluster.
     Kind,
-    /// Simulated ones, under virtual time.
+    /// Simulated clusters, under virtual time.
     Sim,
 }
 

@@ -3,14 +3,14 @@
 use recoup_model::time::Span;
 use serde::{Deserialize, Serialize};
 
-/// A dead harness' faults must be gone after this long.
+/// The time within which the reaper must undo a killed run's faults.
 pub const REAPER_LIMIT_MS: u64 = 15_000;
 
 /// One kill. Times are milliseconds from the kill, unless said otherwise.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Kill {
-    /// Its number, from 0.
+    /// The index of the kill, from 0.
     pub kill: u64,
     /// The killed run's seed.
     pub seed: u64,
@@ -93,11 +93,11 @@ impl Kill {
             match &self.heal {
                 Some(heal) if heal.undone + heal.failed > 0 => {
                     found.push(format!(
-                        "the nodes' deadlines left {} undos to the command heal",
+                        "the nodes' deadlines missed {} undos, which healing had to run",
                         heal.undone + heal.failed
                     ));
                 }
-                None if self.armed > 0 => found.push("the command heal found no undo in the undo log".into()),
+                None if self.armed > 0 => found.push("healing found no pending undo in the undo log".into()),
                 _ => {}
             }
         } else {

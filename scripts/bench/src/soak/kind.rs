@@ -1,4 +1,5 @@
-//! The soak on a real cluster: the program is killed from outside, as a user or an operating system would.
+//! The soak test on a real cluster. It kills the recoup process from outside, as a user or the operating
+//! system would.
 
 use std::{
     fs::{self, File},
@@ -29,7 +30,7 @@ use super::{
 
 /// Initial estimate of the time from process start to baseline: cluster inspection, workload setup and health check.
 const SETUP_S: f64 = 15.0;
-/// A node's deadline expires 15 s after the end of the fault. The rest allows for a busy machine.
+/// A node's deadline expires 15 s after the end of the fault. The rest allows for a busy host.
 const DEADLINE_GRACE: Duration = Duration::from_secs(15 + 15);
 /// A killed static pod's restart may be delayed by up to five minutes.
 const HEALTHY_LIMIT: Duration = Duration::from_secs(600);
@@ -52,7 +53,7 @@ struct Place<'a> {
 /// Kills runs until the requested number is reached.
 ///
 /// # Errors
-/// If there is no healthy cluster of that name, or it does not become healthy again.
+/// If there is no healthy cluster with the given name, or the cluster does not recover.
 pub fn soak(soak: &Soak, mut numbers: Range<u64>, on_kill: &mut dyn FnMut(Kill) -> Result<()>) -> Result<()> {
     let recoup = soak.recoup.clone().unwrap_or_else(|| PathBuf::from("target/debug/recoup"));
     let recoup = recoup.canonicalize().with_context(|| format!("{}: build it first", recoup.display()))?;
@@ -75,7 +76,7 @@ pub fn soak(soak: &Soak, mut numbers: Range<u64>, on_kill: &mut dyn FnMut(Kill) 
         numbers.end += u64::from(!kill.happened());
         let failures = kill.failures();
         eprintln!(
-            "{number}: {} killed after {} in {}, {} armed{}; reaper {}, clean {}, {}",
+            "{number}: {} killed after {} in {}, {} pending undos{}; reaper {}, clean {}, {}",
             kill.experiment,
             Span::millis(kill.at_ms),
             kill.phase,
@@ -104,7 +105,7 @@ pub fn soak(soak: &Soak, mut numbers: Range<u64>, on_kill: &mut dyn FnMut(Kill) 
 /// Summarizes the first few failures; the output file has all of them.
 fn summarize_failures(failures: &[String]) -> String {
     match failures {
-        [] => "all right".to_owned(),
+        [] => "ok".to_owned(),
         [first] => first.clone(),
         [first, rest @ ..] => format!("{first}; and {} more", rest.len()),
     }
@@ -165,7 +166,7 @@ impl Place<'_> {
         {
             end_reaper(pid, run)?;
         }
-        // SIGKILL, to that process alone.
+        // Send SIGKILL only to the main process.
         child.kill().or_else(|error| if over { Ok(()) } else { Err(error) })?;
         let killed = Instant::now();
         let killed_at = SystemTime::now();
@@ -233,7 +234,7 @@ impl Place<'_> {
         self.runs.join("runs").join(number.to_string())
     }
 
-    /// The run's directory, with its links resolved, as the reaper knows it.
+    /// The canonical path of the run directory, which appears in the reaper's arguments.
     fn run_of(&self, number: u64) -> Option<PathBuf> {
         let entries = fs::read_dir(self.place_of(number)).ok()?;
         entries.flatten().map(|entry| entry.path()).find(|path| path.is_dir())?.canonicalize().ok()
@@ -295,7 +296,7 @@ impl Place<'_> {
         Some(judged.status.code() == Some(3) && said.contains("did not end properly"))
     }
 
-    /// Waits until nothing is wrong with the cluster.
+    /// Waits until the cluster is healthy.
     fn healthy(&self, since: Instant) -> Result<()> {
         self.runtime.block_on(async {
             let mut helped = false;
@@ -305,7 +306,7 @@ impl Place<'_> {
                     return Ok(());
                 }
                 if since.elapsed() > HEALTHY_LIMIT {
-                    bail!("{} does not become healthy again: {}", self.soak.name, problems.join("; "));
+                    bail!("{} did not become healthy again: {}", self.soak.name, problems.join("; "));
                 }
                 if since.elapsed() > TIMEOUT && !helped {
                     helped = true;
@@ -370,7 +371,7 @@ fn read(run: &Path, killed: SystemTime) -> RunProgress {
             read.phase = format!("{phase:?}").to_lowercase();
         }
     }
-    // The record's clock starts with its file.
+    // The record's clock starts when its file is created.
     let made = fs::metadata(run.join(EVENTS)).and_then(|meta| meta.created()).ok();
     let lived = made.and_then(|made| killed.duration_since(made).ok());
     let probing = ["baseline", "fault", "recovery"].contains(&read.phase.as_str());

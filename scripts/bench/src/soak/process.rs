@@ -23,21 +23,21 @@ pub fn is_reaper(pid: u32, run: &Path) -> bool {
     line.split(|byte| *byte == 0).any(|word| word == run.as_bytes())
 }
 
-/// Ends the reaper of a run at once.
+/// Kills a run's reaper with SIGKILL.
 ///
 /// # Errors
-/// If it is gone already.
+/// If the reaper has already exited.
 pub fn end_reaper(pid: u32, run: &Path) -> Result<()> {
     ensure!(is_reaper(pid, run), "process {pid} is not the reaper of {}", run.display());
     let killed = Command::new("kill").args(["-s", "KILL", &pid.to_string()]).status()?;
-    ensure!(killed.success(), "process {pid} could not be ended");
+    ensure!(killed.success(), "process {pid} could not be killed");
     Ok(())
 }
 
 /// Kills the run's local timers, which would unpause nodes at their deadlines.
 ///
 /// # Errors
-/// If one of them cannot be ended.
+/// If a timer cannot be killed.
 pub fn end_host_deadlines(run: &Path) -> Result<()> {
     let run = run.file_name().unwrap_or_default().to_string_lossy().into_owned();
     for entry in fs::read_dir("/proc")?.flatten() {
@@ -48,7 +48,7 @@ pub fn end_host_deadlines(run: &Path) -> Result<()> {
         if ours {
             let pid = entry.file_name();
             let killed = Command::new("kill").args(["-s", "KILL"]).arg(&pid).status()?;
-            ensure!(killed.success(), "process {} could not be ended", pid.display());
+            ensure!(killed.success(), "process {} could not be killed", pid.display());
         }
     }
     Ok(())

@@ -5,7 +5,7 @@ kind: Experiment
 metadata: {name: soak/short}
 spec:
   hypothesis: >-
-    Whenever a run is killed, its faults end all the same.
+    The faults of a run are undone, no matter when the run is killed.
   profile: ha
   observe: 20s
   assertions:

@@ -17,7 +17,7 @@ use super::{
     snapshot::{Snapshot, differences, snapshot},
 };
 
-/// The simulation's set-up takes about this long.
+/// The approximate duration of the simulation's setup, in seconds.
 const SETUP_S: f64 = 3.0;
 /// A node's own deadline is this long after the end of the fault.
 const DEADLINE_GRACE: Duration = Duration::from_secs(15 + 5);
@@ -125,7 +125,7 @@ async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<
     while !cluster.health().await.is_empty() {
         anyhow::ensure!(
             killed.elapsed() < HEALTHY_LIMIT,
-            "kill {number}: {} does not become healthy",
+            "kill {number}: the cluster did not become healthy after {}",
             kill.experiment
         );
         tokio::time::sleep(Duration::from_secs(1)).await;

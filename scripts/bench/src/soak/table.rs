@@ -46,7 +46,7 @@ pub fn table(cluster: &str, kills: &[Kill]) -> String {
             of.iter().map(|kill| kill.left).sum::<usize>().to_string()
         }
     });
-    row("undos attempted by the command heal", &|of| {
+    row("undos attempted by healing", &|of| {
         let heals = of.iter().filter_map(|kill| kill.heal.as_ref());
         if of.first().is_none_or(|kill| !kill.alone && !kill.whole_tree) {
             "–".into()
