@@ -43,7 +43,7 @@ pub fn end_host_deadlines(run: &Path) -> Result<()> {
     for entry in fs::read_dir("/proc")?.flatten() {
         let line = fs::read(entry.path().join("cmdline")).unwrap_or_default();
         let words: Vec<_> = line.split(|byte| *byte == 0).map(String::from_utf8_lossy).collect();
-        let ours = words.get(3).is_some_and(|word| word == "recoup-unpause")
+        let ours = words.get(3).is_some_and(|word| word == "recoup-wake")
             && words.get(4).is_some_and(|file| file.contains(&format!("/{run}-")));
         if ours {
             let pid = entry.file_name();
