@@ -72,6 +72,8 @@ jobs:
           key: ${{ github.job }}-${{ matrix.os }}-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock') }}
           restore-keys: ${{ github.job }}-${{ matrix.os }}-${{ env.RUSTUP_TOOLCHAIN }}-
       - run: ./scripts/setup && cargo test --locked
+      - name: the script tests that need jq
+        run: cargo test --locked --test scripts -- --ignored
       - name: every experiment on the simulated cluster
         run: cargo test --locked --test suites -- --include-ignored
       - name: test names do not depend on the cluster type
@@ -92,7 +94,7 @@ jobs:
           # nextest starts one run per experiment. The merged results must contain all of them.
           test "$(jq '.experiments | map(.id) | unique | length' "$RUNNER_TEMP/merged/results.json")" = "$(cargo recoup list --output json | jq length)"
       - name: the tests of the benchmarks
-        run: cargo test --locked --workspace --bin recoup-bench
+        run: cargo test --locked --workspace --bin recoup-bench -- --include-ignored --test-threads 1
       - name: junit.xml is valid, and other tools can read it
         run: |
           python3 -m venv "$RUNNER_TEMP/python"

@@ -113,6 +113,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "needs a host without CPU contention"]
     fn known_outages_are_detected_within_their_bounds() {
         for seed in 1..=5 {
             let rows = quick(seed);
@@ -133,5 +134,6 @@ mod tests {
             assert!(disturbed, "{}", wrong.join("\n"));
             eprintln!("seed {seed} is inconclusive: the host stalled for {delay:.0} ms");
         }
+        panic!("the host stalled in every attempt; run this test on an idle host");
     }
 }

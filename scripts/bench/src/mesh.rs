@@ -156,10 +156,10 @@ mod tests {
     use super::*;
 
     #[test]
+    #[ignore = "needs Linux, and port 8080 must be free"]
     fn simulated_nodes_and_pods_answer_each_other() {
-        if std::net::TcpListener::bind(("0.0.0.0", WORKLOAD_PORT)).is_err() {
-            return eprintln!("skipped: port {WORKLOAD_PORT} is in use");
-        }
+        let is_free = std::net::TcpListener::bind(("0.0.0.0", WORKLOAD_PORT)).is_ok();
+        assert!(is_free, "port {WORKLOAD_PORT} is in use");
         let answered = measure(3, Span::millis(100), Duration::from_secs(1)).expect("measured");
         assert!(answered > 90.0, "{answered} %");
     }

@@ -1,4 +1,6 @@
 //! scripts/github-run, the main step of action.yml, with a stand-in for recoup.
+//!
+//! To run the tests that need jq, use `cargo test --test scripts -- --ignored`.
 
 use std::{env, fs, os::unix::fs::PermissionsExt, path::Path, process::Command};
 
@@ -19,11 +21,15 @@ END
 exit "$STATUS"
 "#;
 
+/// Without jq, the script cannot read results, and some assertions would hold for the wrong reason.
+fn require_jq() {
+    assert!(Command::new("jq").arg("--version").output().is_ok(), "this test needs jq in the PATH");
+}
+
 #[test]
+#[ignore = "needs jq"]
 fn the_action_shows_a_summary_and_annotations_and_respects_fail_on() {
-    if Command::new("jq").arg("--version").output().is_err() {
-        return eprintln!("left out: no jq");
-    }
+    require_jq();
     let dir = tempfile::tempdir().unwrap();
     let recoup = dir.path().join("recoup");
     fs::write(&recoup, RECOUP).unwrap();
@@ -120,7 +126,9 @@ fn every_line_of_an_input_counts() {
 }
 
 #[test]
+#[ignore = "needs jq"]
 fn the_action_is_green_only_if_an_experiment_has_passed() {
+    require_jq();
     assert_eq!(step(&[("SUITES", "--help")], 0, &[]).0, Some(2));
     for verdicts in [&[][..], &["skipped"], &["inconclusive", "skipped"]] {
         assert_eq!(step(&[("FAIL_ON", "fail")], 3, verdicts).0, Some(3), "{verdicts:?}");
