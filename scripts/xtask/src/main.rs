@@ -7,9 +7,11 @@ mod files;
 mod providers;
 mod reference;
 mod rules;
+mod rust_text;
 mod tables;
 mod unit_tests;
 mod versions;
+mod vocabulary;
 mod workflows;
 
 use std::{
@@ -31,7 +33,7 @@ struct Args {
 
 #[derive(Subcommand)]
 enum Task {
-    /// Check the dependencies between the crates and between the providers, and the rules for files.
+    /// Check the dependencies between the crates and providers, the rules for files, and the vocabulary.
     Check,
     /// Regenerate the generated parts of the documentation.
     Docs {
@@ -70,6 +72,7 @@ fn run(task: &Task) -> Result<()> {
             problems.extend(providers::check(&root)?);
             problems.extend(files::check(&root)?);
             problems.extend(unit_tests::check(&root)?);
+            problems.extend(vocabulary::check(&root)?);
             problems.extend(workflows::check(&root)?);
             // Report all problems, one per line.
             problems.iter().for_each(|problem| eprintln!("{problem}"));
