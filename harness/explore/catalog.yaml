@@ -1,4 +1,4 @@
-# What `recoup explore` builds its scenarios from. src/catalog.rs describes the fields.
+# The building blocks of the scenarios of `recoup explore`. src/catalog.rs describes the fields.
 #
 # Weights default to 10. Faults and canaries that take long have lower weights.
 
@@ -78,10 +78,10 @@ components:
 
 canaryWeights: {cronjob: 2, custom-resource: 1, namespace: 1, static-pod: 5}
 
-# These have no pods and take no time, so every scenario of their component has them.
+# These canaries have no pods and install instantly, so every scenario of their component includes them.
 freeCanaries: [owners, quota, manual-endpoints]
 
-# Another change of the same canary may follow these. The other changes remove something that it could need.
+# Changes that a second change of the same canary may follow. Other changes remove objects that it might need.
 chainable:
   - probes/crash
   - probes/crash-startup
@@ -108,7 +108,7 @@ chainable:
   - udp/scale-up
   - udp/scale-down
 
-# A step gets one of these values for each variable. $COMPONENT, $TARGET and $WRITE come from the component.
+# The generator picks one value per variable. $COMPONENT, $TARGET and $WRITE come from the component.
 variables:
   $SHORT: [4s, 6s, 8s]
   $DELAY: [1s, 3s, 5s]

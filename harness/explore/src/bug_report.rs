@@ -19,19 +19,19 @@ use crate::{
     scenario::{Scenario, ScenarioStep},
 };
 
-/// A fixed pause would hide the bugs that affect only new containers.
+/// Polls until the pods are ready. A fixed pause would hide bugs that affect only new containers.
 const AWAIT_PODS: &str = "sleep 2\nwhile kubectl get pods -l '!recoup.dev/never-ready' --no-headers | \
                           grep -vE ' ([0-9])/\\1 |Completed'; do sleep 1; done";
 const LOG_LINES: usize = 20;
 const LOG_WIDTH: usize = 400;
 
-/// What a bug report needs in addition to the investigation.
+/// The inputs of a bug report, apart from the investigation.
 pub struct ReportContext<'a> {
     /// The finding, with its replay command.
     pub finding: &'a ExplorationFinding,
     /// The cluster on which the failure occurred.
     pub cluster: &'a Fingerprint,
-    /// A container of recoup's workload, which has the image and the command of the canaries.
+    /// The container spec that provides the image and command of the canaries.
     pub container: &'a Value,
     /// The text of the suite file.
     pub suite: &'a str,
@@ -45,7 +45,7 @@ fn block(language: &str, text: &str) -> String {
     format!("{fence}{language}\n{}\n{fence}\n\n", text.trim_end())
 }
 
-/// Writes the report.
+/// Renders the bug report for an investigation as Markdown.
 pub fn bug_report(investigation: &Investigation, context: &ReportContext<'_>) -> String {
     let Investigation { failure, smallest, name, .. } = investigation;
     let ReportContext { finding, cluster, .. } = context;
@@ -122,7 +122,7 @@ fn create_cluster(scenario: &Scenario, cluster: &Fingerprint) -> Vec<String> {
     commands
 }
 
-/// A description and the commands of each step.
+/// Returns a description and the shell commands for each step of a manual reproduction.
 fn manual_steps(
     scenario: &Scenario,
     failure: &Failure,
@@ -182,7 +182,8 @@ fn manual_steps(
     steps
 }
 
-/// The lines that name the object or, if there are none, the lines around the time of the failure.
+/// Renders the log lines that mention the violating object or, if there are none, the lines around the time
+/// of the failure.
 fn logs(failure: &Failure, logs: &[(String, String)]) -> String {
     let mut out = String::new();
     if let Some((_, name)) = failure.violation.as_ref().and_then(|one| one.object.split_once(' ')) {
@@ -191,7 +192,8 @@ fn logs(failure: &Failure, logs: &[(String, String)]) -> String {
             let lines: Vec<String> = lines.map(|line| line.chars().take(LOG_WIDTH).collect()).collect();
             if !lines.is_empty() {
                 let last = lines[lines.len().saturating_sub(LOG_LINES)..].join("\n");
-                out += &format!("The last lines of `{file}` that name {name}:\n\n{}", block("text", &last));
+                out +=
+                    &format!("The last lines of `{file}` that mention {name}:\n\n{}", block("text", &last));
             }
         }
     }

@@ -25,17 +25,17 @@ pub(crate) struct Catalog {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub(crate) struct Component {
-    /// The relative frequency of its scenarios.
+    /// The relative frequency of scenarios that start with a fault in this component.
     pub weight: u32,
-    /// The field `on` of its faults.
+    /// The value of `on` in the component's fault steps.
     pub target: Value,
     /// The canaries that depend on the component.
     pub canaries: Vec<String>,
-    /// The components that may get a second fault while this one recovers.
+    /// The components that a second fault may target while this component recovers.
     pub followed_by: Vec<String>,
     #[serde(default)]
     pub writes: Vec<Write>,
-    /// The side effects that its faults have by design.
+    /// The expected side effects of faults in this component.
     #[serde(default)]
     pub expects: Vec<Expected>,
 }
@@ -46,7 +46,7 @@ pub(crate) struct Component {
 pub(crate) struct Write {
     #[serde(rename = "match")]
     pub matching: Value,
-    /// Each of these changes causes the write.
+    /// The canary changes that trigger the write.
     pub after: Vec<String>,
 }
 
@@ -57,7 +57,7 @@ pub(crate) struct FaultTemplate {
     pub components: Vec<String>,
     #[serde(default = "default_weight")]
     pub weight: u32,
-    /// Whether it may be the second fault of a scenario.
+    /// Whether this fault may be the second fault of a scenario.
     #[serde(default)]
     pub may_follow: bool,
     /// A step of a suite, with variables.

@@ -27,7 +27,7 @@ pub(crate) struct Shell {
 }
 
 impl Shell {
-    /// `container` has the image and the command of the canaries.
+    /// Creates a writer whose canaries use the image and command of `container`.
     pub fn new(container: &Value) -> Shell {
         let placement = Placement {
             node: format!("{CLUSTER}-worker"),
@@ -121,7 +121,7 @@ impl Shell {
         }
     }
 
-    /// The node of a fault.
+    /// Returns the name of the node that a fault targets.
     pub fn node_of(&self, fault: &InjectedFault) -> String {
         match fault.step.on() {
             Some(Target::Worker) => self.placement.node.clone(),

@@ -12,7 +12,7 @@ use serde_json::json;
 /// One failure of one run: the violation of a rule, or a failed assertion or invariant.
 #[derive(Clone, Debug)]
 pub struct Failure {
-    /// What has failed, in words that are the same in every run. For example `job-pods-extra-pod`.
+    /// Identifies what failed, in the same way in every run, for example `job-pods-extra-pod`.
     pub(crate) symptom: String,
     /// A description in one sentence.
     pub message: String,
@@ -29,7 +29,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// All failures of a run. A violation counts even if something else has made the run inconclusive.
+    /// Returns all failures of a run. A violation counts even if the run was inconclusive for another reason.
     pub(crate) fn all_in(result: &ExperimentResult) -> Vec<Failure> {
         let ineffective =
             result.faults.iter().filter(|fault| fault.evidence.iter().any(|(_, held, _)| !held));
@@ -47,7 +47,8 @@ impl Failure {
         let mut all: Vec<Failure> = violations
             .map(|one| failure(format!("{} {}", one.rule, one.symptom), one.describe(), Some(one)))
             .collect();
-        // A fault without effect makes the run inconclusive, but does not explain what the other fault has broken.
+        // An ineffective fault makes the run inconclusive, but a failure caused by the other fault is still a
+        // finding.
         let mut problems =
             result.grounds.iter().map(|one| one.topic.kind).filter(|kind| kind.is_doubt()).peekable();
         let only_lacks_effect = problems.peek().is_some() && problems.all(|kind| kind == Kind::NoEffect);

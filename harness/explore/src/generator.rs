@@ -1,5 +1,5 @@
-//! Generates scenarios. The sequence depends only on the seed and the focus, so shards can split it without talking to
-//! each other.
+//! Generates scenarios. The sequence depends only on the seed and the focus, so shards can split it without
+//! coordination.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -23,7 +23,8 @@ use crate::{
     scenario::{InjectedFault, Scenario, ScenarioStep, canary_of, combination},
 };
 
-/// More canaries test more per fault, but each adds about a second to the installation.
+/// The number of canaries per scenario. More canaries test more per fault, but each takes about a second to
+/// install.
 const CANARIES: usize = 5;
 const SECOND_FAULT_PROBABILITY: f64 = 0.3;
 /// A restarted process runs again within this time, so that a second signal finds it.
@@ -77,7 +78,7 @@ impl Generator {
         }
     }
 
-    /// All combinations that the generator aims at.
+    /// Returns all combinations of component, fault and change that the generator can cover.
     pub fn possible_combinations(&self) -> BTreeSet<String> {
         let mut all: BTreeSet<String> = BTreeSet::new();
         for component in &self.components {
@@ -93,7 +94,7 @@ impl Generator {
         all
     }
 
-    /// Chooses by weight, and prefers the faults that have had less than their share of the scenarios.
+    /// Chooses the first fault by weight, preferring faults that are under-represented so far.
     fn first_fault(&mut self) -> Option<(&'static str, &'static FaultTemplate)> {
         let generated = f64::from(self.faults.values().sum::<u32>());
         let all_components: u32 = self.components.iter().map(|name| catalog().components[*name].weight).sum();
@@ -131,7 +132,7 @@ impl Generator {
         self.instantiate(component, fault, None)
     }
 
-    /// Gives each variable of a fault a value.
+    /// Substitutes a value for each variable in a fault template.
     fn instantiate(
         &mut self,
         component: &'static str,

@@ -8,9 +8,9 @@ use crate::{failure::Failure, scenario::Scenario};
 
 /// The time for all runs of one investigation.
 pub(crate) const TIME_LIMIT: Duration = Duration::from_mins(10);
-/// The number of runs from which the rate is computed, if all of them fail.
+/// The number of runs used to measure the failure rate if every run fails.
 const RUNS_IF_RELIABLE: u32 = 2;
-/// The number of runs from which the rate is computed otherwise.
+/// The number of runs used to measure the failure rate if some runs do not fail.
 const RUNS_IF_FLAKY: u32 = 5;
 
 /// Why an investigation runs a scenario.
@@ -24,20 +24,21 @@ pub enum Purpose {
     Control,
 }
 
-/// What is known about one cause.
+/// The runs and results collected for one cause of failures.
 #[derive(Clone, Debug)]
 pub struct Investigation {
     /// The name of the finding, which is unique within a search.
     pub name: String,
     /// The scenario in which the failure first occurred.
     pub original: Scenario,
-    /// The smallest scenario in which it has occurred.
+    /// The smallest scenario in which the failure occurred.
     pub smallest: Scenario,
-    /// Its latest occurrence in the smallest scenario.
+    /// The latest occurrence of the failure in the smallest scenario.
     pub failure: Failure,
-    /// The number of generated scenarios in which it has occurred.
+    /// The number of generated scenarios in which the failure occurred.
     pub(crate) scenarios: u32,
-    /// One occurrence for each other set of disrupted components. Shrinking may show that it has another cause.
+    /// One occurrence for each other set of disrupted components. Shrinking may show that these have a
+    /// different cause.
     pub(crate) similar: Vec<(Scenario, Failure)>,
     /// Each run, and whether the failure occurred. `None` stands for an inconclusive run.
     runs: Vec<(Scenario, Option<bool>)>,
@@ -75,7 +76,8 @@ impl Investigation {
             && (failure.known_issue().is_some() || shares_component)
     }
 
-    /// Lower values run first. The first run of an investigation removes the most, so it precedes the later runs of others.
+    /// Returns the sort key for scheduling; lower values run first. An investigation's first run shrinks the
+    /// scenario the most, so it precedes the later runs of other investigations.
     pub(crate) fn priority(&self) -> (bool, bool) {
         (self.failure.known_issue().is_some(), self.runs.len() > 1)
     }
@@ -100,7 +102,7 @@ impl Investigation {
         self.count(scenario, Some(false)) < required && self.attempts(scenario) < 2
     }
 
-    /// The scenarios that are smaller than the smallest one, beginning with the largest reductions.
+    /// Returns the ways to shrink the smallest scenario further, with the largest reduction first.
     fn candidates(&self) -> Vec<Scenario> {
         let current = &self.smallest;
         let mut all: Vec<Scenario> = Vec::new();
@@ -156,7 +158,7 @@ impl Investigation {
         next.filter(|_| has_time_for(1))
     }
 
-    /// Takes in a run of [`Investigation::next_run`].
+    /// Records the result of a scenario that [`Investigation::next_run`] returned.
     pub(crate) fn record(
         &mut self,
         scenario: &Scenario,
@@ -166,12 +168,12 @@ impl Investigation {
     ) {
         self.spent += took;
         let failure = failures.iter().find(|one| one.signature() == self.failure.signature());
-        // The suite of a finding must fail, so a scenario that is inconclusive does not replace one that has failed.
+        // The suite of a finding must fail, so an inconclusive scenario does not replace a failed scenario.
         let is_weaker =
             |new: &&Failure| *scenario != self.smallest && self.failure.has_failed_run && !new.has_failed_run;
         let failure = failure.filter(|new| !is_weaker(new));
-        // A known issue needs its trigger to be recognized. Its symptom without the trigger is another finding, and does
-        // not show that the run was free of this one.
+        // A known issue is recognized only with its trigger. The same symptom without the trigger is a
+        // separate finding, and does not show that the run was free of this failure.
         let is_clean = is_conclusive && failures.iter().all(|one| one.symptom != self.failure.symptom);
         self.runs.push((scenario.clone(), failure.map(|_| true).or(is_clean.then_some(false))));
         if let Some(failure) = failure {
@@ -181,7 +183,7 @@ impl Investigation {
         }
     }
 
-    /// The finding as it stands. The caller adds the version and the files.
+    /// Returns the finding based on the runs so far. The caller adds the version and the files.
     pub fn finding(&self) -> ExplorationFinding {
         let failed_runs = self.count(&self.smallest, Some(true));
         let control = if self.smallest.components().is_empty() {

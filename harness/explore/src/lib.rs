@@ -1,6 +1,6 @@
 //! The search of `recoup explore`: it generates scenarios, groups their failures by cause, and shrinks them.
 //!
-//! This crate does no I/O. The caller asks [`Search::next_task`] for a scenario, runs its suite file, and
+//! This crate does no I/O. The caller gets a scenario from [`Search::next_task`], runs its suite file, and
 //! passes the result to [`Search::record`].
 
 mod bug_report;

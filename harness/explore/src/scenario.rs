@@ -42,7 +42,7 @@ pub(crate) struct InjectedFault {
 pub struct SuiteSettings {
     /// The profile of the cluster.
     pub profile: String,
-    /// Whether the user's application is added. Its assertions need a full baseline.
+    /// Whether the user's application is installed too. The application's assertions need a full baseline.
     pub has_app: bool,
 }
 
@@ -60,7 +60,7 @@ impl ScenarioStep {
     }
 }
 
-/// The canary of a change.
+/// Returns the `CANARY` part of `CANARY/CHANGE`.
 pub(crate) fn canary_of(change: &str) -> &str {
     change.split('/').next().unwrap_or_default()
 }
@@ -71,7 +71,8 @@ pub(crate) fn combination(component: &str, fault: &str, change: &str) -> String 
 }
 
 impl Scenario {
-    /// Drops the changes of canaries that are not installed, and the waits that separate no steps.
+    /// Creates a normalized scenario: drops changes to canaries that are not installed, merges adjacent
+    /// waits, and drops leading and trailing waits.
     pub(crate) fn new(canaries: Vec<String>, mut steps: Vec<ScenarioStep>) -> Scenario {
         steps.retain_mut(|step| {
             let ScenarioStep::Change(changes) = step else { return true };
@@ -148,7 +149,7 @@ impl Scenario {
         if faults.is_empty() { "no fault".to_owned() } else { faults.join(", then ") }
     }
 
-    /// The side effects that the faults have by design.
+    /// Returns the expected side effects of the scenario's faults.
     fn expects(&self) -> Vec<Value> {
         let of_components =
             self.components().into_iter().flat_map(|name| &catalog().components[name].expects);

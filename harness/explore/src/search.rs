@@ -23,11 +23,11 @@ use crate::{
 pub struct SearchSettings {
     /// No new scenario starts after this time.
     pub time: Duration,
-    /// The search also ends after this number of scenarios.
+    /// The maximum number of scenarios to generate.
     pub max_scenarios: Option<u32>,
     /// The seed of the scenarios.
     pub seed: u64,
-    /// The components of the first faults. If it is empty, all components get faults.
+    /// The components that a scenario's first fault may target. An empty list allows all components.
     pub focus: Vec<String>,
     /// The part of the scenarios that this search runs.
     pub shard: Option<Shard>,
@@ -38,7 +38,7 @@ pub struct SearchSettings {
 pub struct Task {
     /// The id of the experiment. Equal scenarios have equal ids, also on other shards and versions.
     pub id: String,
-    /// The number of this run of the scenario, from 1.
+    /// How many times the scenario has been run, including this run.
     pub trial: u32,
     /// The scenario.
     pub scenario: Scenario,
@@ -124,7 +124,7 @@ impl Search {
         Some(Task { id, trial, scenario, investigation })
     }
 
-    /// Takes in the result of a task. Returns the indices of the investigations whose failures occurred.
+    /// Records the result of a task. Returns the indices of the investigations whose failures occurred.
     pub fn record(&mut self, task: &Task, result: &ExperimentResult, took: Duration) -> BTreeSet<usize> {
         let failures = Failure::all_in(result);
         let is_conclusive = matches!(result.verdict, Verdict::Pass | Verdict::Fail);

@@ -1,4 +1,4 @@
-//! Tests of the generator, and of whole searches on a model of a cluster with known bugs.
+//! Tests of the generator, and of complete searches on a model of a cluster with known bugs.
 
 use std::{collections::BTreeSet, process::Command, time::Duration};
 
@@ -49,7 +49,7 @@ fn violated(object: &str, occurs: bool) -> ExperimentResult {
     ExperimentResult { verdict, state: Some(state), ..ExperimentResult::default() }
 }
 
-/// Runs a search to its end.
+/// Runs a search to completion.
 fn explore(
     settings: SearchSettings,
     mut cluster: impl FnMut(&Task) -> ExperimentResult,
@@ -121,7 +121,7 @@ fn shards_split_the_scenarios_of_a_seed() {
 
 #[test]
 fn a_failure_is_shrunk_to_the_steps_that_it_needs() {
-    // The first object names its canary, and the second does not.
+    // Only the first object's name identifies a canary.
     for object in ["Pod recoup-canaries/sidecar", "Node worker"] {
         let finding = only_finding(|task| violated(object, has(&task.scenario, "kubelet", "sidecar/crash")));
         assert_eq!((&finding.canaries[..], finding.steps.len()), (&["sidecar".to_owned()][..], 2));
@@ -266,7 +266,7 @@ fn a_search_without_verdicts_does_not_pass_and_covers_nothing() {
     assert_eq!(ExplorationResult::default().verdict(), Verdict::Inconclusive);
     let mut merged = ExplorationResult { scenarios: 1000, ..ExplorationResult::default() };
     merged.merge(result);
-    assert_eq!(merged.verdict(), Verdict::Inconclusive, "another shard does not make up for it");
+    assert_eq!(merged.verdict(), Verdict::Inconclusive, "a passing shard does not hide an inconclusive one");
 }
 
 #[test]
