@@ -1,4 +1,4 @@
-//! An experiment as all three tools have it: faults, waits and checks, one after the other.
+//! The intermediate form that all three tools are translated into: a sequence of faults, waits and checks.
 
 use std::time::Duration;
 
@@ -9,22 +9,25 @@ use crate::{
     source::{Field, Read},
 };
 
-/// A step that changes something.
+/// A step that changes the cluster.
 #[derive(Clone, Default)]
 pub struct Fault {
-    /// Its key in a suite.
+    /// The step's key in a suite, for example `killPods`.
     pub key: &'static str,
-    /// Its fields, whose values are YAML.
+    /// The step's fields, with values formatted as YAML.
     pub fields: Vec<(&'static str, String)>,
     /// The manifests of an `apply`.
     pub objects: Vec<Value>,
-    /// It needs a `for`, which the other tool leaves to the end of its experiment.
+    /// Whether the original fault stays active until its experiment finishes, so that recoup must calculate a
+    /// `for`.
     pub lasts_to_the_end: bool,
-    /// How recoup sees that the cluster has recovered from it.
+    /// How recoup detects that the cluster has recovered from the fault.
     pub recovery: Option<Recovery>,
-    /// The time that the other tool allows for that. Without one, the recovery counts only if there is no check.
+    /// The original's recovery timeout. If `None`, recoup measures the recovery only if no check follows the
+    /// fault.
     pub within: Option<Duration>,
-    /// It may hit the control plane, or restart a node's containers.
+    /// Whether side effects are expected, because the fault may affect the control plane or restart a node's
+    /// containers.
     pub has_bystanders: bool,
 }
 
@@ -32,24 +35,24 @@ pub struct Fault {
 pub enum Recovery {
     /// The pods are replaced.
     Replaced,
-    /// The pods have ended. The other tool waits for that before it goes on.
+    /// The pods have terminated. The original waits for this before its next step.
     Gone,
     /// The node is ready after the undo.
     NodeReady,
-    /// These pods, as a `pods` stream has them, were never all gone.
+    /// At least one selected pod was always ready. Contains the settings of a `pods` stream.
     PodsStay(String),
 }
 
-/// A question that the other tool asks once, and recoup all the time.
+/// A check that the original runs once. recoup turns it into a stream, which repeats it continuously.
 #[derive(Clone, Default)]
 pub struct Check {
     pub name: String,
-    /// The stream's kind and its settings.
+    /// The type of the stream, for example `http`.
     pub kind: &'static str,
     pub settings: Vec<(&'static str, String)>,
     /// The time limit of one attempt.
     pub timeout: Option<Duration>,
-    /// For how long the other tool tries again.
+    /// How long the original retries the check.
     pub retries: Duration,
     /// The namespace and the name of the Service, or the namespace of the pods.
     pub asks_for: (String, Option<String>),
@@ -62,7 +65,7 @@ pub enum Action {
     Check(Check),
 }
 
-/// An action, and how its meaning differs.
+/// An action, with notes on how it behaves differently from the original.
 #[derive(Clone)]
 pub struct Item {
     pub action: Action,
@@ -94,18 +97,18 @@ impl From<Duration> for Item {
     }
 }
 
-/// An experiment.
+/// A translated experiment that has not been written as a suite yet.
 #[derive(Clone, Default)]
 pub struct Draft {
     pub title: String,
     pub line: usize,
-    /// Manifests that are in place before it.
+    /// Manifests to apply before the experiment.
     pub setup: Vec<Value>,
     pub items: Vec<Item>,
-    /// How its meaning as a whole differs.
+    /// Differences from the original that apply to the entire experiment.
     pub differences: Vec<String>,
     pub untranslated: Vec<Untranslated>,
-    /// Something that changes the cluster is among the untranslated parts.
+    /// Whether a fault is among the untranslated parts.
     pub lost_fault: bool,
 }
 
@@ -114,7 +117,8 @@ impl Draft {
         Draft { title: title.unwrap_or_default(), line: field.line(), ..Draft::default() }
     }
 
-    /// Adds the translation of a field if there is one that has read all of it. False if the field is listed instead.
+    /// Adds the translation of `field` if it succeeded and read every nested field. Otherwise, lists the
+    /// field as untranslated and returns `false`.
     pub fn add(&mut self, field: &Field<'_>, is_fault: bool, translated: Read<Vec<Item>>) -> bool {
         let unread = translated.as_ref().map_or_else(|refusal| vec![refusal.clone()], |_| field.unread());
         field.take();
@@ -125,13 +129,13 @@ impl Draft {
         let what = format!("{} at line {}", if is_fault { "the fault" } else { "the check" }, field.line());
         let listed = unread
             .into_iter()
-            .map(|one| Untranslated { why: format!("{}, so {what} is left out", one.why), ..one });
+            .map(|one| Untranslated { why: format!("{}, so {what} was skipped", one.why), ..one });
         self.untranslated.extend(listed);
         self.lost_fault |= is_fault;
         false
     }
 
-    /// Lists what was not read of the experiment's own field.
+    /// Finishes the draft by listing the experiment's unread fields as untranslated.
     pub fn close(mut self, field: &Field<'_>) -> Draft {
         self.untranslated.extend(field.unread());
         field.take();

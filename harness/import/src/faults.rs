@@ -1,4 +1,4 @@
-//! The faults and checks that several tools have.
+//! Translations of faults and checks that several tools share.
 
 use recoup_model::cluster::objects::is_name;
 
@@ -8,7 +8,7 @@ use crate::{
     text::{mapping, scalar},
 };
 
-/// Selected pods.
+/// A pod selector.
 #[derive(Clone, Default)]
 pub struct Pods {
     pub namespace: String,
@@ -16,10 +16,10 @@ pub struct Pods {
     pub deployment: Option<String>,
 }
 
-/// Refuses patterns and lists of namespaces.
+/// Accepts the name of a single namespace, and rejects patterns and lists.
 pub fn one_namespace(field: &Field<'_>, name: Option<String>) -> Read<String> {
     name.filter(|name| is_name(name))
-        .ok_or_else(|| field.refuse("recoup selects pods in one namespace, by its name"))
+        .ok_or_else(|| field.refuse("recoup needs the exact name of a single namespace"))
 }
 
 impl Pods {
@@ -32,7 +32,8 @@ impl Pods {
         given.into_iter().filter_map(|(key, value)| Some((key, scalar(value?)))).collect()
     }
 
-    /// `amount` is `count` or `share` with its value.
+    /// Builds a `killPods` step. `amount` is the `count` or `share` field, and `how` sets the grace period or
+    /// signal.
     pub fn kill(&self, amount: (&'static str, String), how: Option<(&'static str, String)>) -> Fault {
         Fault {
             key: "killPods",
@@ -43,7 +44,7 @@ impl Pods {
         }
     }
 
-    /// At least so many are ready.
+    /// Builds a check that at least `at_least` of the pods are ready.
     pub fn count(&self, name: &str, at_least: u32) -> Check {
         let settings = self.fields().into_iter().chain([("atLeast", at_least.to_string())]).collect();
         Check {
@@ -56,7 +57,7 @@ impl Pods {
     }
 }
 
-/// A fault on a node, after whose undo that node must be ready.
+/// Builds a node fault. The node must become ready after the undo.
 pub fn on_node(key: &'static str, target: String) -> Fault {
     Fault {
         key,
@@ -71,11 +72,11 @@ pub fn node_named(name: &str) -> String {
     mapping(&[("node", scalar(name))])
 }
 
-/// One of the nodes that the selector in this field matches.
+/// Translates a label selector into a target for one matching node.
 pub fn node_labelled(labels: &Field<'_>, selector: &str) -> Read<String> {
     match selector.split_once('=').unwrap_or((selector, "")) {
         (_, value) if value.contains([',', '=', '*']) => {
-            Err(labels.refuse("recoup finds a node by one label"))
+            Err(labels.refuse("recoup can select a node by only one label"))
         }
         ("kubernetes.io/hostname", name) => Ok(node_named(name)),
         ("topology.kubernetes.io/zone", zone) => Ok(mapping(&[("zone", scalar(zone))])),
@@ -83,11 +84,12 @@ pub fn node_labelled(labels: &Field<'_>, selector: &str) -> Read<String> {
         ("node-role.kubernetes.io/control-plane" | "node-role.kubernetes.io/master", _) => {
             Ok("controlPlane".to_owned())
         }
-        _ => Err(labels.refuse("recoup finds a node by its name, its role or its zone")),
+        _ => Err(labels.refuse("recoup can select a node only by name, role or zone")),
     }
 }
 
-/// A header of a request. The value of one that looks like a secret is not copied: the suite takes it from a variable.
+/// Translates a request header. If the name suggests a secret, the suite reads the value from an environment
+/// variable.
 pub fn header(name: &str, value: &str, differences: &mut Vec<String>) -> (String, String) {
     let is_secret = ["auth", "cookie", "token", "key", "secret", "password"]
         .iter()
@@ -98,29 +100,30 @@ pub fn header(name: &str, value: &str, differences: &mut Vec<String>) -> (String
     let variable =
         format!("HEADER_{}", name.to_uppercase().replace(|c: char| !c.is_ascii_alphanumeric(), "_"));
     differences.push(format!(
-        "A suite is part of the record, so the value of {name} is not copied: export it as {variable}."
+        "The {name} header was not copied, because recoup stores the suite with the results. \
+                       Set the environment variable {variable} to its value."
     ));
     (scalar(name), mapping(&[("env", variable)]))
 }
 
-/// Refuses a URL with a password.
+/// Formats a URL as YAML. Rejects URLs that have no scheme or contain credentials.
 pub fn url(field: &Field<'_>, url: &str) -> Read<String> {
     let host = url.split("://").nth(1).and_then(|rest| rest.split('/').next());
     match host {
-        None => Err(field.refuse("it must begin with http:// or https://")),
+        None => Err(field.refuse("the URL must start with http:// or https://")),
         Some(host) if host.contains('@') => {
-            Err(field.refuse("it has a password, which recoup does not copy"))
+            Err(field.refuse("the URL contains credentials, which recoup does not copy"))
         }
         Some(_) => Ok(scalar(url)),
     }
 }
 
-/// An item with these differences.
+/// Builds an item with notes on how it differs from the original.
 pub fn with(item: impl Into<Item>, differences: &[String]) -> Item {
     differences.iter().fold(item.into(), |item, how| item.differs(true, how))
 }
 
-/// The field with which `killPods` leaves pods the grace period of their manifests.
+/// Returns the `killPods` field that honours each pod's `terminationGracePeriodSeconds`.
 pub fn own_grace() -> (&'static str, String) {
     ("ownGrace", "true".to_owned())
 }

@@ -1,4 +1,5 @@
-//! krkn's scenarios for pods, containers, nodes and the packet filters of nodes. Each becomes an experiment.
+//! Translates krkn's pod, container, node and node network filter scenarios. Each scenario becomes an
+//! experiment.
 
 use std::time::Duration;
 
@@ -9,9 +10,9 @@ use crate::{
     text::{literal, time},
 };
 
-/// For how long a node or a kubelet stays down if krkn only restarts it.
+/// The downtime of a node or kubelet that krkn restarts.
 const RESTART: Duration = Duration::from_secs(5);
-/// The same if krkn never starts it again.
+/// The downtime of a node or kubelet that krkn stops without specifying a duration.
 const STOPPED: Duration = Duration::from_secs(120);
 
 pub fn recognizes(root: &Field<'_>) -> bool {
@@ -36,7 +37,7 @@ pub fn translate(root: &Field<'_>) -> Vec<Draft> {
     for scenario in root.at("node_scenarios").items() {
         let actions: Vec<String> =
             scenario.at("actions").items().iter().map(|one| one.required().unwrap_or_default()).collect();
-        // All of them first: a scenario counts as read once one of its actions is added.
+        // Translate all actions before adding any, because adding one marks the entire scenario as read.
         let mut items: Vec<Read<Item>> = actions.iter().map(|action| node(&scenario, action)).collect();
         if let Some(unread) = scenario.unread().into_iter().next() {
             items.iter_mut().filter(|item| item.is_ok()).for_each(|item| *item = Err(unread.clone()));
@@ -48,10 +49,10 @@ pub fn translate(root: &Field<'_>) -> Vec<Draft> {
         let item = match id {
             "kill-pods" => pods(&scenario.at("config")),
             "node_network_filter" => filter(&scenario),
-            "pod_network_filter" => {
-                Err(scenario.at("id").refuse("recoup filters the packets of nodes, not those of one pod"))
-            }
-            _ => Err(scenario.at("id").refuse("recoup does not translate this kind of scenario")),
+            "pod_network_filter" => Err(scenario
+                .at("id")
+                .refuse("recoup can filter traffic for a node, but not for a single pod")),
+            _ => Err(scenario.at("id").refuse("recoup does not translate this type of scenario")),
         };
         drafts.push(draft(id, &scenario, item));
     }
@@ -62,7 +63,7 @@ fn selected(scenario: &Field<'_>, namespace: String) -> Read<Pods> {
     let excluded = scenario.at("exclude_label");
     let others = match excluded.text()? {
         Some(label) if label.contains([',', '!', ' ']) => {
-            return Err(excluded.refuse("recoup excludes by one label"));
+            return Err(excluded.refuse("recoup can exclude pods by only one label"));
         }
         Some(label) => Some(label.split_once('=').map_or(format!("!{label}"), |(name, value)| {
             format!("{name}!={}", value.trim_start_matches('='))
@@ -79,7 +80,7 @@ fn pods(config: &Field<'_>) -> Read<Item> {
     let pods = selected(config, one_namespace(&pattern, literal(&written))?)?;
     if config.at("label_selector").text()?.is_none_or(|selector| selector.is_empty()) {
         return Err(match config.at("name_pattern") {
-            names if names.is_given() => names.refuse("recoup selects pods by their labels"),
+            names if names.is_given() => names.refuse("recoup selects pods by label, not by name"),
             _ => config.refuse("without `label_selector`, krkn kills nothing"),
         });
     }
@@ -92,14 +93,15 @@ fn pods(config: &Field<'_>) -> Read<Item> {
             .iter()
             .any(|name| selector.contains(name))
     };
-    let mirror = "If these are static pods, this deletes only their mirror pods, here as there: the processes keep running. \
-                  The step `staticPod` stops them, as in the built-in experiment etcd/quorum-loss.";
+    // See <https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/>.
+    let mirror = "For static pods, both tools delete only the mirror pods, and the processes keep running. \
+                  To stop them, use a `staticPod` step, like the built-in experiment etcd/quorum-loss.";
     Ok(Item::from(Fault { within, ..pods.kill(("count", count.to_string()), Some(own_grace())) })
         .differs(
             !(written.starts_with('^') && written.ends_with('$')),
-            "This is the namespace's whole name, not a pattern.",
+            "recoup treats the namespace as an exact name, not as a pattern.",
         )
-        .differs(is_serial, "There, they are deleted one after the other. Here, at once.")
+        .differs(is_serial, "krkn deletes the pods one at a time. recoup deletes them all at once.")
         .differs(pods.selector.as_ref().is_some_and(is_static), mirror))
 }
 
@@ -109,27 +111,36 @@ fn containers(scenario: &Field<'_>) -> Read<Item> {
     let signal = match scenario.at("action").text()?.as_deref() {
         None | Some("1" | "15" | "kill 1") => "TERM",
         Some("9") => "KILL",
-        Some(_) => return Err(scenario.at("action").refuse("recoup sends TERM (1 or 15) or KILL (9)")),
+        Some(_) => {
+            return Err(scenario.at("action").refuse("recoup supports only TERM (1 or 15) and KILL (9)"));
+        }
     };
     let count = scenario.at("count").count()?.unwrap_or(1);
     let [expected, waited] = ["expected_recovery_time", "retry_wait"].map(|key| scenario.at(key).seconds());
     let within = expected?.or(waited?).or(Some(Duration::from_secs(60)));
     scenario.skip(&["container_name"]);
-    Ok(Item::from(Fault { within, ..pods.kill(("count", count.to_string()), Some(("signal", signal.to_owned()))) })
-        .differs(true, "krkn runs `kill` in one container. recoup signals all containers of the pod from their node, which it needs access to."))
+    Ok(Item::from(Fault {
+        within,
+        ..pods.kill(("count", count.to_string()), Some(("signal", signal.to_owned())))
+    })
+    .differs(
+        true,
+        "krkn runs `kill` in one container. recoup signals all containers of the pod from the \
+                    node, which requires node access.",
+    ))
 }
 
-/// The node of a scenario, by the field with its name or by its labels.
+/// Translates a scenario's target node, which is given by `label_selector` or by the field called `name`.
 fn target(scenario: &Field<'_>, name: &str) -> Read<String> {
     let labels = scenario.at("label_selector");
     let count = scenario.at("instance_count");
     if count.count()?.is_some_and(|count| count != 1) {
-        return Err(count.refuse("recoup takes one node in a step"));
+        return Err(count.refuse("a step can target only one node"));
     }
     let Some(selector) = labels.text()? else {
         let named = scenario.at(name).required()?;
         return if named.contains(',') {
-            Err(scenario.at(name).refuse("recoup takes one node in a step"))
+            Err(scenario.at(name).refuse("a step can target only one node"))
         } else {
             Ok(node_named(&named))
         };
@@ -149,19 +160,21 @@ fn node(scenario: &Field<'_>, action: &str) -> Read<Item> {
     let is_cloud = scenario.at("cloud_type").text()?.is_some_and(|cloud| cloud != "docker");
     scenario.skip(&["kube_check", "parallel", "poll_interval"]);
     let (key, lasts, how) = match action {
-        "node_stop_start_scenario" => {
-            ("stopNode", duration.unwrap_or(STOPPED), "The node loses power without a shutdown.")
-        }
+        "node_stop_start_scenario" => (
+            "stopNode",
+            duration.unwrap_or(STOPPED),
+            "recoup powers off the node without a graceful shutdown.",
+        ),
         "node_reboot_scenario" => {
-            ("stopNode", RESTART, "The node loses power for a moment, without a shutdown.")
+            ("stopNode", RESTART, "recoup briefly powers off the node without a graceful shutdown.")
         }
         "node_stop_scenario" | "node_crash_scenario" => {
             ("stopNode", STOPPED, "recoup starts the node again.")
         }
         "stop_start_kubelet_scenario" | "stop_kubelet_scenario" => {
-            ("unit", STOPPED, "recoup starts the kubelet again, and reboots no node.")
+            ("unit", STOPPED, "recoup starts the kubelet again, and does not reboot the node.")
         }
-        "restart_kubelet_scenario" => ("unit", RESTART, "The kubelet stays down for a moment."),
+        "restart_kubelet_scenario" => ("unit", RESTART, "recoup keeps the kubelet stopped briefly."),
         _ => return Err(scenario.at("actions").refuse(format!("recoup does not translate {action}"))),
     };
     let mut fault = Fault { within, ..on_node(key, on) };
@@ -172,9 +185,12 @@ fn node(scenario: &Field<'_>, action: &str) -> Read<Item> {
         .differs(true, how)
         .differs(
             is_cloud && key == "stopNode",
-            "recoup stops nodes of kind. For a cloud's, use the step `operation` with a driver.",
+            "`stopNode` works only on kind. For cloud nodes, use an `operation` step with a driver.",
         )
-        .differs(runs > 1, format!("The original does it {runs} times: add --repeat {runs}.")))
+        .differs(
+            runs > 1,
+            format!("krkn runs this action {runs} times. To do the same, add --repeat {runs}."),
+        ))
 }
 
 fn filter(scenario: &Field<'_>) -> Read<Item> {
@@ -187,21 +203,21 @@ fn filter(scenario: &Field<'_>) -> Read<Item> {
         .collect::<Read<Vec<_>>>()?;
     let protocols = scenario.at("protocols").items().iter().map(Field::required).collect::<Read<Vec<_>>>()?;
     if ports.is_empty() {
-        return Err(scenario.at("ports").refuse("it has none"));
+        return Err(scenario.at("ports").refuse("at least one port is required"));
     }
     if protocols.iter().any(|protocol| protocol != "tcp") {
-        return Err(scenario.at("protocols").refuse("recoup filters the ports of TCP only"));
+        return Err(scenario.at("protocols").refuse("recoup can filter only TCP ports"));
     }
     let lasts = scenario
         .at("test_duration")
         .seconds()?
-        .ok_or_else(|| scenario.at("test_duration").refuse("it is missing"))?;
+        .ok_or_else(|| scenario.at("test_duration").refuse("this field is required"))?;
     fault.fields.extend([("ports", format!("{ports:?}")), ("for", time(lasts))]);
     let is_both = [scenario.at("ingress").flag()?, scenario.at("egress").flag()?] == [Some(true); 2];
-    // They are about krkn's own pod, and the pause before its next scenario.
+    // These fields configure krkn's helper pod and the pause before the next scenario.
     scenario.skip(&["image", "namespace", "service_account", "taints", "execution", "wait_duration"]);
     Ok(Item::from(fault).differs(
         !is_both,
-        "There, one direction is filtered. Here, connections to these ports are cut in both.",
+        "krkn filters one direction. recoup drops traffic on these ports in both directions.",
     ))
 }

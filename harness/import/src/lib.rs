@@ -1,8 +1,9 @@
-//! Translates experiments of other chaos tools into suites. A pure function of the file's text: it runs nothing, and reads
-//! neither other files nor the environment.
+//! Translates experiments from other chaos tools into suites. The translation is a pure function of the
+//! file's text: it runs no commands and reads neither other files nor the environment.
 //!
-//! Each tool has a file that turns its documents into [`draft::Draft`]s. Every field that it does not read is reported, and
-//! a fault with such a field is left out whole, because the field may have narrowed its targets.
+//! Each tool has a module that turns its documents into [`draft::Draft`]s. Fields that the module does not
+//! read are reported as untranslated. A fault with such a field is skipped entirely, because the field might
+//! narrow the fault's targets.
 
 mod chaos_toolkit;
 mod draft;

@@ -1,4 +1,4 @@
-//! A document of another tool, which knows which of its fields were read.
+//! Reads another tool's document, and tracks which fields the translation has read.
 
 use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 
@@ -27,11 +27,11 @@ impl Source {
 pub struct Field<'a> {
     source: &'a Source,
     path: String,
-    /// Looking at it does not count as reading it.
+    /// The raw value. Accessing it does not mark the field as read.
     pub value: &'a Value,
 }
 
-/// A value, or why there is none that recoup can use.
+/// A translated value, or the reason why the field cannot be translated.
 pub type Read<T> = Result<T, Untranslated>;
 
 impl<'a> Field<'a> {
@@ -40,7 +40,7 @@ impl<'a> Field<'a> {
         Field { source: self.source, path, value: &self.value[key] }
     }
 
-    /// The items of a list; none of anything else.
+    /// Returns the items of a list. The result is empty for other types.
     pub fn items(&self) -> Vec<Field<'a>> {
         let items = self.value.as_array().into_iter().flatten().enumerate();
         items
@@ -48,7 +48,7 @@ impl<'a> Field<'a> {
             .collect()
     }
 
-    /// The entries of a mapping; none of anything else.
+    /// Returns the entries of a mapping. The result is empty for other types.
     pub fn entries(&self) -> Vec<(&'a str, Field<'a>)> {
         self.value.as_object().into_iter().flatten().map(|(key, _)| (key.as_str(), self.at(key))).collect()
     }
@@ -59,10 +59,10 @@ impl<'a> Field<'a> {
         entries
             .pop()
             .filter(|_| entries.is_empty())
-            .ok_or_else(|| self.refuse("it must have exactly one key"))
+            .ok_or_else(|| self.refuse("expected a mapping with exactly one key"))
     }
 
-    /// False if it is missing or empty.
+    /// Whether the field is present and not empty.
     pub fn is_given(&self) -> bool {
         match self.value {
             Value::Null => false,
@@ -73,13 +73,13 @@ impl<'a> Field<'a> {
         }
     }
 
-    /// Counts it, with everything in it, as read.
+    /// Returns the value, and marks the field and all nested fields as read.
     pub fn take(&self) -> &'a Value {
         self.source.read.borrow_mut().insert(self.path.clone());
         self.value
     }
 
-    /// Counts fields that do not change what an experiment does as read.
+    /// Marks fields as read that do not affect the experiment's behaviour.
     pub fn skip(&self, keys: &[&str]) {
         for key in keys {
             self.at(key).take();
@@ -90,21 +90,21 @@ impl<'a> Field<'a> {
         if !self.is_given() {
             return Ok(None);
         }
-        convert(self.take()).map(Some).ok_or_else(|| self.refuse(format!("it must be {expected}")))
+        convert(self.take()).map(Some).ok_or_else(|| self.refuse(format!("expected {expected}")))
     }
 
     pub fn text(&self) -> Read<Option<String>> {
         let is_single = |value: &&Value| value.is_number() || value.is_boolean();
-        self.read("a text", |value| {
+        self.read("a string", |value| {
             value.as_str().map(str::to_owned).or_else(|| Some(value).filter(is_single).map(Value::to_string))
         })
     }
 
     pub fn required(&self) -> Read<String> {
-        self.text()?.ok_or_else(|| self.refuse("it is missing"))
+        self.text()?.ok_or_else(|| self.refuse("this field is required"))
     }
 
-    /// A number that is not negative, and small enough for any sum of times.
+    /// Reads a non-negative number. The upper limit keeps sums of durations from overflowing.
     pub fn number(&self) -> Read<Option<f64>> {
         let number = |value: &Value| value.as_f64().or_else(|| value.as_str()?.parse().ok());
         self.read("a number from 0 to 1000000", |value| {
@@ -114,7 +114,7 @@ impl<'a> Field<'a> {
 
     pub fn count(&self) -> Read<Option<u32>> {
         match self.number()? {
-            Some(number) if number.fract() != 0.0 => Err(self.refuse("it must be a whole number")),
+            Some(number) if number.fract() != 0.0 => Err(self.refuse("expected an integer")),
             number => Ok(number.map(|number| number as u32)),
         }
     }
@@ -131,7 +131,7 @@ impl<'a> Field<'a> {
         self.read("true or false", Value::as_bool)
     }
 
-    /// Its line, or that of the nearest field around it.
+    /// Returns the line number of the field or, if the field is missing, of its nearest ancestor.
     pub fn line(&self) -> usize {
         let enclosing = self.path.rmatch_indices(['.', '[']).map(|(cut, _)| &self.path[..cut]);
         let mut paths = std::iter::once(&*self.path).chain(enclosing).chain([""]);
@@ -142,7 +142,7 @@ impl<'a> Field<'a> {
         Untranslated { line: self.line(), field: self.path.clone(), why: why.into() }
     }
 
-    /// The fields in it that have a value and were not read.
+    /// Returns the nested fields that have a value but were not read.
     pub fn unread(&self) -> Vec<Untranslated> {
         let read = self.source.read.borrow();
         if read.contains(&self.path) || !self.is_given() {
@@ -157,7 +157,7 @@ impl<'a> Field<'a> {
             .take_while(|path| path.starts_with(&self.path))
             .any(|path| is_inside(&path))
         {
-            return vec![self.refuse("recoup has nothing like it")];
+            return vec![self.refuse("recoup has no equivalent")];
         }
         let inner = self.items().into_iter().chain(self.entries().into_iter().map(|(_, field)| field));
         inner.flat_map(|field| field.unread()).collect()

@@ -10,19 +10,19 @@ use crate::{
     text::{comment, mapping, scalar, slug, time},
 };
 
-/// The budget of a recovery for which the other tool has none.
+/// The recovery budget if the original has no timeout.
 const RECOVERY: Duration = Duration::from_secs(120);
-/// The least duration of a fault that lasts to the end of the other tool's experiment.
+/// The minimum duration of a fault that stays active until the original experiment finishes.
 const SHORTEST_FAULT: Duration = Duration::from_secs(30);
-/// The least budget of a check: recoup cannot tell shorter times from its own period.
+/// The minimum budget of a check. Shorter times are too close to the stream's period to measure.
 const SHORTEST_BUDGET: Duration = Duration::from_secs(1);
-/// recoup's defaults.
+/// recoup's defaults for the suite fields `stable` and `observe`.
 const STABLE: Duration = Duration::from_secs(3);
 const OBSERVE: Duration = Duration::from_secs(60);
-/// For how long a check without a fault is repeated.
+/// How long the checks run in an experiment without faults.
 const PLAIN: Duration = Duration::from_secs(10);
 
-/// The parts of a suite, as lines.
+/// The sections of a suite, as lines of YAML.
 #[derive(Default)]
 struct Suite {
     setup: String,
@@ -35,9 +35,9 @@ struct Suite {
     assertions: String,
     stable: Duration,
     observe: Duration,
-    /// The number of the last fault, and the waits since it.
+    /// The step number of the last fault, and the total wait time since that fault.
     last: Option<(usize, Duration)>,
-    /// How long the other tool waits at most for the pods of that fault to end.
+    /// The original's timeout for the pods of the last fault to terminate.
     ending: Duration,
     /// The objects that steps create.
     created: Vec<Value>,
@@ -51,7 +51,7 @@ fn comments(indent: usize, differences: &[String]) -> String {
     differences.iter().map(|how| comment(indent, how)).collect()
 }
 
-/// An `apply` as an item of a list.
+/// Formats an `apply` step as a YAML list item.
 fn apply(indent: usize, objects: &[Value], more: &str) -> String {
     let lines = format!("{more}{}", yaml::write(&json!({ "objects": objects })));
     format!(
@@ -62,7 +62,7 @@ fn apply(indent: usize, objects: &[Value], more: &str) -> String {
 }
 
 impl Check {
-    /// The time from its first attempt to its verdict, at most.
+    /// Returns the longest time that the original check can take, including retries.
     fn patience(&self) -> Duration {
         (self.retries + self.timeout.unwrap_or_default()).max(SHORTEST_BUDGET)
     }
@@ -85,7 +85,7 @@ impl Suite {
         self.observe = self.observe.max(within + self.stable + PLAIN);
     }
 
-    /// Declares a stream unless an equal one is there, and returns its name.
+    /// Declares a stream unless an identical stream exists, and returns its name.
     fn stream(&mut self, name: &str, settings: String, differences: &[String]) -> String {
         if let Some((name, _)) = self.known.iter().find(|(_, other)| *other == settings) {
             return name.clone();
@@ -99,7 +99,7 @@ impl Suite {
         name
     }
 
-    /// `later`: what comes after it.
+    /// Adds the step and the recovery condition of a fault. `later` contains the items that follow the fault.
     fn fault(&mut self, fault: &Fault, differences: &[String], later: &[Item], is_checked: bool) {
         let mut fields = fault.fields.clone();
         let mut differences = differences.to_vec();
@@ -111,8 +111,10 @@ impl Suite {
             });
             let rest: Duration = each.sum();
             fields.push(("for", time(rest.max(SHORTEST_FAULT))));
-            let longer =
-                format!("There, it ends with the experiment. Here, it lasts {}.", time(SHORTEST_FAULT));
+            let longer = format!(
+                "The original fault stops when the experiment finishes. In recoup, it lasts {}.",
+                time(SHORTEST_FAULT)
+            );
             differences.extend((rest < SHORTEST_FAULT).then_some(longer));
         }
         if fault.objects.is_empty() {
@@ -132,7 +134,8 @@ impl Suite {
         let why = if fault.within.is_some() {
             ""
         } else {
-            "The original checks nothing here. recoup passes nothing that it has not measured."
+            "The original checks nothing after this fault. recoup added this condition, because a PASS \
+             requires a measurement."
         };
         match fault.recovery.as_ref().filter(|_| fault.within.is_some() || !is_checked) {
             Some(Recovery::Replaced) => {
@@ -172,12 +175,14 @@ impl Suite {
             is_it && object["metadata"]["namespace"].as_str().unwrap_or("default") == namespace
         });
         let mut fields = vec![(check.kind, mapping(&check.settings))];
-        // Otherwise an answer within the time limit, but after 1 s, would count as an outage.
+        // Set `slow` too. Otherwise, a response that takes more than 1 s would count as an outage despite the
+        // timeout.
         fields.extend(
             check.timeout.iter().flat_map(|timeout| [("timeout", time(*timeout)), ("slow", time(*timeout))]),
         );
         fields.extend(is_created.then(|| ("failsAtFirst", "true".to_owned())));
-        let before = "Checked before the faults: if it fails there, nothing is injected and the verdict is inconclusive.";
+        let before = "If this check fails before the faults, recoup injects nothing and the verdict is \
+                      inconclusive.";
         let differences: Vec<String> = differences
             .iter()
             .cloned()
@@ -188,19 +193,20 @@ impl Suite {
             Some((step, waited)) => {
                 let why = if self.ending.is_zero() {
                     format!(
-                        "The original asks {} after step {step}. recoup asks all the time, and every failure must be over when \
-                     the original would give up.",
+                        "The original checks once, {} after step {step}. recoup checks continuously, and failures \
+                         must stop before the original check would time out.",
                         time(waited)
                     )
                 } else {
                     format!(
-                        "The original asks {} after the pods of step {step} are gone. This budget includes the whole {} that \
-                         they may take, so it can pass what the original fails: shorten it to what you expect.",
+                        "The original checks once, {} after the pods of step {step} have terminated. This budget \
+                         includes the full {} allowed for termination, so recoup may pass where the original \
+                         fails. Reduce the budget to the time that you expect.",
                         time(waited),
                         time(self.ending)
                     )
                 };
-                // No failure may follow before the moment at which the original asks.
+                // The stream must stay free of failures until the time of the original check.
                 self.stable = self.stable.max(waited);
                 let label =
                     format!("{name} after step {step}, check {}", self.milestones.matches("- {").count() + 1);
@@ -219,7 +225,8 @@ impl Suite {
             }
             None if has_faults => {}
             None => {
-                let why = "The original asks once; recoup asks all the time. If it never answers, the verdict is inconclusive.";
+                let why = "The original checks once, but recoup checks continuously. If the check never \
+                           succeeds, the verdict is inconclusive.";
                 self.assertions += &format!(
                     "{}        - gap: {{of: {name}, max: {}}}\n",
                     comment(8, why),
@@ -230,16 +237,16 @@ impl Suite {
     }
 }
 
-/// The suite of a draft, or why it would test nothing.
+/// Writes a draft as a suite. Fails if the suite would test nothing.
 pub fn write(draft: &Draft, name: &str) -> Result<String, &'static str> {
     let mut suite = Suite { stable: STABLE, ..Suite::default() };
     suite.setup.extend((!draft.setup.is_empty()).then(|| apply(4, &draft.setup, "")));
-    // What is applied before the first real fault is what that fault is about.
+    // Objects that are applied before the first disruptive fault are its targets, so they belong in `setup`.
     let first =
         draft.items.iter().position(|item| fault_of(item).is_some_and(|fault| fault.objects.is_empty()));
     let has_faults = draft.items.iter().any(|item| fault_of(item).is_some());
     if draft.lost_fault && first.is_none() {
-        return Err("none of its faults is translated");
+        return Err("none of its faults could be translated");
     }
     for (n, item) in draft.items.iter().enumerate() {
         let later = &draft.items[n + 1..];
@@ -261,9 +268,10 @@ pub fn write(draft: &Draft, name: &str) -> Result<String, &'static str> {
     }
     if suite.milestones.is_empty() && suite.assertions.is_empty() {
         if !has_faults {
-            return Err("it has no fault and no check that recoup can translate");
+            return Err("it has no faults or checks that recoup can translate");
         }
-        let why = "The original checks nothing that recoup can, so only the cluster's API is judged. Add streams of your own.";
+        let why = "The original has no checks that recoup can translate, so this suite checks only the \
+                   Kubernetes API. Add streams for your application.";
         suite.assertions +=
             &format!("{}        - gap: {{of: api/write/lb/reused, max: 15s}}\n", comment(8, why));
     }
@@ -291,7 +299,8 @@ fn text(draft: &Draft, name: &str, suite: &Suite) -> String {
     if draft.items.iter().filter_map(fault_of).any(|fault| fault.has_bystanders) {
         text += &comment(
             2,
-            "The original does not look at these. Remove the ones that should fail the experiment.",
+            "The original ignores these side effects. Remove any that should fail the \
+                         experiment.",
         );
         text += "  expects: [{leaseMoves: any}, {leaderMoves: any}, {nodeNotReady: any}, {containerRestarts: {on: any}}]\n";
     }

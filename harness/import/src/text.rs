@@ -1,4 +1,4 @@
-//! Values as they stand in a suite.
+//! Formats values and comments for a suite file.
 
 use std::time::Duration;
 
@@ -12,14 +12,15 @@ pub fn time(length: Duration) -> String {
     Span(length).written()
 }
 
-/// A mapping within one line. The values are YAML.
+/// Formats a YAML flow mapping. The values must already be valid YAML.
 pub fn mapping<K: AsRef<str>>(fields: &[(K, String)]) -> String {
     let fields: Vec<String> =
         fields.iter().map(|(key, value)| format!("{}: {value}", key.as_ref())).collect();
     format!("{{{}}}", fields.join(", "))
 }
 
-/// Lines of a comment. No character of the text can end it.
+/// Formats `text` as a wrapped YAML comment. Control characters become spaces, so `text` cannot escape the
+/// comment.
 pub fn comment(indent: usize, text: &str) -> String {
     let begin = format!("{:indent$}#", "");
     let mut lines = Vec::<String>::new();
@@ -39,7 +40,8 @@ pub fn slug(title: &str, or: &str) -> String {
     if whole.is_empty() { or.to_owned() } else { first.join("-") }
 }
 
-/// The text that a regular expression stands for, if it has no special character but dots.
+/// Converts a regular expression to a literal string. Returns `None` if it has special characters other than
+/// anchors and dots.
 pub fn literal(pattern: &str) -> Option<String> {
     let text = pattern.trim_start_matches('^').trim_end_matches('$').replace("\\.", ".").replace("\\-", "-");
     (!text.is_empty() && text.chars().all(|c| c.is_alphanumeric() || "-_. ".contains(c))).then_some(text)

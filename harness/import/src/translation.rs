@@ -1,4 +1,4 @@
-//! A whole file: which tool it is for, and what becomes of it.
+//! Detects which tool a file belongs to, and translates the file into a suite.
 
 use std::{collections::BTreeMap, fmt};
 
@@ -16,23 +16,23 @@ use crate::{
     unsupported,
 };
 
-/// What the file itself does not say.
+/// The inputs of a translation that come from the command line.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// Values of Chaos Toolkit's `configuration`, by their names.
     pub values: BTreeMap<String, String>,
-    /// The name of the suite's file, for the command in its first lines.
+    /// The name of the output file, for the command in the suite's header comment.
     pub suite_file: String,
 }
 
-/// A part of a file that the suite does not have.
+/// A part of the input file that could not be translated.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Untranslated {
-    /// Its line, from 1.
+    /// The line number, starting at 1.
     pub line: usize,
-    /// Its path; empty for a whole experiment.
+    /// The path of the field, or an empty string if an entire experiment was skipped.
     pub field: String,
-    /// Why.
+    /// The reason why the part was not translated.
     pub why: String,
 }
 
@@ -52,14 +52,14 @@ pub struct Translation {
     pub experiments: usize,
     /// The text of a valid suite file, unless there is no experiment.
     pub suite: String,
-    /// What is left out, in the order of the file.
+    /// The skipped parts, sorted by line.
     pub untranslated: Vec<Untranslated>,
 }
 
 /// Translates the text of a file.
 ///
 /// # Errors
-/// If it is no YAML or JSON, or of none of the three tools.
+/// Fails if the text is not valid YAML or JSON, or does not belong to a supported tool.
 pub fn translate(file: &str, text: &str, options: &Options) -> Result<Translation, SuiteError> {
     let sources: Vec<Source> = parse_untyped(file, text)?.into_iter().map(Source::new).collect();
     let roots: Vec<_> = sources.iter().map(Source::root).collect();
@@ -77,7 +77,7 @@ pub fn translate(file: &str, text: &str, options: &Options) -> Result<Translatio
         if !problems.is_empty() {
             return Err(SuiteError(problems));
         }
-        let message = "this is no policy of PowerfulSeal, experiment of Chaos Toolkit, or scenario of krkn";
+        let message = "the file is not a PowerfulSeal policy, a Chaos Toolkit experiment or a krkn scenario";
         return Err(Problem::of_file(file, message).into());
     };
     let elsewhere: Vec<Untranslated> = roots.iter().flat_map(|root| root.unread()).collect();
@@ -93,7 +93,7 @@ pub fn translate(file: &str, text: &str, options: &Options) -> Result<Translatio
         match suite::write(draft, &name).map_err(str::to_owned).and_then(checked) {
             Ok(text) => suites.push(text),
             Err(why) => {
-                let why = format!("the experiment {:?} is left out: {why}", draft.title);
+                let why = format!("the experiment {:?} was skipped: {why}", draft.title);
                 untranslated.push(Untranslated { line: draft.line, field: String::new(), why });
             }
         }
@@ -101,13 +101,18 @@ pub fn translate(file: &str, text: &str, options: &Options) -> Result<Translatio
     }
     untranslated.sort();
     untranslated.dedup();
-    let mut head =
-        comment(0, &format!("Translated from {file}, for {tool}. Comments say where the meaning differs."));
+    let mut head = comment(
+        0,
+        &format!(
+            "Translated from the {tool} file {file}. Comments explain where recoup behaves \
+                  differently."
+        ),
+    );
     if let Some(repeats) = repeats {
         let command =
             Remedy::Watch([vec![options.suite_file.clone()], repeats.arguments(suites.len())].concat());
         head += &format!(
-            "# The original repeats, or keeps to certain hours. For that, run:\n#   {}\n",
+            "# The original runs repeatedly or on a schedule. To do the same, run:\n#   {}\n",
             command.to_string().replace(char::is_control, " ")
         );
     }
@@ -122,11 +127,11 @@ pub fn translate(file: &str, text: &str, options: &Options) -> Result<Translatio
     Ok(Translation { tool, experiments: suites.len(), suite: head + &suites.join("---\n"), untranslated })
 }
 
-/// The suite, if recoup accepts it.
+/// Returns the suite if it passes recoup's validation.
 fn checked(suite: String) -> Result<String, String> {
     let Err(SuiteError(problems)) = load("", &suite) else { return Ok(suite) };
     let each = problems
         .iter()
         .map(|one| format!("{}: {}", one.field.rsplit('.').next().unwrap_or_default(), one.message));
-    Err(format!("its suite would be invalid ({})", each.collect::<Vec<_>>().join("; ")))
+    Err(format!("the translated suite would be invalid ({})", each.collect::<Vec<_>>().join("; ")))
 }

@@ -8,8 +8,8 @@ use serde_json::Value;
 /// Names the tool of a document and the closest step for each of its faults. Returns `None` for an unknown tool.
 pub fn explain(document: &Value) -> Option<String> {
     let (what, faults) = match text(&document["apiVersion"]).split('/').next() {
-        Some("chaos-mesh.org") => ("files of Chaos Mesh", chaos_mesh_faults(document)),
-        Some("litmuschaos.io") => ("files of Litmus", litmus_faults(document)),
+        Some("chaos-mesh.org") => ("Chaos Mesh files", chaos_mesh_faults(document)),
+        Some("litmuschaos.io") => ("Litmus files", litmus_faults(document)),
         _ => ("krkn's hog scenarios", BTreeSet::from([format!("{}-hog", document["hog-type"].as_str()?)])),
     };
     let mut parts = vec![format!("recoup does not translate {what}")];

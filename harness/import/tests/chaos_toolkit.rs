@@ -2,13 +2,13 @@ use serde_json::json;
 
 use super::{import, lines, plans};
 
-const EXPERIMENT: &str = r#"title: The shop answers without a pod
+const EXPERIMENT: &str = r#"title: The shop responds without a pod
 configuration: {address: {type: env, key: SHOP}, space: shop}
 secrets: {shop: {token: {type: env, key: SHOP_TOKEN}, inline: s3cret}}
 steady-state-hypothesis:
   probes:
     - type: probe
-      name: answers
+      name: responds
       tolerance: [200, 202]
       provider: {type: http, url: "${address}/up", timeout: [1, 2], headers: {Authorization: "Bearer ${token}"}}
 method:
@@ -25,14 +25,15 @@ fn the_hypothesis_is_a_budget_after_the_method() {
         json!([{ "killPods": { "of": { "namespace": "shop" }, "count": 2, "ownGrace": true } }, { "wait": "4s" }])
     );
     assert_eq!(json!(plan.milestones)[0]["within"], "7s");
-    let http = &json!(plan.declared)["answers"]["http"];
+    let http = &json!(plan.declared)["responds"]["http"];
     assert_eq!(http["url"], "http://shop.example.com/up");
     assert_eq!(http["headers"]["Authorization"], json!({ "env": "SHOP_TOKEN", "prefix": "Bearer " }));
 }
 
 #[test]
 fn two_values_are_a_range_and_three_a_set() {
-    let statuses = |text: &str| json!(plans(text)[0].declared)["answers"]["http"]["expect"]["status"].clone();
+    let statuses =
+        |text: &str| json!(plans(text)[0].declared)["responds"]["http"]["expect"]["status"].clone();
     assert_eq!(statuses(EXPERIMENT), json!([200, 201, 202]));
     assert_eq!(statuses(&EXPERIMENT.replace("202]", "204, 301]")), json!([200, 204, 301]));
 }
@@ -75,5 +76,5 @@ fn a_drain_spares_local_storage_and_is_over_when_its_pods_are_gone() {
         json!(plans(&one)[0].steps)[0]["drain"],
         json!({ "on": "worker", "within": "2m", "emptyDir": "evict" })
     );
-    assert_eq!(import(&one.replace("count: 1, ", "")).experiments, 0, "there, all workers are drained");
+    assert_eq!(import(&one.replace("count: 1, ", "")).experiments, 0, "Chaos Toolkit drains all workers");
 }

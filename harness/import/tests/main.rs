@@ -1,5 +1,5 @@
-//! Files in the shapes of the three tools become suites that recoup accepts, and nothing is lost silently.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
+//! Tests that files of the three tools become valid suites, and that every untranslated part is reported.
+#![expect(clippy::unwrap_used, reason = "test helpers fail by panicking")]
 
 mod chaos_toolkit;
 mod krkn;
@@ -14,19 +14,19 @@ fn import(text: &str) -> Translation {
     translate("theirs.yaml", text, &Options { values, suite_file: "ours.yaml".to_owned() }).unwrap()
 }
 
-/// The plans of a file that is translated whole.
+/// Returns the plans of a file that must be translated completely.
 fn plans(text: &str) -> Vec<Plan> {
     let translation = import(text);
     assert_eq!(translation.untranslated, [], "{}", translation.suite);
     load("ours.yaml", &translation.suite).unwrap()
 }
 
-/// The steps of its first plan.
+/// Returns the steps of a file's first plan.
 fn steps(text: &str) -> Value {
     json!(plans(text)[0].steps)
 }
 
-/// The lines of what is left out.
+/// Returns the line numbers of the untranslated parts.
 fn lines(translation: &Translation) -> Vec<usize> {
     translation.untranslated.iter().map(|one| one.line).collect()
 }

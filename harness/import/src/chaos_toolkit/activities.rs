@@ -1,4 +1,4 @@
-//! Actions and probes.
+//! Translates Chaos Toolkit's actions and probes.
 
 use std::time::Duration;
 
@@ -21,9 +21,9 @@ fn function(provider: &Field<'_>) -> Read<String> {
         }
         "python" => Err(provider
             .at("module")
-            .refuse("recoup knows only the functions of chaosk8s, and runs no Python")),
-        "process" => Err(provider.refuse("a suite runs no commands")),
-        _ => Err(provider.refuse("recoup sends requests only to measure")),
+            .refuse("recoup translates only chaosk8s functions and cannot run Python")),
+        "process" => Err(provider.refuse("recoup does not translate commands")),
+        _ => Err(provider.refuse("recoup translates HTTP requests only in probes")),
     }
 }
 
@@ -52,7 +52,7 @@ pub fn action(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
         "scale_deployment" | "scale_microservice" => {
             let replicas = values
                 .count(&arguments.at("replicas"))?
-                .ok_or_else(|| arguments.at("replicas").refuse("it is missing"))?;
+                .ok_or_else(|| arguments.at("replicas").refuse("this field is required"))?;
             ("scale", vec![object("deployment")?, ("replicas", replicas.to_string())])
         }
         "delete_deployment" => ("delete", vec![object("deployment")?]),
@@ -61,10 +61,12 @@ pub fn action(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
         "drain_nodes" => return drain(&arguments, values),
         _ => return Err(provider.at("func").refuse("recoup does not translate this function")),
     };
-    Ok(Item::from(Fault { key, fields, ..Fault::default() }).differs(true, "recoup undoes it at the end."))
+    Ok(Item::from(Fault { key, fields, ..Fault::default() })
+        .differs(true, "recoup undoes this step at the end of the experiment."))
 }
 
-/// The node of an action. Without `count`, a selector stands for all nodes that it matches.
+/// Translates the target node of an action. Without `count`, Chaos Toolkit acts on every node that the
+/// selector matches.
 fn node(arguments: &Field<'_>, values: &Values<'_>) -> Read<String> {
     let name = arguments.at("name");
     let labels = arguments.at("label_selector");
@@ -72,12 +74,12 @@ fn node(arguments: &Field<'_>, values: &Values<'_>) -> Read<String> {
     match values.text(&labels)? {
         None => Ok(node_named(&values.required(&name)?)),
         Some(_) if name.is_given() => {
-            Err(labels.refuse("recoup finds a node by its name or by a label, not by both"))
+            Err(labels.refuse("recoup selects a node by name or by label, but not by both"))
         }
         Some(selector) if is_one || selector.starts_with("kubernetes.io/hostname=") => {
             node_labelled(&labels, &selector)
         }
-        Some(_) => Err(labels.refuse("recoup takes one node in a step, and this may match several")),
+        Some(_) => Err(labels.refuse("a step can target only one node, but this selector may match several")),
     }
 }
 
@@ -95,7 +97,7 @@ fn drain(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
         ..Fault::default()
     };
     Ok(Item::from(fault)
-        .differs(true, "recoup repeats an eviction that is refused, and uncordons the node at the end."))
+        .differs(true, "recoup retries rejected evictions, and uncordons the node at the end."))
 }
 
 fn terminate(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
@@ -114,7 +116,7 @@ fn terminate(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
     let is_ordered = arguments.at("rand").flag()? != Some(true) && !is_all;
     Ok(Item::from(pods(arguments, values)?.kill(amount, how)).differs(
         is_ordered,
-        "There, the pods are taken in order. Here, the run's seed chooses among the ready ones.",
+        "Chaos Toolkit selects pods in order. recoup selects ready pods at random, using the run's seed.",
     ))
 }
 
@@ -136,14 +138,15 @@ pub fn probe(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
             let least = least
                 .count()?
                 .filter(|count| *count > 0)
-                .ok_or_else(|| tolerance.refuse("recoup checks a least number of pods"))?;
+                .ok_or_else(|| tolerance.refuse("expected a minimum pod count of at least 1"))?;
             tolerance.take();
             Ok(Item::from(pods(&arguments, values)?.count(&name, least))
-                .differs(true, "Only ready pods count, and more of them are no failure."))
+                .differs(true, "recoup counts only ready pods, and treats the count as a minimum."))
         }
         "deployment_available_and_healthy" | "microservice_available_and_healthy" => {
             Err(provider.at("func").refuse(
-                "recoup checks a number of ready pods, which this does not give: declare a `pods` stream",
+                "this probe does not specify how many pods must be ready (declare a `pods` stream \
+                     instead)",
             ))
         }
         _ => Err(provider.at("func").refuse("recoup does not translate this function")),
@@ -152,14 +155,15 @@ pub fn probe(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
 
 fn http(name: String, provider: &Field<'_>, tolerance: &Field<'_>, values: &Values<'_>) -> Read<Item> {
     provider.skip(&["type", "secrets"]);
-    let mut differences = vec!["Redirects are not followed.".to_owned()];
+    let mut differences = vec!["recoup does not follow redirects.".to_owned()];
     let address = values.required(&provider.at("url"))?;
     let mut settings = vec![("url", url(&provider.at("url"), &address)?)];
     if let Some(method) =
         provider.at("method").text()?.map(|method| method.to_uppercase()).filter(|method| method != "GET")
     {
         differences.push(format!(
-            "recoup repeats this {method} ten times a second: give the stream a `period` if that does harm."
+            "recoup sends this {method} request ten times per second. If that is unsafe, set a longer \
+             `period` on the stream."
         ));
         settings.push(("method", scalar(&method)));
     }
@@ -176,14 +180,16 @@ fn http(name: String, provider: &Field<'_>, tolerance: &Field<'_>, values: &Valu
     let is_insecure = provider.at("verify_tls").flag()? == Some(false) && address.starts_with("https");
     settings.extend(is_insecure.then(|| ("tls", "{insecure: true}".to_owned())));
     settings.push(("expect", expectation(tolerance, &mut differences)?));
-    // A list has the limits for the connection and for the answer.
+    // A list contains the connect timeout and the read timeout.
     let limits = Some(provider.at("timeout").items())
         .filter(|parts| !parts.is_empty())
         .unwrap_or_else(|| vec![provider.at("timeout")]);
     let timeout =
         limits.iter().map(Field::seconds).collect::<Read<Option<Vec<_>>>>()?.map(|parts| parts.iter().sum());
     differences.extend(timeout.is_none().then(|| {
-        "There, a request has no time limit. Here, an answer after 1 s counts as an outage.".to_owned()
+        "The original request has no timeout. recoup counts a response that takes more than 1 s as an \
+         outage."
+            .to_owned()
     }));
     Ok(with(Check { name, kind: "http", settings, timeout, ..Check::default() }, &differences))
 }
@@ -195,12 +201,12 @@ fn expectation(tolerance: &Field<'_>, differences: &mut Vec<String>) -> Read<Str
     let listed = |statuses: Vec<u32>| format!("{{status: {statuses:?}}}");
     let range = |ends: Vec<u32>| match ends[..] {
         [low, high] if low <= high && high - low < 100 => Ok(listed((low..=high).collect())),
-        _ => Err(tolerance.refuse("a range must have at most 100 statuses")),
+        _ => Err(tolerance.refuse("expected a range of at most 100 status codes")),
     };
     match tolerance.value {
         Value::Number(_) => Ok(format!("{{status: {}}}", tolerance.count()?.unwrap_or_default())),
         Value::Array(ends) if ends.len() == 2 => {
-            differences.push("A tolerance of two values is a range.".to_owned());
+            differences.push("A tolerance with two values is treated as a range of status codes.".to_owned());
             range(statuses(tolerance)?)
         }
         Value::Array(_) => Ok(listed(statuses(tolerance)?)),
@@ -209,12 +215,12 @@ fn expectation(tolerance: &Field<'_>, differences: &mut Vec<String>) -> Read<Str
         }
         _ if tolerance.value["type"] == "regex" && tolerance.at("target").take() == "body" => {
             let pattern = tolerance.at("pattern").required()?;
-            let text = literal(&pattern)
-                .filter(|text| *text == pattern)
-                .ok_or_else(|| tolerance.at("pattern").refuse("recoup takes no regular expression"))?;
-            differences.push("The status must also be from 200 to 299.".to_owned());
+            let text = literal(&pattern).filter(|text| *text == pattern).ok_or_else(|| {
+                tolerance.at("pattern").refuse("recoup does not support regular expressions")
+            })?;
+            differences.push("recoup also requires a 2xx status code.".to_owned());
             Ok(mapping(&[("body", scalar(&text))]))
         }
-        _ => Err(tolerance.refuse("recoup checks a status, and a text in the body")),
+        _ => Err(tolerance.refuse("recoup can check only the status code and a substring of the body")),
     }
 }

@@ -1,4 +1,4 @@
-//! An experiment: its method, and the hypothesis that is checked before and after it.
+//! Translates a Chaos Toolkit experiment: the method and the steady-state hypothesis.
 
 use std::collections::BTreeMap;
 
@@ -23,13 +23,13 @@ pub fn translate(root: &Field<'_>, given: &BTreeMap<String, String>) -> Draft {
         if is_probe {
             activity.take();
             draft.untranslated.push(
-                activity.refuse("a probe of the method only gathers data for the journal, and is left out"),
+                activity.refuse("recoup skips probes in `method`, which only collect data for the journal"),
             );
         }
         let translated =
             || activities::action(&activity, &values).and_then(|item| with_pauses(&activity, item));
         if is_probe || !draft.add(&activity, true, translated()) {
-            // The time that the original takes is part of what its hypothesis means.
+            // Keep the pauses of a skipped activity, because they determine when the hypothesis is checked.
             let pauses =
                 ["before", "after"].map(|key| activity.at("pauses").at(key).seconds().ok().flatten());
             draft.items.extend(pauses.into_iter().flatten().map(Item::from));
@@ -43,14 +43,16 @@ pub fn translate(root: &Field<'_>, given: &BTreeMap<String, String>) -> Draft {
         );
     }
     if hypothesis.is_given() {
-        let before = "If the hypothesis does not hold before the faults, Chaos Toolkit says `failed`, and recoup INCONCLUSIVE.";
+        let before = "If the hypothesis does not hold before the faults, Chaos Toolkit reports `failed`, \
+                      but recoup reports INCONCLUSIVE.";
         draft.differences.push(before.to_owned());
     }
     if root.at("rollbacks").is_given() && !draft.lost_fault {
         root.skip(&["rollbacks"]);
         let line = root.at("rollbacks").line();
         draft.differences.push(format!(
-            "The rollbacks at line {line} are not needed: recoup undoes its own steps, and nothing else."
+            "The rollbacks at line {line} were omitted. recoup undoes its own steps automatically, but no \
+             other changes."
         ));
     }
     draft.close(root)
@@ -59,7 +61,10 @@ pub fn translate(root: &Field<'_>, given: &BTreeMap<String, String>) -> Draft {
 fn with_pauses(activity: &Field<'_>, item: Item) -> Read<Vec<Item>> {
     activity.skip(&["type", "name", "secrets"]);
     let is_beside = activity.at("background").flag()? == Some(true);
-    let item = item.differs(is_beside, "The next step begins when this one has taken effect.");
+    let item = item.differs(
+        is_beside,
+        "recoup ignores `background`: the next step starts once this step has taken effect.",
+    );
     let [before, after] = ["before", "after"].map(|key| activity.at("pauses").at(key).seconds());
     Ok(before?.map(Item::from).into_iter().chain([item]).chain(after?.map(Item::from)).collect())
 }

@@ -1,4 +1,4 @@
-//! Experiments of Chaos Toolkit, with the activities of its extension for Kubernetes.
+//! Translates Chaos Toolkit experiments that use the chaostoolkit-kubernetes extension.
 
 mod activities;
 mod experiment;

@@ -1,23 +1,23 @@
-//! `${NAME}` in an experiment's texts.
+//! Substitutes `${NAME}` variables in an experiment's strings.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::source::{Field, Read};
 
-/// The experiment's `configuration` and `secrets`, and the values of the command line.
+/// The sources of variables: the experiment's `configuration` and `secrets`, and `--set`.
 pub struct Values<'a> {
     pub root: Field<'a>,
     pub given: &'a BTreeMap<String, String>,
 }
 
 impl Values<'_> {
-    /// The text of a field with its names replaced. Neither the environment nor a secret is read for that.
+    /// Returns the field's string with its variables substituted. Never reads the environment or a secret.
     pub fn text(&self, field: &Field<'_>) -> Read<Option<String>> {
         let Some(text) = field.text()? else { return Ok(None) };
         let mut parts = text.split("${");
         let mut whole = parts.next().unwrap_or_default().to_owned();
         for part in parts {
-            let (name, rest) = part.split_once('}').ok_or_else(|| field.refuse("its `${` has no end"))?;
+            let (name, rest) = part.split_once('}').ok_or_else(|| field.refuse("`${` has no closing `}`"))?;
             let defined = &self.root.value["configuration"][name];
             let defined = if defined.is_object() { &defined["default"] } else { defined };
             let own = defined
@@ -25,14 +25,15 @@ impl Values<'_> {
                 .map(str::to_owned)
                 .or_else(|| defined.is_number().then(|| defined.to_string()));
             let unknown =
-                || field.refuse(format!("the file has no value of {name} (add {})", self.lacking(name)));
+                || field.refuse(format!("the variable {name} has no value (add {})", self.lacking(name)));
             whole += &self.given.get(name).cloned().or(own).ok_or_else(unknown)?;
             whole += rest;
         }
         Ok(Some(whole))
     }
 
-    /// The options for this name, and for the others that the file takes from the environment.
+    /// Returns the missing `--set` options: one for `name`, and one for every other variable that has no
+    /// value.
     fn lacking(&self, name: &str) -> String {
         let defined = self.root.value["configuration"].as_object().into_iter().flatten();
         let others = defined.filter(|(other, value)| {
@@ -43,16 +44,17 @@ impl Values<'_> {
     }
 
     pub fn required(&self, field: &Field<'_>) -> Read<String> {
-        self.text(field)?.ok_or_else(|| field.refuse("it is missing"))
+        self.text(field)?.ok_or_else(|| field.refuse("this field is required"))
     }
 
     pub fn count(&self, field: &Field<'_>) -> Read<Option<u32>> {
         self.text(field)?
-            .map(|text| text.parse().map_err(|_| field.refuse("it must be a whole number")))
+            .map(|text| text.parse().map_err(|_| field.refuse("expected an integer")))
             .transpose()
     }
 
-    /// For a text that ends with a name whose value comes from the environment: what is before it, and the variable.
+    /// If `text` ends with a variable that comes from the environment, returns the prefix and the name of the
+    /// environment variable. For example, `Bearer ${token}` has the prefix `Bearer `.
     pub fn variable(&self, text: &str) -> Option<(String, String)> {
         let (prefix, name) = text.strip_suffix('}')?.split_once("${")?;
         let scopes = self.root.value["secrets"].as_object().into_iter().flat_map(|scopes| scopes.values());

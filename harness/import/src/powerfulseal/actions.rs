@@ -1,4 +1,4 @@
-//! Actions on the pods or nodes that matches and filters select.
+//! Translates `podAction` and `nodeAction` steps, with their matches and filters.
 
 use std::time::Duration;
 
@@ -10,13 +10,14 @@ use crate::{
     text::{literal, mapping, scalar},
 };
 
-const NOTHING_FOUND: &str = "There, a match that finds nothing counts as success. Here, it is never a pass.";
+const NOTHING_FOUND: &str =
+    "If nothing matches, PowerfulSeal reports success, but recoup never reports PASS.";
 
 pub fn wait(settings: &Field<'_>) -> Read<Item> {
     Ok(settings.at("seconds").seconds()?.unwrap_or_default().into())
 }
 
-/// How many of the matches the filters leave.
+/// How many of the matching pods or nodes pass the filters.
 #[derive(Clone, Copy, PartialEq)]
 enum Sample {
     All,
@@ -24,7 +25,7 @@ enum Sample {
     Ratio(f64),
 }
 
-/// Reads the filters, and adds how their meaning differs.
+/// Translates the filters of an action, and appends notes on changed behaviour to `differences`.
 fn sample(action: &Field<'_>, repeats: &mut Repeats, differences: &mut Vec<String>) -> Read<Sample> {
     let mut sample = Sample::All;
     for filter in action.at("filters").items() {
@@ -36,42 +37,43 @@ fn sample(action: &Field<'_>, repeats: &mut Repeats, differences: &mut Vec<Strin
                     .count()?
                     .map(Sample::Size)
                     .or(ratio)
-                    .ok_or_else(|| field.refuse("it needs `size` or `ratio`"))?;
+                    .ok_or_else(|| field.refuse("`size` or `ratio` is required"))?;
             }
-            ("randomSample", field) => return Err(field.refuse("recoup draws only one sample")),
+            ("randomSample", field) => return Err(field.refuse("recoup supports only one sample per step")),
             ("probability", field) => {
                 field.take();
                 differences
-                    .push("There, it happens only with some probability. Here, it always does.".to_owned());
+                    .push("recoup ignores the `probability` filter and always runs this step.".to_owned());
             }
             ("dayTime", field) => {
                 let times = times(&field)?;
                 if !repeats.times.is_empty() && repeats.times != times {
                     return Err(field.refuse(
-                        "a watch has the same hours for all steps, and an earlier step has other ones",
+                        "recoup uses one schedule for all steps, and an earlier step has a different \
+                         schedule",
                     ));
                 }
                 repeats.times = times;
                 differences.push(
-                    "It keeps to its hours only with the command at the top; put in your time zone there. There, the \
-                     hours hold for this step alone. Here, no scenario runs outside them."
+                    "The schedule applies only if you use the command at the top of this file; set your time zone in it. \
+                    PowerfulSeal restricts only this step to the schedule, but recoup restricts all scenarios."
                         .to_owned(),
                 );
             }
-            // recoup takes only ready pods, and begins only if all nodes are ready.
+            // This filter is implied: recoup selects only ready pods, and starts only if all nodes are ready.
             ("property", field)
                 if field.value["name"] == "state"
                     && ["Running", "UP"].iter().any(|up| field.value["value"] == *up) =>
             {
                 field.skip(&["name", "value"]);
             }
-            (_, field) => return Err(field.refuse("recoup cannot filter by that")),
+            (_, field) => return Err(field.refuse("recoup does not support this filter")),
         }
     }
     Ok(sample)
 }
 
-/// The options for a `dayTime`, with its defaults.
+/// Translates a `dayTime` filter into options of `recoup watch`, using PowerfulSeal's defaults.
 fn times(filter: &Field<'_>) -> Read<Vec<String>> {
     let clock = |key: &str, hour: u32, minute: u32| {
         let time = filter.at(key);
@@ -92,15 +94,15 @@ fn times(filter: &Field<'_>) -> Read<Vec<String>> {
         .collect())
 }
 
-/// The match, if there is only one.
+/// Returns the only entry of `matches`, or an error if there is not exactly one.
 fn only_match<'a>(action: &Field<'a>) -> Read<(&'a str, Field<'a>)> {
     match &action.at("matches").items()[..] {
         [only] => only.only_entry(),
-        _ => Err(action.at("matches").refuse("recoup takes exactly one match in a step")),
+        _ => Err(action.at("matches").refuse("recoup requires exactly one match per step")),
     }
 }
 
-/// For how long a step is tried again.
+/// Returns how long PowerfulSeal retries a step.
 fn retries(action: &Field<'_>) -> Read<Duration> {
     let by_count = action.at("retries").at("retriesCount");
     let by_time = action.at("retries").at("retriesTimeout");
@@ -119,8 +121,8 @@ fn stop(settings: &Field<'_>, target: String) -> Read<Item> {
     let stays_off = settings.at("autoRestart").flag()? == Some(false);
     settings.skip(&["force"]);
     let item = Item::from(Fault { lasts_to_the_end: true, ..on_node("stopNode", target) });
-    let item =
-        item.differs(true, "The node loses power without a shutdown. recoup can do that to nodes of kind.");
+    let item = item
+        .differs(true, "recoup powers off the node without a graceful shutdown. This works only on kind.");
     Ok(item.differs(stays_off, "The original leaves the node off. recoup starts it again."))
 }
 
@@ -138,7 +140,7 @@ pub fn on_pods(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
             selector: Some(field.at("selector").required()?),
             deployment: None,
         },
-        (_, field) => return Err(field.refuse("recoup cannot match by that")),
+        (_, field) => return Err(field.refuse("recoup does not support this type of match")),
     };
     let mut differences = vec![NOTHING_FOUND.to_owned()];
     let sample = sample(action, repeats, &mut differences)?;
@@ -157,40 +159,43 @@ pub fn on_pods(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
                 };
                 let is_gentle = field.at("force").flag()? == Some(false);
                 with(pods.kill(amount, None), &differences)
- .differs(is_gentle, "There, `force: false` sends SIGTERM only with --execution-mode ssh. By default, as here, the pods get no grace period.")
+                    .differs(
+                        is_gentle,
+                        "In PowerfulSeal, `force: false` sends SIGTERM only with --execution-mode ssh. Like \
+                         PowerfulSeal's default mode, recoup deletes the pods without a grace period.",
+                    )
                     .differs(
                         matches!(sample, Sample::Ratio(_)),
-                        "There, the number of pods is rounded down. Here, it is rounded up.",
+                        "In PowerfulSeal, the number of pods is rounded down. recoup rounds it up.",
                     )
                     .differs(
                         field.at("probability").number()?.is_some_and(|one| one < 1.0),
-                        "There, each of these pods may be spared. Here, none is.",
+                        "recoup ignores `probability` and kills every selected pod.",
                     )
             }
             ("stopHost", field) if sample == Sample::Size(1) => {
                 with(stop(&field, mapping(&[("nodeOf", mapping(&pods.fields()))]))?, &differences)
             }
             ("stopHost", field) => {
-                return Err(field.refuse("recoup stops one node in a step: add a `randomSample` of size 1"));
+                return Err(field.refuse("a step can stop only one node (add a `randomSample` of size 1)"));
             }
             ("checkPodCount", field) if sample == Sample::All => {
                 let count = field.at("count").count()?.filter(|count| *count > 0);
                 let check = pods.count(
                     "count",
-                    count
-                        .ok_or_else(|| field.refuse("recoup checks that pods are there, not that none is"))?,
+                    count.ok_or_else(|| field.refuse("recoup cannot check for a pod count of 0"))?,
                 );
                 with(Check { retries, ..check }, &differences)
-                    .differs(true, "Only ready pods count, and more of them are no failure.")
+                    .differs(true, "recoup counts only ready pods, and treats the count as a minimum.")
             }
-            // The count is that of ready pods.
+            // `checkPodCount` covers this check, because recoup counts only ready pods.
             ("checkPodState", field) if is_counted && field.at("state").take() == "Running" => continue,
             ("checkPodState", field) => {
                 return Err(
-                    field.refuse("recoup checks only that a number of pods is running: add `checkPodCount`")
+                    field.refuse("recoup can check only the number of running pods (add `checkPodCount`)")
                 );
             }
-            (_, field) => return Err(field.refuse("recoup has nothing like it")),
+            (_, field) => return Err(field.refuse("recoup has no equivalent")),
         });
     }
     Ok(items)
@@ -201,20 +206,21 @@ pub fn on_nodes(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
     let pattern = property.at("value").required()?;
     let mut differences = vec![NOTHING_FOUND.to_owned()];
     let sample = sample(action, repeats, &mut differences)?;
-    // PowerfulSeal matches the beginning of a value, in any case.
+    // PowerfulSeal matches prefixes, ignoring case.
     let text = literal(pattern.trim_end_matches(".*"))
-        .ok_or_else(|| property.at("value").refuse("recoup takes no regular expression"))?;
+        .ok_or_else(|| property.at("value").refuse("recoup does not support regular expressions"))?;
     let target = match &*property.at("name").required()? {
         "az" if sample == Sample::Size(1) => {
-            differences.push("The zone is the node's label topology.kubernetes.io/zone.".to_owned());
+            differences
+                .push("recoup reads the zone from the node label topology.kubernetes.io/zone.".to_owned());
             mapping(&[("zone", scalar(&format!("{text}{}", if pattern.ends_with('$') { "" } else { "*" })))])
         }
-        "az" => return Err(action.refuse("recoup stops one node in a step: add a `randomSample` of size 1")),
+        "az" => return Err(action.refuse("a step can stop only one node (add a `randomSample` of size 1)")),
         "name" if !pattern.ends_with(".*") => {
-            differences.push("This is the node's whole name, not its beginning.".to_owned());
+            differences.push("recoup matches the exact node name, not a prefix.".to_owned());
             node_named(&text)
         }
-        _ => return Err(property.refuse("recoup finds a node by its whole name, or by its zone")),
+        _ => return Err(property.refuse("recoup can select a node only by exact name or by zone")),
     };
     retries(action)?;
     let mut items = Vec::new();
@@ -222,9 +228,11 @@ pub fn on_nodes(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
         items.push(match one.only_entry()? {
             ("wait", field) => wait(&field)?,
             ("stop", field) => with(stop(&field, target.clone())?, &differences),
-            ("execute", field) => return Err(field.refuse("a suite runs no commands")),
+            ("execute", field) => return Err(field.refuse("recoup does not translate commands")),
             (_, field) => {
-                return Err(field.refuse("recoup starts a node again by itself, after the `for` of its step"));
+                return Err(
+                    field.refuse("recoup restarts a stopped node automatically after the step's `for`")
+                );
             }
         });
     }

@@ -1,4 +1,4 @@
-//! Policies of PowerfulSeal.
+//! Translates PowerfulSeal policies.
 
 mod actions;
 mod policy;

@@ -1,4 +1,4 @@
-//! A policy: its scenarios, and how often they run.
+//! Translates a policy's scenarios and run strategy.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -19,7 +19,7 @@ pub fn recognizes(root: &Field<'_>) -> bool {
         || root.at("scenarios").items().iter().any(|scenario| scenario.value.get("steps").is_some())
 }
 
-/// Sets `repeats` if running each scenario once is not all that the policy asks for.
+/// Translates all scenarios. Sets `repeats` if the policy repeats them or restricts them to a schedule.
 pub fn translate(roots: &[Field<'_>], repeats: &mut Option<Repeats>) -> Vec<Draft> {
     let is_manifest = |root: &&Field<'_>| {
         !recognizes(root) && root.value["kind"].as_str().is_some_and(|kind| kind != "Secret")
@@ -44,10 +44,9 @@ pub fn translate(roots: &[Field<'_>], repeats: &mut Option<Repeats>) -> Vec<Draf
             };
             scenario.skip(&["description"]);
             draft.untranslated.extend(refusal.clone());
-            draft.differences.extend(
-                (!setup.is_empty())
-                    .then(|| "The file's other manifests, and their namespaces, are the set-up.".to_owned()),
-            );
+            draft.differences.extend((!setup.is_empty()).then(|| {
+                "`setup` applies the file's other manifests and creates their namespaces.".to_owned()
+            }));
             scenario.at("steps").items().iter().for_each(|step| steps::add(&mut draft, step, &mut strategy));
             drafts.push(draft.close(&scenario));
         }
@@ -58,7 +57,8 @@ pub fn translate(roots: &[Field<'_>], repeats: &mut Option<Repeats>) -> Vec<Draf
     drafts
 }
 
-/// The namespaces that these manifests need, and neither create nor find in every cluster.
+/// Returns Namespace objects for the namespaces that `manifests` use but do not create, except `default` and
+/// `kube-system`.
 fn namespaces(manifests: &[Value]) -> Vec<Value> {
     let is_there = |name: &str| {
         ["default", "kube-system"].contains(&name)
@@ -72,7 +72,7 @@ fn namespaces(manifests: &[Value]) -> Vec<Value> {
         .collect()
 }
 
-/// The defaults are PowerfulSeal's.
+/// Translates `runStrategy` and `exitStrategy`, using PowerfulSeal's defaults.
 fn strategy(config: &Field<'_>) -> Read<Repeats> {
     let run = config.at("runStrategy");
     let min = run.at("minSecondsBetweenRuns").seconds()?.unwrap_or_default();

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use crate::text::time;
 
-/// The options of a watch that does what the policy's runner does.
+/// The options of `recoup watch` that correspond to a policy's run strategy.
 #[derive(Default)]
 pub struct Repeats {
-    /// How often each scenario runs; none for ever.
+    /// How often each scenario runs, or `None` to run forever.
     pub(super) runs: Option<u32>,
     /// The bounds of the pause after all scenarios have run.
     pub(super) pause: Option<[Duration; 2]>,
@@ -22,7 +22,7 @@ impl Repeats {
             .runs
             .iter()
             .flat_map(|runs| ["--rounds".to_owned(), (*runs as usize * scenarios).max(1).to_string()]);
-        // A watch pauses after each scenario, so each gets its share.
+        // `recoup watch` pauses after every scenario, so divide the pause among the scenarios.
         let share = |pause: Duration| {
             time(Duration::from_millis((pause.as_millis() / scenarios.max(1) as u128) as u64))
         };

@@ -1,4 +1,4 @@
-//! The steps of a scenario, except those on selected pods and nodes.
+//! Translates the steps of a scenario. `podAction` and `nodeAction` are in the `actions` module.
 
 use std::time::Duration;
 
@@ -24,7 +24,7 @@ pub fn add(draft: &mut Draft, step: &Field<'_>, repeats: &mut Repeats) {
         "nodeAction" => actions::on_nodes(&settings, repeats),
         _ => Err(step
             .only_entry()
-            .map_or_else(|refusal| refusal, |(_, field)| field.refuse("recoup has nothing like it"))),
+            .map_or_else(|refusal| refusal, |(_, field)| field.refuse("recoup has no equivalent"))),
     };
     let actions = settings.at("actions").items();
     let only_checks = !actions.is_empty()
@@ -49,7 +49,7 @@ fn probe(probe: &Field<'_>) -> Read<Item> {
             ("path", scalar(&path)),
         ];
         is_https = service.at("protocol").text()?.as_deref() == Some("https");
-        differences.push("Every worker sends its own requests.".to_owned());
+        differences.push("recoup sends this request from every worker node.".to_owned());
         check.name = name.clone();
         check.asks_for = (namespace, Some(name));
     } else {
@@ -57,7 +57,7 @@ fn probe(probe: &Field<'_>) -> Read<Item> {
             .settings
             .push(("url", url(&address, &format!("{}{path}", address.required()?.trim_end_matches('/')))?));
     }
-    differences.push("Redirects are not followed.".to_owned());
+    differences.push("recoup does not follow redirects.".to_owned());
     let method =
         probe.at("method").text()?.map(|method| method.to_uppercase()).filter(|method| method != "GET");
     let headers = probe.at("headers").items().into_iter();
@@ -73,7 +73,8 @@ fn probe(probe: &Field<'_>) -> Read<Item> {
         && (is_https || address.value.as_str().is_some_and(|url| url.starts_with("https")));
     differences.extend(method.iter().map(|method| {
         format!(
-            "recoup repeats this {method} ten times a second: give the stream a `period` if that does harm."
+            "recoup sends this {method} request ten times per second. If that is unsafe, set a longer \
+                 `period` on the stream."
         )
     }));
     let more = [
@@ -90,7 +91,7 @@ fn probe(probe: &Field<'_>) -> Read<Item> {
     check.timeout = Some(probe.at("timeout").millis()?.unwrap_or(Duration::from_secs(1)));
     let delay = probe.at("delay").millis()?.unwrap_or(Duration::from_millis(100));
     check.retries = delay * probe.at("retries").count()?.unwrap_or(1).saturating_sub(1);
-    // recoup sends more requests than that.
+    // `count` is not needed, because recoup sends requests continuously.
     probe.skip(&["count"]);
     Ok(with(check, &differences))
 }
@@ -108,11 +109,11 @@ fn kubectl(settings: &Field<'_>) -> Read<Vec<Item>> {
         _ if objects.is_empty() => Ok(Vec::new()),
         "apply" if objects.iter().any(|object| object["kind"] == "Secret") => {
             Err(payload
-                .refuse("it has a Secret, which recoup does not copy: apply the manifests with `files`"))
+                .refuse("recoup does not copy Secrets into a suite (apply the manifests with `files`)"))
         }
         "apply" => {
             let item = Item::from(Fault { key: "apply", objects, ..Fault::default() });
-            let item = item.differs(true, "recoup overwrites no object that exists.");
+            let item = item.differs(true, "recoup does not overwrite existing objects.");
             Ok(vec![item.differs(stays, "The original leaves the objects in place. recoup removes them.")])
         }
         "delete" => Ok(objects
@@ -127,10 +128,10 @@ fn kubectl(settings: &Field<'_>) -> Read<Vec<Item>> {
                     fields: vec![("object", scalar(&object.to_string()))],
                     ..Fault::default()
                 };
-                Item::from(fault).differs(true, "recoup creates it again at the end.")
+                Item::from(fault).differs(true, "recoup recreates the object at the end of the experiment.")
             })
             .collect()),
-        _ => Err(settings.at("action").refuse("it must be apply or delete")),
+        _ => Err(settings.at("action").refuse("expected `apply` or `delete`")),
     }
 }
 
@@ -139,7 +140,7 @@ fn clone(settings: &Field<'_>) -> Read<Item> {
     let namespace = source.at("namespace").required()?;
     let name = source.at("name").required()?;
     let only = |list: Field<'_>| {
-        list.refuse("recoup's copy has exactly one change: a `latency` of toxiproxy on one port")
+        list.refuse("recoup supports only clones with a single toxiproxy `latency` toxic on one port")
     };
     let mutations = settings.at("mutations");
     let toxics = |mutation: &Field<'_>| mutation.at("toxiproxy").at("toxics").items().len();
@@ -160,7 +161,7 @@ fn clone(settings: &Field<'_>) -> Read<Item> {
         .required()?
         .trim_start_matches("auto")
         .parse()
-        .map_err(|_| proxy.refuse("it must name a port of the containers"))?;
+        .map_err(|_| proxy.refuse("expected a container port"))?;
     let fields = vec![
         ("deployment", scalar(&format!("{namespace}/{name}"))),
         ("replicas", settings.at("replicas").count()?.unwrap_or(1).to_string()),
@@ -172,6 +173,7 @@ fn clone(settings: &Field<'_>) -> Read<Item> {
     let fault = Fault { key: "clone", fields, lasts_to_the_end: true, recovery, ..Fault::default() };
     Ok(Item::from(fault).differs(
         true,
-        "toxiproxy delays each answer. recoup delays each round trip, so a new connection is late twice.",
+        "toxiproxy delays each response. recoup delays each round trip, so a request on a \
+                        new connection is delayed twice.",
     ))
 }
