@@ -1,5 +1,7 @@
-//! Control groups: finds the group for a component's limits, reads it and changes it. The version (1 or 2) is decided
-//! per controller, because a machine may have both.
+//! Finds, reads and changes the cgroup that limits a component.
+//!
+//! The cgroup version is detected per controller, because a host can mount v1 and v2 at the same time. See
+//! <https://man7.org/linux/man-pages/man7/cgroups.7.html>.
 
 use std::{
     collections::BTreeSet,
@@ -11,34 +13,34 @@ use serde::{Deserialize, Serialize};
 
 use crate::node::{Node, Result, file_name, list};
 
-/// One group in the hierarchy of one controller.
+/// A cgroup in the hierarchy of one controller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Group {
-    /// The version of control groups: 1 or 2.
+    /// The cgroup version: 1 or 2.
     pub version: u8,
     pub path: PathBuf,
 }
 
-/// A setting of a group that a limit changes.
+/// A cgroup setting that a limit changes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Setting {
-    /// `QUOTA PERIOD` of processor time in microseconds. Without a limit the quota is `-1` (version 1) or `max`.
+    /// The CPU limit as `QUOTA PERIOD`, in microseconds. An unlimited quota is `-1` in v1 and `max` in v2.
     Quota,
-    /// Reads or writes of one disk. Without a limit it is `0` (version 1) or `max`.
+    /// A read or write limit for one disk. Unlimited is `0` in v1 and `max` in v2.
     Disk {
-        /// Its name in version 2's `io.max`: `rbps`, `wbps`, `riops` or `wiops`.
+        /// The key in v2's `io.max`: `rbps`, `wbps`, `riops` or `wiops`.
         limit: String,
         /// `MAJOR:MINOR`.
         disk: String,
     },
-    /// Whether the groups below have version 2's `io` controller: `+io` or `-io`.
+    /// Whether v2's `io` controller is enabled for child cgroups: `+io` or `-io`.
     IoController,
-    /// Bytes of memory. Without a limit it is nearly 2^63 (version 1) or `max`.
+    /// The memory limit in bytes. Unlimited is nearly 2^63 in v1 and `max` in v2.
     Memory,
 }
 
-/// The file in which version 1 keeps the limit that version 2 calls `rbps`, `wbps`, `riops` or `wiops`.
+/// Returns the v1 file for the limit that v2 calls `rbps`, `wbps`, `riops` or `wiops`.
 fn throttle_file(limit: &str) -> String {
     let (direction, unit) = limit.split_at(1);
     format!("blkio.throttle.{}_{unit}_device", if direction == "r" { "read" } else { "write" })
@@ -75,7 +77,7 @@ impl Group {
             }
             (Setting::Disk { limit, disk }, _) => {
                 let limits = match self.read_file("io.max") {
-                    // The group does not have the controller yet.
+                    // The `io` controller is not enabled for this cgroup yet.
                     Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
                     other => other?,
                 };
@@ -96,7 +98,7 @@ impl Group {
         match (setting, self.version) {
             (Setting::Quota, 1) => {
                 let (quota, period) = value.split_once(' ').unwrap_or((value, "100000"));
-                // The period changes while there is no quota, so that no combination of old and new applies in between.
+                // Remove the quota first, so that the old quota never applies with the new period.
                 self.write_file("cpu.cfs_quota_us", "-1")?;
                 self.write_file("cpu.cfs_period_us", period)?;
                 if quota == "-1" { Ok(()) } else { self.write_file("cpu.cfs_quota_us", quota) }
@@ -113,7 +115,7 @@ impl Group {
         }
     }
 
-    /// All limits of reads and writes, one per line.
+    /// Returns one line for each of the cgroup's disk limits.
     pub fn disk_limits(&self) -> BTreeSet<String> {
         let limits = |file: PathBuf, prefix: &str| {
             let text = fs::read_to_string(file).unwrap_or_default();
@@ -129,7 +131,7 @@ impl Group {
         throttles.flat_map(|(name, file)| limits(file, &format!("{name}:"))).collect()
     }
 
-    /// The directory of the group and all directories below it, parents first.
+    /// Returns the directories of the cgroup and its descendants, parents first.
     pub fn with_descendants(&self) -> Vec<PathBuf> {
         let mut all = vec![self.path.clone()];
         let mut next = 0;
@@ -150,8 +152,8 @@ impl Group {
     pub fn disk_use(&self, disk: &str) -> [u64; 4] {
         let read = |file: &str, name: &str| -> Option<u64> {
             let text = self.read_file(file).ok()?;
-            // `8:0 Read 12` in version 1, `8:0 rbytes=12 wbytes=0 ...` in version 2. Some kernels end no line after a disk
-            // without counters, as in `7:1 8:0 rbytes=12`.
+            // The format is `8:0 Read 12` in v1 and `8:0 rbytes=12 wbytes=0 ...` in v2. Some kernels omit the
+            // newline after a disk without counters, for example `7:1 8:0 rbytes=12`.
             text.lines().find_map(|line| {
                 let words = line.split([' ', '=']).skip_while(|word| *word != disk).skip(1);
                 words
@@ -172,7 +174,8 @@ impl Group {
         counters.map(Option::unwrap_or_default)
     }
 
-    /// How long any process of the group waited for a disk, in microseconds; none if the kernel does not count that.
+    /// Returns how long any process in the cgroup waited for I/O, in microseconds, or `None` if the kernel
+    /// does not report pressure stall information.
     pub fn disk_wait(&self) -> Option<u64> {
         let text = self.read_file("io.pressure").ok()?;
         let some = text.lines().find(|line| line.starts_with("some "))?;
@@ -180,9 +183,11 @@ impl Group {
     }
 }
 
-/// Finds the group of a process from its /proc/PID/cgroup and the mounts of this process; none if it cannot be reached from
-/// here. `controller` is its name in version 1; a controller without a hierarchy of version 1 belongs to version 2. The node
-/// may see only a part of the machine's hierarchy: then the root of the mount is cut off the path.
+/// Finds a process's cgroup from its /proc/PID/cgroup and the agent's mountinfo. Returns `None` if the cgroup
+/// is not mounted.
+///
+/// `controller` is the v1 name. A controller without a v1 hierarchy belongs to v2. If the node sees only a
+/// subtree of the host's hierarchy, the root of the mount is stripped from the path.
 fn find(controller: &str, cgroup: &str, mounts: &str) -> Option<Group> {
     let has_controller = |list: &str| list.split(',').any(|name| name == controller);
     let mut first = None;
@@ -215,8 +220,8 @@ fn find(controller: &str, cgroup: &str, mounts: &str) -> Option<Group> {
     })
 }
 
-/// The group on which a component's limit is set, found from its process's own group: the pod's, so that a restarted
-/// container is limited too, or the unit's. None if neither is among the parents.
+/// Returns the nearest ancestor of a process's cgroup that belongs to a pod or a systemd unit. A limit on the
+/// pod's cgroup also applies to restarted containers.
 fn find_bearer(own: &Path) -> Option<&Path> {
     own.ancestors().find(|path| {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
@@ -227,14 +232,14 @@ fn find_bearer(own: &Path) -> Option<&Path> {
 }
 
 impl Node {
-    /// The group that a process itself is in.
+    /// Returns the cgroup that directly contains a process.
     pub fn own_group(&self, pid: u32, controller: &str) -> Option<Group> {
         let cgroup = self.text(&format!("/proc/{pid}/cgroup"))?;
         let group = find(controller, &cgroup, &self.text("/proc/self/mountinfo")?)?;
         Some(Group { path: self.path(&group.path.to_string_lossy()), ..group })
     }
 
-    /// The group on which the limits of a process's component are set.
+    /// Returns the cgroup of a process's pod or systemd unit, where limits are set.
     pub fn component_group(&self, pid: u32, controller: &str) -> Result<Group> {
         let own = self.own_group(pid, controller).filter(|own| own.path.is_dir());
         let own = own.ok_or_else(|| {
@@ -271,9 +276,9 @@ mod tests {
         for (controller, cgroup, mounts, expected) in [
             ("cpu", V1, V1_MOUNTS, "1 /sys/fs/cgroup/cpu,cpuacct/kubelet/kubepods/burstable/podd0db/df7b"),
             ("blkio", V1, V1_MOUNTS, "1 /sys/fs/cgroup/blkio/kubelet/kubepods/burstable/podd0db/df7b"),
-            // Only version 2 has it.
+            // The memory controller is only in v2.
             ("memory", V1, V1_MOUNTS, "2 /sys/fs/cgroup/unified/x"),
-            // In a namespace of its own, as kind creates for its nodes under version 2, paths begin at the mount.
+            // With v2, kind gives each node a cgroup namespace, so paths start at the mount point.
             ("io", "0::/kubelet.slice/a1.scope\n", V2_MOUNTS, "2 /sys/fs/cgroup/kubelet.slice/a1.scope"),
             ("cpu", "0::/\n", V2_MOUNTS, "2 /sys/fs/cgroup"),
             ("cpu", &sibling, V1_MOUNTS, ""),
@@ -292,7 +297,7 @@ mod tests {
             ("/c/kubelet/kubepods/burstable/pod12/ab", Some("/c/kubelet/kubepods/burstable/pod12")),
             (&format!("{slice}/cri-containerd-ab.scope"), Some(slice)),
             ("/c/system.slice/kubelet.service", Some("/c/system.slice/kubelet.service")),
-            // The group of all pods together.
+            // The parent cgroup of all pods.
             ("/c/kubelet/kubepods", None),
         ] {
             assert_eq!(find_bearer(own.as_ref()), bearer.map(Path::new));

@@ -1,5 +1,7 @@
-//! The node's disks, named by their numbers (`MAJOR:MINOR`). Limits and counters are those of whole disks, not of partitions.
-//! A logical volume, an encrypted device or a RAID is a disk on top of others.
+//! The node's disks, identified by device number (`MAJOR:MINOR`).
+//!
+//! Limits and counters apply to disks, not to partitions. A logical volume, an encrypted device or a RAID
+//! array counts as a disk that is stacked on other disks.
 
 use std::{collections::BTreeSet, fs, path::Path};
 
@@ -24,14 +26,15 @@ impl Node {
         if options.split(',').next() != Some("rw") {
             return None;
         }
-        // Some file systems (btrfs) have a number of their own: their source is the disk.
+        // Some file systems, such as btrfs, have an anonymous device number. Their mount source is the disk.
         if number.starts_with("0:") {
             return self.whole_disk(&self.number_of(file_system.split(' ').nth(1)?)?);
         }
         self.whole_disk(number)
     }
 
-    /// The number of the device at a path. It comes from /sys, because the /dev of a container may lack the device.
+    /// Returns the device number for a path in /dev. Reads /sys, because a container's /dev may lack the
+    /// device.
     fn number_of(&self, source: &str) -> Option<String> {
         let devices = self.path("/sys/class/block");
         let device = match source.strip_prefix("/dev/mapper/") {
@@ -44,7 +47,7 @@ impl Node {
         read(&device.join("dev"))
     }
 
-    /// The disk that a device is, or is a partition of.
+    /// Returns the parent disk if the device is a partition, and otherwise the device itself.
     fn whole_disk(&self, number: &str) -> Option<String> {
         let block = self.path(&format!("/sys/dev/block/{number}"));
         if block.join("partition").exists() {
@@ -54,14 +57,14 @@ impl Node {
         block.exists().then(|| number.to_owned())
     }
 
-    /// A disk and all disks below it.
+    /// Returns a disk and all disks that it is stacked on.
     fn with_disks_below(&self, disk: &str) -> BTreeSet<String> {
         let devices = list(&self.path(&format!("/sys/dev/block/{disk}/slaves")));
         let below = devices.iter().filter_map(|device| self.whole_disk(&read(&device.join("dev"))?));
         below.flat_map(|disk| self.with_disks_below(&disk)).chain([disk.to_owned()]).collect()
     }
 
-    /// Sorts disks into stacks: a disk is in one stack with those of the others that are below it.
+    /// Partitions `disks` into stacks. Two disks share a stack if one is stacked on the other.
     pub fn stacks(&self, disks: &BTreeSet<String>) -> Vec<BTreeSet<String>> {
         let mut stacks: Vec<BTreeSet<String>> = Vec::new();
         for disk in disks {
@@ -80,7 +83,7 @@ pub mod tests {
 
     use crate::node::{create_folder_of, tests::Lab};
 
-    /// Two volumes on an encrypted RAID of two partitions, and a disk beside them.
+    /// Creates two volumes on an encrypted RAID array of two partitions, and an unrelated disk.
     pub fn install(lab: &Lab) {
         let link = |path: &str, device: &str| {
             let path = lab.node.path(path);

@@ -1,5 +1,7 @@
-//! Requests to the node's etcd member, through its gateway (HTTP and JSON) and with the certificate of its own health check.
-//! curl sends them, so Kubernetes is not needed.
+//! Sends requests to the node's etcd member with curl, so they work while Kubernetes is down.
+//!
+//! Requests use kubeadm's health check client certificate and etcd's JSON gateway:
+//! <https://etcd.io/docs/v3.6/dev-guide/api_grpc_gateway/>.
 
 use std::time::Duration;
 
@@ -7,7 +9,7 @@ use serde_json::Value;
 
 use crate::node::{Node, Result};
 
-/// The node's own member.
+/// The client URL of the node's etcd member.
 pub const LOCAL: &str = "https://127.0.0.1:2379";
 pub const KEY: &str = "/etc/kubernetes/pki/etcd/healthcheck-client.key";
 pub const CERTIFICATE: &str = "/etc/kubernetes/pki/etcd/healthcheck-client.crt";
@@ -15,7 +17,7 @@ pub const AUTHORITY: &str = "/etc/kubernetes/pki/etcd/ca.crt";
 /// The time limit of a request, in seconds.
 pub const TIMEOUT: u32 = 10;
 
-/// Encodes a key or a value for JSON.
+/// Encodes a key or value in base64, as the gateway requires.
 pub fn encode(node: &Node, text: &str) -> Result<String> {
     node.run_with_input("base64", &["--wrap=0"], text)
 }
@@ -25,12 +27,13 @@ pub fn parse_number(value: &Value) -> Option<u64> {
     value.as_u64().or_else(|| value.as_str()?.parse().ok())
 }
 
-/// Sends a request, and returns the status and the text of whatever answer comes within that many seconds.
+/// Sends a request with a timeout of `seconds`, and returns the HTTP status and body. An error status is not
+/// an `Err`.
 pub fn send(node: &Node, url: &str, body: Option<&Value>, seconds: u32) -> Result<(u16, String)> {
     send_with(node, &[], url, body, seconds)
 }
 
-/// The same with further options of curl.
+/// Like [`send`], with additional curl options.
 pub fn send_with(
     node: &Node,
     options: &[&str],
@@ -44,7 +47,7 @@ pub fn send_with(
     arguments.extend(["--write-out", "\n%{http_code}"]);
     arguments.extend(["--cacert", AUTHORITY, "--cert", CERTIFICATE, "--key", KEY]);
     if body.is_some() {
-        // By stdin, because a value may be longer than an argument.
+        // Use stdin, because a value may exceed the maximum length of an argument.
         arguments.extend(["--data-binary", "@-"]);
     }
     arguments.extend(options);
@@ -54,10 +57,10 @@ pub fn send_with(
     Ok((status.trim().parse().unwrap_or_default(), answer.to_owned()))
 }
 
-/// Calls a method of a member's gateway. Up to three attempts, one second apart.
+/// Calls a gateway method on a member. Makes up to three attempts, one second apart.
 ///
 /// # Errors
-/// If the status is never 200: the last answer.
+/// Returns the last error if no attempt gets HTTP 200.
 pub fn call(node: &Node, member: &str, method: &str, body: &Value) -> Result<Value> {
     let mut last = String::new();
     for attempt in 0..3 {

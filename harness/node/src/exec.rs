@@ -1,4 +1,5 @@
-//! Commands in the containers of pods. runc starts them, which needs neither the API, the kubelet nor containerd.
+//! Runs commands in containers with `runc exec`, which works without the API server, the kubelet and
+//! containerd.
 
 use std::{
     fs,
@@ -16,11 +17,12 @@ use crate::{
     sys::send_signal,
 };
 
-/// Where containerd has runc keep the state of the kubelet's containers.
+/// runc's state directory for the containers that containerd runs for the kubelet.
 const RUNC_ROOT: &str = "/run/containerd/runc/k8s.io";
 const POLL: Duration = Duration::from_millis(5);
 
-/// Answers each line of stdin with a line, until stdin ends or stays silent.
+/// Runs one command per line of stdin, and writes one line with its result. Returns when stdin is closed or
+/// idle.
 pub fn serve(node: &Node) -> Result<()> {
     let (sender, lines) = mpsc::channel();
     thread::spawn(move || {
@@ -34,7 +36,8 @@ pub fn serve(node: &Node) -> Result<()> {
     Ok(())
 }
 
-/// The id of the container that runs now, by the links to logs that the kubelet also makes while the API is down.
+/// Returns the ID of the running container. Uses the kubelet's log symlinks, which it creates even while the
+/// API server is down.
 fn running(node: &Node, PodCommand { namespace, pod, container, .. }: &PodCommand) -> Option<String> {
     let name = format!("{pod}_{namespace}_{container}");
     list(&node.path("/var/log/containers")).iter().find_map(|link| {
@@ -58,7 +61,8 @@ fn run(node: &Node, command: &PodCommand) -> io::Result<Ran> {
     ran
 }
 
-/// Runs a program that writes the pid of the command into a file once that has started, and ends with its status.
+/// Runs `runc` until it exits or `deadline` passes. `runc` must write the command's PID to `pid_file` once
+/// the command has started, and exit with the command's status.
 fn supervise(node: &Node, mut runc: Command, pid_file: &str, deadline: Instant) -> io::Result<Ran> {
     let mut runc = match runc.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn() {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Ran::Unsupported),
@@ -89,7 +93,7 @@ fn supervise(node: &Node, mut runc: Command, pid_file: &str, deadline: Instant) 
     })
 }
 
-/// Reads a pipe to its end, and keeps the beginning.
+/// Drains a pipe in a new thread, and keeps the first [`OUTPUT`] bytes.
 fn collect(mut pipe: impl Read + Send + 'static) -> JoinHandle<String> {
     thread::spawn(move || {
         let mut bytes = Vec::new();
@@ -99,8 +103,8 @@ fn collect(mut pipe: impl Read + Send + 'static) -> JoinHandle<String> {
     })
 }
 
-/// Kills the command, which leads a session, and all that it has started. Children go first, so that their parents reap
-/// them: the first process of a container often does not.
+/// Kills the command, which is a session leader, and all its descendants. Children are killed first so that
+/// their parents reap them, because PID 1 of a container often does not.
 fn kill(node: &Node, runc: &mut Child, command: Option<u32>) -> io::Result<()> {
     for rounds_left in (0..4).rev() {
         let mut others: Vec<_> =

@@ -1,7 +1,8 @@
-//! The requests and answers of the node agent.
+//! The requests and responses of the node agent.
 //!
-//! The agent itself (`main.rs`) is one static program that recoup copies to every node. Its first argument is a command, the
-//! next one contains the settings as JSON. The answer is JSON on stdout, an error is a sentence on stderr.
+//! The agent (`main.rs`) is a static binary that recoup copies to every node. Its first argument is a
+//! command, and its second argument contains the settings as JSON. It writes a JSON response to stdout, or an
+//! error message to stderr.
 
 pub mod pod_command;
 pub mod relay_protocol;
@@ -14,40 +15,44 @@ use recoup_action::{
 };
 use serde::{Deserialize, Serialize};
 
-/// The folder on a node that contains the agent, the lock and the notes about pending undos. It is not below /run: a
-/// restart of the node empties /run, `docker cp` cannot read it, and nothing may be executed there.
+/// The directory on a node that contains the agent, the lock and the notes about pending undos.
+///
+/// /run is unsuitable: a node restart empties it, `docker cp` cannot read it, and it is mounted `noexec`.
 pub const FOLDER: &str = "/kind/recoup";
-/// The prefix of the agent's file name. The rest is its hash, so that an old agent is never mistaken for the present one.
+/// The prefix of the agent's file name. The binary's hash follows, so that recoup never runs an outdated
+/// agent.
 pub const AGENT: &str = "recoup-node-";
-/// The file that the process that uses the cluster keeps locked.
+/// The lock file, which the recoup process that is using the cluster keeps locked.
 pub const LOCK: &str = "/kind/recoup/lock";
 /// The folder with one [`Note`] per pending undo.
 pub const NOTED_UNDOS: &str = "/kind/recoup/owed";
 /// The file that marks the nodes of clusters that recoup created.
 pub const OWNED: &str = "/kind/recoup.json";
 
-/// The file that says why a cluster must not be used again.
+/// The file that marks a cluster as dirty. It contains the reason why the cluster must not be reused.
 pub const DOUBT: &str = "/kind/recoup/doubt";
 /// The folder with the files of a maintenance procedure.
 pub const WORK: &str = "/kind/recoup/procedure";
 /// The file that one node shares with the others during a procedure.
 pub const SHARED: &str = "/kind/recoup/procedure/shared";
-/// The folder with the programs of the release that a node is upgraded to, and its file `version`.
+/// The directory with the binaries and the `version` file of the Kubernetes release that a node is upgraded
+/// to.
 pub const RELEASE: &str = "/kind/recoup/procedure/release";
 
 /// The namespace with the objects of a request load.
 pub const LOAD_NAMESPACE: &str = "recoup-load";
-/// The label of those objects.
+/// The label on the objects of a request load.
 pub const LOAD_LABEL: &str = "recoup.dev/load";
 
-/// The program's name in the workload's image. Its process is found by this name.
+/// The binary's name in the canary image. The agent finds canary processes by this name.
 pub const WORKLOAD_PROGRAM: &str = "recoup-workload";
-/// The port of the workload's HTTP server.
+/// The HTTP port of the canary pods.
 pub const WORKLOAD_PORT: u16 = 8080;
 /// The port of the prober, on the address of its node.
 pub const PROBER_PORT: u16 = 10900;
 
-/// The variable with the [`hash_token`] of the token that probers and the workload require to relay a request.
+/// The environment variable with the [`hash_token`] of the token that probers and canary pods require to
+/// relay a request.
 pub const TOKEN_HASH: &str = "TOKEN_HASH";
 
 /// The SHA-256 of a token, in hexadecimal digits.
@@ -55,42 +60,43 @@ pub fn hash_token(token: &str) -> String {
     to_hex(&hmac_sha256::Hash::hash(token.as_bytes()))
 }
 
-/// The port of the agent as a service, on the address of its node.
+/// The port on the node's address where the agent listens when it runs in a privileged pod.
 pub const AGENT_PORT: u16 = 10901;
 
-/// The port of recoup's stand-in for an ingress controller, on the address of its node.
+/// The port of recoup's minimal ingress controller, on the node's address.
 pub const INGRESS_PORT: u16 = 10902;
-/// The name of its IngressClass.
+/// The IngressClass of recoup's ingress controller.
 pub const INGRESS_CLASS: &str = "recoup";
-/// The folder of its program and its proxy's files, in its pod.
+/// The directory in the ingress controller's pod that contains its binary and the proxy configuration.
 pub const INGRESS_FOLDER: &str = "/recoup";
 
-/// The result of a command that the agent as a service has run on its node.
+/// The result of a command that the agent's privileged pod ran on its node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct CommandOutput {
-    /// Its exit status; -1 if a signal ended it.
+    /// The exit status, or -1 if a signal terminated the command.
     pub status: i32,
-    /// What it printed to stdout.
+    /// The command's standard output.
     pub stdout: String,
-    /// What it printed to stderr.
+    /// The command's standard error.
     pub stderr: String,
 }
 
-/// The answer to `act`, with the node's own times.
+/// The response to `act`, with times measured on the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Answer {
-    /// The machine's uptime when the action began.
+    /// The host's uptime when the action started.
     pub began: Span,
-    /// The machine's uptime when it ended.
+    /// The host's uptime when the action finished.
     pub ended: Span,
-    /// The result. Its `waited` counts from `began` and until `ended`.
+    /// The action's result. The times in `waited` are relative to `began` and `ended`.
     pub report: ActionReport,
 }
 
-/// The answer to `settings`: the texts that determine recovery times, by their names, as in `manifest etcd`.
+/// The response to `settings`: the configuration that determines recovery times, by name, for example
+/// `manifest etcd`.
 pub type Settings = BTreeMap<String, String>;
-/// The name of a certificate in the [`Settings`] begins with this; the rest is the file's path.
+/// The prefix of certificate keys in [`Settings`]. The certificate's path follows.
 pub const CERTIFICATE: &str = "certificate ";
 
 /// The query of `audit`.
@@ -99,52 +105,53 @@ pub const CERTIFICATE: &str = "certificate ";
 pub struct AuditQuery {
     /// The folder with an API server's audit logs.
     pub folder: String,
-    /// How far back lines are wanted.
+    /// The maximum age of the lines to return.
     pub last: Span,
-    /// The number of old files that the API server keeps.
+    /// The number of rotated log files that the API server keeps.
     pub kept: usize,
 }
 
-/// The answer to `audit`: the log lines of components with a Lease. Times are microseconds since 1970 by the node's clock.
+/// The response to `audit`: the audit events of kube-controller-manager and kube-scheduler. Times are Unix
+/// microseconds on the node's clock.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct AuditLines {
-    /// When reading began.
+    /// When the agent started reading.
     pub began: i64,
-    /// When reading ended.
+    /// When the agent finished reading.
     pub ended: i64,
-    /// The first line of all, if older ones may have been dropped.
+    /// The oldest line in the logs, if log rotation may have deleted earlier lines.
     pub oldest: Option<String>,
-    /// The lines.
+    /// The matching audit events, as JSON lines.
     pub lines: Vec<String>,
 }
 
-/// The answer to `lock`, which keeps the lock until its stdin ends.
+/// The response to `lock`. The command holds the lock until its stdin is closed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum LockAnswer {
-    /// The lock is taken.
+    /// The agent acquired the lock.
     #[serde(rename_all = "camelCase")]
     Taken {
-        /// How long it has been free; none if that is not known.
+        /// How long the lock had been free, if known.
         free_for: Option<Span>,
     },
-    /// Somebody else holds it.
+    /// Another process holds the lock.
     Held {
-        /// The text that the holder passed.
+        /// The holder's description of itself.
         by: String,
     },
 }
 
-/// A pending undo, as its file on the node contains it.
+/// A pending undo, as stored in a file on the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Note {
-    /// The version of recoup that wrote it.
+    /// The version of recoup that wrote the note.
     pub recoup: String,
-    /// The step that it undoes.
+    /// The number of the step to undo.
     pub step: u32,
-    /// The action that undoes it.
+    /// The action that undoes the step.
     pub undo: NodeAction,
     /// Distinguishes this note from an earlier one of the same name, whose deadline may still be waiting.
     #[serde(default)]
@@ -152,7 +159,7 @@ pub struct Note {
 }
 
 impl Note {
-    /// A note of this version, without a token.
+    /// Creates a note with the current recoup version and an empty token.
     pub fn new(step: u32, undo: &NodeAction) -> Note {
         let recoup = env!("CARGO_PKG_VERSION").to_owned();
         Note { recoup, step, undo: undo.clone(), token: String::new() }
@@ -164,31 +171,32 @@ pub fn to_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Counts of the requests that the workload answers late on purpose.
+/// Counts the requests whose responses a canary pod delays on purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlowCount {
-    /// Requests that have arrived.
+    /// The number of requests received.
     pub begun: u64,
-    /// Requests that it no longer works on.
+    /// The number of requests that the pod has finished processing.
     pub ended: u64,
 }
 
 /// The result of one HTTP request that a node's prober made.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fetched {
-    /// True if an answer came, whatever its status.
+    /// Whether a response arrived, regardless of its status.
     pub ok: bool,
-    /// Its HTTP status.
+    /// The HTTP status of the response.
     pub status: u16,
-    /// The beginning of its body.
+    /// The start of the response body.
     pub body: String,
-    /// `refused`, `reset`, `timeout`, `malformed`, or `local` if the prober lacked resources; empty if it is ok.
+    /// The error class: `refused`, `reset`, `timeout`, `malformed`, or `local` if the prober ran out of
+    /// resources. Empty if `ok` is set.
     pub class: String,
-    /// The error.
+    /// The error message.
     pub message: String,
-    /// How long the request took.
+    /// The duration of the request, in microseconds.
     pub micros: u64,
-    /// The microseconds until its connection was open.
+    /// The time to establish the connection, in microseconds.
     #[serde(default)]
     pub connected: u64,
 }

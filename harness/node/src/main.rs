@@ -1,12 +1,24 @@
-//! The node agent: everything that recoup does on a node, in one static program.
+//! The node agent: a static binary that performs all of recoup's operations on a node.
 //!
-//! `recoup-node act JSON` carries out an action. `capabilities`, `settings` and `audit JSON` inspect the node, and
-//! `lock HOLDER` holds its lock. A deadline starts `undo`. `delay JSON` delays packets if the kernel cannot, and
-//! `try MEANS` tests that. `serve`, `prober` and `agent` are the workload, its prober and this agent as a service, in
-//! containers. `ingress MODE` is a stand-in for an ingress controller, in the image of a proxy, into which
-//! `install PATH` copies this program. Answers are written to stdout as JSON; an error is a sentence on stderr with
-//! exit status 1. `exec` runs commands in pods, one for each line of stdin. `relay JSON` leads the
-//! connections of API clients to recoup's proxy. `canary OPTIONS` is the process of a canary container.
+//! | command | purpose |
+//! | --- | --- |
+//! | `act JSON` | performs an action |
+//! | `capabilities`, `settings`, `audit JSON` | inspect the node |
+//! | `lock HOLDER` | holds the node's lock |
+//! | `undo ID TOKEN MILLIS` | performs a pending undo at its deadline |
+//! | `delay JSON` | delays packets if netem is unavailable |
+//! | `try METHOD` | tests a method of delaying packets |
+//! | `exec` | runs commands in pods, one per line of stdin |
+//! | `relay JSON` | redirects API clients' connections to recoup's proxy |
+//! | `serve`, `canary OPTIONS` | run in canary pods |
+//! | `prober` | runs in the prober pods |
+//! | `agent` | serves the agent over HTTP from a privileged pod |
+//! | `enter COMMAND` | runs a command in the node's namespaces |
+//! | `ingress MODE` | runs a minimal ingress controller in a proxy's image |
+//! | `install PATH` | copies this binary, for example into the ingress controller's pod |
+//!
+//! Responses are written to stdout as JSON. On failure, the agent writes a message to stderr and exits with
+//! 1.
 
 mod cgroup;
 mod delay;
@@ -35,7 +47,7 @@ fn main() -> ExitCode {
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let node = Node::this();
     let result = run(&node, &arguments);
-    // These run while another agent process still needs the program.
+    // These commands must not remove the binary, because another agent process still needs it.
     let services = [
         "delay", "hold", "relay", "try", "exec", "serve", "prober", "agent", "enter", "ingress", "install",
         "canary",
@@ -70,7 +82,7 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["lock", holder] => ops::lock::hold(node, holder, &mut io::stdin(), io::stdout())?,
         ["undo", id, token, millis] => ops::deadline::carry_out(node, id, token, millis)?,
         ["try", means] => ops::slow_network::test_means(node, means)?,
-        // `hold` is its name in release 0.1.0.
+        // Release 0.1.0 calls this command `hold`.
         ["delay" | "hold", settings] => delay::run(parse(settings)?).map_err(|error| error.to_string())?,
         ["relay", settings] => relay::run(node, parse(settings)?)?,
         ["exec"] => exec::serve(node)?,

@@ -1,4 +1,4 @@
-//! The node that the agent runs on: its files and its commands.
+//! Access to the files and commands of the node that the agent runs on.
 
 use std::{
     env, fs,
@@ -17,8 +17,8 @@ use serde::{Serialize, de::DeserializeOwned};
 /// An error is the sentence that the agent writes to stderr; nothing in the agent depends on its kind.
 pub type Result<T> = std::result::Result<T, String>;
 
-/// The path of this program. If another version of recoup has removed the file since, it is restored: a deadline starts
-/// it later.
+/// Returns the path of the agent's binary. If another version of recoup has deleted the file, restores it,
+/// because a deadline may run it later.
 pub fn this_program() -> Result<String> {
     let running = Path::new("/proc/self/exe");
     let path = env::current_exe().map_err(with_path(running))?.display().to_string();
@@ -27,22 +27,22 @@ pub fn this_program() -> Result<String> {
     Ok(path.to_owned())
 }
 
-/// The time since 1970 by the node's clock.
+/// Returns the Unix time on the node's clock.
 pub fn now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
 }
 
-/// For `map_err`: names the file that an error is about.
+/// Returns a `map_err` closure that adds `path` to an I/O error.
 pub fn with_path(path: &Path) -> impl FnOnce(io::Error) -> String + use<> {
     let path = path.display().to_string();
     move |error| format!("{path}: {error}")
 }
 
-/// The node's files and commands; in tests those of a folder.
+/// The node's files and commands. Tests replace the root with a temporary directory.
 #[derive(Clone, Debug)]
 pub struct Node {
     root: PathBuf,
-    /// The folder with a test's own commands, which take precedence over the machine's.
+    /// The directory with a test's fake commands, which take precedence over the host's commands.
     test_commands: Option<PathBuf>,
 }
 
@@ -55,15 +55,16 @@ impl Node {
         self.root.join(absolute.trim_start_matches('/'))
     }
 
-    /// The text of a file; none if it cannot be read.
+    /// Returns the contents of a file, or `None` if it cannot be read.
     pub fn text(&self, absolute: &str) -> Option<String> {
         fs::read(self.path(absolute)).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
     }
 
-    /// Reads what an operation noted for its undo; none if there is no such file.
+    /// Reads the state that an operation saved for its undo. Returns `None` if the file does not exist.
     ///
     /// # Errors
-    /// If the note cannot be parsed. The file must then stay, because nobody else could undo the operation.
+    /// Fails if the note cannot be parsed. The caller must keep the file, because the undo is impossible
+    /// without it.
     pub fn read_note<T: DeserializeOwned>(&self, absolute: &str) -> Result<Option<T>> {
         let Some(text) = self.text(absolute) else { return Ok(None) };
         serde_json::from_str(&text).map(Some).map_err(|error| {
@@ -71,12 +72,12 @@ impl Node {
         })
     }
 
-    /// Sleeps; in tests for 20 ms at most.
+    /// Sleeps for `time`, or for at most 20 ms in tests.
     pub fn pause(&self, time: Duration) {
         thread::sleep(if self.test_commands.is_none() { time } else { time.min(Duration::from_millis(20)) });
     }
 
-    /// Waits until a condition holds, for at most this number of intervals.
+    /// Polls `is_met` until it returns `true`, at most `intervals` times.
     pub fn wait_until(&self, is_met: impl Fn() -> bool, intervals: u32, interval: Duration) {
         for _ in 0..intervals {
             if is_met() {
@@ -86,12 +87,12 @@ impl Node {
         }
     }
 
-    /// A command of the node, not started yet.
+    /// Builds a command to run on the node.
     pub fn command(&self, program: &str) -> Command {
         let mut command = Command::new(program);
         if let Some(commands) = &self.test_commands {
             let path = env::var("PATH").unwrap_or_default();
-            command.env("PATH", format!("{}:{path}", commands.display())).env("LAB", &self.root);
+            command.env("PATH", format!("{}:{path}", commands.display())).env("ROOT", &self.root);
         }
         command
     }
@@ -100,7 +101,7 @@ impl Node {
         self.run_with_input(program, arguments, "")
     }
 
-    /// Runs a command with this text as its stdin, and returns its stdout.
+    /// Runs a command with `input` as its stdin, and returns its stdout.
     pub fn run_with_input(&self, program: &str, arguments: &[&str], input: &str) -> Result<String> {
         let failed = |reason: String| {
             format!("`{}` failed: {}", [&[program], arguments].concat().join(" "), reason.trim())
@@ -109,7 +110,7 @@ impl Node {
         command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
         let mut child = command.spawn().map_err(|error| failed(error.to_string()))?;
         if let Some(mut stdin) = child.stdin.take() {
-            // A command may exit without reading everything: its exit status counts, not the broken pipe.
+            // Ignore a broken pipe: a command may succeed without reading all of its input.
             let _ = stdin.write_all(input.as_bytes());
         }
         let output = child.wait_with_output().map_err(|error| failed(error.to_string()))?;
@@ -120,7 +121,7 @@ impl Node {
         Err(failed(format!("{} ({})", String::from_utf8_lossy(text).trim(), output.status)))
     }
 
-    /// Starts this program again, in a process that survives the present one.
+    /// Starts another agent process, which outlives the current process.
     pub fn start_agent(&self, arguments: &[&str], stderr: Stdio) -> Result<Child> {
         let program = this_program()?;
         let mut command = self.command(&program);
@@ -128,21 +129,21 @@ impl Node {
         command.spawn().map_err(|error| format!("{program} cannot be started: {error}"))
     }
 
-    /// Formats a time since 1970, in UTC, as `date` does.
+    /// Formats a Unix time in UTC with the `date` command.
     pub fn format_time(&self, time: Duration, format: &str) -> Result<String> {
         let text = self.run("date", &["-u", "-d", &format!("@{}", time.as_secs()), format])?;
         Ok(text.trim().to_owned())
     }
 
-    /// The machine's uptime, which no change of the wall clock affects; accurate to 10 ms.
+    /// Returns the host's uptime, which is monotonic and has a resolution of 10 ms.
     pub fn uptime(&self) -> Span {
         let text = self.text("/proc/uptime").unwrap_or_default();
         let seconds = text.split(' ').next().and_then(|seconds| seconds.parse().ok()).unwrap_or_default();
         Span(Duration::try_from_secs_f64(seconds).unwrap_or_default())
     }
 
-    /// Removes the agent from a cluster that recoup did not create, unless the lock holder or a pending undo still
-    /// needs it. So nothing is left after a run, however the run ended.
+    /// Removes the agent's binary from a cluster that recoup did not create, unless the lock holder or a
+    /// pending undo still needs it. This also removes the binary after a run that crashed.
     pub fn clean_up(&self) {
         let needed = self.path(OWNED).exists()
             || !list(&self.path(NOTED_UNDOS)).is_empty()
@@ -159,7 +160,7 @@ pub fn to_json(value: &impl Serialize) -> Result<String> {
     serde_json::to_string(value).map_err(|error| error.to_string())
 }
 
-/// Lists the paths in a folder, sorted; none if there is no such folder.
+/// Returns the sorted paths in a directory, or an empty list if it cannot be read.
 pub fn list(folder: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(folder).into_iter().flatten().flatten();
     let mut paths: Vec<PathBuf> = entries.map(|entry| entry.path()).collect();
@@ -176,8 +177,8 @@ pub fn create_folder_of(path: &Path) -> Result<()> {
     fs::create_dir_all(folder).map_err(with_path(folder))
 }
 
-/// Writes a file and its folder. The text is synced to disk under another name and then renamed, so that nobody reads half
-/// of it.
+/// Writes a file atomically, by syncing and renaming a temporary file. Creates the parent directory if
+/// needed.
 pub fn write(path: &Path, text: &str) -> Result<()> {
     create_folder_of(path)?;
     let new = path.with_added_extension("new");
@@ -188,7 +189,7 @@ pub fn write(path: &Path, text: &str) -> Result<()> {
     written.and_then(|()| fs::rename(&new, path)).map_err(with_path(path))
 }
 
-/// Removes a file; true if it existed.
+/// Removes a file, and returns whether it existed.
 pub fn remove_file(path: &Path) -> Result<bool> {
     match fs::remove_file(path) {
         Ok(()) => Ok(true),
@@ -197,7 +198,7 @@ pub fn remove_file(path: &Path) -> Result<bool> {
     }
 }
 
-/// Removes a file, and its folder if that is empty then; true if the file existed.
+/// Removes a file, and its directory if that becomes empty. Returns whether the file existed.
 pub fn remove_with_folder(path: &Path) -> Result<bool> {
     let removed = remove_file(path)?;
     // Fails if the folder is not empty.
@@ -211,13 +212,14 @@ pub mod tests {
 
     use super::*;
 
-    /// A fake node in a folder, with the test's own files, commands and processes, so that nothing else is affected.
+    /// A fake node in a temporary directory. It sees only the test's files and processes, so the host is not
+    /// affected.
     pub struct Lab {
         pub dir: tempfile::TempDir,
         pub node: Node,
     }
 
-    /// A process that is killed when the test is over.
+    /// A process that is killed on drop.
     pub struct TestProcess(pub Child);
 
     impl Drop for TestProcess {
@@ -237,7 +239,7 @@ pub mod tests {
             lab
         }
 
-        /// Shows a process of this machine to the node, except for its control groups and mounts.
+        /// Adds a host process to the fake /proc, without its cgroups and mounts.
         pub fn show(&self, pid: impl std::fmt::Display) {
             let dir = self.node.path(&format!("/proc/{pid}"));
             fs::create_dir_all(&dir).unwrap();
@@ -248,19 +250,19 @@ pub mod tests {
             symlink(program, dir.join("exe")).unwrap();
         }
 
-        /// Starts a program that only sleeps, as a process of the node.
+        /// Starts a sleeping process called `name` on the fake node.
         pub fn start(&self, name: &str) -> TestProcess {
             self.start_in_pod(name, "")
         }
 
-        /// The same with the environment of a workload's pod.
+        /// Starts a sleeping process with the environment of the canary pod `pod`.
         pub fn start_in_pod(&self, name: &str, pod: &str) -> TestProcess {
             let child = Command::new(self.sleeper(name)).arg("60").env("POD_NAME", pod).spawn().unwrap();
             self.show(child.id());
             TestProcess(child)
         }
 
-        /// A copy of `sleep` under that name.
+        /// Returns the path of a copy of `sleep` called `name`.
         pub fn sleeper(&self, name: &str) -> PathBuf {
             let program = self.dir.path().join(name);
             if !program.exists() {
@@ -276,21 +278,23 @@ pub mod tests {
             path
         }
 
-        /// Installs a command of the node. Another process copies it into place: a child that another test's thread starts at
-        /// this moment may inherit a file that is open for writing, and running that file fails with "text file busy".
+        /// Installs a shell script as a fake command.
+        ///
+        /// `cp` writes the file. If this process wrote it, a child of a concurrent test could inherit the
+        /// open file descriptor, and running the script would fail with `ETXTBSY`.
         pub fn command(&self, name: &str, script: &str) {
             let text = self.write("text", &format!("#!/bin/sh\n{script}\n"));
             fs::set_permissions(&text, fs::Permissions::from_mode(0o755)).unwrap();
             copy(&text, &self.node.path(&format!("bin/{name}")));
         }
 
-        /// What the commands have written to `$LAB/asked`.
+        /// Returns the calls that the fake commands have logged.
         pub fn asked(&self) -> String {
-            self.node.text("asked").unwrap_or_default()
+            self.node.text("calls").unwrap_or_default()
         }
     }
 
-    /// Copies a program by another process, see [`Lab::command`].
+    /// Copies an executable with `cp`. [`Lab::command`] explains why.
     pub fn copy(program: &Path, to: &Path) {
         create_folder_of(to).unwrap();
         assert!(Command::new("cp").arg(program).arg(to).status().unwrap().success());
@@ -328,14 +332,14 @@ pub mod tests {
             !agent.exists()
         };
         let owned = lab.write(OWNED, "{}");
-        assert!(!is_removed(), "it stays on recoup's own clusters");
+        assert!(!is_removed(), "the agent stays on recoup's own clusters");
         fs::remove_file(owned).unwrap();
         let lock = fs::File::create(lab.node.path(LOCK)).unwrap();
         lock.lock().unwrap();
         assert!(!is_removed(), "a run holds the lock");
         drop(lock);
         let note = lab.write(&format!("{NOTED_UNDOS}/run-1.json"), "{}");
-        assert!(!is_removed(), "a deadline needs it");
+        assert!(!is_removed(), "a deadline needs the agent");
         fs::remove_file(note).unwrap();
         assert!(is_removed());
         assert!(lab.node.path(LOCK).exists(), "nothing else is removed");

@@ -1,24 +1,27 @@
-//! Rules of the node's packet filter. recoup finds its rules by an exact match of their comment, because one tag may be
-//! a prefix of another. Each change is one transaction of iptables-restore, so that no packet sees half of the rules.
+//! Manages recoup's iptables rules.
+//!
+//! Rules are identified by an exact match of their comment, because one tag may be a prefix of another. Each
+//! change is a single iptables-restore transaction, so no packet sees a partial rule set.
 
 use std::{collections::BTreeSet, fmt::Display, net::IpAddr};
 
 use crate::node::{Node, Result};
 
-/// The port of most API servers. A rule that names it is meant for the API.
+/// The usual API server port. A rule for this port is assumed to target the API server.
 pub const API_PORT: u16 = 6443;
-/// A comment of `xt_comment` holds 255 characters.
+/// The maximum length of a tag. An iptables comment holds 255 characters:
+/// <https://github.com/torvalds/linux/blob/master/include/uapi/linux/netfilter/xt_comment.h>.
 const MAX_TAG: usize = 200;
-/// The tool for IPv4, without which nothing can be filtered.
+/// The tool for IPv4, which is required.
 pub const V4: &str = "iptables";
-/// The tool for IPv6. It may be missing if the kernel has no IPv6, and then there are no such packets.
+/// The tool for IPv6, which is optional because a kernel without IPv6 has no such packets to filter.
 pub const V6: &str = "ip6tables";
 
 pub fn parse_peers(peers: &[String]) -> Result<Vec<IpAddr>> {
     peers.iter().map(|peer| peer.parse().map_err(|_| format!("{peer:?} is not an IP address"))).collect()
 }
 
-/// The rules with one comment, in one of the packet filter's tables.
+/// The rules in one iptables table that share a comment.
 pub struct RuleSet<'a> {
     pub node: &'a Node,
     table: &'static str,
@@ -26,11 +29,12 @@ pub struct RuleSet<'a> {
 }
 
 impl RuleSet<'_> {
-    /// The rules of a tag.
+    /// Selects the rules for a tag.
     ///
     /// # Errors
-    /// If a rule could not contain the tag as one word. It begins with the name of the cluster, which may be a context as in
-    /// `kubernetes-admin@kubernetes` or `arn:aws:eks:eu-west-1:1:cluster/a`.
+    /// Fails if the tag cannot be written as one unquoted word. Most punctuation is allowed, because a tag
+    /// starts with the cluster's name, for example `kubernetes-admin@kubernetes` or
+    /// `arn:aws:eks:eu-west-1:1:cluster/a`.
     pub fn new<'a>(node: &'a Node, table: &'static str, tag: &str) -> Result<RuleSet<'a>> {
         let is_allowed = |c: char| c.is_ascii_graphic() && !"\"'\\".contains(c);
         if tag.is_empty() || tag.len() > MAX_TAG || !tag.chars().all(is_allowed) {
@@ -59,16 +63,18 @@ impl RuleSet<'_> {
         Ok(found)
     }
 
-    /// Applies lines of iptables-restore, all or none.
+    /// Applies iptables-restore commands atomically.
     pub fn apply(&self, tool: &str, lines: &[String]) -> Result<()> {
         let text = format!("*{}\n{}\nCOMMIT\n", self.table, lines.join("\n"));
         let restore = format!("{tool}-restore");
         self.node.run_with_input(&restore, &["--wait", "10", "--noflush"], &text).map(drop)
     }
 
-    /// Replaces the rules by new ones with this target, for packets from or to these peers (addresses or networks) and TCP
-    /// ports; none means all. Each of `chains` is a chain with a position and matches, and the option (`-s` or `-d`) that
-    /// names a peer there.
+    /// Replaces the rules with rules that jump to `target` for the given peers (addresses or CIDRs) and TCP
+    /// ports. An empty list matches all peers or ports.
+    ///
+    /// Each entry of `chains` contains the start of a rule and the option that matches a peer, for example
+    /// `("INPUT 1", "-s")`.
     pub fn replace(
         &self,
         chains: &[(&str, &str)],
@@ -108,14 +114,15 @@ impl RuleSet<'_> {
         Ok(())
     }
 
-    /// Replaces the rules of one tool by these lines of iptables-restore.
+    /// Replaces the rules of one IP family with the given iptables-restore commands.
     pub fn replace_with(&self, tool: &str, lines: Vec<String>) -> Result<()> {
         let present = self.list()?.into_iter().find(|(known, _)| *known == tool);
         let old = present.map(|(_, rules)| deletions(&rules)).unwrap_or_default();
         self.apply(tool, &[old, lines].concat())
     }
 
-    /// Adds rules that drop packets. Each is for a server, and has a chain with a position and matches.
+    /// Adds DROP rules. Each item contains a server's address, which selects the IP family, and the rule's
+    /// chain, position and matches.
     pub fn add_drops(&self, servers: impl Iterator<Item = (IpAddr, String)>) -> Result<()> {
         let (v6, v4): (BTreeSet<_>, BTreeSet<_>) = servers.partition(|(server, _)| server.is_ipv6());
         for (tool, matches) in [(V4, v4), (V6, v6)] {
@@ -128,12 +135,12 @@ impl RuleSet<'_> {
         Ok(())
     }
 
-    /// Removes the rules; true if there were any.
+    /// Removes the rules, and returns whether there were any.
     pub fn remove(&self) -> Result<bool> {
         let mut present = self.list()?;
         present.retain(|(_, rules)| !rules.is_empty());
         for (tool, rules) in &present {
-            // If it fails because a deadline removes them at the same moment, they are gone.
+            // Ignore the error if a deadline removed the rules concurrently.
             if let Err(error) = self.apply(tool, &deletions(rules))
                 && self.list()?.iter().any(|(left, rules)| left == tool && !rules.is_empty())
             {
@@ -150,7 +157,7 @@ impl RuleSet<'_> {
     }
 }
 
-/// Lines that delete these rules.
+/// Returns the iptables-restore commands that delete `rules`.
 fn deletions(rules: &[String]) -> Vec<String> {
     let deletion = |rule: &String| rule.split_once("] -A").map(|(_, rule)| format!("-D{rule}"));
     rules.iter().filter_map(deletion).collect()
@@ -161,19 +168,20 @@ pub mod tests {
     use super::*;
     use crate::node::tests::Lab;
 
-    /// A packet filter that keeps its rules in a file and logs its input. It has IPv6 if the file `v6` exists.
+    /// Installs a fake iptables that stores its rules in a file and logs its input. It supports IPv6 if the
+    /// file `v6` exists.
     pub fn install(lab: &Lab) {
-        lab.command("iptables-save", r#"cat "$LAB/rules" 2> /dev/null; true"#);
-        lab.command("ip6tables-save", r#"[ -e "$LAB/v6" ]"#);
+        lab.command("iptables-save", r#"cat "$ROOT/rules" 2> /dev/null; true"#);
+        lab.command("ip6tables-save", r#"[ -e "$ROOT/v6" ]"#);
         let restore = r#"while read -r line; do
-            echo "$line" >> "$LAB/asked"
+            echo "$line" >> "$ROOT/calls"
             case $line in
-                -I*) echo "[3:180] $line" | sed 's/-I \([A-Z]*\) 1/-A \1/' >> "$LAB/rules" ;;
-                -D*) grep -vxF -e "[3:180] -A${line#-D}" "$LAB/rules" > "$LAB/rest"; mv "$LAB/rest" "$LAB/rules" ;;
+                -I*) echo "[3:180] $line" | sed 's/-I \([A-Z]*\) 1/-A \1/' >> "$ROOT/rules" ;;
+                -D*) grep -vxF -e "[3:180] -A${line#-D}" "$ROOT/rules" > "$ROOT/rest"; mv "$ROOT/rest" "$ROOT/rules" ;;
             esac
         done"#;
         lab.command("iptables-restore", restore);
-        lab.command("ip6tables-restore", r#"sed 's/^/v6 /' >> "$LAB/asked""#);
+        lab.command("ip6tables-restore", r#"sed 's/^/v6 /' >> "$ROOT/calls""#);
     }
 
     #[test]

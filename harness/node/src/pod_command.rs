@@ -1,12 +1,12 @@
-//! The lines that `recoup-node exec` reads and writes.
+//! The JSON lines that `recoup-node exec` reads and writes.
 
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// This much of each output of a command is kept, in bytes.
+/// The maximum number of bytes captured from each of stdout and stderr.
 pub const OUTPUT: usize = 64 * 1024;
-/// The agent ends after this time without a command.
+/// The agent exits after this time without a command.
 pub const IDLE: Duration = Duration::from_secs(10);
 
 /// A command in a container.
@@ -18,34 +18,34 @@ pub struct PodCommand {
     pub pod: String,
     /// The container's name.
     pub container: String,
-    /// The program and its arguments.
+    /// The executable and its arguments.
     pub words: Vec<String>,
-    /// Its time limit in milliseconds.
+    /// The timeout in milliseconds.
     pub millis: u64,
 }
 
-/// What became of a [`PodCommand`].
+/// The result of a [`PodCommand`].
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Ran {
-    /// It ran to its end, or to its time limit.
+    /// The command exited or timed out.
     Ended(Ended),
-    /// Its container does not run.
+    /// The container is not running.
     NoContainer,
-    /// The runtime failed, with this message.
+    /// The container runtime could not run the command. Contains the error message.
     NotStarted(String),
-    /// Only the API can run it.
+    /// runc cannot reach the container, so the caller must use the `pods/exec` API.
     Unsupported,
 }
 
-/// A command that was started.
+/// The output of a command that exited or timed out.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ended {
-    /// Its exit status; none if it reached its time limit.
+    /// The exit status, or `None` if the command timed out.
     pub status: Option<i32>,
-    /// The beginning of its standard output.
+    /// The start of the standard output.
     pub stdout: String,
-    /// The beginning of its standard error.
+    /// The start of the standard error.
     pub stderr: String,
-    /// For how long it ran, without the way to it.
+    /// The command's run time, excluding the time to reach the container.
     pub took: Duration,
 }

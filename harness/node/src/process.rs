@@ -9,22 +9,23 @@ use crate::{
     sys,
 };
 
-/// What /proc/PID/stat says about a process.
+/// Selected fields of /proc/PID/stat. See <https://man7.org/linux/man-pages/man5/proc.5.html>.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stat {
-    /// Field 3.
+    /// Field 3: the process state, for example `T` for stopped.
     pub state: char,
     /// Field 4: the id of the parent process.
     pub parent: u32,
-    /// Field 6: the id of the process that leads its session.
+    /// Field 6: the PID of the session leader.
     pub session: u32,
-    /// Field 22.
+    /// Field 22: the start time, in clock ticks since boot.
     pub started: u64,
 }
 
 impl Stat {
     fn parse(line: &str) -> Option<Stat> {
-        // Field 2 is the program's name in parentheses. It may contain anything, so the line is cut after the last one.
+        // Field 2 is the executable's name in parentheses. It may contain any character, so split at the last
+        // parenthesis.
         let (_, fields) = line.rsplit_once(") ")?;
         let mut fields = fields.split_whitespace();
         let state = fields.next()?.chars().next()?;
@@ -45,7 +46,7 @@ pub fn is_stopped(state: char) -> bool {
     matches!(state, 'T' | 't')
 }
 
-/// The kernel's short form of a program's name.
+/// Truncates an executable's name to 15 bytes, as the kernel does in /proc/PID/comm.
 pub fn short_name(program: &str) -> &str {
     program.get(..15).unwrap_or(program)
 }
@@ -59,44 +60,45 @@ impl Node {
         list(&self.path("/proc")).iter().filter_map(|path| path.file_name()?.to_str()?.parse().ok()).collect()
     }
 
-    /// None if the process does not exist, or is dead and not reaped yet.
+    /// Reads /proc/PID/stat. Returns `None` if the process does not exist or is a zombie.
     pub fn stat(&self, pid: u32) -> Option<Stat> {
         let stat = Stat::parse(&self.text(&format!("/proc/{pid}/stat"))?)?;
         (!matches!(stat.state, 'Z' | 'X')).then_some(stat)
     }
 
-    /// The short name of the program that a process executes, see [`short_name`].
+    /// Returns the truncated name of a process's executable. See [`short_name`].
     pub fn short_name_of(&self, pid: u32) -> Option<String> {
         self.text(&format!("/proc/{pid}/comm")).map(|name| name.trim_end_matches('\n').to_owned())
     }
 
-    /// The file name of the program that a process executes.
+    /// Returns the file name of a process's executable.
     pub fn program_of(&self, pid: u32) -> Option<String> {
         let path = fs::read_link(self.process_file(pid, "exe")).ok()?;
         Some(path.file_name()?.to_string_lossy().trim_end_matches(" (deleted)").to_owned())
     }
 
-    /// The items of a file in /proc that zero bytes separate: `cmdline` or `environ`.
+    /// Reads a NUL-separated file in /proc/PID, such as `cmdline` or `environ`.
     pub fn list_items(&self, pid: u32, file: &str) -> Vec<String> {
         let text = self.text(&format!("/proc/{pid}/{file}")).unwrap_or_default();
         text.split_terminator('\0').map(str::to_owned).collect()
     }
 
-    /// True if the process uses the node's own network. A pod's process that is named like a component does not.
+    /// Whether the process is in the node's network namespace. This excludes ordinary pods whose process is
+    /// named like a component.
     pub fn is_in_node_network(&self, pid: u32) -> bool {
         let network = |link: PathBuf| fs::read_link(link).ok();
         network(self.process_file(pid, "ns/net")) == network(self.path("/proc/self/ns/net"))
     }
 
-    /// The main process of a component's systemd unit: 0 if the unit does not run, none if the component has no unit or
-    /// systemd does not answer.
+    /// Returns the `MainPID` of a component's systemd unit, which is 0 if the unit is stopped. Returns `None`
+    /// if the component has no unit or systemd does not respond.
     pub fn main_process(&self, process: Process) -> Option<u32> {
         let has_unit = matches!(process, Process::Kubelet | Process::Containerd);
         let unit = has_unit.then(|| format!("{process}.service"))?;
         self.run("systemctl", &["show", "--property", "MainPID", "--value", &unit]).ok()?.trim().parse().ok()
     }
 
-    /// Finds the processes that execute a program of that name, in any network.
+    /// Finds processes by the name of their executable, in all network namespaces.
     pub fn find_program(&self, program: &str) -> Vec<ProcessState> {
         let matches = |pid: &u32| {
             self.short_name_of(*pid).is_some_and(|name| name == short_name(program))
@@ -110,8 +112,9 @@ impl Node {
         Some(ProcessState { id: ProcessId { pid, started }, state })
     }
 
-    /// Finds the processes in containers with these names, by the links to their logs that the kubelet keeps:
-    /// `POD_NAMESPACE_CONTAINER-ID.log`.
+    /// Finds the processes in the named containers, using the kubelet's `POD_NAMESPACE_CONTAINER-ID.log`
+    /// symlinks. See `logSymlink` in
+    /// <https://github.com/kubernetes/kubernetes/blob/master/pkg/kubelet/kuberuntime/legacy.go>.
     fn find_containers(&self, names: &[&str]) -> Vec<ProcessState> {
         let logs =
             list(&self.path("/var/log/containers")).iter().map(|path| file_name(path)).collect::<Vec<_>>();
@@ -122,7 +125,7 @@ impl Node {
         self.find_in_containers(&logs.iter().filter_map(id_of).collect::<Vec<_>>())
     }
 
-    /// Finds the processes in the containers with these ids, which the names of their control groups contain.
+    /// Finds the processes whose cgroup path contains one of the container IDs.
     pub fn find_in_containers(&self, ids: &[String]) -> Vec<ProcessState> {
         let is_inside = |pid: &u32| {
             let groups = self.text(&format!("/proc/{pid}/cgroup")).unwrap_or_default();
@@ -144,12 +147,12 @@ impl Node {
         found
     }
 
-    /// Finds a process by its identity; none if it has ended, even if another process has its pid now.
+    /// Finds a process by PID and start time. Returns `None` if it has exited, even if the PID was reused.
     pub fn find_process(&self, id: &ProcessId) -> Option<ProcessState> {
         self.process_state(id.pid).filter(|process| process.id == *id)
     }
 
-    /// Signals the processes that still exist, and reports them as they were before.
+    /// Signals the processes that still exist, and reports their state before the signal.
     pub fn signal(&self, signal: Signal, mut processes: Vec<ProcessState>) -> ActionReport {
         let number = match signal {
             Signal::Kill => libc::SIGKILL,
@@ -166,7 +169,7 @@ impl Node {
     }
 }
 
-/// Adds a process to a report, once.
+/// Adds a process to a report, unless it is already listed.
 pub fn add_process(report: &mut ActionReport, process: ProcessState) {
     if report.processes.iter().all(|known| known.id != process.id) {
         report.processes.push(process);
@@ -193,7 +196,7 @@ mod tests {
         while !fs::read_to_string(format!("/proc/{pid}/stat")).unwrap().contains(") Z ") {
             thread::sleep(Duration::from_millis(10));
         }
-        assert_eq!(lab.node.stat(pid), None, "it is dead, although nobody has reaped it");
+        assert_eq!(lab.node.stat(pid), None, "a zombie counts as dead");
     }
 
     #[test]
@@ -211,7 +214,7 @@ mod tests {
         assert_eq!(signal(Signal::Kill, &other), ActionReport::default(), "another process");
         assert!(right.0.try_wait().unwrap().is_none());
         let report = signal(Signal::Cont, &found[0]);
-        assert!(!report.changed && report.processes.len() == 1, "it was not stopped");
+        assert!(!report.changed && report.processes.len() == 1, "the process was not stopped");
         assert!(signal(Signal::Kill, &found[0]).changed);
         right.0.wait().unwrap();
     }

@@ -1,7 +1,8 @@
-//! What recoup and the relay on a node say to each other: one line of JSON for each message.
+//! The protocol between recoup and the relay on a node. Each message is one line of JSON.
 //!
-//! recoup opens all connections. On the first, it gets [`Notice`]s and sends [`Order`]s. It takes over a client's
-//! connection with two more: one to the client, and one to the server that the client has asked for.
+//! recoup opens all connections. On the control connection, it receives [`Notice`]s and sends [`Order`]s. To
+//! take over a client's connection, it opens two more: one that the relay joins to the client, and one that
+//! it joins to the client's original server.
 
 use std::collections::BTreeSet;
 
@@ -14,7 +15,7 @@ pub const RELAY_PORT: u16 = 10903;
 /// The first line of each connection from recoup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Hello {
-    /// The token whose hash the relay has.
+    /// The token, which must match the hash in the relay's settings.
     pub token: String,
     /// What the connection is for.
     pub wants: Wants,
@@ -24,25 +25,25 @@ pub struct Hello {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Wants {
-    /// Notices and orders. The relay redirects connections for as long as this one is open.
+    /// Carries [`Notice`]s and [`Order`]s. The relay redirects connections while this connection is open.
     Control,
-    /// The bytes of the client of the connection with this number.
+    /// Takes over the client side of the connection with this ID.
     Client(u64),
-    /// The bytes of its server.
+    /// Takes over the server side of the connection with this ID.
     Server(u64),
-    /// The [`Proof`] for the pod with this uid.
+    /// Requests the [`Proof`] for the pod with this UID.
     Proof(String),
 }
 
-/// Where a connection has led that the relay has opened from a pod's network to the Service `kubernetes`.
+/// The result of a test connection from a pod's network namespace to the `kubernetes` Service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Proof {
-    /// To the relay.
+    /// The connection reached the relay.
     Intercepted,
-    /// Past the relay.
+    /// The connection succeeded without reaching the relay.
     Bypassed,
-    /// Nowhere, for this reason.
+    /// The connection failed with this error.
     Failed(String),
     /// The pod has no process on this node.
     NotRunning,
@@ -52,40 +53,40 @@ pub enum Proof {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Notice {
-    /// The pods with these uids had connections, which the relay has closed.
+    /// The relay closed existing connections of the pods with these UIDs.
     Interrupted(BTreeSet<String>),
-    /// New connections are redirected, and the old ones of the clients are closed.
+    /// New connections are redirected, and the clients' existing connections are closed.
     Ready,
-    /// Why the node cannot do that.
+    /// The relay could not redirect connections. Contains the error message.
     Refused(String),
-    /// A connection waits to be taken over or passed.
+    /// A new connection is waiting for recoup to take it over or pass it through.
     Opened(Opened),
 }
 
 /// A new connection to an API server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Opened {
-    /// Its number.
+    /// The connection's ID.
     pub id: u64,
-    /// The component that has opened it.
+    /// The component that opened the connection.
     pub process: Option<Process>,
-    /// The uid of the pod that has opened it.
+    /// The UID of the pod that opened the connection.
     pub pod: Option<String>,
-    /// A number that tells its container from the one that a restart puts in its place.
+    /// A hash that identifies the client's container and changes when it restarts.
     #[serde(default)]
     pub container: u32,
 }
 
-/// A message to the relay about the connection with this number.
+/// A command to the relay. Each variant contains the ID of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Order {
-    /// It is not that of a client of the experiment: it goes to its server.
+    /// Forwards the connection to its server, because its client is not part of the experiment.
     Pass(u64),
-    /// It is reset.
+    /// Resets the connection.
     Close(u64),
-    /// Its client gets no more packets.
+    /// Blackholes the connection: the client receives no more packets.
     Deaden(u64),
-    /// Its client's container is killed.
+    /// Kills the client's container.
     Kill(u64),
 }

@@ -21,7 +21,7 @@ pub struct Socket {
 }
 
 impl Node {
-    /// All sockets in the network of a process.
+    /// Returns all TCP sockets in a process's network namespace.
     pub fn sockets(&self, pid: u32) -> Vec<Socket> {
         let tables = ["tcp", "tcp6"].map(|table| self.text(&format!("/proc/{pid}/net/{table}")));
         tables.iter().flatten().flat_map(|table| table.lines()).filter_map(parse_socket).collect()
@@ -40,7 +40,7 @@ impl Node {
         link.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.parse().ok()
     }
 
-    /// The connections to other machines that a process has opened, each with its file descriptor.
+    /// Returns a process's outgoing connections with their file descriptors, excluding loopback connections.
     pub fn connections(&self, pid: u32) -> Vec<(i32, Socket)> {
         let files = self.socket_files(pid);
         let sockets = self.sockets(pid);
@@ -52,7 +52,7 @@ impl Node {
     }
 }
 
-/// Parses a line of /proc/PID/net/tcp; none for its heading.
+/// Parses a line of /proc/PID/net/tcp. Returns `None` for the header line.
 fn parse_socket(line: &str) -> Option<Socket> {
     let fields: Vec<&str> = line.split_whitespace().collect();
     let [_, own, peer, state, _, _, _, _, _, inode, ..] = fields[..] else { return None };
@@ -61,8 +61,7 @@ fn parse_socket(line: &str) -> Option<Socket> {
     Some(Socket { own: parse_address(own)?, peer: parse_address(peer)?, state, inode })
 }
 
-/// Parses an address and a port in hexadecimal digits. The kernel prints four bytes at a time, as a number of this
-/// machine.
+/// Parses a hexadecimal address and port. The kernel prints the address as 32-bit words in host byte order.
 fn parse_address(text: &str) -> Option<SocketAddr> {
     let (address, port) = text.split_once(':')?;
     let number = |digits: &[u8]| u32::from_str_radix(std::str::from_utf8(digits).ok()?, 16).ok();

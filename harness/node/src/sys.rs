@@ -1,5 +1,5 @@
-//! The few calls of the C library that the standard library lacks: signals, priority, sockets, and waiting with a
-//! precision of microseconds. All unsafe code of recoup is here.
+//! Wrappers for the libc calls that the standard library lacks: signals, scheduling priority, socket options,
+//! and polling with microsecond precision. This module contains all of recoup's unsafe code.
 #![expect(unsafe_code, reason = "the standard library neither sends signals nor has netlink sockets")]
 
 use std::{
@@ -17,7 +17,7 @@ fn check(result: c_int) -> io::Result<c_int> {
     if result < 0 { Err(io::Error::last_os_error()) } else { Ok(result) }
 }
 
-/// Sends the signal with that number to a process. 0 only tests whether this process may do that.
+/// Sends a signal to a process. Signal 0 only checks for permission.
 pub fn send_signal(pid: u32, number: c_int) -> io::Result<()> {
     let pid = c_int::try_from(pid).map_err(io::Error::other)?;
     // SAFETY: no memory is passed.
@@ -39,10 +39,11 @@ extern "C" fn note_termination(_: c_int) {
     TERMINATED.store(true, Ordering::Relaxed);
 }
 
-/// From now on SIGTERM and SIGINT do not end the process, but [`is_terminated`] is true after them.
+/// Installs a handler for SIGTERM and SIGINT, so that they set [`is_terminated`] instead of terminating the
+/// process.
 pub fn catch_termination() {
     for number in [libc::SIGTERM, libc::SIGINT] {
-        // SAFETY: the handler only stores to an atomic, which a handler may do.
+        // SAFETY: the handler only stores to an atomic, which is async-signal-safe.
         unsafe { libc::signal(number, note_termination as *const () as libc::sighandler_t) };
     }
 }
@@ -51,7 +52,7 @@ pub fn is_terminated() -> bool {
     TERMINATED.load(Ordering::Relaxed)
 }
 
-/// The calls for delaying packets, which only Linux has.
+/// The Linux-only calls for delaying packets.
 #[cfg(target_os = "linux")]
 mod queue {
     use std::{
@@ -64,10 +65,11 @@ mod queue {
 
     use super::{check, set_option};
 
-    /// Room for what arrives while the program is not scheduled: a message takes about 1 KiB of it.
+    /// The buffer size for messages that arrive while the process is not scheduled. Each message uses about 1
+    /// KiB.
     const RECEIVE_BUFFER: c_int = 32 << 20;
 
-    /// Opens a socket to the kernel's packet queues in this network namespace. Reading it never blocks.
+    /// Opens a non-blocking netlink socket for the netfilter queues in this network namespace.
     pub fn open_queue_socket() -> io::Result<File> {
         let kind = libc::SOCK_RAW | libc::SOCK_NONBLOCK | libc::SOCK_CLOEXEC;
         // SAFETY: no memory is passed.
@@ -82,7 +84,7 @@ mod queue {
         Ok(socket)
     }
 
-    /// Waits until the socket has something to read, the time is over or a signal arrives.
+    /// Waits until the socket is readable, `limit` has elapsed, or a signal arrives.
     pub fn wait_readable(socket: &File, limit: Duration) -> io::Result<()> {
         let mut fds = libc::pollfd { fd: socket.as_raw_fd(), events: libc::POLLIN, revents: 0 };
         let limit = libc::timespec {
@@ -96,7 +98,8 @@ mod queue {
         }
     }
 
-    /// Gives this process priority over others, as far as the system permits: packets wait for it.
+    /// Raises the process's scheduling priority as far as permitted, because scheduling latency adds to the
+    /// packet delay.
     pub fn raise_priority() {
         let lowest_realtime_priority: c_int = 1;
         // SAFETY: Linux reads one int of `sched_param`, which lives through the call; the other call takes no memory.
@@ -109,7 +112,8 @@ mod queue {
     }
 }
 
-/// The agent runs only on Linux, but `cargo build` compiles every member of the workspace for the machine that it runs on.
+/// Stubs for other systems. The agent runs only on Linux, but `cargo build` compiles every workspace member
+/// for the host.
 #[cfg(not(target_os = "linux"))]
 mod queue {
     use std::{fs::File, io, time::Duration};
@@ -118,12 +122,12 @@ mod queue {
         io::Error::new(io::ErrorKind::Unsupported, "packets can be delayed only on Linux")
     }
 
-    /// Fails.
+    /// Always fails with `Unsupported`.
     pub fn open_queue_socket() -> io::Result<File> {
         Err(unsupported())
     }
 
-    /// Fails.
+    /// Always fails with `Unsupported`.
     pub fn wait_readable(_: &File, _: Duration) -> io::Result<()> {
         Err(unsupported())
     }
@@ -132,7 +136,7 @@ mod queue {
     pub fn raise_priority() {}
 }
 
-/// The calls of the relay, which only Linux has.
+/// The Linux-only calls for the relay.
 #[cfg(target_os = "linux")]
 mod tcp {
     use std::{
@@ -151,14 +155,14 @@ mod tcp {
     /// A `sockaddr_in` or a `sockaddr_in6`: the family, the port, and the address from byte 4 or 8.
     type RawAddress = [u8; 28];
 
-    /// Takes the descriptor that a call has just created.
+    /// Takes ownership of the file descriptor that a system call returned.
     fn own(result: libc::c_long) -> io::Result<OwnedFd> {
         let fd = check(result as c_int)?;
         // SAFETY: the descriptor is new, and nobody else owns it.
         Ok(unsafe { OwnedFd::from_raw_fd(fd) })
     }
 
-    /// The address that a connection was meant for before the packet filter redirected it.
+    /// Returns a connection's destination before DNAT (`SO_ORIGINAL_DST`).
     pub fn original_destination(stream: &TcpStream) -> io::Result<SocketAddr> {
         let is_v6 = stream.local_addr()?.is_ipv6();
         let level = if is_v6 { libc::SOL_IPV6 } else { libc::SOL_IP };
@@ -195,26 +199,28 @@ mod tcp {
         Ok(socket.into())
     }
 
-    /// Moves this thread into the network namespace with that file.
+    /// Moves the calling thread into the network namespace at the given path.
     pub fn enter_network(namespace: &std::path::Path) -> io::Result<()> {
         let namespace = File::open(namespace)?;
         // SAFETY: no memory is passed.
         check(unsafe { libc::setns(namespace.as_raw_fd(), libc::CLONE_NEWNET) }).map(drop)
     }
 
-    /// Closing it will reset the connection.
+    /// Makes closing the stream send a TCP reset.
     pub fn reset_on_close(stream: &TcpStream) -> io::Result<()> {
         set_option(stream, libc::SOL_SOCKET, libc::SO_LINGER, &libc::linger { l_onoff: 1, l_linger: 0 })
     }
 
-    /// From now on, the kernel drops the connection's packets without acknowledging them.
+    /// Attaches a socket filter that drops all incoming packets without acknowledging them.
     pub fn ignore_packets(stream: &TcpStream) -> io::Result<()> {
         let mut accept_nothing = libc::sock_filter { code: libc::BPF_RET as u16, jt: 0, jf: 0, k: 0 };
         let program = libc::sock_fprog { len: 1, filter: &raw mut accept_nothing };
         set_option(stream, libc::SOL_SOCKET, libc::SO_ATTACH_FILTER, &program)
     }
 
-    /// Ends a connection of another process, if this file descriptor still is the socket with that inode.
+    /// Shuts down another process's connection, if its descriptor `file` still refers to the socket `inode`.
+    ///
+    /// Requires Linux 5.6: <https://man7.org/linux/man-pages/man2/pidfd_getfd.2.html>.
     pub fn shut_down_socket(pid: u32, file: c_int, inode: u64) -> io::Result<()> {
         // SAFETY: no memory is passed.
         let process = own(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) })?;
@@ -228,7 +234,7 @@ mod tcp {
     }
 }
 
-/// As for `queue`: all of these fail.
+/// Stubs for other systems, which always fail with `Unsupported`.
 #[cfg(not(target_os = "linux"))]
 mod tcp {
     use std::{

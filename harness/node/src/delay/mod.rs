@@ -1,5 +1,8 @@
-//! `delay`: takes the packets that a rule of the packet filter passes to a kernel queue (`NFQUEUE`), and releases each
-//! when it is due. It fails open: if it exits, or too many packets wait, they pass at once.
+//! The `delay` command, which holds packets in a netfilter queue (`NFQUEUE`) and releases each one when it is
+//! due.
+//!
+//! It fails open: if the process exits or the queue is full, packets pass without delay. See `--queue-bypass`
+//! in <https://man7.org/linux/man-pages/man8/iptables-extensions.8.html>.
 
 mod netlink;
 mod schedule;
@@ -21,13 +24,13 @@ use netlink::Message;
 use schedule::{Decision, MAX_WAITING, Schedule};
 pub use statistics::Statistics;
 
-/// The numbers of recoup's packet queues. Each process takes the first that is free.
+/// The queue numbers that recoup uses. Each process binds the first free queue.
 const QUEUES: std::ops::Range<u16> = 29_000..29_032;
 /// The interval at which the statistics are written.
 const REPORT: Duration = Duration::from_millis(200);
-/// The number of messages that are read before packets that are due may pass.
+/// The maximum number of messages to read before releasing the packets that are due.
 const BATCH: usize = 64;
-/// A message contains one byte of a packet, and about 100 with what the kernel knows about it.
+/// The size of the read buffer. A message contains one byte of the packet and about 100 bytes of metadata.
 const BUFFER: usize = 4096;
 
 /// The settings of `delay`. There are deliberately no defaults.
@@ -38,11 +41,11 @@ pub struct DelaySettings {
     pub rule: SlowRule,
     pub life: Span,
     pub seed: u64,
-    /// The file for [`Statistics`]. If its folder is removed, the program ends.
+    /// The file for [`Statistics`]. The process exits if the file's directory is removed.
     pub stats: PathBuf,
 }
 
-/// Delays packets until the program's life is over, SIGTERM arrives, or the folder of its statistics is removed.
+/// Delays packets until `settings.life` has elapsed, SIGTERM arrives, or the statistics directory is removed.
 pub fn run(settings: DelaySettings) -> io::Result<()> {
     sys::catch_termination();
     let socket = sys::open_queue_socket()?;
@@ -60,21 +63,21 @@ pub fn run(settings: DelaySettings) -> io::Result<()> {
     };
     queue.report()?;
     let delayed = queue.delay(settings.life.0);
-    // Whatever ended the loop, no waiting packet may be lost.
+    // Release the queued packets even after an error, so that none is lost.
     let released = queue.release_all();
     // Fails if the folder was removed.
     let _ = queue.report();
     delayed.and(released)
 }
 
-/// Takes the first queue that no other process has, and returns its number.
+/// Binds the first free queue, and returns its number.
 fn bind_queue(mut socket: &File) -> io::Result<u16> {
     let max_waiting = u32::try_from(MAX_WAITING * 2).unwrap_or(u32::MAX);
     let mut buffer = [0; BUFFER];
     for number in QUEUES {
         socket.write_all(&netlink::bind_request(number, max_waiting))?;
         let code = loop {
-            // The kernel has answered before it returns from the request.
+            // The kernel queues its acknowledgement before the write returns.
             let length = socket.read(&mut buffer)?;
             if let Some(Message::Answer(code)) = netlink::decode(&buffer[..length]).first() {
                 break *code;
@@ -82,15 +85,15 @@ fn bind_queue(mut socket: &File) -> io::Result<u16> {
         };
         match code {
             0 => return Ok(number),
-            // EPERM and EBUSY: another socket has it.
+            // EPERM or EBUSY: another socket has bound the queue.
             1 | 16 => {}
             _ => return Err(io::Error::from_raw_os_error(code)),
         }
     }
-    Err(io::Error::other("all packet queues are taken, or this process is not root's"))
+    Err(io::Error::other("all netfilter queues are in use, or the agent is not running as root"))
 }
 
-/// A packet that waits for its time.
+/// A packet that is held until it is due.
 struct WaitingPacket {
     id: u32,
     arrived: Duration,
@@ -103,9 +106,9 @@ struct Queue {
     counters: statistics::Counters,
     statistics: Statistics,
     stats: PathBuf,
-    /// In the order in which they arrived, which is the order in which they pass.
+    /// The held packets, which are released in order of arrival.
     waiting: VecDeque<WaitingPacket>,
-    /// Not sent yet.
+    /// Encoded verdicts that have not been sent to the kernel yet.
     verdicts: Vec<u8>,
     began: Instant,
 }
@@ -144,7 +147,8 @@ impl Queue {
         self.verdicts.extend(netlink::verdict(self.statistics.queue, id, accept));
     }
 
-    /// Reads some of the packets that have arrived; true if there may be more. With `release` all of them may pass at once.
+    /// Reads one batch of packets, and returns `true` if there may be more. If `release` is set, they are due
+    /// immediately.
     fn read_packets(&mut self, release: bool) -> io::Result<bool> {
         let mut buffer = [0; BUFFER];
         for _ in 0..BATCH {
@@ -154,7 +158,8 @@ impl Queue {
             };
             let now = self.began.elapsed();
             for message in netlink::decode(&buffer[..length]) {
-                // An answer is about a packet that no longer exists, for example because its device was removed.
+                // Ignore errors. They refer to packets that are already gone, for example because the device
+                // was removed.
                 let Message::Packet { id, length } = message else { continue };
                 let decision = match release {
                     true => Decision::PassAt(now),
@@ -176,7 +181,7 @@ impl Queue {
         Ok(true)
     }
 
-    /// Lets all packets pass that are due by `now`.
+    /// Releases all packets that are due by `now`.
     fn release_due(&mut self, now: Duration) -> io::Result<()> {
         while let Some(packet) = self.waiting.pop_front_if(|first| first.due <= now) {
             self.add_verdict(packet.id, true);

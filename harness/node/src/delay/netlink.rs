@@ -1,13 +1,15 @@
-//! Messages of the kernel's packet queues (`linux/netfilter/nfnetlink_queue.h`), as bytes.
+//! Encodes and decodes the netlink messages of netfilter queues. The constants are from
+//! <https://github.com/torvalds/linux/blob/master/include/uapi/linux/netfilter/nfnetlink_queue.h>.
 //!
-//! A message is a header of 16 bytes, 4 bytes of nfnetlink's own, and attributes: a length and a kind of 2 bytes each, and
-//! a value that is padded to 4 bytes. Headers are in the machine's byte order, values in the network's.
+//! A message consists of a 16-byte netlink header, a 4-byte nfnetlink header, and attributes. Each attribute
+//! has a 2-byte length, a 2-byte type, and a value padded to 4 bytes. Headers use host byte order, and values
+//! use network byte order.
 
-/// `NFNL_SUBSYS_QUEUE` is in the upper byte of a message's kind.
+/// `NFQNL_MSG_PACKET`. The upper byte of a message type is the subsystem, `NFNL_SUBSYS_QUEUE`.
 const MSG_PACKET: u16 = 3 << 8;
 const MSG_VERDICT: u16 = MSG_PACKET | 1;
 const MSG_CONFIG: u16 = MSG_PACKET | 2;
-/// `NLMSG_ERROR`: the answer to a request, also after success.
+/// `NLMSG_ERROR`, which also acknowledges successful requests.
 const MSG_ERROR: u16 = 2;
 const REQUEST: u16 = 1;
 const ACK: u16 = 4;
@@ -19,9 +21,9 @@ const CFG_MASK: u16 = 4;
 const CFG_FLAGS: u16 = 5;
 const CMD_BIND: u8 = 1;
 const COPY_PACKET: u8 = 2;
-/// `NFQA_CFG_F_FAIL_OPEN`: the kernel accepts what it cannot queue.
+/// `NFQA_CFG_F_FAIL_OPEN`: the kernel accepts packets that it cannot queue.
 const FAIL_OPEN: u32 = 1;
-/// `NFQA_CFG_F_GSO`: large packets come whole, as a queueing discipline gets them.
+/// `NFQA_CFG_F_GSO`: large packets are not segmented, which matches what a qdisc sees.
 const GSO: u32 = 4;
 
 const PACKET_HDR: u16 = 1;
@@ -35,19 +37,19 @@ const ALIGN: usize = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// A packet waits for its verdict. The length in bytes counts from the network layer on.
+    /// A packet that needs a verdict. `length` is in bytes and includes the network layer header.
     Packet { id: u32, length: u32 },
     /// The result of a request: 0, or an error number.
     Answer(i32),
 }
 
-/// Requests a queue for this socket; the kernel answers.
+/// Encodes a request to bind a queue to this socket. The kernel acknowledges the request.
 pub fn bind_request(queue: u16, max_waiting: u32) -> Vec<u8> {
-    // One byte of each packet is copied: its whole length comes with it.
+    // Copy only one byte of each packet. The kernel still reports the full length.
     let params = [&1_u32.to_be_bytes()[..], &[COPY_PACKET]].concat();
     let flags = (FAIL_OPEN | GSO).to_be_bytes();
     let attributes: [(u16, &[u8]); 5] = [
-        // After the command a byte of padding and a protocol family, which kernels from 3.8 on ignore.
+        // The command is followed by a padding byte and a protocol family, which Linux ignores since 3.8.
         (CFG_CMD, &[CMD_BIND, 0, 0, 0]),
         (CFG_PARAMS, &params),
         (CFG_QUEUE_MAXLEN, &max_waiting.to_be_bytes()),
@@ -57,14 +59,15 @@ pub fn bind_request(queue: u16, max_waiting: u32) -> Vec<u8> {
     encode(MSG_CONFIG, REQUEST | ACK, queue, &attributes)
 }
 
-/// Accepts or drops a packet. The kernel answers only if it does not have the packet (any more).
+/// Encodes a verdict that accepts or drops a packet. The kernel responds only if the packet is unknown.
 pub fn verdict(queue: u16, id: u32, accept: bool) -> Vec<u8> {
     let value = [u32::from(accept).to_be_bytes(), id.to_be_bytes()].concat();
     encode(MSG_VERDICT, REQUEST, queue, &[(VERDICT_HDR, &value)])
 }
 
 fn encode(kind: u16, flags: u16, queue: u16, attributes: &[(u16, &[u8])]) -> Vec<u8> {
-    // The length follows at the end. Sequence number and sender are 0: answers come in the order of the requests.
+    // The length is filled in last. The sequence number and sender stay 0, because responses arrive in
+    // request order.
     let mut bytes = vec![0; HEADER];
     bytes[4..6].copy_from_slice(&kind.to_ne_bytes());
     bytes[6..8].copy_from_slice(&flags.to_ne_bytes());
@@ -83,7 +86,7 @@ fn encode(kind: u16, flags: u16, queue: u16, attributes: &[(u16, &[u8])]) -> Vec
     bytes
 }
 
-/// Decodes the kernel's messages. Those of other kinds, or cut short, are left out.
+/// Decodes the kernel's messages, skipping unknown types and truncated messages.
 pub fn decode(mut bytes: &[u8]) -> Vec<Message> {
     let mut messages = Vec::new();
     while let (Some(length), Some(kind)) = (read_u32(bytes, 0), read_u16(bytes, 4)) {
@@ -140,7 +143,7 @@ mod tests {
         assert_eq!(request[..4], 64_u32.to_ne_bytes());
         assert_eq!(request[4..6], 0x0302_u16.to_ne_bytes());
         assert_eq!(request[16..20], [0, 0, 0x12, 0x34]);
-        // Five bytes of parameters are padded to eight, and the length says five.
+        // The five bytes of parameters are padded to eight, but the length excludes the padding.
         assert_eq!(request[28..30], 9_u16.to_ne_bytes());
         assert_eq!(request[32..40], [0, 0, 0, 1, 2, 0, 0, 0]);
         assert_eq!(verdict(7, 0x0102_0304, true)[24..], [0, 0, 0, 1, 1, 2, 3, 4]);
@@ -153,8 +156,8 @@ mod tests {
         let long = packet(&[header, (PAYLOAD, &[69]), (CAP_LEN, &[0, 0, 5, 220])]);
         assert_eq!(decode(&long), [Message::Packet { id: 9, length: 1500 }]);
         let short = packet(&[(PAYLOAD, &[69]), header]);
-        assert_eq!(decode(&short), [Message::Packet { id: 9, length: 1 }], "all of it was copied");
-        assert_eq!(decode(&packet(&[])), [], "a packet without a number");
+        assert_eq!(decode(&short), [Message::Packet { id: 9, length: 1 }], "the entire packet was copied");
+        assert_eq!(decode(&packet(&[])), [], "a packet without an ID");
 
         let mut answer = [36_u32.to_ne_bytes(), [0; 4], [0; 4], [0; 4], (-16_i32).to_ne_bytes()].concat();
         answer[4..6].copy_from_slice(&MSG_ERROR.to_ne_bytes());
@@ -162,6 +165,6 @@ mod tests {
         let both = [answer, short].concat();
         assert_eq!(decode(&both), [Message::Answer(16), Message::Packet { id: 9, length: 1 }]);
         assert_eq!(decode(&both[..50]), [Message::Answer(16)]);
-        assert_eq!(decode(&[0; 32]), [], "a length of zero ends it");
+        assert_eq!(decode(&[0; 32]), [], "a length of zero stops decoding");
     }
 }

@@ -1,32 +1,32 @@
-//! When a packet may pass: a pure function of its time of arrival and of the packets before it.
+//! Calculates when to release a packet, as a pure function of its arrival time and the earlier packets.
 
 use std::time::Duration;
 
 use recoup_action::{impairment::SlowRule, random::SplitMix64};
 
-/// The largest number of packets that wait at a time: twice as many as 1000 per second need at a delay of 10 s. Beyond it
-/// the harness, not the network, would be slow.
+/// The maximum number of held packets: twice what 1,000 packets per second need at a delay of 10 s. With
+/// more, the agent itself would become the bottleneck.
 pub const MAX_WAITING: usize = 20_000;
 
 /// What happens to a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Decision {
     Drop,
-    /// It passes now, because too many wait.
+    /// Release the packet immediately, because the queue is full.
     PassNow,
-    /// It passes at that time.
+    /// Release the packet at this time.
     PassAt(Duration),
 }
 
 /// The schedule of one queue. Times count from the start of the queue.
 ///
-/// Packets keep their order, as those of one connection do on a real line: none passes before its predecessor. So with
-/// jitter, packets that follow each other closely are delayed longer than `delay` on average, up to `delay + jitter`.
+/// Packets are never reordered, like the packets of one connection on a real link. With jitter, packets in
+/// quick succession are therefore delayed by more than `delay` on average, up to `delay + jitter`.
 #[derive(Debug)]
 pub struct Schedule {
     rule: SlowRule,
     random: SplitMix64,
-    /// When the last packet passes, and the line after it is free again.
+    /// The release time of the last packet, after which the simulated link is free.
     free_at: Duration,
 }
 
@@ -35,7 +35,8 @@ impl Schedule {
         Schedule { rule, random: SplitMix64(seed), free_at: Duration::ZERO }
     }
 
-    /// Decides what happens to a packet of that length that arrives `now`, with `waiting` packets in the queue.
+    /// Schedules or drops a packet of size `bytes` that arrives at `now`, with `waiting` packets in the
+    /// queue.
     pub fn arrive(&mut self, now: Duration, bytes: u32, waiting: usize) -> Decision {
         if self.random.draw() % 1_000_000 < u64::from(self.rule.loss.0) {
             return Decision::Drop;
@@ -72,7 +73,7 @@ mod tests {
         Schedule::new(serde_json::from_value(rule).unwrap(), 7)
     }
 
-    /// How long packets of 1250 bytes that arrive at this interval are delayed, without the dropped ones.
+    /// Returns the delays of 1,250-byte packets that arrive every `interval`, excluding dropped packets.
     fn delayed_times(mut schedule: Schedule, interval: Duration, count: u32) -> Vec<Duration> {
         let mut last = Duration::ZERO;
         let mut times = Vec::new();

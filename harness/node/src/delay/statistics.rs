@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fs, io, path::Path, time::Duration};
 use recoup_action::{action::ProcessId, impairment::Slowed, time::Span};
 use serde::{Deserialize, Serialize};
 
-/// What the program writes to its file.
+/// The contents of the statistics file that the `delay` process writes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Statistics {
     #[serde(rename = "holder")]
@@ -15,7 +15,8 @@ pub struct Statistics {
 }
 
 impl Statistics {
-    /// Replaces the file in one step. It is not synced to disk, because it is written several times a second.
+    /// Replaces the file atomically. The file is not synced to disk, because it is written several times per
+    /// second.
     ///
     /// # Errors
     /// If the file cannot be written, for example because its folder is gone.
@@ -30,7 +31,7 @@ impl Statistics {
 pub struct Counters {
     pub lost: u64,
     pub overflowed: u64,
-    /// The number of packets by the microseconds that they were delayed, see [`round_up`].
+    /// Packet counts by delay in microseconds. [`round_up`] defines the buckets.
     delayed: BTreeMap<u64, u64>,
 }
 

@@ -1,4 +1,4 @@
-//! Envoy: it applies new routes in its running process, without touching connections.
+//! Configures Envoy, which applies new routes without a restart and without closing connections.
 
 use std::net::SocketAddr;
 
@@ -17,7 +17,7 @@ pub(super) const PROXY: ProxyKind = ProxyKind {
 const ROUTES: &str = "routes.json";
 const CLUSTERS: &str = "clusters.json";
 
-/// The clusters first, because the routes name them.
+/// Returns the configuration files. The clusters come first, because the routes refer to them.
 fn files(address: SocketAddr, routes: &Routes, retries: bool) -> Vec<(&'static str, String)> {
     let clusters = routes.iter().map(|(host, service)| cluster(host, *service));
     let hosts = routes.keys().map(|host| {
@@ -25,11 +25,11 @@ fn files(address: SocketAddr, routes: &Routes, retries: bool) -> Vec<(&'static s
         if retries {
             let each = format!("{PROXY_TIMEOUT_SECONDS}s");
             action["retry_policy"] = json!({ "retry_on": "5xx", "num_retries": 2, "per_try_timeout": each });
-            // For all three attempts, including the pauses between them.
+            // This timeout covers all three attempts and the backoff between them.
             action["timeout"] = json!(format!("{}s", 3 * PROXY_TIMEOUT_SECONDS + 1));
         }
         let others = json!({ "match": { "prefix": "/" }, "route": action });
-        // WebSockets live for longer.
+        // WebSockets are long-lived, so their route has no timeout.
         let upgrades = json!({ "prefix": "/", "headers": [{ "name": "upgrade", "present_match": true }] });
         let web_sockets = json!({ "match": upgrades, "route": { "cluster": host, "timeout": "0s" } });
         json!({ "name": host, "domains": [host], "routes": [web_sockets, others] })
@@ -61,7 +61,7 @@ fn cluster(host: &str, service: SocketAddr) -> Value {
     })
 }
 
-/// The static configuration, which names the files that change.
+/// Returns the bootstrap configuration, which refers to the dynamic configuration files.
 fn bootstrap(address: SocketAddr) -> Value {
     let source = |file: &str| {
         let path = format!("{INGRESS_FOLDER}/{file}");

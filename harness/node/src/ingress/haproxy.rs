@@ -1,11 +1,12 @@
-//! HAProxy: after SIGHUP, new processes take over its sockets, and the old ones go on until their connections have
-//! ended.
+//! Configures HAProxy. After SIGHUP, new processes take over the listening sockets, and the old processes run
+//! until their connections are closed.
 
 use std::{fmt::Write as _, net::SocketAddr};
 
 use super::{PROXY_TIMEOUT_SECONDS, ProxyKind, Routes};
 
-/// By default, HAProxy does not start if the limit of open files is too low for its `maxconn`.
+/// The start of the configuration. Without `no strict-limits`, HAProxy does not start if the open file limit
+/// is too low for `maxconn`.
 const START: &str = "global
   no strict-limits
   maxconn 1000
@@ -15,7 +16,7 @@ defaults
   timeout client 60s
   timeout tunnel 1h
 ";
-/// Added for the mode `retry`: a request that takes too long is sent three times in all.
+/// The settings for `retry` mode: a request that times out is sent up to three times.
 const RETRIES: &str = "  retries 2\n  retry-on conn-failure response-timeout\n";
 
 pub(super) const PROXY: ProxyKind = ProxyKind {

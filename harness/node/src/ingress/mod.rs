@@ -1,7 +1,8 @@
-//! A stand-in for an ingress controller. It runs in the image of kind's load balancer, whose proxy gets a route for
-//! every Ingress of recoup's class.
+//! A minimal ingress controller. It runs in kind's load balancer image, and configures that image's proxy
+//! with a route for every Ingress of recoup's IngressClass.
 //!
-//! Only the host name of a rule and the Service of its first path count. Requests go to the Service's cluster IP.
+//! It uses only each rule's host and the Service of the rule's first path. Requests go to the Service's
+//! cluster IP.
 
 mod envoy;
 mod haproxy;
@@ -27,35 +28,39 @@ use crate::{
 
 const INGRESSES: &str = "/apis/networking.k8s.io/v1/ingresses";
 const SERVICES: &str = "/api/v1/services";
-/// The shortest time between two reloads. Controllers have such a limit, because each reload may leave an old process
-/// behind.
+/// The minimum time between reloads. Real controllers also limit reloads, because each may leave an old
+/// process behind.
 const PERIOD: Duration = Duration::from_millis(500);
-/// How many seconds the proxy waits for an answer.
+/// The proxy's timeout for a backend's response.
 const PROXY_TIMEOUT_SECONDS: u32 = 5;
-/// A proxy that does not listen by then has failed.
+/// The timeout for the proxy to start listening.
 const START_LIMIT: Duration = Duration::from_secs(20);
 
-/// By host name: the Service as `NAMESPACE/NAME`, and its port.
+/// Maps a hostname to a Service (`NAMESPACE/NAME`) and port.
 type Backends = BTreeMap<String, (String, u16)>;
-/// By host name: where its requests go.
+/// Maps a hostname to the cluster IP and port of its Service.
 type Routes = BTreeMap<String, SocketAddr>;
 
 /// The settings that depend on the proxy.
 struct ProxyKind {
     program: &'static str,
-    /// They name its files relative to [`INGRESS_FOLDER`].
+    /// The proxy's arguments. Paths are relative to [`INGRESS_FOLDER`].
     arguments: &'static [&'static str],
-    /// The names and texts of its files, for the address on which it listens. It gives up on requests after
-    /// [`PROXY_TIMEOUT_SECONDS`] or, with `retries`, after it has sent them three times.
+    /// Returns the names and contents of the configuration files for a proxy that listens on `address`.
+    /// Requests time out after [`PROXY_TIMEOUT_SECONDS`]. With `retries`, the proxy makes up to three
+    /// attempts.
     files: fn(address: SocketAddr, routes: &Routes, retries: bool) -> Vec<(&'static str, String)>,
-    /// It reads its files again after SIGHUP. Otherwise it notices by itself that they have been replaced.
+    /// Whether the proxy needs SIGHUP to reload. Otherwise, it watches its configuration files.
     needs_signal: bool,
 }
 
 static PROXIES: [ProxyKind; 2] = [haproxy::PROXY, envoy::PROXY];
 
-/// Serves Ingresses for ever. With the mode `reload`, the proxy is reloaded; with `restart`, it is started again, which drops
-/// its connections; with `retry`, it is reloaded, and sends requests again that take too long.
+/// Serves Ingresses forever. `mode` determines how changes are applied:
+///
+/// - `reload` reloads the proxy.
+/// - `restart` restarts the proxy, which drops its connections.
+/// - `retry` reloads the proxy, and also makes it retry requests that time out.
 pub fn serve(mode: &str) -> Result<()> {
     let mut proxy = Proxy::find(workload::on_node(INGRESS_PORT)?)?;
     let (sender, changes) = channel();
@@ -69,7 +74,7 @@ pub fn serve(mode: &str) -> Result<()> {
     });
     let mut configured = None;
     for mut backends in &changes {
-        // Ingresses that change together take one reload.
+        // Coalesce pending changes into one reload.
         while let Ok(newer) = changes.try_recv() {
             backends = newer;
         }
@@ -90,7 +95,7 @@ pub fn serve(mode: &str) -> Result<()> {
     Ok(())
 }
 
-/// The node's own kubectl, as the cluster's administrator.
+/// Builds a command that reads an API path with the node's kubectl and admin.conf.
 fn kubectl(path: &str) -> Command {
     let mut command = Command::new("/proc/self/exe");
     command.args(["enter", "kubectl", "--kubeconfig", "/etc/kubernetes/admin.conf", "get", "--raw", path]);
@@ -106,7 +111,7 @@ fn read(path: &str) -> Result<Value> {
     crate::parse(&String::from_utf8_lossy(&output.stdout))
 }
 
-/// Lists the Ingresses, and follows their changes until the watch ends.
+/// Lists the Ingresses, and follows their changes until the watch is closed.
 fn follow(changes: &Sender<Backends>) -> Result<()> {
     let list = read(INGRESSES)?;
     let version = list["metadata"]["resourceVersion"].as_str().unwrap_or_default();
@@ -122,7 +127,7 @@ fn follow(changes: &Sender<Backends>) -> Result<()> {
     followed
 }
 
-/// Sends the back ends of a list of Ingresses, and again after each event of a watch.
+/// Sends the backends of the listed Ingresses to `changes`, and an update after each watch event.
 fn apply_events(list: &Value, events: impl BufRead, changes: &Sender<Backends>) -> Result<()> {
     let id = |ingress: &Value| ingress["metadata"]["uid"].to_string();
     let listed = list["items"].as_array().into_iter().flatten();
@@ -138,7 +143,7 @@ fn apply_events(list: &Value, events: impl BufRead, changes: &Sender<Backends>) 
         match event["type"].as_str() {
             Some("ADDED" | "MODIFIED") => drop(ingresses.insert(id(&ingress), ingress)),
             Some("DELETED") => drop(ingresses.remove(&id(&ingress))),
-            // The version is too old: the list is read again.
+            // Usually, the resourceVersion is too old. The caller relists.
             _ => return Err(format!("the watch of Ingresses ended: {ingress}")),
         }
         send(&ingresses)?;
@@ -146,7 +151,7 @@ fn apply_events(list: &Value, events: impl BufRead, changes: &Sender<Backends>) 
     Ok(())
 }
 
-/// The host names of an Ingress of recoup's class.
+/// Returns the backends of an Ingress, or an empty map if it has another IngressClass.
 fn backends(ingress: &Value) -> Backends {
     let rules = ingress["spec"]["rules"].as_array().into_iter().flatten();
     let is_ours = ingress["spec"]["ingressClassName"] == INGRESS_CLASS;
@@ -191,7 +196,7 @@ impl Proxy {
         Ok(Proxy { kind, program, address, running: None })
     }
 
-    /// Gives the proxy these routes, and starts it if it does not run.
+    /// Applies `routes`, and starts the proxy if it is not running.
     fn configure(&mut self, routes: &Routes, mode: &str) -> Result<()> {
         for (name, text) in (self.kind.files)(self.address, routes, mode == "retry") {
             write(&Path::new(INGRESS_FOLDER).join(name), &text)?;

@@ -1,4 +1,4 @@
-//! The writes of lease-holding components, from the audit logs of an API server.
+//! Reads the writes of kube-controller-manager and kube-scheduler from an API server's audit logs.
 
 use std::{
     fs::{self, File},
@@ -11,7 +11,7 @@ use recoup_node::{AuditLines, AuditQuery};
 
 use crate::node::{Node, Result, file_name, list, now, with_path};
 
-/// The form of times in the lines, to the second.
+/// The `date` format of audit timestamps, without fractional seconds.
 const TIME: &str = "+%Y-%m-%dT%H:%M:%S";
 
 /// Reads the recent lines. The node's clock is read before and after, so that the caller can calculate how old a line is.
@@ -20,8 +20,8 @@ pub fn read(node: &Node, query: &AuditQuery) -> Result<AuditLines> {
     let since = node.format_time(began.saturating_sub(query.last.0), TIME)?;
     let folder = node.path(&query.folder);
     fs::read_dir(&folder).map_err(with_path(&folder))?;
-    // An API server creates the file with its first line, so it may be missing if the node has only standbys. The names
-    // of old files contain their time, and sort before the current one.
+    // The log file may be missing if the node runs only standby components, which write nothing. Rotated
+    // files have a timestamp in their name, and sort before the current file.
     let mut files = list(&folder);
     files.retain(|path| file_name(path).ends_with(".log"));
     let mut lines = Vec::new();

@@ -1,7 +1,7 @@
-//! Waits until a process of a component has appeared or ended.
+//! Waits until a component's process starts or exits.
 //!
-//! Stdin stays open while the caller waits for the answer. If the caller goes away (Ctrl-C, a harness that dies), stdin
-//! is closed, and the wait ends at once.
+//! The caller keeps stdin open while it waits for the response. If recoup is interrupted or crashes, stdin is
+//! closed and the wait is cancelled immediately.
 
 use std::{
     collections::HashMap,
@@ -26,7 +26,7 @@ const INTERVAL: Duration = Duration::from_millis(30);
 /// Every tenth scan is a full scan, which reads all processes again.
 const FULL_SCAN: u32 = 10;
 
-/// Waits, and reports when the change was seen and the component's processes.
+/// Waits for the change. Reports when it was observed, and the component's current processes.
 pub fn wait(node: &Node, wait: &ProcessWait) -> Result<ActionReport> {
     let (open, closed) = channel();
     thread::spawn(move || {
@@ -36,7 +36,7 @@ pub fn wait(node: &Node, wait: &ProcessWait) -> Result<ActionReport> {
     wait_while_open(node, wait, &closed)
 }
 
-/// The same until `closed` is disconnected.
+/// Implements [`wait`]. Fails as soon as `closed` is disconnected.
 fn wait_while_open(node: &Node, wait: &ProcessWait, closed: &Receiver<()>) -> Result<ActionReport> {
     let ProcessWait { process, change, within } = wait;
     let began = Instant::now();
@@ -84,18 +84,19 @@ fn wait_while_open(node: &Node, wait: &ProcessWait, closed: &Receiver<()>) -> Re
     Ok(report)
 }
 
-/// A process that was waited for.
+/// A newly started process of the component.
 struct NewProcess {
     process: ProcessState,
     seen: Instant,
-    /// Only full scans read this process.
+    /// Whether partial scans skipped this process.
     needs_full_scan: bool,
 }
 
-/// Finds a process of the component that is not one of the known ones.
+/// Finds a process of the component that is not in `known`.
 ///
-/// A process that a container runtime or systemd has just started may soon exec the component. A process seen several
-/// times under another name rarely does, so only full scans read it again, which makes waiting cheap.
+/// A process that the container runtime or systemd has just started may soon exec the component. That is
+/// unlikely once several scans have seen it under another name, so only full scans read it again. This keeps
+/// polling cheap.
 fn find_new(
     node: &Node,
     process: Process,
@@ -131,8 +132,8 @@ fn find_new(
     None
 }
 
-/// True if none of the watched processes exists any more. With `none_left`, the component must not have any other process
-/// either: those that have appeared meanwhile are watched too.
+/// Whether all `watched` processes have exited. With `none_left`, the component must have no other processes
+/// either, and any new ones become the `watched` processes.
 fn is_gone(node: &Node, process: Process, watched: &mut Vec<ProcessId>, none_left: bool) -> bool {
     if watched.iter().any(|id| node.find_process(id).is_some()) {
         return false;
@@ -148,7 +149,7 @@ mod tests {
     use super::*;
     use crate::node::tests::Lab;
 
-    /// For the clocks and a busy machine; on an idle one a change is seen within 40 ms.
+    /// Allows for clock resolution and CPU contention. On an idle host, a change is detected within 40 ms.
     const TOLERANCE: Duration = Duration::from_millis(1500);
 
     fn wait(lab: &Lab, change: ProcessChange, millis: u64, closed: &Receiver<()>) -> Result<ActionReport> {
@@ -173,8 +174,8 @@ mod tests {
         });
         let ended = began.elapsed();
         let waited = report.waited.unwrap();
-        let missed = waited.missed_after.expect("a look came before the process").0;
-        let seen = ended - waited.seen_before.expect("it appeared").0;
+        let missed = waited.missed_after.expect("a scan ran before the process started").0;
+        let seen = ended - waited.seen_before.expect("the process started").0;
         assert!(missed <= started.1, "missed at {missed:?}, but it has existed since {started:?}");
         assert!(seen >= started.0, "seen at {seen:?}, but it did not exist before {started:?}");
         assert!(seen - missed < TOLERANCE, "between {missed:?} and {seen:?}");
@@ -182,9 +183,15 @@ mod tests {
         assert_eq!((id.pid, report.processes.len()), (process.0.id(), 1));
 
         let known = wait(&lab, ProcessChange::OtherThan(vec![id.clone()]), 300, &closed).unwrap();
-        assert!(!known.waited.unwrap().happened() && known.processes.len() == 1, "it is known: {known:?}");
+        assert!(
+            !known.waited.unwrap().happened() && known.processes.len() == 1,
+            "the process is known: {known:?}"
+        );
         for change in [ProcessChange::Gone(vec![id]), ProcessChange::NoneLeft] {
-            assert!(!wait(&lab, change, 0, &closed).unwrap().waited.unwrap().happened(), "it still exists");
+            assert!(
+                !wait(&lab, change, 0, &closed).unwrap().waited.unwrap().happened(),
+                "the process still exists"
+            );
         }
         let gone = thread::scope(|scope| {
             scope.spawn(|| {
@@ -198,7 +205,7 @@ mod tests {
         assert!(waited.happened() && waited.missed_after.is_some() && gone.processes.is_empty(), "{gone:?}");
     }
 
-    /// A cancelled run must not leave a wait on the node.
+    /// A cancelled run must not leave a waiting process on the node.
     #[test]
     fn a_wait_ends_when_nobody_waits_for_the_answer() {
         let (lab, (open, closed)) = (Lab::new(), channel());

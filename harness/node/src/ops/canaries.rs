@@ -28,7 +28,8 @@ pub fn set_static_pod(node: &Node, manifest: Option<&str>) -> Result<ActionRepor
     let Some(manifest) = manifest else {
         return Ok(ActionReport { changed: remove_file(&path)?, ..ActionReport::default() });
     };
-    // The kubelet ignores files whose names begin with a dot.
+    // The kubelet ignores files whose names start with a dot. See
+    // <https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/>.
     let temporary = path.with_file_name(".recoup-canary");
     write(&temporary, manifest)?;
     fs::rename(&temporary, &path).map_err(with_path(&path))?;

@@ -1,4 +1,4 @@
-//! What can be done to this node, found by harmless attempts.
+//! Detects which faults the node supports, without changing the node.
 
 use std::{
     fs,
@@ -29,7 +29,7 @@ pub fn find(node: &Node) -> Vec<Capability> {
         ),
         (Capability::PacketFilter, test_packet_filter(node).is_ok()),
         (Capability::EtcdAccess, !exists(&manifest(Process::Etcd)) || node.text(KEY).is_some()),
-        // Docker freezes containers by version 2 of control groups, or by the freezer of version 1.
+        // `docker pause` needs cgroup v2 or the v1 freezer controller.
         (Capability::Pause, exists("/sys/fs/cgroup/cgroup.controllers") || exists("/sys/fs/cgroup/freezer")),
         (Capability::CpuLimit, limit::is_possible(node, Capability::CpuLimit)),
         (Capability::IoLimit, limit::is_possible(node, Capability::IoLimit)),
@@ -45,7 +45,8 @@ pub fn find(node: &Node) -> Vec<Capability> {
     results.into_iter().filter(|(_, works)| *works).map(|(capability, _)| capability).collect()
 }
 
-/// A manifest is moved aside by one rename, so the target folder must be writable and on the same file system.
+/// Whether static pod manifests can be moved with an atomic rename. Both directories must be writable and on
+/// the same file system.
 fn has_movable_manifests(node: &Node) -> bool {
     let folders = ["/etc/kubernetes", "/etc/kubernetes/manifests"].map(|folder| node.path(folder));
     let is_writable = |folder: &Path| node.run("test", &["-w", &folder.display().to_string()]).is_ok();

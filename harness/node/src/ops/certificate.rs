@@ -1,7 +1,7 @@
-//! Certificates that have expired, in place of valid ones.
+//! Replaces valid certificates with expired ones.
 //!
-//! Each is the original with other dates, signed again with the key of its CA. openssl does that on the node, so no private
-//! key leaves it.
+//! An expired certificate is a copy of the original with different dates, signed again with the CA's key.
+//! openssl signs it on the node, so no private key leaves the node.
 
 use std::{
     fs, io,
@@ -14,7 +14,7 @@ use recoup_action::action::{ActionReport, Process, Unit};
 use super::{settings::running_flags, static_pod_flags::copy, unit};
 use crate::node::{Node, Result, file_name, now, remove_file, with_path};
 
-/// The file that the kubelet's kubeconfig names: a symbolic link to its latest certificate and private key.
+/// The symlink to the kubelet's current client certificate and key, which its kubeconfig refers to.
 const CLIENT: &str = "/var/lib/kubelet/pki/kubelet-client-current.pem";
 const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
 const END: &str = "-----END CERTIFICATE-----";
@@ -27,8 +27,8 @@ pub(super) fn authority(process: Process) -> [&'static str; 2] {
     }
 }
 
-/// For each of a component's certificates: its path, the backup path of the original, and a temporary path. They are in
-/// one folder, so that renaming is enough, and the original is the same file or link afterwards.
+/// Returns the path, backup path and temporary path for each of a component's certificates. All three are in
+/// one directory, so that a rename restores the same inode or symlink.
 fn files(node: &Node, process: Process) -> Result<Vec<[PathBuf; 3]>> {
     let files: &[&str] = match process {
         Process::KubeApiserver => &["/etc/kubernetes/pki/apiserver.crt"],
@@ -45,7 +45,7 @@ fn files(node: &Node, process: Process) -> Result<Vec<[PathBuf; 3]>> {
     Ok(files.iter().map(places).collect())
 }
 
-/// True if certificates can be signed on this control plane, and its kubelet would neither fall back to another
+/// Whether this control plane node can sign certificates, and its kubelet would neither fall back to another
 /// certificate nor request a new one.
 pub fn is_possible(node: &Node) -> bool {
     let kubeconfig = node.text("/etc/kubernetes/kubelet.conf").unwrap_or_default();
@@ -55,10 +55,10 @@ pub fn is_possible(node: &Node) -> bool {
         && node.run("openssl", &["version"]).is_ok()
 }
 
-/// Replaces a component's certificates by ones that expired an hour ago.
+/// Replaces a component's certificates with copies that expired an hour ago.
 pub fn expire(node: &Node, process: Process) -> Result<ActionReport> {
     for [path, original, new] in files(node, process)? {
-        // As a copy, it has the owner and mode of the original, which may contain a private key.
+        // Start from a copy to preserve the owner and mode, because the file may contain a private key.
         copy(&path, &new)?;
         write_expired(node, authority(process), &path, &new)?;
         if fs::symlink_metadata(&original).is_err() {
@@ -69,7 +69,7 @@ pub fn expire(node: &Node, process: Process) -> Result<ActionReport> {
     Ok(ActionReport { changed: true, ..ActionReport::default() })
 }
 
-/// Puts the originals back.
+/// Restores the original certificates.
 pub fn restore(node: &Node, process: Process) -> Result<ActionReport> {
     let mut changed = false;
     for [path, original, new] in files(node, process)? {
@@ -78,7 +78,8 @@ pub fn restore(node: &Node, process: Process) -> Result<ActionReport> {
             Err(error) if error.kind() == io::ErrorKind::NotFound => false,
             renamed => renamed.map(|()| true).map_err(with_path(&path))?,
         };
-        // If it was not replaced yet, both are names of the same file, and renaming one to the other does nothing.
+        // If the certificate was not replaced yet, both paths are hard links to one file, and the rename does
+        // nothing. See <https://man7.org/linux/man-pages/man2/rename.2.html>.
         remove_file(&original)?;
     }
     if changed && process == Process::Kubelet {
@@ -87,10 +88,10 @@ pub fn restore(node: &Node, process: Process) -> Result<ActionReport> {
     Ok(ActionReport { changed, ..ActionReport::default() })
 }
 
-/// Connects to the node's etcd member, or else to its API server, as a client that trusts their CA.
+/// Reports whether the node's etcd member or API server presents an expired certificate.
 pub fn check(node: &Node, process: Process) -> ActionReport {
     let url = match process {
-        // The port for other members, because a member without a leader does not respond on the one for clients.
+        // Use the peer port, because a member without a leader does not respond on the client port.
         Process::Etcd => {
             let flags = running_flags(node, process).unwrap_or_default();
             let url = flags.lines().find_map(|flag| flag.strip_prefix("--listen-peer-urls="));
@@ -105,7 +106,7 @@ pub fn check(node: &Node, process: Process) -> ActionReport {
     ActionReport { expired: Some(expired), ..ActionReport::default() }
 }
 
-/// Writes a copy of a PEM file in which the first certificate has expired. All else is as before.
+/// Writes a copy of a PEM file in which the first certificate has expired. The rest of the file is unchanged.
 fn write_expired(node: &Node, authority: [&str; 2], path: &Path, new: &Path) -> Result<()> {
     let openssl = |arguments: &[&str]| node.run("openssl", arguments);
     let from = path.display().to_string();
@@ -137,13 +138,13 @@ fn write_expired(node: &Node, authority: [&str; 2], path: &Path, new: &Path) -> 
     openssl(&["verify", "-no_check_time", "-partial_chain", "-CAfile", &authority, &to]).map(drop)
 }
 
-/// The signed part of a certificate (DER), valid from and until these dates (`YYYYMMDDHHMMSSZ`), and the algorithm of its
-/// signature.
+/// Returns the `tbsCertificate` of a DER certificate with its validity set to `dates` (`YYYYMMDDHHMMSSZ`),
+/// and the signature algorithm.
 fn with_dates<'a>(der: &'a [u8], dates: &[String; 2]) -> Option<(Vec<u8>, &'a [u8])> {
     let [_, certificate, _] = element(der)?;
     let [signed, mut fields, rest] = element(certificate)?;
     let [algorithm, ..] = element(rest)?;
-    // Version, serial number, algorithm and issuer.
+    // Skip the version, serial number, algorithm and issuer.
     for _ in 0..4 {
         fields = element(fields)?[2];
     }
@@ -162,7 +163,7 @@ fn with_dates<'a>(der: &'a [u8], dates: &[String; 2]) -> Option<(Vec<u8>, &'a [u
     Some((changed, algorithm))
 }
 
-/// The first element of a DER text as a whole, its content, and what follows it.
+/// Splits off the first DER element. Returns the complete element, its content, and the remaining bytes.
 fn element(der: &[u8]) -> Option<[&[u8]; 3]> {
     let first = usize::from(*der.get(1)?);
     let digits = first.saturating_sub(0x80);
@@ -189,11 +190,11 @@ mod tests {
     const RSA: &[&str] = &["-newkey", "rsa:2048"];
     const ECDSA: &[&str] = &["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"];
 
-    /// A control plane with the CA of a component and certificates in these files, all with such keys. openssl is that of this
-    /// machine.
+    /// Creates a fake control plane node with the component's CA and a certificate in each of `files`. `key`
+    /// contains the key options for the host's openssl.
     fn lab(key: &[&str], process: Process, files: &[&str]) -> Lab {
         let lab = Lab::new();
-        lab.command("systemctl", r#"echo "$*" >> "$LAB/asked""#);
+        lab.command("systemctl", r#"echo "$*" >> "$ROOT/calls""#);
         let path = |file: &str| lab.write(file, "").display().to_string();
         let ([ca, ca_key], own_key) = (authority(process).map(path), path("own.key"));
         let request = |arguments: &[&str]| {
@@ -242,11 +243,11 @@ mod tests {
         }
         assert!(restore(&lab.node, SERVER).unwrap().changed && !restore(&lab.node, SERVER).unwrap().changed);
         assert_eq!((fs::metadata(&path).unwrap().ino(), names()), (inode, count));
-        // Interrupted before anything was replaced.
+        // Simulate an interruption before the certificate was replaced.
         fs::hard_link(&path, &original).unwrap();
         restore(&lab.node, SERVER).unwrap();
         assert_eq!((fs::metadata(&path).unwrap().ino(), names()), (inode, count));
-        // Signed by another CA.
+        // Simulate a certificate that another CA signed.
         fs::copy(lab.node.path("own.key"), lab.node.path(authority(SERVER)[1])).unwrap();
         assert!(expire(&lab.node, SERVER).is_err());
         assert_eq!(fs::metadata(&path).unwrap().ino(), inode);

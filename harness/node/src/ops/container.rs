@@ -1,11 +1,13 @@
-//! The containers of any pod, by the ids that the API shows: signals to them, and actions in their network.
+//! Signals containers and runs actions in their network namespaces. Containers are identified by the IDs in
+//! the pod status.
 
 use recoup_action::action::{ActionReport, NodeAction, ProcessState, Signal};
 use recoup_node::Answer;
 
 use crate::node::{Node, Result, this_program, to_json};
 
-/// Runtimes write ids with 64 digits. A short one would be part of other containers' control groups.
+/// The minimum length of a container ID. Real IDs have 64 digits, and a short ID could match the cgroup paths
+/// of other containers.
 const SHORTEST_ID: usize = 32;
 
 fn processes(node: &Node, containers: &[String]) -> Vec<ProcessState> {
@@ -17,7 +19,8 @@ pub fn inspect(node: &Node, containers: &[String]) -> ActionReport {
     ActionReport { processes: processes(node, containers), ..ActionReport::default() }
 }
 
-/// Signals all processes, or with TERM only those that the runtime has started, as a kubelet does.
+/// Signals all processes in the containers. SIGTERM goes only to the top-level processes, as it does when the
+/// kubelet stops a container.
 pub fn signal(node: &Node, containers: &[String], signal: Signal) -> ActionReport {
     let all = processes(node, containers);
     let is_child = |process: &ProcessState| {
@@ -27,8 +30,10 @@ pub fn signal(node: &Node, containers: &[String], signal: Signal) -> ActionRepor
     node.signal(signal, chosen.cloned().collect())
 }
 
-/// Runs this program in the container's network. If the container has ended, an empty network takes its place, so that
-/// an undo removes its files and processes, and nothing of the node's own network.
+/// Runs an action in the container's network namespace.
+///
+/// If the container has exited, the action runs in an empty namespace. An undo then still removes its files
+/// and processes, but cannot change the node's network.
 pub fn act_in(node: &Node, container: &str, action: &NodeAction) -> Result<ActionReport> {
     let (enter, network) = match processes(node, &[container.to_owned()]).first() {
         Some(process) if node.is_in_node_network(process.id.pid) => {
@@ -61,7 +66,7 @@ mod tests {
             report: ActionReport::default(),
         })
         .unwrap();
-        lab.command("unshare", &format!(r#"echo "unshare $1 $3" >> "$LAB/asked"; echo '{answer}'"#));
+        lab.command("unshare", &format!(r#"echo "unshare $1 $3" >> "$ROOT/calls"; echo '{answer}'"#));
         act_in(&lab.node, &"a".repeat(64), &NodeAction::SlowRemove { tag: "t".into() }).unwrap();
         assert_eq!(lab.asked(), "unshare --net act\n");
     }

@@ -1,7 +1,7 @@
-//! Undos that the node carries out by itself after a time, even if nobody else is left to do it.
+//! Deadlines, at which the node undoes a fault by itself, even if recoup has crashed.
 //!
-//! The note about a pending undo survives a restart of the node. It is also the deadline: the timer first checks
-//! whether its note still exists. So a deadline is cancelled by removing a file, without finding a process.
+//! Each pending undo has a note: a file that survives a node restart. The timer does nothing unless its note
+//! still exists, so removing the file cancels the deadline.
 
 use std::{
     fs,
@@ -22,23 +22,25 @@ use crate::node::{Node, Result, now, remove_file, this_program, to_json, write};
 /// The number of attempts at an undo, one second apart.
 const ATTEMPTS: u32 = 5;
 
-/// The file of a note.
+/// Returns the path of the note for a deadline.
 fn note(node: &Node, id: &str) -> PathBuf {
     node.path(&format!("{NOTED_UNDOS}/{id}.json"))
 }
 
-/// Notes a pending undo, in place of an earlier one with the same id, and lets the node carry it out after that time.
+/// Saves a pending undo, and schedules it to run when `after` has elapsed. Replaces any deadline with the
+/// same `id`.
 pub fn set(node: &Node, id: &str, after: Span, undo: &NodeAction, step: u32) -> Result<ActionReport> {
     let token = format!("{}-{}", now().as_nanos(), std::process::id());
     let pending = Note { token: token.clone(), ..Note::new(step, undo) };
     write(&note(node, id), &to_json(&pending)?)?;
-    // A node that is frozen or off by then cannot undo by itself: the caller runs the timer.
+    // A paused or stopped node cannot run the undo, so the caller runs the timer.
     let needs_caller = matches!(undo, NodeAction::Unpause | NodeAction::StartNode);
     let how = (!needs_caller).then(|| schedule(node, id, after, &token)).transpose()?;
     Ok(ActionReport { changed: true, how, ..ActionReport::default() })
 }
 
-/// Schedules this program with systemd or, failing that, with a detached process; returns which was used.
+/// Schedules the `undo` command with a systemd timer, or with a detached process as a fallback. Returns the
+/// method used.
 fn schedule(node: &Node, id: &str, after: Span, token: &str) -> Result<String> {
     let program = this_program()?;
     let millis = after.0.as_millis().to_string();
@@ -54,8 +56,8 @@ fn schedule(node: &Node, id: &str, after: Span, token: &str) -> Result<String> {
     Ok("detached process".to_owned())
 }
 
-/// Carries out a pending undo after this many milliseconds, unless it was cancelled or replaced by then. If it
-/// fails, the note stays.
+/// Performs a pending undo after `millis` milliseconds, unless it was cancelled or replaced. Keeps the note
+/// if the undo fails.
 pub fn carry_out(node: &Node, id: &str, token: &str, millis: &str) -> Result<()> {
     let after = Duration::from_millis(millis.parse().unwrap_or_default());
     let began = Instant::now();
@@ -79,7 +81,7 @@ pub fn carry_out(node: &Node, id: &str, token: &str, millis: &str) -> Result<()>
             Err(_) => node.pause(Duration::from_secs(1)),
         }
     }
-    // A note that has replaced this one meanwhile must stay.
+    // Keep the file if a newer note has replaced this one.
     if read().is_some() {
         remove_file(&file)?;
     }
@@ -91,7 +93,7 @@ pub fn clear(node: &Node, id: &str) -> Result<ActionReport> {
     let changed = remove_file(&note(node, id))?;
     let timer = format!("recoup-{id}.timer");
     let service = format!("recoup-{id}.service");
-    // An undo that has begun may finish: a partial undo is worse than a repeated one.
+    // Wait for a running undo to finish, because a partial undo is worse than a repeated one.
     let is_over = || node.run("systemctl", &["is-active", "--quiet", &service]).is_err();
     node.wait_until(is_over, 100, Duration::from_millis(100));
     let _ = node.run("systemctl", &["stop", &timer]);
@@ -109,8 +111,8 @@ mod tests {
     /// A node with a systemd that logs its arguments; no unit is active.
     fn lab() -> Lab {
         let lab = Lab::new();
-        lab.command("systemctl", r#"echo "$*" >> "$LAB/asked"; [ "$1" != is-active ]"#);
-        lab.command("systemd-run", r#"echo "systemd-run $*" >> "$LAB/asked""#);
+        lab.command("systemctl", r#"echo "$*" >> "$ROOT/calls"; [ "$1" != is-active ]"#);
+        lab.command("systemd-run", r#"echo "systemd-run $*" >> "$ROOT/calls""#);
         lab
     }
 
@@ -127,7 +129,7 @@ mod tests {
             let report = set(&lab.node, id, Span::seconds(9), &undo, 1).unwrap();
             assert!(report.changed && report.how.is_none() && read_note(&lab, id).is_some());
         }
-        assert_eq!(lab.asked(), "", "it does nothing by itself");
+        assert_eq!(lab.asked(), "", "the node starts no timer");
     }
 
     #[test]
@@ -162,7 +164,7 @@ mod tests {
         assert!(clear(&lab.node, "run-1").unwrap().changed && !clear(&lab.node, "run-1").unwrap().changed);
         assert!(lab.asked().contains("stop recoup-run-1.timer\n"), "{}", lab.asked());
         carry_out(&lab.node, "run-1", &token, "0").unwrap();
-        assert!(!lab.asked().contains("start kubelet.service"), "it was cancelled");
+        assert!(!lab.asked().contains("start kubelet.service"), "the undo was cancelled");
         let token = set();
         lab.command("systemctl", "exit 1");
         assert!(carry_out(&lab.node, "run-1", &token, "0").is_err());

@@ -1,8 +1,9 @@
-//! A component whose packets to and from the API server are dropped while it runs.
+//! Drops the packets between a running component and the API server.
 //!
-//! The packet filter cannot select a component on every node: kube-proxy and the kubelet run as the same user, and
-//! control groups differ by version. So the rules name the ports of the connections that the component has opened. When
-//! it gives one up, it opens another from any port: the node's new connections to the same servers are dropped as well.
+//! iptables has no portable way to match a component: kube-proxy and the kubelet run as the same user, and
+//! cgroup matching differs between v1 and v2. The rules therefore match the source ports of the component's
+//! open connections. The component would reconnect from a new port, so the rules also drop all new
+//! connections from the node to the same servers.
 
 use std::{collections::BTreeSet, net::SocketAddr};
 
@@ -13,7 +14,7 @@ use crate::{
     packet_filter::RuleSet,
 };
 
-/// Drops the packets, in place of an earlier rule with the same tag.
+/// Disconnects a component from the API server. Replaces any rules with the same tag.
 pub fn cut(node: &Node, process: Process, tag: &str) -> Result<ActionReport> {
     let processes = node.find_component(process);
     let connections = processes.iter().flat_map(|found| node.connections(found.id.pid));
@@ -49,7 +50,7 @@ mod tests {
         sockets::{ESTABLISHED, LISTEN},
     };
 
-    /// A line as the kernel prints it.
+    /// Formats a line of /proc/PID/net/tcp.
     fn line(own: ([u8; 4], u16), peer: ([u8; 4], u16), state: u8, inode: u32) -> String {
         let address = |(ip, port): ([u8; 4], u16)| format!("{:08X}:{port:04X}", u32::from_ne_bytes(ip));
         format!("0: {} {} {state:02X} 00:00 00:00 00 0 0 {inode} 1", address(own), address(peer))
@@ -68,10 +69,10 @@ mod tests {
         let sockets = [
             "sl local_address rem_address st tx_queue rx_queue".to_owned(),
             line((node, 40_001), (server, 6443), ESTABLISHED, 11),
-            // The kubelet's.
+            // The kubelet's connection.
             line((node, 40_002), (server, 6443), ESTABLISHED, 12),
             line((loopback, 40_003), (loopback, 6443), ESTABLISHED, 13),
-            // Its health port, and a client there.
+            // kube-proxy's health port, and an incoming connection to it.
             line(([0; 4], 10_256), ([0; 4], 0), LISTEN, 14),
             line((node, 10_256), (server, 40_004), ESTABLISHED, 15),
         ];

@@ -1,4 +1,4 @@
-//! Packets that are dropped on the node.
+//! Drops packets on the node with iptables.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -10,11 +10,13 @@ use crate::{
     packet_filter::{API_PORT, RuleSet, parse_peers},
 };
 
-/// Drops packets, in place of an earlier rule with the same tag: those that the node sends and receives itself, and those
-/// that it forwards for its pods. The rules go to the head of the built-in chains, before those of kube-proxy, which accept.
+/// Drops matching packets that the node sends, receives, or forwards for its pods. Replaces any rules with
+/// the same tag.
+///
+/// The rules are inserted at the top of the built-in chains, before kube-proxy's ACCEPT rules.
 pub fn add(node: &Node, rule: &DropRule) -> Result<ActionReport> {
     let chains: &[(&str, &str)] = match rule.only {
-        // Not the loopback interface: a node that is cut off still reaches itself.
+        // Exclude the loopback interface, because a partitioned node can still reach itself.
         _ if rule.peers.is_empty() => &[("INPUT 1 ! -i lo", ""), ("OUTPUT 1 ! -o lo", ""), ("FORWARD 1", "")],
         None => &[("INPUT 1", "-s"), ("OUTPUT 1", "-d"), ("FORWARD 1", "-s"), ("FORWARD 1", "-d")],
         Some(Direction::Incoming) => &[("INPUT 1", "-s"), ("FORWARD 1", "-s")],
@@ -25,7 +27,7 @@ pub fn add(node: &Node, rule: &DropRule) -> Result<ActionReport> {
     let mut peers = rule.peers.clone();
     match networks_behind(node, &addresses) {
         Ok(networks) => peers.extend(networks),
-        // Pods would still reach each other.
+        // Without the pod CIDRs, the partition would not separate the pods.
         Err(error) if rule.ports.is_empty() => return Err(error),
         Err(_) => {}
     }
@@ -33,7 +35,8 @@ pub fn add(node: &Node, rule: &DropRule) -> Result<ActionReport> {
     let servers = if cuts_api { find_api_servers(node)? } else { Vec::new() };
     let filter = RuleSet::new(node, "filter", &rule.tag)?;
     filter.replace(chains, &peers, &rule.ports, "DROP")?;
-    // Only these addresses, as other servers use port 443 too. Pods keep their connections: recoup may run in one.
+    // Match only these addresses, because other servers use port 443 too. Pods are exempt, because recoup may
+    // run in one.
     filter.add_drops(servers.iter().flat_map(|server| {
         let ip = server.ip();
         let port = server.port();
@@ -46,18 +49,19 @@ pub fn add(node: &Node, rule: &DropRule) -> Result<ActionReport> {
     Ok(ActionReport { changed: true, ..ActionReport::default() })
 }
 
-/// Where the kubelet reaches the API, if not at the usual port. Managed clusters use port 443 of an external host.
+/// Returns the addresses of the kubelet's API server, unless it uses port 6443. Managed clusters use port 443
+/// on an external host.
 fn find_api_servers(node: &Node) -> Result<Vec<SocketAddr>> {
     let known = read_api_server(node).filter(|(_, port)| *port != API_PORT);
     let Some((host, port)) = known else { return Ok(Vec::new()) };
     let found = if host.parse::<IpAddr>().is_ok() {
         host
     } else {
-        // This program is linked statically, and cannot use every name service of the node.
+        // Use getent, because a statically linked binary cannot load the node's NSS modules.
         let found = node.run("getent", &["ahosts", &host]);
         found.map_err(|_| "`getent` does not find the API server that the kubelet's kubeconfig names")?
     };
-    // As in `10.0.1.7 STREAM api.example.com`.
+    // Example line: `10.0.1.7 STREAM api.example.com`.
     let addresses = found.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
     Ok(addresses.map(|ip| SocketAddr::new(ip, port)).collect())
 }
@@ -77,12 +81,12 @@ fn read_api_server(node: &Node) -> Option<(String, u16)> {
     Some((host.trim_matches(['[', ']']).to_owned(), port))
 }
 
-/// The networks that the node reaches through these peers. They are those of the peers' pods, unless the pod network
-/// encapsulates packets, which then have the addresses of the nodes.
+/// Returns the pod CIDRs that the node routes through `peers`. An overlay network needs no rules for pod
+/// CIDRs, because its packets carry node addresses.
 fn networks_behind(node: &Node, peers: &[IpAddr]) -> Result<Vec<String>> {
     let v6 = node.run("ip", &["-6", "route"]).unwrap_or_default();
     let routes = [node.run("ip", &["-4", "route"])?, v6];
-    // As in `10.244.1.0/24 via 172.18.0.4 dev eth0`. A default route does not lead to pods.
+    // Example line: `10.244.1.0/24 via 172.18.0.4 dev eth0`. The default route is ignored.
     let network = |line: &str| {
         let (network, rest) = line.split_once(" via ")?;
         let via = rest.split(' ').next()?.parse().ok()?;
@@ -106,7 +110,7 @@ mod tests {
     use super::*;
     use crate::{node::tests::Lab, packet_filter};
 
-    /// The rules of a node that reaches networks of pods through other nodes.
+    /// Returns the rules that are added on a node with routes to the pod CIDRs of other nodes.
     fn rules(peers: &[&str], ports: &[u16], only: Option<Direction>) -> Result<Vec<String>> {
         let lab = Lab::new();
         let routes = r#"case $1 in
@@ -126,7 +130,7 @@ mod tests {
     #[test]
     fn peers_and_ports_are_dropped_in_both_directions() {
         let rules = rules(&["172.18.0.7", "fc00::7"], &[2380], None).unwrap();
-        // Per family the peer and its pods in four directions, each with the port as source and as destination.
+        // 2 IP families, 2 addresses (the peer and its pods), 4 directions, and source or destination port.
         assert_eq!(rules.len(), 32, "{rules:#?}");
         let output =
             "-I OUTPUT 1 -d 172.18.0.7 -p tcp --dport 2380 -m comment --comment recoup:run-1/2 -j DROP";
@@ -194,7 +198,7 @@ mod tests {
         assert_eq!(rules("=", "https://api.example.com").unwrap(), by_name);
         assert_eq!(rules("\0", "\"https://10.0.1.8:8443/\"").unwrap(), both("", "10.0.1.8", 8443));
         assert_eq!(rules("=", "https://[fd00::8]").unwrap(), both("v6 ", "fd00::8", 443));
-        assert_eq!(rules("=", "https://control-plane:6443").unwrap(), [""; 0], "as in kind");
+        assert_eq!(rules("=", "https://control-plane:6443").unwrap(), [""; 0], "kind uses the usual port");
         assert!(rules("=", "https://unknown.example.com").unwrap_err().contains("does not find"));
     }
 

@@ -1,4 +1,5 @@
-//! Exhausts etcd's quota, and frees it again.
+//! Exhausts etcd's space quota, and frees the space again. See
+//! <https://etcd.io/docs/v3.6/op-guide/maintenance/>.
 
 use std::time::Duration;
 
@@ -15,9 +16,9 @@ use crate::{
 };
 
 const MIB: u64 = 1 << 20;
-/// At most this much is written: through three members on one machine 256 MiB take half a minute.
+/// The maximum amount to write. With three members on one host, 256 MiB take half a minute.
 const MAX_FILL: u64 = 256 * MIB;
-/// The keys that are written lie between these two.
+/// The start of the key range that the agent fills. [`END_KEY`] is the exclusive end.
 const FIRST_KEY: &str = "/recoup/fill/";
 const END_KEY: &str = "/recoup/fill0";
 /// The file in which the filling process records its identity. It exists for as long as space may have to be freed.
@@ -25,18 +26,18 @@ const NOTE: &str = "/run/recoup/etcd-fill";
 /// The content of the note while space is being freed.
 const FREEING: &str = "freeing";
 
-/// The raised alarms, each with its name (`alarm`) and the member that raised it (`memberID`).
+/// Returns the active alarms, each with its type (`alarm`) and the member that raised it (`memberID`).
 fn read_alarms(node: &Node) -> Result<Vec<Value>> {
     let answer = call(node, LOCAL, "maintenance/alarm", &json!({ "action": "GET" }))?;
     Ok(answer["alarms"].as_array().cloned().unwrap_or_default())
 }
 
-/// Reads how full the node's member is, from its metrics.
+/// Reads the database size, quota and alarms of the node's etcd member.
 fn read_space(node: &Node) -> Result<EtcdSpace> {
     let (_, metrics) = send(node, &format!("{LOCAL}/metrics"), None, TIMEOUT)?;
     let value = |name: &str| {
         let mut values = metrics.lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(' '));
-        // Bytes, possibly as 6.1e+07.
+        // The value may be in scientific notation, for example 6.1e+07.
         let bytes = values.find_map(|value| value.trim().parse::<f64>().ok());
         bytes
             .and_then(|bytes| format!("{bytes:.0}").parse().ok())
@@ -56,12 +57,13 @@ pub fn inspect(node: &Node) -> Result<ActionReport> {
     Ok(ActionReport { space: Some(read_space(node)?), ..ActionReport::default() })
 }
 
-/// 1 MiB, encoded. Random, so that nothing can compress it. The gateway takes requests of up to 1.5 MiB.
+/// Returns 1 MiB of incompressible data in base64. By default, etcd accepts requests of up to 1.5 MiB:
+/// <https://etcd.io/docs/v3.6/dev-guide/limit/>.
 fn random_value(node: &Node) -> Result<String> {
     node.run("sh", &["-c", "head -c 1048576 /dev/urandom | base64 --wrap=0"])
 }
 
-/// Writes this number of values of 1 MiB, unless that would use up more than half of the free quota.
+/// Writes `values` keys of 1 MiB each. Fails if they would use more than half of the free quota.
 pub fn write_ballast(node: &Node, values: u64) -> Result<ActionReport> {
     let EtcdSpace { in_use, quota, .. } = read_space(node)?;
     let free = quota.saturating_sub(in_use);
@@ -80,8 +82,8 @@ pub fn write_ballast(node: &Node, values: u64) -> Result<ActionReport> {
     Ok(ActionReport { changed: true, space: Some(read_space(node)?), ..ActionReport::default() })
 }
 
-/// Writes values of 1 MiB into etcd until its quota is used up and the alarm is raised. If more than [`MAX_FILL`] is free,
-/// it does not begin: that would take minutes and gigabytes.
+/// Writes 1 MiB values until etcd raises the NOSPACE alarm. Fails without writing if more than [`MAX_FILL`]
+/// is free, because filling it would take minutes.
 pub fn fill(node: &Node) -> Result<ActionReport> {
     let EtcdSpace { in_use, quota, alarms, .. } = read_space(node)?;
     if !alarms.is_empty() {
@@ -114,14 +116,14 @@ pub fn fill(node: &Node) -> Result<ActionReport> {
             Ok((status, answer)) => format!("{answer} ({status})"),
             Err(error) => error,
         };
-        // A busy member may lose a few.
+        // Tolerate a few failed writes, because the member may be overloaded.
         failed += 1;
         if failed >= 5 {
             return Err(format!("etcd refuses a write for another reason than its quota: {error:.300}"));
         }
         node.pause(Duration::from_millis(500));
     }
-    // The member raises the alarm at the same time as it refuses the write.
+    // The member raises the alarm concurrently with rejecting the write.
     for _ in 0..50 {
         if !read_alarms(node)?.is_empty() {
             let space = Some(read_space(node)?);
@@ -132,9 +134,11 @@ pub fn fill(node: &Node) -> Result<ActionReport> {
     Err(format!("etcd accepted {written} writes of 1 MiB with a quota of {quota}, and raises no alarm"))
 }
 
-/// Deletes what was written, compacts the history, defragments every member, and disarms the alarm last: while it is raised,
-/// something is left to do. If a member cannot be defragmented, the rest is done all the same; the member is named, and the
-/// note stays, so that a later attempt tries again.
+/// Deletes the filler keys, compacts the history, defragments every member, and disarms the alarm. The alarm
+/// comes last, because it shows that the cleanup is incomplete.
+///
+/// If a step fails, the remaining steps still run. The error lists the failed steps, and the note is kept so
+/// that the next call retries them.
 pub fn free(node: &Node) -> Result<ActionReport> {
     let note = node.path(NOTE);
     let before = node.text(NOTE);
@@ -165,7 +169,7 @@ pub fn free(node: &Node) -> Result<ActionReport> {
     Ok(ActionReport { changed, space: Some(read_space(node)?), ..ActionReport::default() })
 }
 
-/// Tries each part, even if earlier ones fail; returns the failures.
+/// Runs every cleanup step, even if earlier steps fail, and returns the failures.
 fn free_members(node: &Node, range: &Value, full: &[Value]) -> Vec<String> {
     let mut failures = Vec::new();
     match call(node, LOCAL, "kv/deleterange", range) {
@@ -209,12 +213,13 @@ mod tests {
     use super::*;
     use crate::node::tests::Lab;
 
-    /// A node whose `curl` answers by these cases of `$asked`, the URL and the body.
+    /// Creates a node with a fake `curl`. `cases` are shell `case` branches that match the URL and the
+    /// request body.
     fn lab(cases: &str) -> Lab {
         let lab = Lab::new();
         let script = format!(
             "for url; do :; done\nbody=\ncase $* in *@-*) body=$(cat) ;; esac\nasked=\"$url $body\"\n\
-             echo \"$asked\" >> \"$LAB/asked\"\ncase $asked in\n{cases}\nesac"
+             echo \"$asked\" >> \"$ROOT/calls\"\ncase $asked in\n{cases}\nesac"
         );
         lab.command("curl", &script);
         lab
@@ -222,7 +227,7 @@ mod tests {
 
     #[test]
     fn space_and_alarms_are_read_as_a_member_reports_them() {
-        // Output of etcd 3.5: numbers as strings or with an exponent, and spaces here and there.
+        // etcd 3.5 writes numbers as strings or with an exponent, and its spacing varies.
         let lab = lab(r#"
             */metrics*) printf 'etcd_mvcc_db_total_size_in_bytes 6.1e+07\netcd_mvcc_db_total_size_in_use_in_bytes 24576\netcd_server_quota_backend_bytes 2.147483648e+09\n\n200' ;;
             */alarm*) printf '{"header":{"member_id":"7", "revision":"54"}, "alarms":[{"memberID":"11", "alarm":"NOSPACE"},{"memberID":"12","alarm":"NOSPACE"}]}\n200' ;;"#);
@@ -238,16 +243,16 @@ mod tests {
             r#"*) printf '{"code":8, "message":"etcdserver: mvcc: database space exceeded"}\n429' ;;"#;
         let error = call(&lab(refusal).node, LOCAL, "kv/put", &json!({})).unwrap_err();
         assert!(error.contains("kv/put") && error.contains("space exceeded"), "{error}");
-        assert!(inspect(&lab("*) exit 7 ;;").node).is_err(), "nobody answers");
+        assert!(inspect(&lab("*) exit 7 ;;").node).is_err(), "etcd does not respond");
     }
 
-    /// A member with this number of free bytes, whose alarm is raised with the fourth write.
+    /// Creates a fake member with `free` bytes of quota left, which rejects the fourth write.
     fn lab_to_fill(free: u64) -> Lab {
         lab(&format!(
             r#"*/metrics*) printf 'etcd_mvcc_db_total_size_in_bytes 1\netcd_mvcc_db_total_size_in_use_in_bytes 1\netcd_server_quota_backend_bytes {}\n\n200' ;;
-            */kv/put*) echo x >> "$LAB/puts"
-                if [ "$(wc -l < "$LAB/puts")" -ge 4 ]; then printf 'mvcc: database space exceeded\n429'; else printf '{{}}\n200'; fi ;;
-            */alarm*) [ -e "$LAB/puts" ] && printf '{{"alarms":[{{"memberID":"1","alarm":"NOSPACE"}}]}}\n200' || printf '{{}}\n200' ;;"#,
+            */kv/put*) echo x >> "$ROOT/puts"
+                if [ "$(wc -l < "$ROOT/puts")" -ge 4 ]; then printf 'mvcc: database space exceeded\n429'; else printf '{{}}\n200'; fi ;;
+            */alarm*) [ -e "$ROOT/puts" ] && printf '{{"alarms":[{{"memberID":"1","alarm":"NOSPACE"}}]}}\n200' || printf '{{}}\n200' ;;"#,
             free + 1
         ))
     }
@@ -258,13 +263,15 @@ mod tests {
         let filled = fill(&lab.node).unwrap();
         assert!(filled.changed && filled.space.unwrap().alarms == ["NOSPACE"]);
         assert_eq!(lab.node.text("/puts").unwrap().lines().count(), 4);
-        assert!(lab.node.path(NOTE).exists(), "something has to be freed");
+        assert!(lab.node.path(NOTE).exists(), "the space must still be freed");
         let error = fill(&lab_to_fill(1 << 30).node).unwrap_err();
         assert!(error.contains(r#"'flags: {etcd: {quota-backend-bytes: "67108864"}}'"#), "{error}");
     }
 
-    /// Frees a member; returns its requests, and the error or an empty string. `range` is its answer to the query for what was
-    /// written, `note` the note before, and `cases` are tried first.
+    /// Frees a fake member, and returns the logged requests and the error message, which is empty on success.
+    ///
+    /// `range` prints the response to the query for filler keys, `note` is the initial note, and `cases`
+    /// override the default responses.
     fn try_free(range: &str, note: &str, cases: &str) -> (String, String) {
         let lab = lab(&format!(
             r#"{cases}
@@ -295,7 +302,7 @@ mod tests {
         let (asked, error) = try_free("exit 7", FREEING, NO_ALARM);
         assert!(
             !error.is_empty() && !asked.contains("deleterange"),
-            "a member that does not answer: {asked}"
+            "a member that does not respond: {asked}"
         );
         for (range, note, is_freed) in [
             (NOTHING, "", false),
@@ -314,7 +321,7 @@ mod tests {
             r#"*kv/compaction*) printf '{"message":"mvcc: required revision has been compacted"}\n400' ;;"#;
         for (fails, expected) in [
             ("", ""),
-            // An earlier attempt did it.
+            // An earlier attempt already compacted the history.
             (compacted, ""),
             ("*kv/deleterange*) exit 7 ;;", "what was written is not deleted"),
             ("*kv/compaction*) exit 7 ;;", "the history is not compacted"),

@@ -1,4 +1,4 @@
-//! Limits of what a component may use, set on the control group of its pod or unit.
+//! Limits a component's CPU, memory and disk I/O through the cgroup of its pod or systemd unit.
 
 use std::{collections::BTreeSet, time::Duration};
 
@@ -14,13 +14,14 @@ use crate::{
     node::{Node, Result, remove_with_folder, to_json, with_path, write},
 };
 
-/// 1 ms of processor time in each of the kernel's periods of 100 ms is 10 millicores.
+/// The microseconds of CPU time per 100 ms period that equal one millicore. See
+/// <https://docs.kernel.org/scheduler/sched-bwc.html>.
 const QUOTA_PER_MILLICORE: u64 = 100;
-/// Version 1's names of the controllers.
+/// The controllers' names in cgroup v1.
 const CPU: &str = "cpu";
 const DISK: &str = "blkio";
 const MEMORY: &str = "memory";
-/// The kernel rounds a limit of memory down to its pages, which are at most this large.
+/// The largest page size. The kernel rounds a memory limit down to a multiple of the page size.
 const PAGE: u64 = 64 << 10;
 
 /// A changed setting, with its values before and after the change.
@@ -37,7 +38,7 @@ fn note(process: Process) -> String {
     format!("/run/recoup/limit-{process}")
 }
 
-/// Limits a component, in place of an earlier limit. The previous values are noted before anything is changed.
+/// Limits a component, replacing any earlier limit. Saves the previous values before changing them.
 pub fn set(node: &Node, process: Process, limit: &Limit) -> Result<ActionReport> {
     let processes = node.find_component(process);
     let first = processes.first().ok_or_else(|| format!("no {process} runs on this node"))?;
@@ -56,7 +57,7 @@ pub fn set(node: &Node, process: Process, limit: &Limit) -> Result<ActionReport>
     Ok(ActionReport { processes, changed: true, ..ActionReport::default() })
 }
 
-/// The changes that a limit requires, in their order.
+/// Returns the cgroup changes that a limit requires, in the order to apply them.
 fn plan_changes(node: &Node, pid: u32, limit: &Limit) -> Result<Vec<Change>> {
     let mut changes = Vec::new();
     let mut add = |group: &Group, setting: Setting, wanted: String| {
@@ -87,10 +88,11 @@ fn plan_changes(node: &Node, pid: u32, limit: &Limit) -> Result<Vec<Change>> {
     let bearer = node.component_group(pid, DISK)?;
     let mut groups = vec![bearer.clone()];
     if bearer.version == 1 {
-        // A group's limit does not apply to the groups below it: each gets its own.
+        // In v1, child cgroups do not inherit I/O limits, so limit each one. See
+        // <https://docs.kernel.org/admin-guide/cgroup-v1/blkio-controller.html>.
         groups = bearer.with_descendants().into_iter().map(|path| Group { version: 1, path }).collect();
     } else if !bearer.path.join("io.max").exists() {
-        // From the top down, each parent gives the controller to its children.
+        // Enable the `io` controller in every ancestor, starting at the root.
         let parents = bearer.path.ancestors().skip(1).map(|path| Group { version: 2, path: path.to_owned() });
         let lacks_io = |group: &Group| {
             group.path.join("cgroup.subtree_control").exists()
@@ -112,12 +114,12 @@ fn plan_changes(node: &Node, pid: u32, limit: &Limit) -> Result<Vec<Change>> {
     Ok(changes)
 }
 
-/// Restores a component's previous limits, in reverse order; does nothing if none are noted.
+/// Restores a component's previous limits in reverse order. Does nothing if no limit was set.
 pub fn clear(node: &Node, process: Process) -> Result<ActionReport> {
     let mut changed = false;
     let changes: Vec<Change> = node.read_note(&note(process))?.unwrap_or_default();
     for Change { group, setting, before, .. } in changes.iter().rev() {
-        // The limits of a removed group are gone with it.
+        // A deleted cgroup has nothing to restore.
         if !group.path.is_dir() || group.get(setting).is_ok_and(|now| now == *before) {
             continue;
         }
@@ -130,13 +132,13 @@ pub fn clear(node: &Node, process: Process) -> Result<ActionReport> {
     Ok(ActionReport { changed, ..ActionReport::default() })
 }
 
-/// Reports what a component's limit has done. It is in force if every setting still has the wanted value, and every process
-/// of the component is in a limited group.
+/// Reports the counters of a component's limit. The limit is in force if every setting still has the desired
+/// value, and all of the component's processes are in a limited cgroup.
 pub fn count(node: &Node, process: Process) -> Result<ActionReport> {
     let processes = node.find_component(process);
     let changes: Option<Vec<Change>> = node.read_note(&note(process))?;
     let limited = changes.map(|changes| Limited {
-        // A process that a limit of memory has ended may be waiting for its restart.
+        // An OOM-killed process may not have restarted yet.
         in_force: (!processes.is_empty() || changes.iter().all(|change| change.setting == Setting::Memory))
             && processes.iter().all(|process| is_limited(node, process.id.pid, &changes))
             && changes
@@ -152,19 +154,19 @@ pub fn count(node: &Node, process: Process) -> Result<ActionReport> {
     Ok(ActionReport { processes, limited, ..ActionReport::default() })
 }
 
-/// The most memory that a process has had resident, in bytes.
+/// Returns the peak resident set size of a process, in bytes.
 fn read_peak(node: &Node, pid: u32) -> Option<u64> {
     let status = node.text(&format!("/proc/{pid}/status"))?;
     let kib = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.split_whitespace().next())?;
     kib.parse::<u64>().ok().map(|kib| kib << 10)
 }
 
-/// True if the process is in a limited group for each kind of limit that was set.
+/// Whether the process is in a limited cgroup for every controller that `changes` limits.
 fn is_limited(node: &Node, pid: u32, changes: &[Change]) -> bool {
     [CPU, DISK, MEMORY].into_iter().all(|controller| {
         let own = node.own_group(pid, controller);
         let applies = |group: &Group| {
-            // Version 1 does not apply a disk limit to the groups below.
+            // In v1, child cgroups do not inherit I/O limits.
             let inherits = controller != DISK || group.version == 2;
             own.as_ref().is_some_and(|own| {
                 own == group
@@ -185,7 +187,7 @@ fn is_limited(node: &Node, pid: u32, changes: &[Change]) -> bool {
 fn read_counters(node: &Node, changes: &[Change]) -> Limited {
     let mut limited = Limited::default();
     let mut bearers = Vec::new();
-    // By path, so that the pod's group comes before those below it.
+    // Sorted by path, so that the pod's cgroup comes before its children.
     let mut groups = BTreeSet::new();
     let mut disks = BTreeSet::new();
     for Change { group, setting, .. } in changes {
@@ -195,7 +197,7 @@ fn read_counters(node: &Node, changes: &[Change]) -> Limited {
                 let counter = |name| group.cpu_counter(name);
                 limited.periods = counter("nr_periods").unwrap_or_default();
                 limited.throttled = counter("nr_throttled").unwrap_or_default();
-                // Version 1 counts nanoseconds, version 2 microseconds.
+                // cgroup v1 reports nanoseconds, and v2 reports microseconds.
                 let nanos =
                     counter("throttled_time").or(counter("throttled_usec").map(|micros| micros * 1000));
                 limited.throttled_for = Span(Duration::from_nanos(nanos.unwrap_or_default()));
@@ -215,7 +217,8 @@ fn read_counters(node: &Node, changes: &[Change]) -> Limited {
     let stacks = node.stacks(&disks);
     for (path, version) in groups {
         let group = Group { version, path: path.clone() };
-        // The kernel counts a write on each disk that it passes. The limit holds back the busiest disk of a stack.
+        // The kernel counts a write on every disk in a stack. Use the busiest disk, which is the one that
+        // gets throttled.
         for stack in &stacks {
             let uses: Vec<[u64; 4]> = stack.iter().map(|disk| group.disk_use(disk)).collect();
             let most = |counter: usize| uses.iter().map(|used| used[counter]).max().unwrap_or_default();
@@ -229,7 +232,7 @@ fn read_counters(node: &Node, changes: &[Change]) -> Limited {
     limited
 }
 
-/// Tests whether a component's limits can be written on this node, by writing the present values again.
+/// Tests whether the node supports a type of limit, by rewriting a component's current value.
 pub fn is_possible(node: &Node, capability: Capability) -> bool {
     let pid_of = |process| node.find_component(process).first().map(|process| process.id.pid);
     let test = |pid| {
@@ -242,7 +245,7 @@ pub fn is_possible(node: &Node, capability: Capability) -> bool {
             (DISK, Setting::Disk { limit: "wiops".to_owned(), disk })
         };
         let group = node.component_group(pid, controller).ok()?;
-        // A group without the controller can get it if the top group offers it.
+        // The `io` controller can be enabled later if the root cgroup offers it.
         if controller == DISK && group.version == 2 && !group.path.join("io.max").exists() {
             let offered = node.text("/sys/fs/cgroup/cgroup.controllers").unwrap_or_default();
             return Some(offered.split_whitespace().any(|name| name == "io"));
@@ -262,7 +265,7 @@ mod tests {
 
     const ETCD: Process = Process::Etcd;
 
-    /// A node with an etcd in a pod's group, and the directories of that group for processor time and for disks.
+    /// Creates a node with etcd in a pod's cgroup. Also returns the cgroup's CPU and I/O directories.
     fn lab_with_pod(version: u8) -> (Lab, TestProcess, [String; 2]) {
         let lab = Lab::new();
         let etcd = lab.start("etcd");
@@ -324,13 +327,13 @@ mod tests {
             assert_eq!((limited.periods, limited.throttled, limited.disks), (31, 30, 1));
             assert_eq!(limited.throttled_for.0.as_micros(), 4_131_901);
             assert!(node.text(&quota_file).unwrap().starts_with("5000"));
-            // Somebody else changes it: it is no longer in force.
+            // Another process overwrites the quota, so the limit is not in force.
             lab.write(&quota_file, "7 100000\n");
             assert!(!count(node, ETCD).unwrap().limited.unwrap().in_force);
             assert!(clear(node, ETCD).unwrap().changed && !clear(node, ETCD).unwrap().changed);
             assert_eq!(node.text(&quota_file).unwrap(), unlimited);
             assert!(!node.path("/run/recoup").exists(), "the note and its folder are removed");
-            // The limits of a removed group are gone with it.
+            // A deleted cgroup has nothing to restore.
             set(node, ETCD, &limit).unwrap();
             for dir in [cpu, io] {
                 let _ = std::fs::remove_dir_all(node.path(&dir));

@@ -12,8 +12,10 @@ use recoup_node::{LOCK, LockAnswer};
 
 use crate::node::{Node, Result, create_folder_of, to_json, with_path};
 
-/// Takes the lock, answers whether that succeeded, and keeps it until `input` ends, as it does when the process at its other
-/// end dies. The kernel frees the lock with this process.
+/// Tries to acquire the lock, writes the result to `output`, and holds the lock until `input` is closed.
+///
+/// The lock cannot go stale: `input` is closed if the caller dies, and the kernel releases the lock if the
+/// agent dies.
 pub fn hold(node: &Node, holder: &str, input: &mut impl Read, mut output: impl Write) -> Result<()> {
     let path = node.path(LOCK);
     create_folder_of(&path)?;
@@ -24,7 +26,7 @@ pub fn hold(node: &Node, holder: &str, input: &mut impl Read, mut output: impl W
         let _ = writeln!(output, "{text}").and_then(|()| output.flush());
         Ok(())
     };
-    // Another agent may hold it for a moment to find out whether it is free (`Node::clean_up`).
+    // Retry, because `Node::clean_up` in another agent briefly takes the lock to test it.
     let mut retries = 0..5;
     let locked = loop {
         match file.try_lock() {
@@ -49,7 +51,7 @@ pub fn hold(node: &Node, holder: &str, input: &mut impl Read, mut output: impl W
     fs::write(&freed, node.uptime().written()).map_err(with_path(&freed))
 }
 
-/// How long the lock has been free; none if nobody has ever held it, or the machine was restarted since.
+/// Returns how long the lock has been free, or `None` if it was never held or the host has rebooted since.
 fn read_free_time(node: &Node, freed: &Path) -> Option<Span> {
     let since: Span = fs::read_to_string(freed).ok()?.trim().parse().ok()?;
     node.uptime().0.checked_sub(since.0).map(Span)
@@ -85,7 +87,7 @@ mod tests {
         let third = try_hold(&lab, "third", &mut io::empty());
         let LockAnswer::Taken { free_for: Some(time) } = third else { panic!("{third:?}") };
         assert!(time >= Span::millis(30), "{time:?}");
-        // The machine was restarted since.
+        // Simulate a reboot of the host.
         lab.write("/kind/recoup/lock.free", "100000000s");
         assert_eq!(try_hold(&lab, "fourth", &mut io::empty()), LockAnswer::Taken { free_for: None });
     }

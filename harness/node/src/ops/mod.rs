@@ -1,4 +1,5 @@
-//! The operations on a node: a file per fault, with its undo and its evidence.
+//! The operations on a node. Each fault has a module that injects it, undoes it, and collects evidence of its
+//! effect.
 
 pub mod audit;
 mod await_process;
@@ -30,10 +31,10 @@ use recoup_action::action::{ActionReport, HoldMethod, NodeAction};
 
 use crate::node::{Node, Result};
 
-/// Carries out an action.
+/// Performs an action.
 ///
 /// # Errors
-/// If the node refuses it, or is not in the state that the action needs.
+/// Fails if a command or system call fails, or the node is not in the state that the action needs.
 pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
     match action {
         NodeAction::Signal { process, signal, only } => {

@@ -1,4 +1,4 @@
-//! What kube-proxy has done: its own metrics, which it shows on its node only, and its CPU time.
+//! Reads kube-proxy's CPU time and its metrics, which it serves only on localhost.
 
 use std::{
     io::{Read as _, Write as _},
@@ -13,9 +13,10 @@ use recoup_action::{
 
 use crate::node::{Node, Result, now};
 
-/// The default port of its metrics.
+/// kube-proxy's default metrics port. See `ProxyStatusPort` in
+/// <https://github.com/kubernetes/kubernetes/blob/master/pkg/cluster/ports/ports.go>.
 pub const PORT: u16 = 10249;
-/// Time limit for each part of the response.
+/// The timeout for connecting and for each read.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The kernel counts CPU time in hundredths of a second.
 const TICK: Duration = Duration::from_millis(10);
@@ -26,7 +27,7 @@ pub fn read(node: &Node, port: u16) -> Result<ActionReport> {
     let total = |name: &str| values(&metrics, name).sum::<f64>();
     let span = |seconds: f64| Span(Duration::try_from_secs_f64(seconds).unwrap_or_default());
     let now = now().as_secs_f64();
-    // Zero until it has happened.
+    // A timestamp metric is zero until the event first happens.
     let ago = |name: &str| {
         let last = values(&metrics, name).fold(0.0, f64::max);
         (last > 0.0).then(|| span((now - last).max(0.0)))
@@ -54,7 +55,7 @@ pub fn read(node: &Node, port: u16) -> Result<ActionReport> {
     Ok(ActionReport { proxy: Some(work), ..ActionReport::default() })
 }
 
-/// The number of rules in a mode whose metrics do not have it; for nftables, of those for IPv4.
+/// Counts kube-proxy's rules in the modes that have no metric for them. For nftables, counts only IPv4 rules.
 fn count_rules(node: &Node, mode: &str) -> Option<u64> {
     let count = match mode {
         // Three lines of headings, then one for each virtual server and each of its endpoints.
@@ -77,7 +78,7 @@ fn body(response: &str) -> Option<String> {
     head.contains(" 200 ").then(|| body.trim().to_owned())
 }
 
-/// Requests a page. With HTTP/1.0, the response is a single piece that ends with the connection.
+/// Sends a GET request. Uses HTTP/1.0, so the response is not chunked and the server closes the connection.
 fn request(port: u16, path: &str) -> std::io::Result<String> {
     let address = SocketAddr::from((Ipv4Addr::LOCALHOST, port));
     let mut stream = TcpStream::connect_timeout(&address, TIMEOUT)?;
@@ -104,7 +105,7 @@ fn cpu_time_with_children(node: &Node, pids: &[u32]) -> Duration {
     node.pids().into_iter().filter(counts).filter_map(|pid| cpu_time(node, pid)).sum()
 }
 
-/// The CPU time of a process and of its children that have ended: fields 14 to 17 of `/proc/PID/stat`.
+/// Returns the CPU time of a process and its terminated children: fields 14 to 17 of `/proc/PID/stat`.
 fn cpu_time(node: &Node, pid: u32) -> Option<Duration> {
     let stat = node.text(&format!("/proc/{pid}/stat"))?;
     let fields = stat.rsplit_once(") ")?.1.split(' ').skip(11).take(4);
@@ -118,7 +119,7 @@ mod tests {
     use super::*;
     use crate::node::tests::Lab;
 
-    /// What is read from a kube-proxy in nftables mode with these metrics.
+    /// Reads from a fake kube-proxy in nftables mode that serves `metrics`.
     fn read_from(metrics: &'static str) -> Result<ProxyWork> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = listener.local_addr().unwrap().port();
@@ -160,7 +161,7 @@ mod tests {
                      ip daddr . meta l4proto . th dport vmap @service-ips # handle 120\n\t\t\
                      numgen random mod 2 vmap { 0 : goto a, 1 : goto b } # handle 121\n\t}\n}\n";
         lab.write("/table", table);
-        lab.command("nft", "cat \"$LAB/table\"");
+        lab.command("nft", "cat \"$ROOT/table\"");
         let servers = "IP Virtual Server version 1.2.1 (size=4096)\nProt LocalAddress:Port Scheduler Flags\n  \
                        -> RemoteAddress:Port Forward Weight ActiveConn InActConn\nTCP  0A600001:01BB rr\n  \
                        -> AC120002:192B      Masq    1      0          0\n  \

@@ -1,4 +1,5 @@
-//! Copies of certificates for the key of recoup's proxy. openssl signs them on the node, so the CA's key stays there.
+//! Reissues certificates for the key of recoup's proxy. openssl signs them on the node, so the CA's key stays
+//! on the node.
 
 use std::{fs, path::Path};
 
@@ -12,7 +13,8 @@ use crate::node::{Node, Result, now, with_path, write};
 
 const SERVER: &str = "/etc/kubernetes/pki/apiserver.crt";
 
-/// Signs a copy with the same subject. It refuses a certificate that the CA has not signed, or that has expired.
+/// Signs a copy of a certificate with the same subject. Rejects originals that have expired or were signed by
+/// another CA.
 pub fn sign(node: &Node, wanted: &Reissue) -> Result<ActionReport> {
     let folder = node.path(&format!("/run/recoup-reissue-{}", std::process::id()));
     let signed = sign_in(node, &folder, wanted);
@@ -44,7 +46,7 @@ fn sign_in(node: &Node, folder: &Path, wanted: &Reissue) -> Result<Reissued> {
     let files = authority(Process::KubeApiserver);
     let [ca, ca_key] = files.map(|file| node.path(file).display().to_string());
     openssl(&["verify", "-partial_chain", "-CAfile", &ca], &original)?;
-    // The request only carries the subject. Its key is replaced.
+    // The CSR only carries the subject. `-force_pubkey` replaces its key.
     let request = openssl(&["x509", "-x509toreq", "-signkey", &ca_key], &original)?;
     let serial = now().as_nanos().to_string();
     let by = ["x509", "-req", "-CA", &ca, "-CAkey", &ca_key, "-set_serial", &serial, "-days", "1"];

@@ -18,7 +18,7 @@ fn process(node: &Node) -> Option<ProcessState> {
     node.find_process(&node.read_note::<ProcessId>(PROCESS_FILE).ok()??)
 }
 
-/// Starts a relay in place of an earlier one, and waits until it listens.
+/// Starts a relay, replacing any running relay, and waits until it listens.
 pub fn start(node: &Node, settings: &RelaySettings) -> Result<ActionReport> {
     stop(node)?;
     let mut child = node.start_agent(&["relay", &to_json(settings)?], Stdio::piped())?;
@@ -26,18 +26,19 @@ pub fn start(node: &Node, settings: &RelaySettings) -> Result<ActionReport> {
     if process(node).is_some() {
         return Ok(ActionReport { changed: true, ..ActionReport::default() });
     }
-    // Fails if it has ended by itself.
+    // Fails if the relay has already exited.
     let _ = child.kill();
     let said = child.stderr.take().and_then(|stderr| io::read_to_string(stderr).ok()).unwrap_or_default();
     Err(format!("the relay did not start: {}", said.trim()))
 }
 
-/// Removes the rules first, so that a client whose connection ends finds its direct way.
+/// Stops the relay. Removes the rules first, so that disconnected clients reconnect directly to the API
+/// server.
 pub fn stop(node: &Node) -> Result<ActionReport> {
     let mut changed = remove_rules(node)?;
     if node.signal(Signal::Kill, process(node).into_iter().collect()).changed {
         node.wait_until(|| process(node).is_none(), 500, PERIOD);
-        // It may have been adding them.
+        // The relay may have added rules again before it was killed.
         remove_rules(node)?;
         changed = true;
     }

@@ -1,4 +1,4 @@
-//! The objects that a request load has created.
+//! Detects whether a request load has left its namespace behind.
 
 use recoup_node::LOAD_NAMESPACE;
 use serde_json::{Value, json};
@@ -8,8 +8,8 @@ use crate::{
     node::Node,
 };
 
-/// True if the namespace exists and is not being deleted. The node's own etcd member says so, without an API server; if it
-/// does not answer soon, or has no quorum, the answer is false.
+/// Whether the load's namespace exists and is not terminating. Queries the node's etcd member, so no API
+/// server is needed. Returns `false` if the member has no quorum or does not respond within 2 s.
 pub fn is_active(node: &Node) -> bool {
     let object = || {
         let key = json!({ "key": etcd::encode(node, &format!("/registry/namespaces/{LOAD_NAMESPACE}"))? });
@@ -41,7 +41,7 @@ mod tests {
             )
         };
         assert!(is_active(&answer("Active")) && !is_active(&answer("Terminating")));
-        assert!(!is_active(r#"printf '{"header":{"revision":"7"}}\n200'"#), "there is none");
+        assert!(!is_active(r#"printf '{"header":{"revision":"7"}}\n200'"#), "the namespace does not exist");
         assert!(!is_active("echo 'curl: (28) it took too long' >&2; exit 28"));
     }
 }

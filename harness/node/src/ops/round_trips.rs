@@ -1,4 +1,5 @@
-//! Timed TCP handshakes from the node, one after the other. Each takes one round trip, so it shows the real delay of packets.
+//! Measures network latency with sequential TCP handshakes from the node. Each handshake takes one round
+//! trip.
 
 use std::{
     net::{SocketAddr, TcpStream},
@@ -10,7 +11,7 @@ use recoup_action::{action::ActionReport, time::Span};
 use crate::node::Result;
 
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// No handshake begins later than this, so that the answer comes within half a minute.
+/// No handshake starts after this time, so that the agent responds within 30 s.
 const LAST_START: Duration = Duration::from_secs(20);
 
 /// Times handshakes with an `ADDRESS:PORT`; the report contains the successful ones, shortest first.
@@ -41,6 +42,6 @@ mod tests {
         assert!(trips.len() == 3 && trips.is_sorted() && trips[0] > Span::default(), "{trips:?}");
         // Nothing listens on port 1 (tcpmux), and no other test can be assigned that port.
         assert_eq!(measure("127.0.0.1:1", 1).unwrap().round_trips, []);
-        assert!(measure("172.18.0.7", 3).is_err(), "it has no port");
+        assert!(measure("172.18.0.7", 3).is_err(), "the address has no port");
     }
 }

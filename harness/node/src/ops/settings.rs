@@ -34,7 +34,7 @@ pub fn read(node: &Node) -> Settings {
     settings
 }
 
-/// The command line of a component's process, one word per line; none if it does not run.
+/// Returns a component's command line with one argument per line, or `None` if the component is not running.
 pub fn running_flags(node: &Node, component: Process) -> Option<String> {
     let found = node.find_component(component);
     found.first().map(|process| node.list_items(process.id.pid, "cmdline").join("\n"))
@@ -52,7 +52,8 @@ fn add_certificates(node: &Node, settings: &mut Settings) {
                 let data =
                     text.lines().find_map(|line| line.trim().strip_prefix("client-certificate-data: "));
                 data.unwrap_or_default().to_owned()
-            // The kubelet keeps its old certificates in the same folder. `kubelet.crt` is signed by itself, and nobody checks it.
+            // Skip the kubelet's rotated certificates, and `kubelet.crt`, which is self-signed and never
+            // verified.
             } else if file.ends_with("-current.pem")
                 || (file.ends_with(".crt") && !file.ends_with("/kubelet.crt"))
             {

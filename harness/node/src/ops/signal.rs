@@ -1,18 +1,18 @@
-//! Signals to the processes of a component or a pod.
+//! Sends signals to the processes of a component or a canary pod.
 
 use recoup_action::action::{ActionReport, Process, ProcessId, Signal};
 use recoup_node::WORKLOAD_PROGRAM;
 
 use crate::node::Node;
 
-/// Signals all processes of a component, or only the one with that identity.
+/// Signals all processes of a component, or just the process `only`.
 pub fn send(node: &Node, process: Process, signal: Signal, only: Option<&ProcessId>) -> ActionReport {
     let mut processes = node.find_component(process);
     processes.retain(|process| only.is_none_or(|only| process.id == *only));
     node.signal(signal, processes)
 }
 
-/// Signals the workload's process in the pod of that name, which its environment contains.
+/// Signals the process of a canary pod, which is identified by its `POD_NAME` environment variable.
 pub fn send_to_pod(node: &Node, pod: &str, signal: Signal) -> ActionReport {
     let mut processes = node.find_program(WORKLOAD_PROGRAM);
     let name = format!("POD_NAME={pod}");

@@ -1,8 +1,8 @@
-//! Packets that are delayed: by the kernel's netem if the node has it, otherwise by this program (`delay`), to which the
-//! packet filter passes them.
+//! Delays packets with netem or, if netem is unavailable, with `NFQUEUE` and the agent's `delay` command.
 //!
-//! netem delays what leaves the node, the program what arrives. Packets of a connection that wait on their way out count as
-//! unsent, so the kernel would delay the next ones further (TCP small queues); netem itself takes care of that.
+//! netem delays outgoing packets, but `delay` holds incoming packets. Held outgoing packets would count as
+//! unsent, so TCP small queues would delay the following packets further. netem avoids that problem by
+//! itself.
 
 use std::{
     fs::{self, File},
@@ -23,17 +23,17 @@ use crate::{
     packet_filter::{RuleSet, V4, parse_peers},
 };
 
-/// The packet filter's table with recoup's rules.
+/// The iptables table that contains the delay rules.
 const TABLE: &str = "mangle";
 /// The handle of recoup's queueing discipline.
 pub(super) const ROOT: &str = "7265:";
-/// Its class for delayed packets. The packet filter names it in a packet's priority (`CLASSIFY`), because no bit of the
-/// packet's mark is free: Calico alone takes the upper 16.
+/// The class for delayed packets. Rules select it with `CLASSIFY`, because no bit of the packet mark is
+/// reliably free: Calico alone uses the upper 16 bits.
 const CLASS: &str = "7265:4";
-/// The handle of the netem in that class.
+/// The handle of the netem qdisc in [`CLASS`].
 const NETEM: &str = "7266:";
 
-/// Delays packets, in place of an earlier rule with the same tag.
+/// Delays packets, replacing any rule with the same tag.
 pub fn add(
     node: &Node,
     rule: &SlowRule,
@@ -59,12 +59,12 @@ pub fn add(
     Ok(ActionReport { changed: true, how: Some(added?.name().to_owned()), ..ActionReport::default() })
 }
 
-/// Lets packets pass again, and reports what the rule has done.
+/// Removes a delay rule, and reports its final counters.
 pub fn remove(node: &Node, tag: &str) -> Result<ActionReport> {
     RuleSet::new(node, TABLE, tag)?.let_pass()
 }
 
-/// Reports what a rule has done so far; nothing if it is not in effect.
+/// Reports a rule's current counters, if the rule is in effect.
 pub fn count(node: &Node, tag: &str) -> Result<ActionReport> {
     let rule = RuleSet::new(node, TABLE, tag)?;
     let works = !rule.count_packets()?.is_empty() && (rule.device().is_some() || rule.process().is_some());
@@ -73,8 +73,10 @@ pub fn count(node: &Node, tag: &str) -> Result<ActionReport> {
 }
 
 impl RuleSet<'_> {
-    /// The files of a rule are in a folder that is named after its comment, so that an undo finds everything even if the
-    /// rule was only half made: `device` if netem delays the packets, `stats` of the program otherwise.
+    /// Returns the path of one of the rule's state files: `device` for netem, or `stats` and `log` for the
+    /// `delay` process.
+    ///
+    /// The directory is named after the rule's comment, so that an undo also finds a partly created rule.
     fn file(&self, name: &str) -> PathBuf {
         // The name of a folder cannot contain a slash.
         self.node.path(&format!("/run/recoup/{}/{name}", self.comment.replace('/', ":")))
@@ -89,7 +91,7 @@ impl RuleSet<'_> {
         serde_json::from_slice(&fs::read(self.file("stats")).ok()?).ok()
     }
 
-    /// The program that delays this rule's packets, if it still runs.
+    /// Returns the rule's `delay` process, if it is still running.
     fn process(&self) -> Option<ProcessState> {
         self.node.find_process(&self.statistics()?.process)
     }
@@ -118,14 +120,14 @@ impl RuleSet<'_> {
             report.slowed = self.read_counters();
             self.remove_netem(&device)?;
         } else {
-            // The program lets all waiting packets pass, and writes its statistics for the last time.
+            // On SIGTERM, the `delay` process releases all held packets and writes its final statistics.
             self.node.signal(Signal::Term, self.process().into_iter().collect());
             self.node.wait_until(|| self.process().is_none(), 60, Duration::from_millis(50));
             report.slowed = self.read_counters();
         }
-        // A program whose pid is not known ends when its folder is gone.
+        // Removing the directory also stops a `delay` process whose PID is unknown.
         match fs::remove_dir_all(&folder) {
-            // The node's own deadline removed it at the same moment.
+            // The node's deadline removed the directory concurrently.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
             removed => removed.map_err(with_path(&folder))?,
         }
@@ -139,7 +141,7 @@ impl RuleSet<'_> {
             let all = self.node.run("tc", &["qdisc", "show", "dev", device]).unwrap_or_default();
             all.lines().any(|line| line.contains(&format!(" {ROOT} root")))
         };
-        // The kernel restores its default by itself. A queueing discipline of somebody else is left alone.
+        // Delete only recoup's qdisc. The kernel then restores the default qdisc.
         if is_ours()
             && let Err(error) = self.node.run("tc", &["qdisc", "del", "dev", device, "root"])
             && is_ours()
@@ -149,7 +151,7 @@ impl RuleSet<'_> {
         Ok(())
     }
 
-    /// Adds netem in a class of its own, and the rules that send packets there.
+    /// Adds netem in a dedicated class, and the iptables rules that assign packets to that class.
     fn add_netem(&self, rule: &SlowRule) -> Result<DelayMethod> {
         if !is_supported(self.node, DelayMethod::Netem) {
             return Err("netem does not work on this node".to_owned());
@@ -215,7 +217,8 @@ fn netem_options(rule: &SlowRule) -> String {
 
 fn create_netem(node: &Node, device: &str, options: &str) -> Result<()> {
     let tc = |words: String| node.run("tc", &words.split(' ').collect::<Vec<_>>()).map(drop);
-    // The default map of priorities uses three bands; our class is the fourth.
+    // The default priomap uses three bands, so recoup uses a fourth. See
+    // <https://man7.org/linux/man-pages/man8/tc-prio.8.html>.
     if tc(format!("qdisc add dev {device} root handle {ROOT} prio bands 4")).is_err() {
         tc(format!("qdisc add dev {device} root handle {ROOT} htb"))?;
         tc(format!("class add dev {device} parent {ROOT} classid {CLASS} htb rate 10gbit"))?;
@@ -223,7 +226,7 @@ fn create_netem(node: &Node, device: &str, options: &str) -> Result<()> {
     tc(format!("qdisc add dev {device} parent {CLASS} handle {NETEM} netem {options}"))
 }
 
-/// Runs [`test_means`] in a network namespace of its own, which ends with the command.
+/// Runs [`test_means`] in a temporary network namespace.
 fn is_supported(node: &Node, means: DelayMethod) -> bool {
     this_program().is_ok_and(|program| node.run("unshare", &["--net", &program, "try", means.name()]).is_ok())
 }
@@ -257,15 +260,15 @@ mod tests {
     use super::*;
     use crate::{node::tests::Lab, packet_filter};
 
-    /// Logs its arguments, and knows whether something was added at the root. Few kernels that tests run on have netem; those
-    /// in tests/kernel use a real one.
-    const TC: &str = r#"echo "tc $*" >> "$LAB/asked"
+    /// A fake `tc` that logs its arguments and tracks the root qdisc, because few test hosts have netem. The
+    /// tests in tests/kernel use the real netem.
+    const TC: &str = r#"echo "tc $*" >> "$ROOT/calls"
         case "$*" in
             "-s qdisc show "*) printf 'qdisc netem 7266: parent 7265:4 limit 20000\n Sent 420 bytes 6 pkt (dropped 1, overlimits 0 requeues 0)\n' ;;
-            "qdisc show "*) [ -e "$LAB/added" ] && echo "qdisc prio 7265: root refcnt 2 bands 4" || cat "$LAB/before" ;;
-            "qdisc add dev "*" root "*) touch "$LAB/added" ;;
-            "qdisc del dev "*" root") rm "$LAB/added" ;;
-            *netem*) [ ! -e "$LAB/refuses" ] ;;
+            "qdisc show "*) [ -e "$ROOT/added" ] && echo "qdisc prio 7265: root refcnt 2 bands 4" || cat "$ROOT/before" ;;
+            "qdisc add dev "*" root "*) touch "$ROOT/added" ;;
+            "qdisc del dev "*" root") rm "$ROOT/added" ;;
+            *netem*) [ ! -e "$ROOT/rejects" ] ;;
         esac"#;
 
     fn lab() -> Lab {
@@ -323,13 +326,13 @@ mod tests {
         assert!(add_netem(&lab, &rule(&[])).is_err());
         let asked = lab.asked();
         assert!(!asked.contains("qdisc add") && !asked.contains("qdisc del"), "{asked}");
-        assert!(!lab.node.path("/run").exists(), "something is left");
+        assert!(!lab.node.path("/run").exists(), "files were left behind");
     }
 
     #[test]
     fn a_partly_configured_netem_is_removed() {
         let lab = lab();
-        lab.write("/refuses", "");
+        lab.write("/rejects", "");
         assert!(add_netem(&lab, &rule(&[])).is_err());
         assert!(
             !lab.node.path("/added").exists() && !lab.node.path("/run/recoup").exists(),

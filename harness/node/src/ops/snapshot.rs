@@ -24,8 +24,8 @@ use crate::{
 /// The built-in chains of the packet filter.
 const CHAINS: [&str; 5] = ["INPUT", "FORWARD", "OUTPUT", "PREROUTING", "POSTROUTING"];
 
-/// Takes a snapshot: a line for each thing, sorted. It contains nothing that changes by itself, such as pids, counters or
-/// times other than the node's own start.
+/// Takes a snapshot as sorted lines. It omits volatile values such as PIDs, counters and times, except for
+/// the node's start time.
 pub fn take(node: &Node) -> Result<ActionReport> {
     let mut snapshot = Vec::new();
     add_packet_filter(node, &mut snapshot);
@@ -92,7 +92,8 @@ fn add_network(node: &Node, snapshot: &mut Vec<String>) {
         };
         snapshot.extend(queues.into_iter().map(|queue| format!("queue of {device}: {queue}")));
     }
-    // On other devices only what recoup may have added, because a pod network may replace queues when it restarts.
+    // On other devices, list only recoup's qdiscs, because a CNI plugin may replace its qdiscs when it
+    // restarts.
     let device = slow_network::default_device(node);
     if device != "eth0" {
         let found = node.run("tc", &["qdisc", "show", "dev", &device]).unwrap_or_default();
@@ -108,7 +109,7 @@ fn add_network(node: &Node, snapshot: &mut Vec<String>) {
     }
 }
 
-/// A line of tc without its reference count, which changes by itself.
+/// Removes the volatile reference count from a line of `tc` output.
 fn without_refcnt(line: &str) -> String {
     let mut words: Vec<&str> = line.split_whitespace().collect();
     if let Some(place) = words.iter().position(|word| *word == "refcnt") {
@@ -128,7 +129,7 @@ fn add_processes(node: &Node, snapshot: &mut Vec<String>) {
         {
             snapshot.push(format!("stopped process: {name}"));
         }
-        // recoup's other processes end by themselves.
+        // recoup's other processes exit by themselves.
         if node.program_of(pid).is_some_and(|name| name.starts_with(AGENT))
             && let Some(command) = node.list_items(pid, "cmdline").get(1)
             && ["delay", "hold", "relay"].contains(&command.as_str())
@@ -138,7 +139,7 @@ fn add_processes(node: &Node, snapshot: &mut Vec<String>) {
     }
 }
 
-/// Finds the control groups that are frozen now.
+/// Finds the cgroups that are currently frozen.
 fn find_frozen(node: &Node) -> BTreeSet<String> {
     let root = node.path("/sys/fs/cgroup");
     let (root, file, frozen) = match root.join("cgroup.controllers").exists() {
@@ -150,8 +151,8 @@ fn find_frozen(node: &Node) -> BTreeSet<String> {
     files.filter(is_frozen).map(|file| file.display().to_string()).collect()
 }
 
-/// Finds the groups that stay frozen for five seconds. When a container ends, runc freezes its group for a moment to kill
-/// what is left in it; on a busy machine that takes longer.
+/// Finds the cgroups that stay frozen for five seconds. When a container exits, runc briefly freezes its
+/// cgroup to kill the remaining processes, which takes longer on a busy host.
 fn find_left_frozen(node: &Node, mut find: impl FnMut(&Node) -> BTreeSet<String>) -> BTreeSet<String> {
     let mut found = find(node);
     for _ in 0..5 {
@@ -164,8 +165,8 @@ fn find_left_frozen(node: &Node, mut find: impl FnMut(&Node) -> BTreeSet<String>
     found
 }
 
-/// Adds limits under the names of the components, because the groups of pods come and go. Each stands once, because the
-/// processes of a pod come and go, too.
+/// Adds each component's limits. They are listed once per component, because cgroup paths and the number of
+/// processes change when pods restart.
 pub(super) fn add_limits(node: &Node, snapshot: &mut Vec<String>) {
     let mut limits = BTreeSet::new();
     for process in Process::ALL {
@@ -226,7 +227,7 @@ fn add_tree(path: &Path, snapshot: &mut Vec<String>) {
     }
 }
 
-/// The beginning of a file's hash.
+/// Returns the first 16 digits of a file's SHA-256.
 fn hash(node: &Node, path: &Path) -> String {
     let sum = node.run("sha256sum", &["--", &path.display().to_string()]).unwrap_or_default();
     format!("sha256 {:.16}", sum.trim_start_matches('\\'))
@@ -237,10 +238,10 @@ mod tests {
     use super::*;
     use crate::{node::tests::Lab, ops::static_pod, sys};
 
-    /// A node whose commands print what those of a kind node printed.
+    /// Creates a node whose fake commands print output captured on a kind node.
     fn lab() -> Lab {
         let lab = Lab::new();
-        lab.command("iptables-save", r#"cat "$LAB/rules" 2> /dev/null; true"#);
+        lab.command("iptables-save", r#"cat "$ROOT/rules" 2> /dev/null; true"#);
         for missing in ["ip6tables-save", "nft", "curl"] {
             lab.command(missing, "exit 1");
         }

@@ -1,4 +1,4 @@
-//! Static pods and other containers that are ended and kept from being restarted.
+//! Stops static pods and other containers, and prevents the kubelet from restarting them.
 
 use std::{fs, time::Duration};
 
@@ -11,12 +11,13 @@ use crate::{
 
 const MANIFESTS: &str = "/etc/kubernetes/manifests";
 
-/// The manifest of a pod, where the kubelet looks for it.
+/// Returns the path of a component's static pod manifest.
 pub fn manifest(process: Process) -> String {
     format!("{MANIFESTS}/{process}.yaml")
 }
 
-/// The path of the manifest while the pod is held down. It is on the same file system, so the move is an atomic rename.
+/// Returns the path of the manifest while the pod is stopped. It is on the same file system, so the move is
+/// atomic.
 pub fn held_manifest(process: Process) -> String {
     format!("/etc/kubernetes/recoup-held/{process}.yaml")
 }
@@ -26,8 +27,8 @@ fn frozen_list(process: Process) -> String {
     format!("/etc/kubernetes/recoup-held/{process}.frozen")
 }
 
-/// Fails if another file would keep the pod running without its manifest. The kubelet reads every file whose name does
-/// not begin with a dot.
+/// Fails if a copy of the manifest would keep the pod running. The kubelet reads every file whose name does
+/// not start with a dot: <https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/>.
 pub fn refuse_copies(node: &Node, process: Process) -> Result<()> {
     let own = manifest(process);
     let defines_pod = |text: String| match serde_json::from_str::<serde_json::Value>(&text) {
@@ -52,7 +53,8 @@ pub fn refuse_copies(node: &Node, process: Process) -> Result<()> {
     ))
 }
 
-/// Keeps a static pod from being restarted by moving its manifest aside, and kills the process if asked to.
+/// Moves a static pod's manifest away, so that the kubelet does not restart the pod. With `kill`, also kills
+/// its process.
 pub fn hold_manifest(node: &Node, process: Process, kill: bool) -> Result<ActionReport> {
     let manifest = node.path(&manifest(process));
     let held = node.path(&held_manifest(process));
@@ -82,8 +84,9 @@ pub fn hold_manifest(node: &Node, process: Process, kill: bool) -> Result<Action
     Err(format!("{process} does not end"))
 }
 
-/// Freezes the container runtime's monitor process (containerd's shim, CRI-O's conmon), and then ends the pod's
-/// process. Otherwise the monitor would report the exit to the kubelet.
+/// Freezes the container runtime's monitor process (containerd's shim or CRI-O's conmon), and then terminates
+/// the pod's process. The frozen monitor cannot report the exit, so the kubelet does not restart the
+/// container.
 pub fn freeze_runtime(node: &Node, process: Process, kill: bool) -> Result<ActionReport> {
     let found = node.find_component(process);
     if found.is_empty() {
@@ -93,7 +96,7 @@ pub fn freeze_runtime(node: &Node, process: Process, kill: bool) -> Result<Actio
         };
     }
     if let Err(error) = found.iter().try_for_each(|child| freeze_parent(node, process, child)) {
-        // All or none: thaw the parents that were already frozen.
+        // Roll back: thaw the parents that were already frozen.
         thaw_runtime(node, process)?;
         return Err(error);
     }
@@ -108,7 +111,7 @@ fn freeze_parent(node: &Node, process: Process, child: &ProcessState) -> Result<
     if !name.starts_with("containerd-shim") && !name.starts_with("conmon") {
         return Err(format!("the parent of {process} is {name}, which is not a known container runtime's"));
     }
-    // Noted first, so that an undo finds it.
+    // Save the process ID before freezing the process, so that an undo always finds it.
     let mut frozen: Vec<ProcessId> = node.read_note(&frozen_list(process))?.unwrap_or_default();
     frozen.push(parent.id.clone());
     write(&node.path(&frozen_list(process)), &to_json(&frozen)?)?;
@@ -119,21 +122,21 @@ fn freeze_parent(node: &Node, process: Process, child: &ProcessState) -> Result<
 /// Thaws the processes that [`freeze_runtime`] has frozen for a pod.
 pub fn thaw_runtime(node: &Node, process: Process) -> Result<ActionReport> {
     let frozen: Vec<ProcessId> = node.read_note(&frozen_list(process))?.unwrap_or_default();
-    // If a frozen process has ended, so has its pod, as after a restart of the node.
+    // Skip frozen processes that have exited, for example in a node restart. Their pods are gone too.
     let frozen = frozen.iter().filter_map(|id| node.find_process(id)).collect();
     let changed = node.signal(Signal::Cont, frozen).changed;
     remove_with_folder(&node.path(&frozen_list(process)))?;
     Ok(ActionReport { changed, ..ActionReport::default() })
 }
 
-/// Lets a static pod be restarted, however it was held down.
+/// Lets the kubelet restart a static pod after [`hold_manifest`] or [`freeze_runtime`].
 pub fn restore(node: &Node, process: Process) -> Result<ActionReport> {
     let mut changed = thaw_runtime(node, process)?.changed;
     let manifest = node.path(&manifest(process));
     let held = node.path(&held_manifest(process));
     if held.exists() {
-        // A manifest that somebody else has put in place meanwhile takes precedence. If the rename fails because a deadline
-        // did the same at this moment, it is done.
+        // Do not overwrite a manifest that was created in the meantime. Ignore a failed rename if a deadline
+        // restored the manifest concurrently.
         if !manifest.exists()
             && let Err(error) = fs::rename(&held, &manifest)
             && held.exists()
@@ -143,7 +146,7 @@ pub fn restore(node: &Node, process: Process) -> Result<ActionReport> {
         remove_with_folder(&held)?;
         changed = true;
     } else if !manifest.exists() && node.path(&self::manifest(Process::KubeApiserver)).exists() {
-        // Only a control plane must have the manifest.
+        // A missing manifest is an error only on a control plane node.
         let manifest = manifest.display();
         let held = held.display();
         return Err(format!("the manifest {manifest} is missing, and {held} does not exist either"));
@@ -173,7 +176,7 @@ mod tests {
         let manifest = lab.write(&manifest(SCHEDULER), "kind: Pod\n");
         let mut process = lab.start("kube-scheduler");
         let pid = process.0.id();
-        // Reaped, as the container runtime does it.
+        // Reap the process, as the container runtime would.
         let reaper = thread::spawn(move || process.0.wait());
         let report = hold().unwrap();
         assert!(report.changed && report.processes[0].id.pid == pid && !manifest.exists(), "{report:?}");
@@ -181,15 +184,15 @@ mod tests {
         assert_eq!(hold().unwrap(), ActionReport::default(), "held already");
         assert!(restore(&lab.node, SCHEDULER).unwrap().changed);
         assert_eq!(fs::read_to_string(&manifest).unwrap(), "kind: Pod\n");
-        assert!(!lab.node.path("/etc/kubernetes/recoup-held").exists(), "something is left");
+        assert!(!lab.node.path("/etc/kubernetes/recoup-held").exists(), "files were left behind");
         assert!(!restore(&lab.node, SCHEDULER).unwrap().changed);
-        // Somebody else has put another one in place meanwhile.
+        // Another manifest was created in the meantime.
         let held = lab.write(&held_manifest(SCHEDULER), "old");
         assert!(restore(&lab.node, SCHEDULER).unwrap().changed && !held.exists());
         assert_eq!(fs::read_to_string(manifest).unwrap(), "kind: Pod\n");
     }
 
-    /// Starts a scheduler whose parent has that name, as a container runtime's process.
+    /// Starts a fake scheduler as the child of a process called `parent`.
     fn start_pod(lab: &Lab, parent: &str) -> TestProcess {
         let shell = lab.dir.path().join(parent);
         copy("/bin/sh".as_ref(), &shell);
@@ -219,7 +222,7 @@ mod tests {
         let mut systemd = start_pod(&lab, "systemd");
         let error = hold().unwrap_err();
         assert!(error.contains("the parent of kube-scheduler is systemd"), "{error}");
-        assert!(!lab.node.path("/etc/kubernetes/recoup-held").exists(), "something is left");
+        assert!(!lab.node.path("/etc/kubernetes/recoup-held").exists(), "files were left behind");
         let unharmed = lab.node.find_component(SCHEDULER);
         assert_eq!(unharmed.len(), 1);
         lab.node.signal(Signal::Kill, unharmed);
@@ -228,18 +231,18 @@ mod tests {
         let mut shim = start_pod(&lab, "containerd-shim");
         let report = hold().unwrap();
         assert!(report.changed && report.processes.len() == 1, "{report:?}");
-        // On a busy machine both signals take a moment.
+        // On a busy host, both signals take a moment to arrive.
         while !lab.node.stat(shim.0.id()).is_some_and(|stat| is_stopped(stat.state))
             || !lab.node.find_component(SCHEDULER).is_empty()
         {
             thread::sleep(Duration::from_millis(5));
         }
-        assert!(shim.0.try_wait().unwrap().is_none(), "it cannot notice that the pod has ended");
+        assert!(shim.0.try_wait().unwrap().is_none(), "the frozen shim cannot notice the exit");
         assert_eq!(hold().unwrap(), ActionReport::default(), "held already");
         assert!(restore(&lab.node, SCHEDULER).unwrap().changed);
         shim.0.wait().unwrap();
         assert!(!restore(&lab.node, SCHEDULER).unwrap().changed);
-        assert!(!lab.node.path("/etc/kubernetes/recoup-held").exists(), "something is left");
+        assert!(!lab.node.path("/etc/kubernetes/recoup-held").exists(), "files were left behind");
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Flags of static pods that are changed and restored.
+//! Changes and restores the command-line flags of static pods.
 
 use std::{
     collections::BTreeMap,
@@ -12,13 +12,13 @@ use recoup_action::action::{ActionReport, Process};
 use super::static_pod::{held_manifest, manifest};
 use crate::node::{Node, Result, create_folder_of, remove_with_folder, with_path};
 
-/// The copy of a manifest before its flags were changed.
+/// Returns the backup path for a static pod's original manifest.
 fn original(process: Process) -> String {
     format!("/etc/kubernetes/recoup-original/{process}.yaml")
 }
 
-/// Changes flags of a static pod's command, and keeps the original manifest. The flags must need no quotes, which
-/// is checked when a suite is read.
+/// Changes flags in a static pod's command, and backs up the original manifest. The flags must not need YAML
+/// quoting, which suite validation ensures.
 pub fn change(node: &Node, process: Process, flags: &BTreeMap<String, String>) -> Result<ActionReport> {
     let manifest = node.path(&manifest(process));
     let original = node.path(&original(process));
@@ -35,13 +35,13 @@ pub fn change(node: &Node, process: Process, flags: &BTreeMap<String, String>) -
     for (flag, value) in flags {
         text = with_flag(&text, flag, value)
             .ok_or_else(|| format!("the manifest of {process} has no command to edit"))?;
-        // The last value counts, and `args:` follow the command.
+        // A flag in `args:` would override the new value, because the last occurrence wins.
         if text.lines().filter(|line| item_flag(line) == Some(flag.as_str())).count() > 1 {
             return Err(format!("the manifest of {process} sets --{flag} also outside of `command:`"));
         }
     }
-    // The kubelet reads every file in its folder, so the new one is written elsewhere and moved in by one rename. As a copy,
-    // it has the manifest's owner and mode.
+    // The kubelet would read a temporary file in the manifest directory, so write it elsewhere and rename it.
+    // Starting from a copy preserves the owner and mode.
     let new = original.with_added_extension("new");
     copy(&manifest, &new)?;
     fs::write(&new, text).and_then(|()| fs::rename(&new, &manifest)).map_err(with_path(&manifest))?;
@@ -54,12 +54,12 @@ pub fn copy(from: &Path, to: &Path) -> Result<()> {
     fs::copy(from, to).and_then(|_| fs::metadata(from)).and_then(set_owner).map_err(with_path(to))
 }
 
-/// The name of the flag that a word of a command line sets.
+/// Returns the flag name in a command-line argument, for example `v` for `--v=2`.
 fn flag_name(word: &str) -> Option<&str> {
     word.strip_prefix("--").map(|flag| flag.split_once('=').map_or(flag, |(name, _)| name))
 }
 
-/// The same for an item of a list in a manifest, which may be in quotes.
+/// Returns the flag name in a YAML list item, which may be quoted.
 fn item_flag(line: &str) -> Option<&str> {
     flag_name(line.trim().strip_prefix("- ")?.trim().trim_matches(['"', '\'']))
 }
@@ -70,7 +70,7 @@ pub fn flag_value<'a>(manifest: &'a str, flag: &str) -> Option<&'a str> {
     Some(line.split_once('=')?.1.trim().trim_matches(['"', '\'']))
 }
 
-/// Sets a flag in the command of a manifest; none if the command is not a list with one item per line.
+/// Sets a flag in a manifest's `command`. Returns `None` unless `command` is a list with one item per line.
 pub fn with_flag(manifest: &str, flag: &str, value: &str) -> Option<String> {
     let mut lines: Vec<&str> = manifest.lines().collect();
     let is_command = |line: &&str| line.trim().trim_start_matches("- ") == "command:";
@@ -87,7 +87,7 @@ pub fn with_flag(manifest: &str, flag: &str, value: &str) -> Option<String> {
     Some([lines, items, rest].concat().join("\n") + "\n")
 }
 
-/// Restores the original manifest. If the pod is held down, it stays so.
+/// Restores the original manifest. A pod that another fault has stopped stays stopped.
 pub fn restore(node: &Node, process: Process) -> Result<ActionReport> {
     let mut target = node.path(&manifest(process));
     let held = node.path(&held_manifest(process));
@@ -96,7 +96,7 @@ pub fn restore(node: &Node, process: Process) -> Result<ActionReport> {
         target = held;
     }
     let changed = original.exists();
-    // If the rename fails because a deadline did the same at this moment, it is done.
+    // Ignore a failed rename if a deadline restored the manifest concurrently.
     if changed
         && let Err(error) = fs::rename(&original, &target)
         && original.exists()
@@ -167,8 +167,8 @@ mod tests {
         assert!(fs::read_to_string(&path).unwrap().contains("    - --port=2\n"));
         assert!(restore(node, SCHEDULER).unwrap().changed && !restore(node, SCHEDULER).unwrap().changed);
         assert_eq!(fs::read_to_string(&path).unwrap(), MANIFEST);
-        assert!(!node.path("/etc/kubernetes/recoup-original").exists(), "something is left");
-        // Held down meanwhile: it stays so.
+        assert!(!node.path("/etc/kubernetes/recoup-original").exists(), "files were left behind");
+        // A pod that was stopped in the meantime stays stopped.
         change("port", "1").unwrap();
         let held = lab.write(&held_manifest(SCHEDULER), "changed");
         fs::remove_file(&path).unwrap();

@@ -1,4 +1,4 @@
-//! systemd units that are stopped, started and configured.
+//! Stops, starts and configures systemd units.
 
 use std::{collections::BTreeMap, fs};
 
@@ -14,8 +14,10 @@ fn is_active(node: &Node, unit: Unit) -> bool {
     node.run("systemctl", &["is-active", "--quiet", &name(unit)]).is_ok()
 }
 
-/// Stops a unit, and reports the process that it had. Without the job mode, systemd would also stop the units that require
-/// this one, as some kubelets do with their container runtime, and nothing would start them again.
+/// Stops a unit, and reports its last process.
+///
+/// Without `--job-mode`, systemd would also stop units that require this unit, and nothing would restart
+/// them. For example, some kubelet units require the container runtime.
 pub fn stop(node: &Node, unit: Unit) -> Result<ActionReport> {
     let processes = node.find_component(unit.process());
     let changed = is_active(node, unit);
@@ -23,21 +25,23 @@ pub fn stop(node: &Node, unit: Unit) -> Result<ActionReport> {
     Ok(ActionReport { processes, changed, ..ActionReport::default() })
 }
 
-/// Starts a unit by `systemctl start` or `restart`, and reports its process.
+/// Runs `systemctl start` or `systemctl restart`, and reports the unit's process.
 pub fn start(node: &Node, verb: &str, unit: Unit) -> Result<ActionReport> {
     let changed = verb == "restart" || !is_active(node, unit);
-    // After several quick failures systemd would refuse the start.
+    // Reset the start rate limit, which blocks a start after several quick failures. See
+    // <https://man7.org/linux/man-pages/man1/systemctl.1.html>.
     let _ = node.run("systemctl", &["reset-failed", &name(unit)]);
     node.run("systemctl", &[verb, &name(unit)])?;
     Ok(ActionReport { processes: node.find_component(unit.process()), changed, ..ActionReport::default() })
 }
 
-/// recoup's drop-in. It is below /run, so a restart of the node removes it.
+/// Returns the path of recoup's drop-in. It is under /run, so a node restart removes it.
 fn drop_in(unit: Unit) -> String {
     format!("/run/systemd/system/{}.d/90-recoup.conf", name(unit))
 }
 
-/// Overrides settings in a unit's `[Service]` section, in place of earlier overrides. Nothing is restarted.
+/// Overrides settings in a unit's `[Service]` section, replacing earlier overrides. Does not restart the
+/// unit.
 pub fn override_settings(
     node: &Node,
     unit: Unit,
@@ -84,11 +88,11 @@ mod tests {
         let lab = Lab::new();
         lab.command(
             "systemctl",
-            r#"echo "$*" >> "$LAB/asked"
+            r#"echo "$*" >> "$ROOT/calls"
             case $1 in
-                is-active) [ -e "$LAB/active" ] ;;
-                start | restart) : > "$LAB/active" ;;
-                stop) rm -f "$LAB/active" ;;
+                is-active) [ -e "$ROOT/active" ] ;;
+                start | restart) : > "$ROOT/active" ;;
+                stop) rm -f "$ROOT/active" ;;
                 show) echo 0 ;;
             esac"#,
         );
@@ -126,7 +130,7 @@ mod tests {
         fs::rename(&file, file.with_extension("removing")).unwrap();
         fs::remove_file(lab.node.path("/active")).unwrap();
         assert!(remove_override(&lab.node, KUBELET).unwrap().changed);
-        assert!(lab.node.path("/active").exists(), "it was not started");
+        assert!(lab.node.path("/active").exists(), "the unit was not started");
         assert!(!file.parent().unwrap().exists() && !remove_override(&lab.node, KUBELET).unwrap().changed);
     }
 }

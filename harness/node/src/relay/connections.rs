@@ -1,4 +1,4 @@
-//! The connections that the relay has received: each goes to its server, or to recoup's proxy.
+//! Forwards each redirected connection to its original server or to recoup's proxy.
 
 use std::{
     collections::BTreeMap,
@@ -24,14 +24,14 @@ use super::{
 };
 use crate::{node::Node, sys};
 
-/// A connection within a node is made, and accepted, within this time.
+/// The timeout for establishing and accepting a test connection within the node.
 const PROOF_LIMIT: Duration = Duration::from_secs(3);
 const PROOF_LOOKS: u32 = 300;
 
 /// A connection that was offered to recoup.
 struct Offered {
     client: Arc<TcpStream>,
-    /// None once it was handed over.
+    /// The connection to the API server, or `None` once the proxy has taken it over.
     server: Option<TcpStream>,
     owner: Owner,
     is_dead: Arc<AtomicBool>,
@@ -72,8 +72,8 @@ impl Connections {
         lock(&self.control).as_mut().ok_or(io::ErrorKind::NotConnected)?.write_all(line.as_bytes())
     }
 
-    /// Connects to the Service `kubernetes` from the network of the pod with this uid, and tells where that leads. The
-    /// calling thread stays in that network.
+    /// Tests whether a pod's connections reach the relay, by connecting to the `kubernetes` Service from its
+    /// network namespace. `pod` is the pod's UID. The calling thread stays in that namespace.
     pub fn prove(&self, pod: &str) -> Proof {
         let Some((sandbox, service)) = sandboxes(&self.node).remove(pod).zip(self.settings.service) else {
             return Proof::NotRunning;
@@ -92,7 +92,8 @@ impl Connections {
         if has_arrived() { Proof::Intercepted } else { Proof::Bypassed }
     }
 
-    /// Resets a client whose server cannot be reached. If that server refuses, so does the node from now on.
+    /// Resets a client whose server is unreachable. While the server returns "connection refused", new
+    /// clients get the same error.
     fn turn_away(&self, client: TcpStream, server: SocketAddr) -> io::Result<()> {
         sys::reset_on_close(&client)?;
         if self.upkeep.mirror_refusal(server) {
@@ -102,7 +103,11 @@ impl Connections {
         Ok(())
     }
 
-    /// Connects to the server first, so that the client fails if that is down, and waits if that is unreachable.
+    /// Offers a redirected connection to recoup, or forwards it directly if recoup is not interested in its
+    /// owner.
+    ///
+    /// Connects to the server first, so that the client fails if the server is down, and hangs if it is
+    /// unreachable.
     pub fn offer(&self, client: TcpStream, to: SocketAddr) -> io::Result<()> {
         lock(&self.arrivals).insert(client.peer_addr()?.ip(), Instant::now());
         let server = match sys::connect_with_mark(to, MARK) {
@@ -133,7 +138,7 @@ impl Connections {
             lock(&self.offered).get(&id).map(|one| (Arc::clone(&one.client), Arc::clone(&one.is_dead)));
         let Some((client, is_dead)) = found else { return };
         join(client, proxy, Arc::clone(&is_dead));
-        // Closing a dead connection would send a packet.
+        // Keep a blackholed connection open, because closing it would send a packet.
         if !is_dead.load(Ordering::SeqCst) {
             lock(&self.offered).remove(&id);
         }
@@ -146,7 +151,7 @@ impl Connections {
         }
     }
 
-    /// An order about a connection that has ended is ignored.
+    /// Executes a command from recoup. Commands for closed connections are ignored.
     pub fn carry_out(&self, order: Order) {
         let mut offered = lock(&self.offered);
         match order {
@@ -157,7 +162,7 @@ impl Connections {
             }
             Order::Close(id) => {
                 if let Some(closed) = offered.remove(&id) {
-                    // Both fail if the client has closed it already.
+                    // Both calls fail if the client has already closed the connection.
                     let _ = sys::reset_on_close(&closed.client);
                     let _ = closed.client.shutdown(Shutdown::Both);
                 }
@@ -165,7 +170,8 @@ impl Connections {
             Order::Deaden(id) => {
                 if let Some(one) = offered.get(&id) {
                     one.is_dead.store(true, Ordering::SeqCst);
-                    // Without the filter, it is silent all the same, but the kernel acknowledges what arrives.
+                    // If the filter cannot be attached, the client still gets no data, but the kernel
+                    // acknowledges its packets.
                     let _ = sys::ignore_packets(&one.client);
                 }
             }
@@ -178,7 +184,8 @@ impl Connections {
     }
 }
 
-/// Copies in both directions until both have ended. Once `is_dead` is set, the client gets nothing more.
+/// Copies data in both directions until both are closed. Once `is_dead` is set, nothing more is sent to the
+/// client.
 fn join(client: Arc<TcpStream>, server: TcpStream, is_dead: Arc<AtomicBool>) {
     let server = Arc::new(server);
     let from = Arc::clone(&server);
@@ -187,7 +194,7 @@ fn join(client: Arc<TcpStream>, server: TcpStream, is_dead: Arc<AtomicBool>) {
     copy(&client, &server, &AtomicBool::new(false));
 }
 
-/// Passes the end of the stream on as well. After an error, the other direction ends too.
+/// Copies data in one direction, and propagates EOF. An error shuts down both directions.
 fn copy(mut from: &TcpStream, mut to: &TcpStream, is_dead: &AtomicBool) {
     let mut buffer = [0; 32 * 1024];
     let end = loop {
@@ -202,6 +209,6 @@ fn copy(mut from: &TcpStream, mut to: &TcpStream, is_dead: &AtomicBool) {
             _ => break Shutdown::Both,
         }
     };
-    // Fails if the peer has closed it already.
+    // Fails if the peer has already closed the connection.
     let _ = to.shutdown(end);
 }

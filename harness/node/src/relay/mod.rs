@@ -1,8 +1,8 @@
-//! The relay: it receives the node's new connections to API servers, and offers those of the experiment's clients to
-//! recoup's proxy. It sees only TLS records.
+//! The relay, which intercepts the node's new connections to API servers. It offers the connections of the
+//! experiment's clients to recoup's proxy, and does not terminate TLS.
 //!
-//! It redirects connections only while recoup's control connection is open. When that closes, it removes its rules and
-//! exits, so the clients have their direct way back as soon as recoup has died.
+//! The relay redirects connections only while recoup's control connection is open. When that connection
+//! closes, the relay removes its rules and exits, so clients connect directly again if recoup crashes.
 
 mod connections;
 mod owner;
@@ -35,13 +35,13 @@ use crate::{
     sys,
 };
 
-/// The file with the relay's process, from when it listens.
+/// The file to which the relay writes its process ID once it is listening.
 pub const PROCESS_FILE: &str = "/run/recoup/relay";
 /// The relay exits if recoup has not connected within this time.
 const CONTROL_LIMIT: Duration = Duration::from_secs(30);
 const HELLO_LIMIT: Duration = Duration::from_secs(5);
 const LONGEST_HELLO: usize = 512;
-/// A thread needs room for one buffer.
+/// The stack size of each thread, which must fit one copy buffer.
 const STACK: usize = 192 * 1024;
 const API_SERVER_MANIFEST: &str = "/etc/kubernetes/manifests/kube-apiserver.yaml";
 const HTTPS_PORT: u16 = 443;
@@ -68,7 +68,8 @@ pub fn run(node: &Node, settings: RelaySettings) -> Result<()> {
     remove_with_folder(&file).map(drop)
 }
 
-/// A NetworkPolicy sees the port after the redirection, and one that allows the API allows the API's usual ports.
+/// Opens a listener for pods on port 443 or 6443. NetworkPolicies see the port after DNAT, and policies that
+/// allow API access usually allow these ports.
 fn listen_for_pods(node: &Node, settings: &RelaySettings) -> Option<(TcpListener, SocketAddr)> {
     settings.service?;
     let port = if node.path(API_SERVER_MANIFEST).exists() { HTTPS_PORT } else { API_PORT };
@@ -96,7 +97,8 @@ fn accept(
     });
 }
 
-/// Redirects new connections, and then closes the open ones of the clients. Returns the uids of the pods that had one.
+/// Redirects new connections, and then closes the clients' existing connections. Returns the UIDs of the
+/// interrupted pods.
 fn redirect(node: &Node, connections: &Arc<Connections>, for_pods: SocketAddr) -> Result<BTreeSet<String>> {
     let settings = &connections.settings;
     let bystanders = pods::bystanders(node, settings);
@@ -112,12 +114,13 @@ fn redirect(node: &Node, connections: &Arc<Connections>, for_pods: SocketAddr) -
     pods::close_connections(node, settings)
 }
 
-/// If there is no room for a thread, its connection is closed.
+/// Runs `work` in a new thread. If the thread cannot be created, `work` is dropped, which closes its
+/// connection.
 fn spawn(work: impl FnOnce() + Send + 'static) {
     let _ = thread::Builder::new().stack_size(STACK).spawn(work);
 }
 
-/// Tells redirected connections from those of recoup.
+/// Dispatches an accepted connection, which was either redirected or opened by recoup.
 fn sort(
     stream: TcpStream,
     own: SocketAddr,
@@ -139,7 +142,7 @@ fn sort(
     Ok(())
 }
 
-/// Reads byte by byte, because what follows the line belongs to the connection.
+/// Reads the first line without buffering, because the bytes after it must be forwarded.
 fn read_hello(mut stream: &TcpStream) -> io::Result<Hello> {
     stream.set_read_timeout(Some(HELLO_LIMIT))?;
     let mut line = Vec::new();

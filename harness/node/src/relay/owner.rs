@@ -1,5 +1,5 @@
-//! The process that has opened a connection, and its pod. The API may learn a new pod's address only after the pod's
-//! first request, so the node itself looks.
+//! Finds the process and pod that opened a connection. This uses /proc, because a new pod may send its first
+//! request before its IP address appears in the pod status.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,28 +14,31 @@ use recoup_action::action::{Process, ProcessState};
 use super::sync::lock;
 use crate::node::Node;
 
-/// A process with a connection.
+/// The process that owns a connection.
 pub struct Owner {
     pid: u32,
-    /// Its file `cgroup`, which is the same for all processes of a container.
+    /// The contents of /proc/PID/cgroup, which are the same for all processes in a container.
     groups: String,
 }
 
-/// Finds owners. Reading a table of sockets takes milliseconds, and a controller-manager opens a connection for each of
-/// its watches at once. So one search runs at a time, and it notes all connections of the process that it finds.
+/// A cache of connection owners.
+///
+/// Reading a socket table takes milliseconds, and kube-controller-manager opens connections for all its
+/// watches at once. Searches are therefore serialized, and each caches all connections of the process that it
+/// finds.
 #[derive(Default)]
 pub struct Owners(Mutex<BTreeMap<IpAddr, Found>>);
 
-/// The last owner with an address.
+/// The most recently found owner for a source IP address.
 #[derive(Default)]
 struct Found {
     pid: u32,
-    /// The file descriptor and inode of each of its sockets, by its own and its peer's address.
+    /// The file descriptor and inode of each of the process's sockets, by local and peer address.
     sockets: BTreeMap<(SocketAddr, SocketAddr), (i32, u64)>,
 }
 
 impl Owners {
-    /// The owner of the connection between these addresses, as its client sees them.
+    /// Finds the owner of a connection. `own` and `peer` are the addresses that the client sees.
     pub fn find(&self, node: &Node, own: SocketAddr, peer: SocketAddr) -> Option<Owner> {
         let mut known = lock(&self.0);
         let last = known.get(&own.ip());
@@ -48,13 +51,14 @@ impl Owners {
 }
 
 impl Found {
-    /// False if it has closed that socket, because another process may have the addresses now.
+    /// Whether the process still has the cached socket. If not, another process may have reused the
+    /// addresses.
     fn has(&self, node: &Node, own: SocketAddr, peer: SocketAddr) -> bool {
         let noted = self.sockets.get(&(own, peer));
         noted.is_some_and(|&(file, inode)| node.socket_of_file(self.pid, file) == Some(inode))
     }
 
-    /// Looks at the process `likely` first.
+    /// Searches all processes for the connection, starting with `likely`.
     fn search(node: &Node, likely: Option<u32>, own: SocketAddr, peer: SocketAddr) -> Option<Found> {
         let network = |pid: u32| fs::read_link(node.path(&format!("/proc/{pid}/ns/net"))).ok();
         let pids = || likely.into_iter().chain(node.pids());
@@ -79,13 +83,14 @@ impl Owner {
         Owner { pid, groups: node.text(&format!("/proc/{pid}/cgroup")).unwrap_or_default() }
     }
 
-    /// The one of these components that it is.
+    /// Returns the component in `among` that the process belongs to.
     pub fn process(&self, node: &Node, among: &[Process]) -> Option<Process> {
         let program = node.program_of(self.pid).filter(|_| node.is_in_node_network(self.pid))?;
         among.iter().copied().find(|process| process.program() == program)
     }
 
-    /// The uid of its pod, which systemd writes with `_`. Static pods have none that the API knows.
+    /// Extracts the pod's UID from the cgroup path, where the systemd driver writes `-` as `_`. Returns
+    /// `None` for static pods, whose UID is not the one in the API.
     pub fn pod(&self) -> Option<String> {
         self.groups.match_indices("pod").find_map(|(at, word)| {
             let uid = self.groups.get(at + word.len()..)?.get(..36)?.replace('_', "-");
@@ -97,12 +102,12 @@ impl Owner {
         })
     }
 
-    /// A number that tells its container from the one that a restart puts in its place.
+    /// Returns a hash that identifies the container and changes when it restarts.
     pub fn container_number(&self) -> u32 {
         BuildHasherDefault::<DefaultHasher>::new().hash_one(&self.groups) as u32
     }
 
-    /// All processes of its container; outside a pod, only itself.
+    /// Returns all processes in the owner's container, or only the owner if it is not in a pod.
     pub fn container(&self, node: &Node) -> Vec<ProcessState> {
         let pids = if self.pod().is_some() { node.pids() } else { vec![self.pid] };
         let inside = pids.into_iter().filter(|pid| Owner::of(node, *pid).groups == self.groups);
@@ -139,7 +144,7 @@ mod tests {
         let node = Node::this();
         let owners = Owners::default();
         let pid = std::process::id();
-        // So that no other process of this machine is looked at.
+        // Seed the cache, so that the search does not inspect other processes on the host.
         lock(&owners.0).insert(server.ip(), Found { pid, ..Found::default() });
         let found = owners.find(&node, first.local_addr().unwrap(), server);
         assert_eq!(found.map(|owner| owner.pid), Some(pid));

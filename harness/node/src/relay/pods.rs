@@ -1,4 +1,5 @@
-//! The pods and components on the node: those whose connections must move to the relay, and those that it leaves alone.
+//! Finds the pods that are exempt from the relay, and makes the experiment's clients reconnect through the
+//! relay.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +15,7 @@ use crate::{
     sys,
 };
 
-/// The oldest process of each pod, which holds its network, by the pod's uid.
+/// Maps each pod's UID to its oldest process, which is the sandbox that holds the network namespace.
 pub fn sandboxes(node: &Node) -> BTreeMap<String, ProcessId> {
     let mut processes: Vec<ProcessId> =
         node.pids().into_iter().filter_map(|pid| Some(node.process_state(pid)?.id)).collect();
@@ -22,7 +23,8 @@ pub fn sandboxes(node: &Node) -> BTreeMap<String, ProcessId> {
     processes.into_iter().filter_map(|process| Some((Owner::of(node, process.pid).pod()?, process))).collect()
 }
 
-/// The addresses of the running pods that are no clients, each with the pod's sandbox.
+/// Returns the addresses and sandboxes of the exempt pods: running pods that are not clients in the
+/// experiment.
 pub fn bystanders(node: &Node, settings: &RelaySettings) -> BTreeMap<IpAddr, ProcessId> {
     let mut found = BTreeMap::new();
     if settings.service.is_none_or(|service| service.is_ipv6()) {
@@ -38,7 +40,7 @@ pub fn bystanders(node: &Node, settings: &RelaySettings) -> BTreeMap<IpAddr, Pro
     found
 }
 
-/// In /proc/PID/net/fib_trie, the line after a local address says so.
+/// Parses the local addresses from /proc/PID/net/fib_trie, where each is followed by a `/32 host LOCAL` line.
 fn local_addresses(routes: &str) -> impl Iterator<Item = IpAddr> {
     let pairs = routes.lines().zip(routes.lines().skip(1));
     pairs
@@ -47,7 +49,7 @@ fn local_addresses(routes: &str) -> impl Iterator<Item = IpAddr> {
         .filter(|address| !address.is_loopback())
 }
 
-/// Closes the clients' connections to API servers, and returns the uids of the pods that had one.
+/// Closes the clients' connections to API servers, and returns the UIDs of the interrupted pods.
 pub fn close_connections(node: &Node, settings: &RelaySettings) -> Result<BTreeSet<String>> {
     let is_api = |peer: SocketAddr| peer.port() == API_PORT || Some(peer) == settings.service;
     let mut interrupted = BTreeSet::new();
@@ -58,7 +60,7 @@ pub fn close_connections(node: &Node, settings: &RelaySettings) -> Result<BTreeS
             continue;
         }
         for (file, socket) in node.connections(pid).into_iter().filter(|(_, socket)| is_api(socket.peer)) {
-            // The process or the connection may have ended meanwhile.
+            // Ignore the error if the process has exited or closed the connection.
             if let Err(error) = sys::shut_down_socket(pid, file, socket.inode)
                 && node.connections(pid).iter().any(|(_, left)| left.inode == socket.inode)
             {

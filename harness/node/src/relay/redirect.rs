@@ -1,4 +1,4 @@
-//! The packet filter's rules, which lead connections to API servers to the relay.
+//! The iptables or nftables rules that redirect API server connections to the relay.
 
 use std::{
     collections::BTreeSet,
@@ -10,26 +10,27 @@ use crate::{
     packet_filter::{API_PORT, RuleSet, V4, V6},
 };
 
-/// The bit of the packet mark that exempts a connection, such as the relay's own. kube-proxy, Calico, Cilium and Amazon's
-/// VPC CNI use others.
+/// The packet mark bit that exempts a connection, such as the relay's own. kube-proxy, Calico, Cilium and
+/// Amazon's VPC CNI use different bits.
 pub const MARK: u32 = 0x20;
-/// Nothing listens on this port, so the kernel refuses a connection to it.
+/// A port without a listener, so that clients redirected to it get "connection refused".
 const CLOSED_PORT: u16 = 1;
 const NFT_TABLE: &str = "recoup-relay";
-/// The first NAT chain that matches decides, and those of kube-proxy have the priority -100.
+/// The priority of the relay's chains. The first matching NAT chain wins, and kube-proxy's chains have
+/// priority -100.
 const NFT_PRIORITY: i32 = -101;
 
 /// Where connections to API servers go.
 pub struct Redirection {
     /// The relay's listener for processes in the node's network.
     pub for_node: SocketAddr,
-    /// Its listener for pods.
+    /// The relay's listener for pods.
     pub for_pods: SocketAddr,
     /// The address of the Service `kubernetes`, if pods are redirected.
     pub service: Option<SocketAddr>,
-    /// The addresses of pods that keep their direct way.
+    /// The addresses of the exempt pods, which bypass the relay.
     pub bystanders: BTreeSet<IpAddr>,
-    /// The servers that refuse connections. Their clients are refused as well.
+    /// The servers that return "connection refused". The rules give their clients the same error.
     pub refusing: BTreeSet<SocketAddr>,
 }
 
@@ -40,11 +41,11 @@ enum Hook {
 }
 
 enum Rule {
-    /// Leaves a pod's connections to the Service alone.
+    /// Exempts a pod's connections to the Service.
     Exempt { pod: IpAddr, service: SocketAddr },
-    /// Leads the connections to one server elsewhere.
+    /// Redirects connections to one server.
     Server { hook: Hook, server: SocketAddr, to: SocketAddr },
-    /// The same for the node's connections to the API's port. Those of an API server to itself stay as they are.
+    /// Redirects the node's connections to the API server port, except for loopback connections.
     Port { to: SocketAddr },
 }
 
@@ -59,7 +60,7 @@ impl Redirection {
         ours.replace_with(tool, self.for_iptables(&ours.comment))
     }
 
-    /// The first that matches decides.
+    /// Returns the rules in order of precedence.
     fn rules(&self) -> Vec<Rule> {
         let closed = SocketAddr::new(self.for_node.ip(), CLOSED_PORT);
         let mut rules = Vec::new();
@@ -80,7 +81,8 @@ impl Redirection {
         if self.for_node.is_ipv6() { "::1" } else { "127.0.0.0/8" }
     }
 
-    /// Each goes to the top of its chain, before kube-proxy's rules, which would replace the address of the Service.
+    /// Formats the rules for iptables-restore. Each is inserted at the top of its chain, before kube-proxy's
+    /// DNAT rules rewrite the Service address.
     fn for_iptables(&self, comment: &str) -> Vec<String> {
         let mark = format!("{MARK:#x}/{MARK:#x}");
         let common = format!("-m mark ! --mark {mark} -m comment --comment {comment}");
@@ -144,16 +146,16 @@ fn iptables_rules(node: &Node) -> Result<RuleSet<'_>> {
     RuleSet::new(node, "nat", "relay")
 }
 
-/// As in `table ip kube-proxy`; none on a node without `nft`.
+/// Lists the nftables tables, for example `table ip kube-proxy`. The list is empty on a node without `nft`.
 fn nft_tables(node: &Node) -> Vec<String> {
     node.run("nft", &["list", "tables"]).unwrap_or_default().lines().map(str::to_owned).collect()
 }
 
-/// Removes the relay's rules; true if there were any.
+/// Removes the relay's rules, and returns whether there were any.
 pub fn remove_rules(node: &Node) -> Result<bool> {
     let mut changed = iptables_rules(node)?.remove()?;
     for table in nft_tables(node).iter().filter(|table| table.ends_with(NFT_TABLE)) {
-        // It is added first, in case another process has just deleted it.
+        // Add the table first, so that the deletion succeeds even if another process has just deleted it.
         node.run_with_input("nft", &["-f", "-"], &format!("add {table}\ndelete {table}\n"))?;
         changed = true;
     }

@@ -1,4 +1,4 @@
-//! Locks that outlast the panic of a thread.
+//! Locks mutexes, ignoring poisoning.
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 

@@ -1,4 +1,4 @@
-//! Keeps the relay's rules up to date while servers go down and pods end.
+//! Updates the relay's rules when API servers go down and pods terminate.
 
 use std::{
     collections::BTreeMap,
@@ -20,14 +20,15 @@ use crate::{
     sys,
 };
 
-/// A server that is back is noticed within this time.
+/// The interval at which a server that is down is probed.
 const PROBE_PERIOD: Duration = Duration::from_millis(100);
-/// One address may stand for several servers. It counts as down after so many refusals in a row.
+/// The number of consecutive "connection refused" errors after which an address counts as down. One error is
+/// not enough, because the address may balance across several servers.
 const REFUSALS: usize = 8;
-/// No new pod gets the address of an ended one this soon.
+/// The polling interval for exempt pods. The address of a terminated pod is not reused this quickly.
 const POD_PERIOD: Duration = Duration::from_millis(500);
 
-/// The rules while they are in place.
+/// Owns the relay's rules while they are installed.
 pub struct Upkeep {
     node: Node,
     redirection: Mutex<Option<Redirection>>,
@@ -46,31 +47,35 @@ impl Upkeep {
         lock(&self.redirection).insert(redirection).apply(&self.node)
     }
 
-    /// Removes the rules for good.
+    /// Removes the rules, and disables further updates.
     pub fn end(&self) -> Result<()> {
         *lock(&self.redirection) = None;
         remove_rules(&self.node).map(drop)
     }
 
-    /// Applies a change, if `change` says that it is one, and returns that.
+    /// Calls `change`, and reapplies the rules if it returns `true`. Returns whether the rules changed.
     fn update(&self, change: impl FnOnce(&mut Redirection) -> bool) -> bool {
         let mut current = lock(&self.redirection);
         let Some(redirection) = current.as_mut() else { return false };
         let is_changed = change(redirection);
-        // Another program may hold the packet filter's lock for a moment.
+        // Retry, because another process may briefly hold the xtables lock.
         if is_changed && redirection.apply(&self.node).is_err() {
             self.node.wait_until(|| redirection.apply(&self.node).is_ok(), 20, PROBE_PERIOD);
         }
         is_changed
     }
 
-    /// If the server refuses connections, has the kernel refuse its clients too. Clients such as client-go back off after
-    /// a refusal, and not after a reset. True if this call has begun that: it must be followed by [`Upkeep::await_return`].
+    /// If the server returns "connection refused", makes the kernel return the same error to its clients.
+    /// Returns `true` if this call added the rule; the caller must then call [`Upkeep::await_return`].
+    ///
+    /// A reset is not equivalent: client-go backs off and resumes a watch after "connection refused". See
+    /// `isWatchErrorRetriable` in
+    /// <https://github.com/kubernetes/client-go/blob/v0.36.0/tools/cache/reflector.go>.
     pub fn mirror_refusal(&self, server: SocketAddr) -> bool {
         (0..REFUSALS).all(|_| is_refusing(server)) && self.update(|rules| rules.refusing.insert(server))
     }
 
-    /// Waits until the server takes connections, and then lets its clients in again.
+    /// Waits until the server accepts connections, and then stops rejecting its clients.
     pub fn await_return(&self, server: SocketAddr) {
         while is_refusing(server) {
             thread::sleep(PROBE_PERIOD);
@@ -78,7 +83,7 @@ impl Upkeep {
         self.update(|rules| rules.refusing.remove(&server));
     }
 
-    /// Ends the exemption of each bystander when its pod ends, because a client may get its address.
+    /// Removes each pod's exemption when the pod terminates, because a client pod may reuse its address.
     pub fn follow_bystanders(&self, mut bystanders: BTreeMap<IpAddr, ProcessId>) {
         while !bystanders.is_empty() {
             thread::sleep(POD_PERIOD);

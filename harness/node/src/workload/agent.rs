@@ -1,8 +1,9 @@
-//! The agent as a service in a privileged pod: it runs commands on its node for a harness that has no other access to
-//! it, even while kubelet and API server are down.
+//! Serves the agent over HTTP from a privileged pod. This lets recoup run commands on nodes that it cannot
+//! access otherwise, even while the kubelet and the API server are down.
 //!
-//! `/nonce` gives a number that is valid for one request. `/run?nonce=N&command=HEX&mac=HEX` runs a command, which is a JSON
-//! list in hexadecimal digits, if its MAC (HMAC-SHA256 over nonce and command) was made with the key of this pod.
+//! `/nonce` returns a single-use nonce. `/run?nonce=N&command=HEX&mac=HEX` runs a command, which is a
+//! hex-encoded JSON array. `mac` must be the HMAC-SHA256 of the nonce and the command, made with the pod's
+//! key.
 
 use std::{
     collections::VecDeque,
@@ -20,16 +21,16 @@ use recoup_node::{CommandOutput, FOLDER, to_hex};
 use super::http::{Answer, message, parameter};
 use crate::node::{Result, create_folder_of, to_json, with_path};
 
-/// The node's own file system, as a pod in the node's process namespace sees it.
+/// The node's root file system, as seen from a pod with `hostPID`.
 const ROOT: &str = "/proc/1/root";
 /// The maximum number of nonces that are issued and not yet used.
 const MAX_NONCES: usize = 64;
-/// The exit status of nsenter if the program does not exist.
+/// The exit status of nsenter if the command is not found.
 const NOT_FOUND: i32 = 127;
-/// How often a command of the agent is started again: another one that ends may have removed the program from the node
-/// ([`Node::clean_up`](crate::node::Node::clean_up)).
+/// How often an agent command is retried if the binary is missing. A concurrent command may have removed it
+/// in [`Node::clean_up`](crate::node::Node::clean_up).
 const RESTARTS: usize = 3;
-/// Where programs are, on a node and in most images.
+/// The executable search path on a node and in most images.
 pub const PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
 pub struct Agent {
@@ -49,7 +50,7 @@ impl Agent {
         let answer = match target.split_once('?') {
             None if target == "/nonce" => self.new_nonce().map(|nonce| (200, nonce)),
             Some(("/run", query)) => self.run(query),
-            _ => return message(404, "there is no such path"),
+            _ => return message(404, "path not found"),
         };
         answer.unwrap_or_else(|error| message(400, &error))
     }
@@ -76,7 +77,7 @@ impl Agent {
         let known = nonces.iter().position(|known| known == nonce).and_then(|at| nonces.remove(at));
         drop(nonces);
         if known.is_none() || to_hex(&HMAC::mac(format!("{nonce}{command}"), &self.key)) != mac {
-            return Ok(message(403, "the request is not authentic"));
+            return Ok(message(403, "the request has an invalid nonce or MAC"));
         }
         let command = String::from_utf8(from_hex(command)?).map_err(|error| error.to_string())?;
         let arguments: Vec<String> = crate::parse(&command)?;
@@ -97,7 +98,7 @@ impl Agent {
     }
 }
 
-/// Keeps the command's stdin open until it exits: end of input would tell it that the caller is gone.
+/// Runs a command on the node. Keeps its stdin open, because the agent treats EOF as a disconnected caller.
 fn run_on_node(arguments: &[String]) -> std::io::Result<Output> {
     let mut command = Command::new("/proc/self/exe");
     command.arg("enter").args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
@@ -114,7 +115,7 @@ fn from_hex(text: &str) -> Result<Vec<u8>> {
     bytes.collect::<Option<_>>().ok_or_else(|| "command is not hexadecimal".to_owned())
 }
 
-/// Copies this program to a path atomically.
+/// Copies the agent's binary to a path atomically.
 pub fn install(to: &Path) -> Result<()> {
     let draft = to.with_extension(format!("draft-{}", std::process::id()));
     create_folder_of(to)?;
@@ -124,7 +125,8 @@ pub fn install(to: &Path) -> Result<()> {
     copied.map_err(with_path(to))
 }
 
-/// Replaces this process by a program in the node's own namespaces. The agent itself is copied there first.
+/// Execs a command in the node's namespaces. If the command is the agent, first copies the binary to the
+/// node.
 pub fn enter(program: &str, arguments: &[&str]) -> Result<()> {
     let failed = |doing: &'static str| move |error: std::io::Error| format!("{doing}: {error}");
     let there = Path::new(ROOT).join(program.trim_start_matches('/'));
@@ -153,13 +155,13 @@ mod tests {
             let mac = to_hex(&HMAC::mac(format!("{nonce}{command}"), key));
             agent.answer(&format!("/run?nonce={nonce}&command={command}&mac={mac}")).0
         };
-        assert_eq!(ask("0", &key), 403, "a nonce of its own");
+        assert_eq!(ask("0", &key), 403, "the agent did not issue this nonce");
         let (_, nonce) = agent.answer("/nonce");
         assert_eq!(ask(&nonce, "another"), 403);
-        assert_eq!(ask(&nonce, &key), 403, "it was used up");
+        assert_eq!(ask(&nonce, &key), 403, "the nonce was already used");
         let (_, nonce) = agent.answer("/nonce");
         assert_ne!(ask(&nonce, &key), 403);
-        assert_eq!(ask(&nonce, &key), 403, "it cannot be sent again");
+        assert_eq!(ask(&nonce, &key), 403, "the request cannot be replayed");
         assert_eq!(agent.answer("/").0, 404);
     }
 

@@ -30,7 +30,8 @@ const STARTUP_TIME: Duration = Duration::from_secs(1);
 const READINESS_TIME: Duration = Duration::from_millis(500);
 /// The default time between SIGTERM and the exit.
 const SHUTDOWN_TIME: Duration = Duration::from_millis(300);
-/// With two backends, all of these flows keep their backend by chance once in 4,096 times.
+/// The number of UDP flows. With two backends, the chance that all flows keep their backend by accident is 1
+/// in 4,096.
 const FLOWS: u16 = 12;
 const FLOW_PERIOD: Duration = Duration::from_millis(500);
 /// A flow has no backend after this many packets in a row without a response.
@@ -101,11 +102,12 @@ impl Probes {
     fn respond(&self, path: &str, uptime: Duration) -> Answer {
         if path == "/startup" {
             if uptime < STARTUP_TIME || self.is_serving.load(Relaxed) {
-                return message(503, "the process is not at the end of its startup");
+                return message(503, "the canary is still initializing or is already serving");
             }
             log(ContainerEvent::StartupProbePassed);
         } else if path != "/ready" {
-            // After a reboot, the pod may have the former address of another pod, and receive requests for that one.
+            // After a reboot, this pod may have another pod's former address and receive requests meant for
+            // that pod.
             return message(404, "this canary serves only its probes");
         } else {
             if !self.is_serving.swap(true, Relaxed) {

@@ -1,4 +1,4 @@
-//! One DNS query over UDP (RFC 1035), which is never sent again.
+//! Sends a single DNS query over UDP (RFC 1035), without retries.
 
 use std::{
     io::{self, ErrorKind},
@@ -14,8 +14,9 @@ const A: u16 = 1;
 const AAAA: u16 = 28;
 const HEADER: usize = 12;
 
-/// Asks a server for the addresses of its own family. The status is 200 with the first address as the body, 404 if the
-/// name has none, and 503 if the server reports an error.
+/// Queries an A or AAAA record, depending on the server's IP family. The result is mapped to an HTTP status:
+/// 200 with the first address as the body, 404 if the name has no address, or 503 if the server reports an
+/// error.
 pub fn look_up(server: SocketAddr, name: &str, timeout: Duration) -> Fetched {
     measure(timeout, |_| {
         let (any, kind): (IpAddr, _) =
@@ -28,8 +29,12 @@ pub fn look_up(server: SocketAddr, name: &str, timeout: Duration) -> Fetched {
         sent.and_then(|()| socket.send(&query)).map_err(while_doing("send"))?;
         let mut answer = [0; 512];
         let length = socket.recv(&mut answer).map_err(while_doing("receive"))?;
-        let malformed =
-            || ("receive", io::Error::new(ErrorKind::InvalidData, "this is no answer to the query"));
+        let malformed = || {
+            (
+                "receive",
+                io::Error::new(ErrorKind::InvalidData, "the DNS response is malformed or has the wrong ID"),
+            )
+        };
         let (status, body) = read(&answer[..length], &query).ok_or_else(malformed)?;
         Ok(Fetched { ok: true, status, body, ..Fetched::default() })
     })
@@ -46,7 +51,7 @@ fn query(id: u16, name: &str, kind: u16) -> Vec<u8> {
     query
 }
 
-/// The status and the body for an answer; none if it is malformed.
+/// Maps a DNS response to an HTTP status and body. Returns `None` if the response is malformed.
 fn read(answer: &[u8], query: &[u8]) -> Option<(u16, String)> {
     let number = |at: usize| Some(u16::from_be_bytes(answer.get(at..at + 2)?.try_into().ok()?));
     if answer.get(..HEADER)?[..2] != query[..2] {
@@ -54,10 +59,10 @@ fn read(answer: &[u8], query: &[u8]) -> Option<(u16, String)> {
     }
     match number(2)? & 0xf {
         0 => {}
-        3 => return Some((404, "there is no such name".to_owned())),
-        code => return Some((503, format!("the server answered with the error code {code}"))),
+        3 => return Some((404, "the name does not exist (NXDOMAIN)".to_owned())),
+        code => return Some((503, format!("the DNS server responded with error code {code}"))),
     }
-    // The answer repeats the question.
+    // Skip the question, which the response repeats.
     let mut at = query.len();
     for _ in 0..number(6)? {
         // A name ends with an empty label, or with a pointer of two bytes.

@@ -1,4 +1,4 @@
-//! One HTTP GET on a connection of its own, with one deadline for everything.
+//! Sends an HTTP GET on a new connection, with one deadline for connecting, sending and receiving.
 
 use std::{
     io::{self, BufRead, BufReader, ErrorKind, Read, Write as _},
@@ -10,12 +10,12 @@ use recoup_node::Fetched;
 
 use super::http::{header, read_head};
 
-/// At most this much of a body is read, in bytes …
+/// The maximum number of bytes read from a response body.
 const MAX_BODY: u64 = 64 * 1024;
-/// … and this much is passed on.
+/// The maximum number of body bytes reported to recoup.
 const MAX_EXCERPT: usize = 1024;
 
-/// What failed, and why.
+/// The operation that failed, for example `connect`, and its error.
 pub type Failed = (&'static str, io::Error);
 
 /// Requests `path` of a host at `address` on a new connection.
@@ -28,7 +28,7 @@ pub fn fetch(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> 
     })
 }
 
-/// The result of an exchange, which gets a deadline, and how long it took.
+/// Calls `exchange` with a deadline, and returns its result with the elapsed time.
 pub fn measure(timeout: Duration, exchange: impl FnOnce(Instant) -> Result<Fetched, Failed>) -> Fetched {
     let began = Instant::now();
     let result = exchange(began + timeout).unwrap_or_else(|(doing, error)| Fetched {
@@ -43,7 +43,7 @@ fn micros_since(began: Instant) -> u64 {
     u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX)
 }
 
-/// For `map_err`: names what failed.
+/// Returns a `map_err` closure that adds the name of the operation.
 pub fn while_doing(doing: &'static str) -> impl FnOnce(io::Error) -> Failed {
     move |error| (doing, error)
 }
@@ -65,7 +65,7 @@ pub fn send(address: SocketAddr, request: &str, deadline: Instant) -> Result<Buf
 /// The time until the deadline.
 ///
 /// # Errors
-/// If it has passed: as a timeout, zero would mean that there is none.
+/// Fails if the deadline has passed, because a socket timeout cannot be zero.
 fn time_left(deadline: Instant) -> io::Result<Duration> {
     let left = deadline.saturating_duration_since(Instant::now());
     if left.is_zero() { Err(ErrorKind::TimedOut.into()) } else { Ok(left) }
@@ -86,13 +86,14 @@ impl Read for Connection {
     }
 }
 
-/// Reads an answer. True if the server closes the connection after it.
+/// Reads a response. Also returns whether it has the header `Connection: close`.
 pub fn read_answer(reader: &mut impl BufRead) -> io::Result<(Fetched, bool)> {
-    let closed = |when| io::Error::new(ErrorKind::UnexpectedEof, format!("closed {when} the answer"));
+    let closed =
+        |when| io::Error::new(ErrorKind::UnexpectedEof, format!("connection closed {when} the response"));
     let head = read_head(reader)?.ok_or_else(|| closed("before"))?;
     let status = head.strip_prefix("HTTP/1.").and_then(|rest| rest.split_whitespace().nth(1)?.parse().ok());
     let status =
-        status.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "the answer is not HTTP/1.1"))?;
+        status.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "the response is not HTTP/1.1"))?;
     let length = header(&head, "content-length").and_then(|length| length.parse::<u64>().ok());
     let mut body = Vec::new();
     let read = reader.take(length.unwrap_or(MAX_BODY).min(MAX_BODY)).read_to_end(&mut body)?;
@@ -105,10 +106,10 @@ pub fn read_answer(reader: &mut impl BufRead) -> io::Result<(Fetched, bool)> {
     Ok((Fetched { ok: true, status, body, ..Fetched::default() }, closes))
 }
 
-/// Linux' error numbers for a lack of open files (of the process, of the system), memory, addresses and buffers.
+/// The Linux error numbers for exhausted resources: EMFILE, ENFILE, ENOMEM, EADDRNOTAVAIL and ENOBUFS.
 const LACK_OF_RESOURCES: [i32; 5] = [24, 23, 12, 99, 105];
 
-/// The class of a failure. An address that cannot be reached counts as refused, because the failure came at once.
+/// Classifies an error. An unreachable address counts as `refused`, because the request fails immediately.
 fn classify(error: &io::Error) -> &'static str {
     match error.kind() {
         _ if error.raw_os_error().is_some_and(|number| LACK_OF_RESOURCES.contains(&number)) => "local",
@@ -129,7 +130,7 @@ mod tests {
 
     use super::*;
 
-    /// Fetches from a server that sends `answer` and closes the connection after `wait`.
+    /// Fetches from a server that sends a fixed response and closes the connection after `wait`.
     fn fetch_answer(answer: &'static str, wait: Duration) -> Fetched {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();

@@ -1,4 +1,4 @@
-//! Messages of HTTP/1.1.
+//! Reads and writes HTTP/1.1 messages.
 
 use std::{
     io::{self, BufRead, ErrorKind, Read as _, Write as _},
@@ -7,28 +7,34 @@ use std::{
 
 use serde_json::json;
 
-/// The largest head of a message, in bytes. The target of a request may contain a command with the addresses of hundreds of
-/// nodes.
+/// The maximum size of a message's start line and headers, in bytes. A request target may contain a command
+/// with the addresses of hundreds of nodes.
 const MAX_HEAD: u64 = 64 * 1024;
-/// Handlers are shallow, and there may be hundreds of threads.
+/// The stack size of handler threads. It is small because there may be hundreds of threads.
 pub const STACK: usize = 256 * 1024;
 
-/// The status and the JSON body of an answer.
+/// The status and JSON body of a response.
 pub type Answer = (u16, String);
 
-/// An answer that consists of a message.
+/// Builds a response whose body is `{"message": ...}`.
 pub fn message(status: u16, message: &str) -> Answer {
     (status, json!({ "message": message }).to_string())
 }
 
-/// Reads the head of a request or an answer: its first line and its headers. None if the connection was closed before.
+/// Reads the start line and headers of a message. Returns `None` if the connection was closed before the
+/// first byte.
 pub fn read_head(reader: &mut impl BufRead) -> io::Result<Option<String>> {
     let mut reader = reader.take(MAX_HEAD);
     let mut head = Vec::new();
     while !head.ends_with(b"\r\n\r\n") {
         match reader.read_until(b'\n', &mut head)? {
             0 if head.is_empty() => return Ok(None),
-            0 => return Err(io::Error::new(ErrorKind::UnexpectedEof, "closed before the end of the head")),
+            0 => {
+                return Err(io::Error::new(
+                    ErrorKind::UnexpectedEof,
+                    "connection closed before the end of the headers",
+                ));
+            }
             _ => {}
         }
     }
@@ -45,7 +51,7 @@ pub fn parameter<'a>(query: &'a str, name: &str) -> Option<&'a str> {
     pairs.find(|(key, _)| *key == name).map(|(_, value)| value)
 }
 
-/// Writes head and body in one segment.
+/// Writes the headers and body of a response in one TCP segment.
 pub fn write_answer(mut stream: &TcpStream, (status, body): &Answer, keep_alive: bool) -> io::Result<()> {
     let reason = match status {
         200 => "OK",

@@ -1,4 +1,4 @@
-//! Connections that are kept from one request to the next, and HTTP GETs on them.
+//! A pool of keep-alive connections, and HTTP GET requests that use it.
 
 use std::{
     collections::BTreeMap,
@@ -13,12 +13,12 @@ use recoup_node::Fetched;
 
 use super::fetch::{Connection, measure, read_answer, send, while_doing};
 
-/// A connection that was not used for this long belongs to an earlier experiment.
+/// The idle timeout. A connection that has been idle for this long belongs to an earlier experiment.
 const KEPT: Duration = Duration::from_secs(10);
-/// If a server closes a connection while a request is on its way, the reset that answers the request comes in this time.
+/// How long to wait for a TCP reset if the server closes the connection while a request is in flight.
 const RESET: Duration = Duration::from_millis(50);
 
-/// What a connection is kept for: its protocol, address and host.
+/// The key of a pooled connection: protocol, address and host.
 pub type Purpose = (&'static str, SocketAddr, String);
 
 /// The keep-alive connections, each with the time of its last use.
@@ -33,14 +33,14 @@ pub fn keep(purpose: Purpose, stream: TcpStream) {
     connections().insert(purpose, (Instant::now(), stream));
 }
 
-/// The connection that is kept for a purpose. Nobody else uses it until it is kept again.
+/// Removes a connection from the pool for exclusive use. Return it with [`keep`].
 pub fn take(purpose: &Purpose) -> Option<TcpStream> {
     let (used, stream) = connections().remove(purpose)?;
     (used.elapsed() < KEPT).then_some(stream)
 }
 
-/// Requests `path` of a host at `address` on the connection that is kept for this, or on a new one if there is none or if
-/// the server has closed it between two requests.
+/// Requests `path` on the keep-alive connection to `address` and `host`. Opens a new connection if there is
+/// none, or if the server closed it between requests.
 pub fn fetch(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> Fetched {
     measure(timeout, |deadline| {
         let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n");
@@ -57,8 +57,9 @@ pub fn fetch(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> 
     })
 }
 
-/// Sends a request on a keep-alive connection. None if the server closed the connection without having read the request: such
-/// a request is not lost, because HTTP clients repeat it (RFC 9112, section 9.3.1).
+/// Sends a request on a keep-alive connection. Returns `None` if the server closed the connection without
+/// reading the request. That is not a failure, because HTTP clients retry such requests (RFC 9112, section
+/// 9.3.1).
 fn send_again(mut stream: TcpStream, request: &str, deadline: Instant) -> Option<BufReader<Connection>> {
     stream.set_nonblocking(true).ok()?;
     let is_open = stream.peek(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock);
@@ -68,7 +69,7 @@ fn send_again(mut stream: TcpStream, request: &str, deadline: Instant) -> Option
     }
     let mut reader = BufReader::new(Connection { stream, deadline, connected: 0 });
     let is_closed = reader.fill_buf().map(<[u8]>::is_empty);
-    // TCP answers data that the server will not read with a reset, which may follow the end of the connection.
+    // TCP responds to unread data with a reset, which may arrive after the FIN.
     let was_read = match is_closed {
         Ok(true) => {
             thread::sleep(RESET);
@@ -91,8 +92,8 @@ mod tests {
         (0..4).map(|_| fetch(address, "host", "/", Duration::from_secs(5))).collect()
     }
 
-    /// The classes of requests to a server that answers the first request of each connection with this header. It does
-    /// `then` before it closes the connection.
+    /// Returns the error classes of four requests. The server responds to the first request on each
+    /// connection with `header`, calls `then`, and closes the connection.
     fn answered_once(header: &str, then: fn(&mut BufReader<&TcpStream>)) -> Vec<String> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();

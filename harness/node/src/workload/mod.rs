@@ -1,9 +1,11 @@
-//! The workload that runs during an experiment, and the prober that watches it from each node.
+//! The canary pods that run during an experiment, and the prober that sends requests to them from each node.
 //!
-//! The workload (`serve`) answers with its identity. The `prober` runs in the network of its node and makes one HTTP
-//! request for each request that it gets, so that the harness sees a route as the node sees it. The workload's pods do
-//! the same for the pod network. For the streams of a suite, the prober also opens tunnels and looks up names. Both relay
-//! only requests with the token of the run that started them.
+//! A canary pod (`serve`) responds with its identity. The `prober` runs in the node's network namespace and
+//! relays each request from recoup, so that recoup tests a route from the node's point of view. Canary pods
+//! do the same for the pod network. For a suite's own streams, the prober also opens tunnels and sends DNS
+//! queries.
+//!
+//! Both relay a request only if it carries the token of the run that started them.
 
 mod agent;
 pub mod canary;
@@ -31,13 +33,16 @@ use crate::node::Result;
 pub use agent::{PATH, enter, install};
 use http::{Answer, message, parameter};
 
-/// The largest number of connections. The harness keeps one per open request: 300 if routes hang for 3 s and two streams
-/// ask every 20 ms. With as many outgoing ones, it stays below 1024 open files, the smallest limit of a container.
+/// The maximum number of incoming connections.
+///
+/// recoup uses one per in-flight request: 300 if routes hang for 3 s and two streams each send a request
+/// every 20 ms. Together with the outgoing connections, the total stays below 1,024, the lowest open file
+/// limit of a container.
 const MAX_CONNECTIONS: usize = 480;
 
-const NO_TOKEN: &str = "the token of this run is missing";
+const NO_TOKEN: &str = "the request does not have this run's token";
 
-/// The number of requests that are answered late on purpose, when they begin and when they end.
+/// The numbers of deliberately slow requests that have started and finished.
 static SLOW_BEGUN: AtomicU64 = AtomicU64::new(0);
 static SLOW_ENDED: AtomicU64 = AtomicU64::new(0);
 
@@ -65,7 +70,8 @@ pub fn serve_agent() -> Result<()> {
     listen(&[on_node(AGENT_PORT)?], move |target| agent.answer(target))
 }
 
-/// A port on all addresses: of IPv6 and IPv4, or of IPv4 alone where the system has no IPv6.
+/// Returns the wildcard addresses for a port: dual-stack first, then IPv4 as a fallback for hosts without
+/// IPv6.
 fn all_addresses(port: u16) -> [SocketAddr; 2] {
     [SocketAddr::from(([0_u16; 8], port)), SocketAddr::from(([0_u8; 4], port))]
 }
@@ -76,27 +82,29 @@ pub fn on_node(port: u16) -> Result<SocketAddr> {
     Ok(SocketAddr::new(ip, port))
 }
 
-/// Listens on the first of these addresses that the system has.
+/// Serves `handler` on the first of `addresses` that can be bound.
 fn listen(addresses: &[SocketAddr], handler: impl Fn(&str) -> Answer + Send + Sync + 'static) -> Result<()> {
     let listener =
         TcpListener::bind(addresses).map_err(|error| format!("listen on {addresses:?}: {error}"))?;
     server::serve(&listener, MAX_CONNECTIONS, handler)
 }
 
-/// Answers `/`, and `/fetch/IP:PORT/MILLIS&token=T` with the result of a request to that address. The path has no
-/// query, because it is itself part of a query to the prober, which appends the token.
+/// Handles a request to a canary pod. `/` returns the pod's identity, and `/fetch/IP:PORT/MILLIS&token=T`
+/// relays a request.
+///
+/// The `/fetch` path has no `?`, because it is embedded in a query to the prober, which appends the token.
 fn answer_as_workload(identity: &str, hash: &str, target: &str) -> Answer {
     if target == "/" {
         return (200, identity.to_owned());
     }
     match target.strip_prefix("/fetch/").and_then(|rest| rest.split_once('/')) {
         Some((address, rest)) => fetch_for(hash, &format!("addr={address}&path=/&timeoutMs={rest}")),
-        None => answer_late(target).unwrap_or_else(|| message(404, "there is no such path")),
+        None => answer_late(target).unwrap_or_else(|| message(404, "path not found")),
     }
 }
 
-/// Answers `/slow/MILLISECONDS` after that time, even if the client has given up, and `/slow` with the count. None for
-/// other paths.
+/// Handles `/slow/MILLISECONDS`, which sleeps even if the client disconnects, and `/slow`, which returns the
+/// counters. Returns `None` for other paths.
 fn answer_late(target: &str) -> Option<Answer> {
     let rest = target.strip_prefix("/slow")?;
     if rest.is_empty() {
@@ -123,11 +131,11 @@ fn answer_as_prober(hash: &str, target: &str) -> Answer {
             }
             _ => message(200, "the tunnel may be opened"),
         },
-        _ => message(404, "there is no such path"),
+        _ => message(404, "path not found"),
     }
 }
 
-/// The token of a query, if it has that hash.
+/// Returns the query's token if it matches `hash`.
 fn token<'a>(hash: &str, query: &'a str) -> Option<&'a str> {
     parameter(query, "token").filter(|token| hash_token(token) == hash)
 }
@@ -138,10 +146,12 @@ fn destination(query: &str) -> Option<(SocketAddr, Duration)> {
     Some((parameter(query, "addr")?.parse().ok()?, Duration::from_millis(millis.clamp(1, 60_000))))
 }
 
-/// Answers `/fetch?addr=IP:PORT&path=/…&timeoutMs=N&token=T` if the token has that hash. With `host=NAME`, the request
-/// is for that host. With
-/// `kept=http`, it uses a connection that is kept, and with `kept=websocket` it is a ping on a WebSocket that is kept. The
-/// values are not percent-encoded.
+/// Handles `/fetch?addr=IP:PORT&path=/…&timeoutMs=N&token=T` if the token matches `hash`. Values are not
+/// percent-encoded. The optional parameters are:
+///
+/// - `host=NAME` sets the Host header.
+/// - `kept=http` uses a keep-alive connection.
+/// - `kept=websocket` sends a ping on a persistent WebSocket.
 fn fetch_for(hash: &str, query: &str) -> Answer {
     let Some(token) = token(hash, query) else { return message(403, NO_TOKEN) };
     let (Some((address, timeout)), Some(path)) = (destination(query), parameter(query, "path")) else {
@@ -170,7 +180,7 @@ mod tests {
         let listener = TcpListener::bind(&all_addresses(0)[..]).unwrap();
         let port = listener.local_addr().unwrap().port();
         for loopback in ["127.0.0.1", "::1"] {
-            // Some machines have no IPv6.
+            // Some hosts have no IPv6.
             if TcpListener::bind((loopback, 0)).is_ok() {
                 std::net::TcpStream::connect((loopback, port)).unwrap();
             }

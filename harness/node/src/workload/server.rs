@@ -17,21 +17,23 @@ use super::{
 
 /// An idle connection is closed after this time, which is longer than clients keep one.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
-/// A client that does not read its answer is dropped.
+/// A client that does not read its response within this time is disconnected.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Serves connections for ever. The handler gets the target of each request, as in `/path?query`. Beyond `limit` connections
-/// at a time, clients get the status 503. If the handler accepts `/tunnel?…`, the connection becomes a tunnel.
+/// Serves connections forever, and calls `handler` with each request target, for example `/path?query`.
+///
+/// Clients beyond `limit` concurrent connections get HTTP 503. If the handler accepts `/tunnel?…`, the
+/// connection becomes a tunnel.
 pub fn serve(
     listener: &TcpListener,
     limit: usize,
     handler: impl Fn(&str) -> Answer + Send + Sync + 'static,
 ) -> ! {
-    // Each connection has a reference.
+    // Each connection holds a reference, so the reference count tracks the open connections.
     let handler = Arc::new(handler);
     loop {
         let Ok((stream, _)) = listener.accept() else {
-            // The client is gone again, or no file descriptor is free.
+            // The client has already disconnected, or no file descriptor is free.
             thread::sleep(Duration::from_millis(10));
             continue;
         };
@@ -100,7 +102,7 @@ mod tests {
             assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
             assert!(answer.ends_with(&format!("Connection: keep-alive\r\n\r\n{target:?}")), "{answer}");
         }
-        // It is closed unread, so that the 503 may be lost in the reset.
+        // The server closes the connection without reading it, so the reset may discard the 503.
         let refused = request(&mut connect(), "GET / HTTP/1.1");
         assert!(
             refused.map_or(true, |answer| answer.starts_with("HTTP/1.1 503")),

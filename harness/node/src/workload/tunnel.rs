@@ -1,4 +1,4 @@
-//! A TCP connection from the node's own network, for a client elsewhere. HTTP and TLS are the client's business.
+//! Tunnels a remote client's TCP connection through the node's network. The client handles HTTP and TLS.
 
 use std::{
     io::{self, BufReader},
@@ -14,7 +14,8 @@ use super::{
     http::{STACK, write_answer},
 };
 
-/// Connects, tells the client how that went, and then copies in both directions until either side closes.
+/// Connects to `address`, reports the result to the client, and then copies data in both directions until
+/// either side closes.
 pub fn relay(client: &mut BufReader<&TcpStream>, address: SocketAddr, timeout: Duration) -> io::Result<()> {
     let mut server = None;
     let connected = measure(timeout, |_| {
@@ -25,7 +26,7 @@ pub fn relay(client: &mut BufReader<&TcpStream>, address: SocketAddr, timeout: D
     write_answer(stream, &(200, serde_json::to_string(&connected)?), server.is_some())?;
     let Some(server) = server else { return Ok(()) };
     server.set_nodelay(true)?;
-    // Whichever direction ends first wakes the other.
+    // When one direction finishes, shut down both sockets to unblock the other.
     let close = |_: io::Result<u64>| [stream, &server].map(|one| one.shutdown(Shutdown::Both).is_ok());
     thread::scope(|scope| {
         let back = || close(io::copy(&mut &server, &mut &*stream));

@@ -1,5 +1,5 @@
-//! A WebSocket (RFC 6455) that carries nothing but pings: a connection that lives for as long as a proxy on the way
-//! keeps it.
+//! A WebSocket client (RFC 6455) that only sends pings. It detects when a proxy closes long-lived
+//! connections.
 
 use std::{
     io::{Read, Write as _},
@@ -16,8 +16,8 @@ use super::{
     websocket_server::{KEY, PING, PONG, malformed},
 };
 
-/// Sends a ping on the WebSocket to a host at `address` that is kept for this, or on a new one if there is none. A kept
-/// one that was closed is a failure, and the next ping opens another.
+/// Sends a ping on the pooled WebSocket to `address` and `host`, and opens one if needed. If the pooled
+/// WebSocket was closed, the ping fails and the next ping reconnects.
 pub fn ping(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> Fetched {
     measure(timeout, |deadline| {
         let purpose = ("websocket", address, host.to_owned());
@@ -29,7 +29,7 @@ pub fn ping(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> F
         let answered = connection.stream.write_all(&PING).and_then(|()| connection.read_exact(&mut pong));
         answered.map_err(while_doing("ping on an open WebSocket"))?;
         if pong != PONG {
-            return Err(("ping on an open WebSocket", malformed("the answer is no pong")));
+            return Err(("ping on an open WebSocket", malformed("the response is not a pong frame")));
         }
         keep(purpose, connection.stream);
         Ok(Fetched { ok: true, status: 200, ..Fetched::default() })
@@ -44,10 +44,10 @@ fn open(address: SocketAddr, host: &str, path: &str, deadline: Instant) -> Resul
     let mut reader = send(address, &request, deadline)?;
     let head = read_head(&mut reader).map_err(while_doing("open a WebSocket"))?.unwrap_or_default();
     if !head.starts_with("HTTP/1.1 101 ") {
-        let first = head.lines().next().unwrap_or("closed without an answer");
+        let first = head.lines().next().unwrap_or("connection closed without a response");
         return Err(("open a WebSocket", malformed(first)));
     }
-    // The server has nothing else to say before the first ping, so the reader holds nothing.
+    // The server sends nothing before the first ping, so no buffered data is lost.
     Ok(reader.into_inner())
 }
 
@@ -67,7 +67,7 @@ mod tests {
     fn one_websocket_carries_all_pings() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        // A second connection would be refused.
+        // The server would reject a second connection.
         thread::spawn(move || serve(&listener, 1, |_| (404, String::new())));
         assert_eq!(pings(address), [""; 4]);
     }
@@ -80,7 +80,7 @@ mod tests {
             for stream in listener.incoming().flatten() {
                 let mut reader = BufReader::new(&stream);
                 read_head(&mut reader).unwrap();
-                // The end of the only ping.
+                // Close the connection after one ping.
                 let _ = answer_pings(&stream, &mut reader.take(PING.len() as u64));
             }
         });

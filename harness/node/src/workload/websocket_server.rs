@@ -5,11 +5,11 @@ use std::{
     net::TcpStream,
 };
 
-/// The key of the example in RFC 6455, and the server's answer to it: with another key, the answer would have to be
-/// computed.
+/// The example key from RFC 6455. A fixed key means that the server does not have to compute
+/// `Sec-WebSocket-Accept`.
 pub const KEY: &str = "dGhlIHNhbXBsZSBub25jZQ==";
 const ACCEPT: &str = "s3pPLMBiTxaQ9kYGzzhZRbK+xOo=";
-/// An empty ping of a client, whose mask is zero, and its answer.
+/// An empty client ping frame with a zero mask. [`PONG`] is the response.
 pub const PING: [u8; 6] = [0x89, 0x80, 0, 0, 0, 0];
 pub const PONG: [u8; 2] = [0x8a, 0];
 
@@ -17,7 +17,7 @@ pub fn malformed(message: &str) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, message)
 }
 
-/// Opens a WebSocket, and answers its pings until the client closes it.
+/// Accepts a WebSocket, and responds to pings until the client closes it.
 pub fn answer_pings(mut stream: &TcpStream, reader: &mut impl Read) -> io::Result<()> {
     let answer = format!(
         "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
@@ -28,7 +28,7 @@ pub fn answer_pings(mut stream: &TcpStream, reader: &mut impl Read) -> io::Resul
     loop {
         reader.read_exact(&mut ping)?;
         if ping != PING {
-            return Err(malformed("only pings are answered"));
+            return Err(malformed("only ping frames are supported"));
         }
         stream.write_all(&PONG)?;
     }

@@ -1,4 +1,4 @@
-//! Packets that netem or the agent delays, loses and paces.
+//! Tests of packet delay, packet loss and bandwidth limits, with netem and with `NFQUEUE`.
 
 use recoup_action::{
     action::{Capability, NodeAction},
@@ -17,7 +17,7 @@ use crate::fixture::{
 };
 
 const TAG: &str = "run-1/2";
-/// Round trips in milliseconds, with room for an emulated machine on a busy host.
+/// Expected round-trip times in milliseconds, with a margin for an emulated VM on a busy host.
 const QUICK: std::ops::Range<u128> = 0..50;
 const LATE: std::ops::Range<u128> = 150..200;
 
@@ -55,14 +55,14 @@ fn assert_only_the_target_is_late(network: &Network, undo: Undo) {
     let packets = counters().packets;
     undo.carry_out();
     let after = round_trip(TARGET);
-    print!("{late} ms, {of_pod} from a pod, {other_port} and {other_host} beside it, {after} after: ");
+    print!("{late} ms, {of_pod} from a pod, {other_port} and {other_host} unmatched, {after} after: ");
     assert!(LATE.contains(&late) && LATE.contains(&of_pod));
     assert!([other_port, other_host, after].iter().all(|time| QUICK.contains(time)));
     assert!(packets >= 8, "{packets} packets were counted in 8 handshakes");
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn netem_is_chosen_and_delays_one_port_of_a_peer() {
     let network = Network::new();
     assert!(capabilities().contains(&Capability::SlowNetwork));
@@ -70,7 +70,7 @@ fn netem_is_chosen_and_delays_one_port_of_a_peer() {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn the_agent_delays_one_port_of_a_peer() {
     let network = Network::new();
     let undo = slow_down(rule(), Some(DelayMethod::Nfqueue), DelayMethod::Nfqueue);
@@ -78,12 +78,12 @@ fn the_agent_delays_one_port_of_a_peer() {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn the_snapshot_has_netem_on_any_device_and_the_delaying_process() {
     let _network = Network::new();
     let first = slow_down(rule(), None, DelayMethod::Netem);
     first.assert_pending(&[&format!("queue of {DEVICE}: qdisc netem")]);
-    // netem is taken.
+    // netem is in use, so the second rule falls back to `NFQUEUE`.
     let other = SlowRule { tag: "run-1/3".into(), ports: vec![6443], ..rule() };
     let second = slow_down(other, None, DelayMethod::Nfqueue);
     second.assert_pending(&["recoup's process: "]);
@@ -93,7 +93,7 @@ fn the_snapshot_has_netem_on_any_device_and_the_delaying_process() {
 
 /// Calico owns the upper 16 bits of the mark.
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn a_pod_network_that_sets_and_clears_marks_changes_no_delay() {
     let network = Network::new();
     run(&format!(
@@ -104,7 +104,7 @@ fn a_pod_network_that_sets_and_clears_marks_changes_no_delay() {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn both_methods_lose_and_count_their_share_of_packets() {
     let _network = Network::new();
     for by in [DelayMethod::Netem, DelayMethod::Nfqueue] {
@@ -114,13 +114,13 @@ fn both_methods_lose_and_count_their_share_of_packets() {
         let counted = counters().lost;
         undo.carry_out();
         print!("{} loses {lost} of 400 and counts {counted}: ", by.name());
-        // 120, and five standard deviations.
+        // Expect 120 lost packets, plus or minus five standard deviations.
         assert!((74..=166).contains(&lost) && counted == lost);
     }
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn both_methods_limit_the_bandwidth() {
     let _network = Network::new();
     for by in [DelayMethod::Netem, DelayMethod::Nfqueue] {
@@ -135,24 +135,24 @@ fn both_methods_limit_the_bandwidth() {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn a_pod_is_delayed_in_its_own_network() {
     let _network = Network::new();
-    let _pod = Pod::start_with(IN_POD, &format!("answer {POD}"));
-    until("the pod answers", || answers(POD));
+    let _pod = Pod::start_with(IN_POD, &format!("serve {POD}"));
+    until("the pod responds", || answers(POD));
     let inside = |action| NodeAction::InContainer { container: CONTAINER.into(), action: Box::new(action) };
     let undo = Undo::prepare(inside(NodeAction::SlowRemove { tag: TAG.into() }));
     assert_eq!(act(&inside(add(SlowRule { peers: vec![], ..rule() }, None))).how.as_deref(), Some("netem"));
     let [late, of_node] = [POD, TARGET].map(round_trip);
     undo.carry_out();
     let after = round_trip(POD);
-    print!("{late} ms, {of_node} beside it, {after} after: ");
+    print!("{late} ms, {of_node} from the node, {after} after: ");
     assert!(LATE.contains(&late) && QUICK.contains(&of_node) && QUICK.contains(&after));
 }
 
-/// Release 0.1.0 leads packets to netem by a mark.
+/// Release 0.1.0 selects packets for netem with a packet mark.
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn the_note_of_a_release_undoes_its_marks_and_its_filter() {
     let _network = Network::new();
     let state =

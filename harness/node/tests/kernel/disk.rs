@@ -1,4 +1,4 @@
-//! Limits of writes, on the devices and file systems of real machines.
+//! Tests of write limits on the block devices and file systems that real hosts use.
 
 use recoup_action::{action::Capability, impairment::Limit, quantity::Bytes};
 
@@ -18,9 +18,11 @@ const WRITES: Limit = Limit {
     memory: None,
 };
 
-/// Asserts that a limit of 20 writes per second, or of their bytes, slows a process that writes to this folder, and that
-/// the agent counts what the limit allows. The judge takes less than 0.75 of it for an idle process, and more than twice
-/// as much for a limit without effect.
+/// Asserts that a limit of 20 writes per second, or the equivalent in bytes, slows a process that writes to
+/// `folder`, and that the agent's counters match the limit.
+///
+/// The judge treats less than 75% of the limit as an idle process, and more than 200% as an ineffective
+/// limit.
 fn assert_slowed(folder: &str, limit: Limit) {
     let pod = Pod::start(&format!("write {folder}/log"));
     until("the process writes", || pod.writes() > 3);
@@ -44,7 +46,7 @@ fn assert_slowed(folder: &str, limit: Limit) {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn writes_to_a_partition_are_slowed() {
     let mut disks = Disks::new();
     let [partition, _] = disks.partitions.clone();
@@ -52,7 +54,7 @@ fn writes_to_a_partition_are_slowed() {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn a_write_to_lvm_on_luks_counts_once() {
     let mut disks = Disks::new();
     let [partition, _] = disks.partitions.clone();
@@ -62,7 +64,7 @@ fn a_write_to_lvm_on_luks_counts_once() {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn the_bytes_written_to_a_volume_on_a_volume_count_once() {
     let mut disks = Disks::new();
     let [partition, _] = disks.partitions.clone();
@@ -72,9 +74,10 @@ fn the_bytes_written_to_a_volume_on_a_volume_count_once() {
     assert_slowed(&disks.mount("ext4", &upper), limit);
 }
 
-/// As on a machine with /boot beside its volumes: both the volume and the disk below it get the limit.
+/// Models a host with /boot next to its logical volumes, where both the volume and the underlying disk are
+/// limited.
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn a_write_through_two_limited_disks_counts_once() {
     let mut disks = Disks::new();
     let [boot, partition] = disks.partitions.clone();
@@ -84,7 +87,7 @@ fn a_write_through_two_limited_disks_counts_once() {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn btrfs_on_a_mapped_device_is_slowed() {
     let mut disks = Disks::new();
     let [partition, _] = disks.partitions.clone();

@@ -1,4 +1,4 @@
-//! Dropped packets.
+//! Tests of rules that drop packets.
 
 use recoup_action::action::{Capability, Direction, DropRule, NodeAction};
 
@@ -17,7 +17,7 @@ fn drop_packets(ports: &[u16], only: Option<Direction>) -> Undo {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn one_port_of_a_peer_is_cut_off_from_the_node_and_its_pods() {
     let network = Network::new();
     assert!(capabilities().contains(&Capability::PacketFilter));
@@ -30,7 +30,7 @@ fn one_port_of_a_peer_is_cut_off_from_the_node_and_its_pods() {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn every_dropped_packet_is_counted() {
     let _network = Network::new();
     let undo = drop_packets(&[], Some(Direction::Incoming));

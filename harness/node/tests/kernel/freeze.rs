@@ -16,7 +16,7 @@ fn signal(signal: Signal) -> NodeAction {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn a_frozen_container_gets_no_processor_time() {
     let pod = Pod::start("spin");
     let containers = vec![CONTAINER.to_owned()];
@@ -33,7 +33,7 @@ fn a_frozen_container_gets_no_processor_time() {
 }
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn a_deadline_thaws_a_component_without_recoup() {
     let pod = Pod::start("spin");
     let undo = Undo::prepare(signal(Signal::Cont));
@@ -45,9 +45,9 @@ fn a_deadline_thaws_a_component_without_recoup() {
     undo.assert_done();
 }
 
-/// Docker pauses a container in this way.
+/// `docker pause` freezes a container's cgroup in the same way.
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn a_group_that_stays_frozen_is_in_the_snapshot() {
     let _pod = Pod::start("spin");
     let before = snapshot();

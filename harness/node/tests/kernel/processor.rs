@@ -1,4 +1,4 @@
-//! Limits of processor time.
+//! Tests of CPU limits.
 
 use std::time::Duration;
 
@@ -7,7 +7,7 @@ use recoup_action::{action::Capability, impairment::Limit, quantity::Millicores}
 use crate::fixture::{agent::capabilities, pod::Pod};
 
 #[test]
-#[ignore = "needs root and a kernel to change: scripts/kernel-test/run"]
+#[ignore = "needs root and changes kernel state: use scripts/kernel-test/run"]
 fn a_process_gets_its_quota_and_no_more() {
     let pod = Pod::start("spin");
     assert!(capabilities().contains(&Capability::CpuLimit));

@@ -1,5 +1,5 @@
-//! A stand-in for a component, until it is killed: `spin` uses a processor, `write FILE` writes and syncs as a
-//! write-ahead log does, and `answer ADDRESS:PORT…` accepts TCP connections and returns UDP datagrams.
+//! A stand-in for a component, which runs until it is killed. `spin` uses one CPU, `write FILE` writes and
+//! syncs like a write-ahead log, and `serve ADDRESS:PORT…` accepts TCP connections and echoes UDP datagrams.
 
 use std::{
     env,
@@ -23,13 +23,13 @@ fn main() -> io::Result<()> {
                 file.sync_data()?;
             }
         }
-        ["answer", ref addresses @ ..] => {
+        ["serve", ref addresses @ ..] => {
             addresses.iter().try_for_each(|address| answer(address))?;
             loop {
                 thread::park();
             }
         }
-        _ => Err(io::Error::other("usage: spin | write FILE | answer ADDRESS:PORT…")),
+        _ => Err(io::Error::other("usage: spin | write FILE | serve ADDRESS:PORT…")),
     }
 }
 

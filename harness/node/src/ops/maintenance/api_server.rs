@@ -1,4 +1,4 @@
-//! The node's API server during maintenance: taken out of the load balancer, restarted, and asked.
+//! Takes the node's API server out of the load balancer, restarts it, and checks its readiness.
 
 use std::time::{Duration, Instant};
 
@@ -7,7 +7,8 @@ use recoup_action::action::{ActionReport, Process, Signal};
 use super::work::changed;
 use crate::node::{Node, Result};
 
-/// Only new connections, so that requests under way are answered. The node's own components connect through `lo`.
+/// Rejects only new connections, so that in-flight requests complete. Local components are exempt, because
+/// they use `lo`.
 const RULE: &str = "INPUT ! -i lo -p tcp --dport 6443 --syn -m comment --comment recoup:maintenance -j REJECT \
                     --reject-with tcp-reset";
 const PERIOD: Duration = Duration::from_millis(100);
@@ -27,7 +28,10 @@ pub fn open(node: &Node) -> Result<ActionReport> {
     }
 }
 
-/// On SIGTERM, the server sends its clients away at once, but waits for a minute for watches that never end.
+/// Sends SIGTERM to the API server, and SIGKILL after `grace`.
+///
+/// On SIGTERM, the server stops accepting requests immediately, but waits up to a minute for open watches.
+/// See `ShutdownTimeout` in <https://github.com/kubernetes/apiserver/blob/v0.36.0/pkg/server/config.go>.
 pub fn restart(node: &Node, grace: Duration) -> Result<ActionReport> {
     let report = node.signal(Signal::Term, node.find_component(Process::KubeApiserver));
     if report.processes.is_empty() {
@@ -51,10 +55,10 @@ pub fn kubectl(node: &Node, arguments: &[&str]) -> Result<String> {
     node.run("kubectl", &[&local, arguments].concat())
 }
 
-/// With curl, because it is asked every second and kubectl takes much CPU time to start.
+/// Checks `/readyz`. Uses curl, because this runs every second and starting kubectl is expensive.
 pub fn check(node: &Node) -> Result<String> {
     let options = ["--silent", "--show-error", "--fail", "--noproxy", "*", "--max-time", "5"];
     let server = ["--cacert", "/etc/kubernetes/pki/ca.crt", "https://localhost:6443/readyz"];
     node.run("curl", &[options.as_slice(), &server].concat())
-        .map(|answer| format!("/readyz says {}", answer.trim()))
+        .map(|answer| format!("/readyz returned {}", answer.trim()))
 }

@@ -1,4 +1,4 @@
-//! A value of recoup's own that differs in one member's database file, which has no checksums of values.
+//! Corrupts a dummy key in one etcd member's database file, which has no checksums for values.
 
 use std::{fs, os::unix::fs::FileExt as _, time::Duration};
 
@@ -18,7 +18,7 @@ const KEY: &str = "/recoup-canary";
 const WRITTEN: &str = "recoup's canary as written";
 const ALTERED: &str = "recoup's canary as altered";
 
-/// Overwrites a text in the file, which etcd has mapped into its memory. True if it was there.
+/// Replaces `old` with `new` in etcd's memory-mapped database file. Returns whether `old` was found.
 fn overwrite(node: &Node, old: &str, new: &str) -> Result<bool> {
     let path = node.path(&format!("{}/snap/db", Layout::read(node)?.data));
     let content = fs::read(&path).map_err(with_path(&path))?;
@@ -31,13 +31,16 @@ fn overwrite(node: &Node, old: &str, new: &str) -> Result<bool> {
     Ok(found)
 }
 
-/// True if the member's own copy of the key has that value.
+/// Whether the local member returns `value` for the key in a serializable read.
 fn has(node: &Node, value: &str) -> Result<bool> {
     let answer = call(node, LOCAL, "kv/range", &json!({ "key": encode(node, KEY)?, "serializable": true }))?;
     Ok(answer["kvs"][0]["value"] == encode(node, value)?)
 }
 
-/// etcd writes its file every 100 ms, and moves pages meanwhile: it takes tries.
+/// Writes the key, and alters its value in the database file.
+///
+/// This needs retries, because etcd commits only every 100 ms and moves pages when it does. See
+/// `defaultBatchInterval` in <https://github.com/etcd-io/etcd/blob/main/server/storage/backend/backend.go>.
 pub fn corrupt(node: &Node) -> Result<ActionReport> {
     call(node, LOCAL, "kv/put", &json!({ "key": encode(node, KEY)?, "value": encode(node, WRITTEN)? }))?;
     insist(node, Duration::from_secs(10), || {

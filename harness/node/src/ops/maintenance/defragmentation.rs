@@ -1,4 +1,4 @@
-//! The defragmentation of the node's etcd member.
+//! Defragments the node's etcd member.
 
 use std::{fs, os::unix::fs::MetadataExt as _, time::Instant};
 
@@ -15,7 +15,7 @@ use crate::{
     node::{Node, Result, with_path},
 };
 
-/// The time limit in seconds, below that of the action.
+/// The request timeout in seconds, which is shorter than the action's timeout.
 const LIMIT: u32 = 110;
 
 pub fn hand_over(node: &Node) -> Result<ActionReport> {
@@ -27,7 +27,10 @@ pub fn hand_over(node: &Node) -> Result<ActionReport> {
     ask(node, LOCAL, "maintenance/transfer-leadership", &target).map(|_| changed())
 }
 
-/// etcd writes a new database file, and renames it: another inode is the evidence.
+/// Defragments the member, and verifies that the database has a new inode.
+///
+/// etcd writes a new file and renames it. See `defrag` in
+/// <https://github.com/etcd-io/etcd/blob/main/server/storage/backend/backend.go>.
 pub fn defragment(node: &Node) -> Result<ActionReport> {
     let path = node.path(&format!("{}/snap/db", Layout::read(node)?.data));
     let before = fs::metadata(&path).map_err(with_path(&path))?;
@@ -38,7 +41,7 @@ pub fn defragment(node: &Node) -> Result<ActionReport> {
     let took = figure::duration(began.elapsed());
     let seen = match status {
         200 if after.ino() != before.ino() => {
-            Ok(format!("a new file of {} after {took}", figure::bytes(after.len())))
+            Ok(format!("etcd wrote a new database file of {} in {took}", figure::bytes(after.len())))
         }
         200 => Err("the database file is still the same".to_owned()),
         _ => Err(format!("{answer:.200} ({status})")),

@@ -1,4 +1,4 @@
-//! The rotation of the key that signs the tokens of service accounts, in kubeadm's files.
+//! Rotates the service account signing key in kubeadm's PKI directory.
 
 use std::{fs, time::Duration};
 
@@ -11,7 +11,7 @@ use super::{
 };
 use crate::node::{Node, Result, with_path, write};
 
-/// The API server verifies with every key in this file.
+/// The public keys. The API server accepts tokens signed by any key in this file.
 const PUBLIC: &str = "/etc/kubernetes/pki/sa.pub";
 const PRIVATE: &str = "/etc/kubernetes/pki/sa.key";
 
@@ -33,7 +33,7 @@ fn new_public_key(node: &Node) -> Result<String> {
     node.run_with_input("openssl", &["rsa", "-pubout"], &read(node, SHARED)?)
 }
 
-/// The header of a new token, which names its key and is no secret.
+/// Returns the JWT header of a new token. The header identifies the signing key and is not secret.
 fn token_header(node: &Node) -> Result<String> {
     let token = kubectl(node, &["create", "token", "default", "--namespace=default", "--duration=10m"])?;
     Ok(token.split('.').next().unwrap_or_default().to_owned())
@@ -51,7 +51,7 @@ pub fn sign(node: &Node) -> Result<ActionReport> {
     replace(node, PRIVATE, &read(node, SHARED)?).map(|()| changed())
 }
 
-/// Tokens of both keys may be in use by now, so neither can be withdrawn.
+/// Makes the API server accept both the old and the new key, because tokens signed by either may be in use.
 pub fn verify_with_all(node: &Node) -> Result<ActionReport> {
     let now = read(node, PUBLIC)?;
     let all = node.text(&file("public")).unwrap_or_else(|| now.clone());
@@ -61,13 +61,13 @@ pub fn verify_with_all(node: &Node) -> Result<ActionReport> {
         return Ok(ActionReport::default());
     }
     replace(node, PUBLIC, &all)?;
-    // A server that does not run reads the file when it starts.
+    // If the API server is not running, it reads the file when it starts.
     Ok(restart(node, Duration::from_secs(2)).unwrap_or_else(|_| changed()))
 }
 
 pub fn check(node: &Node) -> Result<String> {
     match token_header(node)? == read(node, &file("header"))? {
         true => Err("a new token names the old key".to_owned()),
-        false => Ok("a new token names another key".to_owned()),
+        false => Ok("new tokens are signed with a different key".to_owned()),
     }
 }

@@ -1,4 +1,4 @@
-//! Where the data of the node's etcd member is.
+//! Locates the data of the node's etcd member.
 
 use recoup_action::action::Process;
 
@@ -10,13 +10,13 @@ use crate::{
     },
 };
 
-/// The member's folders. kubeadm mounts its data folder at the same path in its container.
+/// The member's directories. kubeadm mounts the data directory at the same path in the etcd container.
 pub struct Layout {
-    /// Its data.
+    /// The `member` directory, which contains the database and the WAL.
     pub data: String,
-    /// A folder of recoup's beside that.
+    /// recoup's scratch directory, next to `data`.
     pub scratch: String,
-    /// The place of the data from before a procedure.
+    /// The directory to which a procedure moves the original data.
     pub former: String,
 }
 

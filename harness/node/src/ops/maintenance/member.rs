@@ -1,4 +1,4 @@
-//! The node's etcd member: who it is among the others.
+//! Reads the identity of the node's etcd member and the member list.
 
 use std::fs;
 
@@ -29,7 +29,7 @@ pub struct Listed {
     pub is_learner: bool,
 }
 
-/// One call of a member's gateway.
+/// Calls a gateway method on a member, without retries.
 pub fn ask(node: &Node, member: &str, method: &str, body: &Value) -> Result<Value> {
     match send(node, &format!("{member}/v3/{method}"), Some(body), TIMEOUT)? {
         (200, answer) => serde_json::from_str(&answer).map_err(|error| error.to_string()),
@@ -37,7 +37,7 @@ pub fn ask(node: &Node, member: &str, method: &str, body: &Value) -> Result<Valu
     }
 }
 
-/// The member list as one member knows it, by name.
+/// Returns the member list that `member` reports, sorted by name.
 pub fn list(node: &Node, member: &str) -> Result<Vec<Listed>> {
     let answer = ask(node, member, "cluster/member/list", &json!({}))?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
@@ -80,7 +80,7 @@ impl Identity {
         })
     }
 
-    /// Reads it, and notes it for later tasks.
+    /// Reads the current identity, and saves it for later tasks.
     pub fn note(node: &Node) -> Result<Identity> {
         let identity = Identity::read(node)?;
         write(&node.path(&file("identity")), &to_json(&identity)?)?;
@@ -98,7 +98,7 @@ impl Identity {
         each.collect::<Vec<_>>().join(",")
     }
 
-    /// Another member that votes.
+    /// Returns another voting member.
     pub fn other(&self) -> Result<&Listed> {
         let mut others = self.members.iter().filter(|one| one.id != self.own.id && !one.is_learner);
         others.next().ok_or_else(|| "etcd has no other member".to_owned())

@@ -1,4 +1,4 @@
-//! The tasks of maintenance procedures, a file for each procedure.
+//! The tasks of maintenance procedures, with one module per procedure.
 
 mod api_server;
 mod corruption;
@@ -16,7 +16,7 @@ use recoup_action::{action::ActionReport, maintenance::Task};
 use super::etcd_quota;
 use crate::node::{Node, Result};
 
-/// Carries out a task.
+/// Performs a maintenance task.
 ///
 /// # Errors
 /// If the node is not in the state that the task needs.

@@ -1,4 +1,5 @@
-//! The loss of a member's data, and the member's replacement at the same address.
+//! Removes an etcd member's data, and replaces the member at the same address. See
+//! <https://etcd.io/docs/v3.6/op-guide/runtime-configuration/>.
 
 use std::{fs, time::Duration};
 
@@ -18,9 +19,11 @@ use crate::{
     },
 };
 
-/// etcd refuses changes of its members until all have been connected for 5 s.
+/// The timeout for a membership change. etcd rejects changes until the cluster has been healthy for 5 s. See
+/// `HealthInterval` in <https://github.com/etcd-io/etcd/blob/main/server/etcdserver/server.go>.
 const CHANGE_LIMIT: Duration = Duration::from_secs(15);
-/// The kubelet reads its manifests every 20 s at the latest, and the learner must then receive all data.
+/// The timeout for a promotion. The kubelet may take 20 s to read the manifest, and the learner must then
+/// catch up.
 const PROMOTE_LIMIT: Duration = Duration::from_secs(80);
 
 pub fn lose_data(node: &Node) -> Result<ActionReport> {
@@ -29,12 +32,15 @@ pub fn lose_data(node: &Node) -> Result<ActionReport> {
     static_pod::refuse_copies(node, Process::Etcd)?;
     let stopped = static_pod::hold_manifest(node, Process::Etcd, true)?;
     rename(node, &layout.data, &layout.former)?;
-    let seen = finally(Ok(format!("member {:x} is stopped, and {} is gone", identity.own.id, layout.data)));
+    let seen =
+        finally(Ok(format!("member {:x} was stopped, and {} was removed", identity.own.id, layout.data)));
     Ok(ActionReport { condition: seen.condition, ..stopped })
 }
 
-/// Changes the member list through another member until `request` has nothing more to ask for. It gets the entry at the
-/// node's address, so a request whose answer was lost is not repeated.
+/// Sends a membership change through another member, and retries it for up to `limit`.
+///
+/// `request` receives the current member at this node's address, and returns `None` if no change is needed.
+/// This avoids repeating a change whose response was lost.
 fn change(
     node: &Node,
     limit: Duration,
@@ -55,10 +61,12 @@ pub fn remove(node: &Node) -> Result<ActionReport> {
     Ok(changed())
 }
 
-/// The manifest keeps the flags for joining, which a member with data ignores.
+/// Adds the node's member as a learner, and starts it. The `--initial-cluster` flags stay in the manifest,
+/// because etcd ignores them on later starts: <https://etcd.io/docs/v3.6/op-guide/clustering/>.
 ///
-/// The node's API server is stopped until the promotion. Without its member it leaves requests unanswered, and a kubelet
-/// that uses it would wait for minutes to replace the mirror pod before it starts the changed one.
+/// The node's API server is stopped until the promotion, because its requests would hang without etcd. A
+/// kubelet that uses it would spend minutes trying to replace the mirror pod before starting the changed etcd
+/// pod.
 pub fn add_learner(node: &Node) -> Result<ActionReport> {
     change(node, CHANGE_LIMIT, |before, here| {
         here.is_none().then(|| ("add", json!({ "peerURLs": [before.own.peer_url], "isLearner": true })))
@@ -79,7 +87,7 @@ pub fn promote(node: &Node) -> Result<ActionReport> {
     static_pod::restore(node, Process::KubeApiserver).map(|_| changed())
 }
 
-/// A removed member's data is of no use, so the way back is to complete the replacement.
+/// Undoes the data loss by completing the replacement, because a removed member cannot reuse its old data.
 pub fn rejoin(node: &Node) -> Result<ActionReport> {
     let layout = Layout::read(node)?;
     if !node.path(&layout.former).exists() {
@@ -104,7 +112,8 @@ pub fn check(node: &Node) -> Result<String> {
     let before = Identity::noted(node)?;
     let now = Identity::read(node)?;
     let voters = now.members.iter().filter(|one| !one.is_learner).count();
-    let seen = format!("member {:x} in place of {:x}, {voters} voters", now.own.id, before.own.id);
+    let seen =
+        format!("member ID {:x} (previously {:x}), {voters} voting members", now.own.id, before.own.id);
     let is_replaced = now.own.id != before.own.id && now.cluster == before.cluster;
     if is_replaced && voters == before.members.len() { Ok(seen) } else { Err(seen) }
 }

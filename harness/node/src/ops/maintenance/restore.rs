@@ -1,4 +1,5 @@
-//! A snapshot of etcd, and the restore from it, by the programs in the member's own container.
+//! Saves and restores etcd snapshots with the tools in the etcd container. See
+//! <https://etcd.io/docs/v3.6/op-guide/recovery/>.
 
 use std::fs;
 
@@ -17,17 +18,18 @@ use crate::{
     ops::static_pod,
 };
 
-/// Kubernetes' images of etcd 3.5 have only `etcdctl`, which cannot restore from 3.6 on.
+/// The restore tools, in order of preference. etcd 3.6 needs `etcdutl`, but Kubernetes' images of etcd 3.5
+/// contain only `etcdctl`.
 const RESTORERS: [&str; 2] = ["etcdutl", "etcdctl"];
 
-/// The path of the first of these programs that the container with that root has.
+/// Returns the path of the first of `programs` that exists in the container file system at `root`.
 fn find_program(node: &Node, root: &str, programs: &[&str]) -> Result<String> {
     let mut paths = programs.iter().map(|program| format!("/usr/local/bin/{program}"));
     let found = paths.find(|path| node.path(&format!("{root}{path}")).symlink_metadata().is_ok());
     found.ok_or_else(|| format!("etcd's image has no {} in /usr/local/bin", programs.join(" or ")))
 }
 
-/// Runs one of these programs with the files of the running member's container. The image has no shell.
+/// Runs the first available of `programs` in a chroot of the running etcd container. The image has no shell.
 fn run_in_container(node: &Node, programs: &[&str], arguments: &[&str]) -> Result<()> {
     let found = node.find_component(Process::Etcd);
     let pid = found.first().ok_or("no etcd runs on this node")?.id.pid;
@@ -52,7 +54,8 @@ pub fn save(node: &Node) -> Result<ActionReport> {
     copy(node, &file, SHARED).map(|()| changed())
 }
 
-/// Writes one key again and again; curl repeats the request for each number in the URL.
+/// Advances etcd's revision by writing one key `count` times. curl sends one request per number in the URL's
+/// range.
 pub fn write_revisions(node: &Node, count: u32) -> Result<ActionReport> {
     let before = Identity::read(node)?.revision;
     let put = json!({ "key": encode(node, "/recoup/revisions")?, "value": "" });
@@ -65,7 +68,8 @@ pub fn write_revisions(node: &Node, count: u32) -> Result<ActionReport> {
     Ok(changed())
 }
 
-/// Names and addresses come from the member list: a manifest names only the members from before its own.
+/// Restores the shared snapshot into a scratch directory. Names and addresses come from the member list,
+/// because a member's manifest omits the members that joined later.
 pub fn build(node: &Node, token: &str, bump: Option<u64>) -> Result<ActionReport> {
     let layout = Layout::read(node)?;
     let identity = Identity::note(node)?;
@@ -113,7 +117,7 @@ pub fn check(node: &Node) -> Result<String> {
     let before = Identity::noted(node)?;
     let now = Identity::read(node)?;
     let seen = format!(
-        "etcd cluster {:x} at revision {}; it was {:x} at revision {}",
+        "etcd cluster {:x} at revision {} (previously {:x} at revision {})",
         now.cluster, now.revision, before.cluster, before.revision
     );
     match now.leader {

@@ -1,4 +1,5 @@
-//! The upgrade of a node by kubeadm, to the release that the harness has copied into it.
+//! Upgrades a node with kubeadm, to the release that recoup has copied to the node. Skipping minor versions
+//! is unsupported: <https://kubernetes.io/docs/tasks/administer-cluster/kubeadm/kubeadm-upgrade/>.
 
 use std::{os::unix::process::CommandExt as _, process::Stdio};
 
@@ -11,9 +12,9 @@ use crate::{
     ops::{static_pod::manifest, unit},
 };
 
-/// kind's note of a node's version.
+/// The file in which kind stores the node's Kubernetes version.
 const VERSION: &str = "/kind/version";
-/// Checks that fail in a container, or without a registry.
+/// Ignores the preflight checks that fail in a container or without a registry.
 const IGNORED: &str = "--ignore-preflight-errors=Swap,SystemVerification,CreateJob,ImagePull,\
                        FileContent--proc-sys-net-bridge-bridge-nf-call-iptables";
 
@@ -25,7 +26,7 @@ fn target(node: &Node) -> Result<String> {
     read_version(node, &format!("{RELEASE}/version"))
 }
 
-/// The minor version and the patch of `v1.34.3`, whatever follows.
+/// Parses the minor and patch numbers of a version such as `v1.34.3`, ignoring any suffix.
 fn parse(version: &str) -> Option<(u32, u32)> {
     let mut numbers = version.strip_prefix("v1.")?.split(['.', '-', '+']).map(str::parse);
     Some((numbers.next()?.ok()?, numbers.next()?.ok()?))
@@ -48,11 +49,12 @@ pub fn check_release(node: &Node) -> Result<String> {
 
 fn install(node: &Node, name: &str, to: &str) -> Result<()> {
     let [from, to] = [&format!("{RELEASE}/{name}"), to].map(|path| node.path(path).display().to_string());
-    // `install` replaces the file, so the old program may still be running.
+    // `install` creates a new file, so it works while the old binary is running.
     node.run("install", &[&from, &to]).map(drop)
 }
 
-/// kubeadm takes minutes, so it outlives this process and leaves its exit status in a file.
+/// Starts `kubeadm upgrade` in the background, because it takes minutes. The exit status is written to a
+/// file.
 pub fn start(node: &Node, first: bool) -> Result<ActionReport> {
     install(node, "kubeadm", "/usr/bin/kubeadm")?;
     let version = target(node)?;
@@ -92,7 +94,7 @@ pub fn install_kubelet(node: &Node) -> Result<ActionReport> {
     unit::start(node, "restart", Unit::Kubelet)
 }
 
-/// Asks the program that the running process executes.
+/// Returns the `--version` of the binary that the component's process is running.
 fn running_version(node: &Node, process: Process) -> Result<String> {
     let found = node.find_component(process);
     let pid = found.first().ok_or_else(|| format!("no {process} runs"))?.id.pid;

@@ -1,4 +1,4 @@
-//! What all procedures share: their folder, the mark of a cluster in doubt, and their reports.
+//! Helpers for all procedures: the working directory, the marker of a dirty cluster, and reports.
 
 use std::{fs, io, os::unix::fs::DirBuilderExt as _, path::Path, time::Duration};
 
@@ -8,22 +8,23 @@ use recoup_node::{DOUBT, WORK};
 use super::layout::Layout;
 use crate::node::{Node, Result, remove_file, with_path, write};
 
-/// The path of a procedure's file.
+/// Returns the path of a file in the working directory.
 pub fn file(name: &str) -> String {
     format!("{WORK}/{name}")
 }
 
-/// Marks the cluster, and creates the folder. Only root may read it: a snapshot contains every Secret.
+/// Marks the cluster as dirty, and creates the working directory. Only root may read the directory, because
+/// an etcd snapshot contains every Secret.
 pub fn doubt(node: &Node, why: &str) -> Result<ActionReport> {
     write(&node.path(DOUBT), why)?;
-    // An undo of this procedure must not bring back the data from before an earlier one.
+    // An undo of this procedure must not restore the backup of an earlier procedure.
     remove_scratch(node)?;
     let folder = node.path(WORK);
     fs::DirBuilder::new().recursive(true).mode(0o700).create(&folder).map_err(with_path(&folder))?;
     Ok(changed())
 }
 
-/// Removes the mark last, so that no later undo finds the files of this procedure.
+/// Marks the cluster as clean. Removes the procedure's files first, so that no later undo finds them.
 pub fn trust(node: &Node) -> Result<ActionReport> {
     remove_scratch(node)?;
     remove_tree(&node.path(WORK))?;
@@ -45,12 +46,12 @@ pub fn changed() -> ActionReport {
     ActionReport { changed: true, ..ActionReport::default() }
 }
 
-/// The report of something that was seen, or of why it was not; that may still change.
+/// Reports a condition that may still change. The condition holds if `seen` is `Ok`.
 pub fn so_far(seen: Result<String>) -> ActionReport {
     report(seen, false)
 }
 
-/// The same if it will not change.
+/// Reports a condition that will not change, so that the caller stops polling.
 pub fn finally(seen: Result<String>) -> ActionReport {
     report(seen, true)
 }
@@ -61,7 +62,7 @@ fn report(seen: Result<String>, is_final: bool) -> ActionReport {
     ActionReport { condition: Some(Condition { holds, is_final, seen }), ..ActionReport::default() }
 }
 
-/// Tries something for at most that time.
+/// Retries `once` every 500 ms until it succeeds. Returns the last error when `limit` has elapsed.
 pub fn insist<T>(node: &Node, limit: Duration, once: impl Fn() -> Result<T>) -> Result<T> {
     let began = std::time::Instant::now();
     loop {
