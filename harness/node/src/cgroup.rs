@@ -11,7 +11,10 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 
-use crate::node::{Node, Result, file_name, list};
+use crate::{
+    error::{Error, Result},
+    node::{Node, file_name, list},
+};
 
 /// A cgroup in the hierarchy of one controller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -242,14 +245,11 @@ impl Node {
     /// Returns the cgroup of a process's pod or systemd unit, where limits are set.
     pub fn component_group(&self, pid: u32, controller: &str) -> Result<Group> {
         let own = self.own_group(pid, controller).filter(|own| own.path.is_dir());
-        let own = own.ok_or_else(|| {
-            format!("the control group ({controller}) of process {pid} cannot be reached from this node")
-        })?;
-        let bearer = find_bearer(&own.path).ok_or_else(|| {
-            let path = own.path.display();
-            format!(
-                "the control group ({controller}) of process {pid}, {path}, belongs to no pod and no unit"
-            )
+        let own = own.ok_or_else(|| Error::CgroupNotMounted { controller: controller.to_owned(), pid })?;
+        let bearer = find_bearer(&own.path).ok_or_else(|| Error::CgroupWithoutOwner {
+            controller: controller.to_owned(),
+            pid,
+            path: own.path.clone(),
         })?;
         Ok(Group { version: own.version, path: bearer.to_owned() })
     }

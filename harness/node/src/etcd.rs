@@ -7,7 +7,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::node::{Node, Result};
+use crate::{
+    error::{Error, Result},
+    node::Node,
+};
 
 /// The client URL of the node's etcd member.
 pub const LOCAL: &str = "https://127.0.0.1:2379";
@@ -62,16 +65,22 @@ pub fn send_with(
 /// # Errors
 /// Returns the last error if no attempt gets HTTP 200.
 pub fn call(node: &Node, member: &str, method: &str, body: &Value) -> Result<Value> {
-    let mut last = String::new();
-    for attempt in 0..3 {
-        if attempt > 0 {
-            node.pause(Duration::from_secs(1));
+    let mut attempts_left: u32 = 3;
+    loop {
+        let error = match send(node, &format!("{member}/v3/{method}"), Some(body), TIMEOUT) {
+            Ok((200, response)) => return Ok(serde_json::from_str(&response).unwrap_or_default()),
+            Ok((status, response)) => Error::EtcdStatus { status, body: response },
+            Err(error) => error,
+        };
+        attempts_left -= 1;
+        if attempts_left == 0 {
+            return Err(call_failed(member, method, error));
         }
-        match send(node, &format!("{member}/v3/{method}"), Some(body), TIMEOUT) {
-            Ok((200, answer)) => return Ok(serde_json::from_str(&answer).unwrap_or_default()),
-            Ok((status, answer)) => last = format!("{answer} ({status})"),
-            Err(error) => last = error,
-        }
+        node.pause(Duration::from_secs(1));
     }
-    Err(format!("{method} of the etcd member at {member} failed: {last:.300}"))
+}
+
+/// Adds the member and the gateway method to an error.
+pub fn call_failed(member: &str, method: &str, source: Error) -> Error {
+    Error::EtcdCall { method: method.to_owned(), member: member.to_owned(), source: Box::new(source) }
 }

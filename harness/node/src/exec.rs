@@ -13,7 +13,8 @@ use std::{
 use recoup_node::pod_command::{Ended, IDLE, OUTPUT, PodCommand, Ran};
 
 use crate::{
-    node::{Node, Result, file_name, list, to_json},
+    error::{Error, Result, with_operation},
+    node::{Node, file_name, list, to_json},
     sys::send_signal,
 };
 
@@ -29,9 +30,9 @@ pub fn serve(node: &Node) -> Result<()> {
         io::stdin().lines().map_while(io::Result::ok).try_for_each(|line| sender.send(line))
     });
     while let Ok(line) = lines.recv_timeout(IDLE) {
-        let command = serde_json::from_str(&line).map_err(|error| error.to_string())?;
+        let command = serde_json::from_str(&line).map_err(|source| Error::Json { source })?;
         let ran = run(node, &command).unwrap_or_else(|error| Ran::NotStarted(error.to_string()));
-        writeln!(io::stdout(), "{}", to_json(&ran)?).map_err(|error| error.to_string())?;
+        writeln!(io::stdout(), "{}", to_json(&ran)?).map_err(with_operation("write to stdout"))?;
     }
     Ok(())
 }

@@ -23,6 +23,7 @@
 mod cgroup;
 mod delay;
 mod disks;
+mod error;
 mod etcd;
 mod exec;
 mod ingress;
@@ -40,7 +41,8 @@ use std::{env, io, process::ExitCode};
 use recoup_node::Answer;
 use serde::de::DeserializeOwned;
 
-use node::{Node, Result, to_json};
+use error::{Error, Result, with_operation};
+use node::{Node, to_json};
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = env::args().skip(1).collect();
@@ -61,7 +63,7 @@ fn main() -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(error) => {
-            eprintln!("{error}");
+            eprintln!("{}", error.full_message());
             ExitCode::FAILURE
         }
     }
@@ -83,7 +85,9 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["undo", id, token, millis] => ops::deadline::carry_out(node, id, token, millis)?,
         ["try", means] => ops::slow_network::test_means(node, means)?,
         // Release 0.1.0 calls this command `hold`.
-        ["delay" | "hold", settings] => delay::run(parse(settings)?).map_err(|error| error.to_string())?,
+        ["delay" | "hold", settings] => {
+            delay::run(parse(settings)?).map_err(with_operation("delay packets"))?
+        }
         ["relay", settings] => relay::run(node, parse(settings)?)?,
         ["exec"] => exec::serve(node)?,
         ["serve"] => workload::serve_workload()?,
@@ -93,15 +97,11 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["enter", program, arguments @ ..] => workload::enter(program, arguments)?,
         ["install", path] => workload::install(path.as_ref())?,
         ["ingress", mode] => ingress::serve(mode)?,
-        _ => {
-            let commands = "act|capabilities|settings|audit|lock|undo|try|delay|serve|prober|agent|enter|install|\
-                            ingress|exec|relay|canary";
-            return Err(format!("usage: recoup-node {commands} [SETTINGS]"));
-        }
+        _ => return Err(Error::Usage),
     }
     Ok(String::new())
 }
 
 fn parse<T: DeserializeOwned>(text: &str) -> Result<T> {
-    serde_json::from_str(text).map_err(|error| format!("{error} in {text}"))
+    serde_json::from_str(text).map_err(|source| Error::Parse { text: text.to_owned(), source })
 }

@@ -14,8 +14,7 @@ use recoup_action::time::Span;
 use recoup_node::{AGENT, FOLDER, LOCK, NOTED_UNDOS, OWNED};
 use serde::{Serialize, de::DeserializeOwned};
 
-/// An error is the sentence that the agent writes to stderr; nothing in the agent depends on its kind.
-pub type Result<T> = std::result::Result<T, String>;
+use crate::error::{Error, Result, with_path};
 
 /// Returns the path of the agent's binary. If another version of recoup has deleted the file, restores it,
 /// because a deadline may run it later.
@@ -30,12 +29,6 @@ pub fn this_program() -> Result<String> {
 /// Returns the Unix time on the node's clock.
 pub fn now() -> Duration {
     SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default()
-}
-
-/// Returns a `map_err` closure that adds `path` to an I/O error.
-pub fn with_path(path: &Path) -> impl FnOnce(io::Error) -> String + use<> {
-    let path = path.display().to_string();
-    move |error| format!("{path}: {error}")
 }
 
 /// The node's files and commands. Tests replace the root with a temporary directory.
@@ -55,9 +48,16 @@ impl Node {
         self.root.join(absolute.trim_start_matches('/'))
     }
 
+    /// Reads a text file, replacing invalid UTF-8.
+    pub fn read_text(&self, absolute: &str) -> Result<String> {
+        let path = self.path(absolute);
+        let bytes = fs::read(&path).map_err(with_path(&path))?;
+        Ok(String::from_utf8_lossy(&bytes).into_owned())
+    }
+
     /// Returns the contents of a file, or `None` if it cannot be read.
     pub fn text(&self, absolute: &str) -> Option<String> {
-        fs::read(self.path(absolute)).ok().map(|bytes| String::from_utf8_lossy(&bytes).into_owned())
+        self.read_text(absolute).ok()
     }
 
     /// Reads the state that an operation saved for its undo. Returns `None` if the file does not exist.
@@ -67,9 +67,9 @@ impl Node {
     /// without it.
     pub fn read_note<T: DeserializeOwned>(&self, absolute: &str) -> Result<Option<T>> {
         let Some(text) = self.text(absolute) else { return Ok(None) };
-        serde_json::from_str(&text).map(Some).map_err(|error| {
-            format!("{absolute} was written by another version of recoup, which must undo it: {error}")
-        })
+        serde_json::from_str(&text)
+            .map(Some)
+            .map_err(|source| Error::IncompatibleNote { path: absolute.to_owned(), source })
     }
 
     /// Sleeps for `time`, or for at most 20 ms in tests.
@@ -103,22 +103,25 @@ impl Node {
 
     /// Runs a command with `input` as its stdin, and returns its stdout.
     pub fn run_with_input(&self, program: &str, arguments: &[&str], input: &str) -> Result<String> {
-        let failed = |reason: String| {
-            format!("`{}` failed: {}", [&[program], arguments].concat().join(" "), reason.trim())
-        };
+        let command_line = || -> String { [&[program], arguments].concat().join(" ") };
+        let failed = |source: io::Error| Error::Spawn { command: command_line(), source };
         let mut command = self.command(program);
         command.args(arguments).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped());
-        let mut child = command.spawn().map_err(|error| failed(error.to_string()))?;
+        let mut child = command.spawn().map_err(failed)?;
         if let Some(mut stdin) = child.stdin.take() {
             // Ignore a broken pipe: a command may succeed without reading all of its input.
             let _ = stdin.write_all(input.as_bytes());
         }
-        let output = child.wait_with_output().map_err(|error| failed(error.to_string()))?;
+        let output = child.wait_with_output().map_err(failed)?;
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
         let text = if output.stderr.is_empty() { &output.stdout } else { &output.stderr };
-        Err(failed(format!("{} ({})", String::from_utf8_lossy(text).trim(), output.status)))
+        Err(Error::Command {
+            command: command_line(),
+            status: output.status,
+            output: String::from_utf8_lossy(text).trim().to_owned(),
+        })
     }
 
     /// Starts another agent process, which outlives the current process.
@@ -126,7 +129,7 @@ impl Node {
         let program = this_program()?;
         let mut command = self.command(&program);
         command.args(arguments).process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(stderr);
-        command.spawn().map_err(|error| format!("{program} cannot be started: {error}"))
+        command.spawn().map_err(|source| Error::Spawn { command: program, source })
     }
 
     /// Formats a Unix time in UTC with the `date` command.
@@ -157,7 +160,7 @@ impl Node {
 }
 
 pub fn to_json(value: &impl Serialize) -> Result<String> {
-    serde_json::to_string(value).map_err(|error| error.to_string())
+    serde_json::to_string(value).map_err(|source| Error::Json { source })
 }
 
 /// Returns the sorted paths in a directory, or an empty list if it cannot be read.
@@ -318,7 +321,7 @@ pub mod tests {
         let lab = Lab::new();
         lab.command("greet", "read -r name && echo \"hello $name\" || { echo nobody >&2; exit 7; }");
         assert_eq!(lab.node.run_with_input("greet", &[], "you\n").unwrap(), "hello you\n");
-        let error = lab.node.run("greet", &["-x"]).unwrap_err();
+        let error = lab.node.run("greet", &["-x"]).unwrap_err().full_message();
         assert_eq!(error, "`greet -x` failed: nobody (exit status: 7)");
         assert!(lab.node.run("no-such-command", &[]).is_err());
     }

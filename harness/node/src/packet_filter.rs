@@ -5,7 +5,10 @@
 
 use std::{collections::BTreeSet, fmt::Display, net::IpAddr};
 
-use crate::node::{Node, Result};
+use crate::{
+    error::{Error, Result},
+    node::Node,
+};
 
 /// The usual API server port. A rule for this port is assumed to target the API server.
 pub const API_PORT: u16 = 6443;
@@ -18,7 +21,16 @@ pub const V4: &str = "iptables";
 pub const V6: &str = "ip6tables";
 
 pub fn parse_peers(peers: &[String]) -> Result<Vec<IpAddr>> {
-    peers.iter().map(|peer| peer.parse().map_err(|_| format!("{peer:?} is not an IP address"))).collect()
+    peers
+        .iter()
+        .map(|peer| {
+            peer.parse().map_err(|source| Error::InvalidAddress {
+                what: "peer address",
+                value: peer.clone(),
+                source,
+            })
+        })
+        .collect()
 }
 
 /// The rules in one iptables table that share a comment.
@@ -38,9 +50,7 @@ impl RuleSet<'_> {
     pub fn new<'a>(node: &'a Node, table: &'static str, tag: &str) -> Result<RuleSet<'a>> {
         let is_allowed = |c: char| c.is_ascii_graphic() && !"\"'\\".contains(c);
         if tag.is_empty() || tag.len() > MAX_TAG || !tag.chars().all(is_allowed) {
-            return Err(format!(
-                "{tag:?} is not a valid tag: use up to {MAX_TAG} ASCII characters without spaces, quotes and \\"
-            ));
+            return Err(Error::InvalidTag { tag: tag.to_owned(), max_length: MAX_TAG });
         }
         Ok(RuleSet { node, table, comment: format!("recoup:{tag}") })
     }
@@ -56,7 +66,7 @@ impl RuleSet<'_> {
         };
         let list = |tool| {
             let all = self.node.run(&format!("{tool}-save"), &["-c", "-t", self.table])?;
-            Ok::<_, String>((tool, all.lines().filter(is_ours).map(str::to_owned).collect()))
+            Ok::<_, Error>((tool, all.lines().filter(is_ours).map(str::to_owned).collect()))
         };
         let mut found = vec![list(V4)?];
         found.extend(list(V6));
@@ -108,7 +118,7 @@ impl RuleSet<'_> {
                 _ if rules.is_empty() => {}
                 Some((_, old)) => self.apply(tool, &[deletions(old), rules].concat())?,
                 None if peers.is_empty() => {}
-                None => return Err(format!("{tool} does not work on this node")),
+                None => return Err(Error::Unavailable { feature: tool }),
             }
         }
         Ok(())
@@ -205,7 +215,7 @@ pub mod tests {
         }
         assert_eq!(rules("1").count_packets().unwrap(), [3], "replaced, not added");
         let v6 = ["fc00::7".parse().unwrap()];
-        assert_eq!(replace("1", &v6).unwrap_err(), "ip6tables does not work on this node");
+        assert_eq!(replace("1", &v6).unwrap_err().full_message(), "ip6tables does not work on this node");
         assert!(rules("1").remove().unwrap() && !rules("1").remove().unwrap());
         assert_eq!(rules("10").count_packets().unwrap(), [3], "another tag's rules stay");
         lab.write("/v6", "");

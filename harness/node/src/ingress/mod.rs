@@ -22,7 +22,8 @@ use recoup_node::{INGRESS_CLASS, INGRESS_FOLDER, INGRESS_PORT};
 use serde_json::Value;
 
 use crate::{
-    node::{Result, with_path, write},
+    error::{Error, Result, with_operation, with_path},
+    node::write,
     sys, workload,
 };
 
@@ -67,7 +68,7 @@ pub fn serve(mode: &str) -> Result<()> {
     thread::spawn(move || {
         loop {
             if let Err(error) = follow(&sender) {
-                eprintln!("{error}");
+                eprintln!("{}", error.full_message());
             }
             thread::sleep(PERIOD);
         }
@@ -84,7 +85,7 @@ pub fn serve(mode: &str) -> Result<()> {
         let services = loop {
             match read(SERVICES) {
                 Ok(services) => break services,
-                Err(error) => eprintln!("{error}"),
+                Err(error) => eprintln!("{}", error.full_message()),
             }
             thread::sleep(PERIOD);
         };
@@ -104,9 +105,13 @@ fn kubectl(path: &str) -> Command {
 }
 
 fn read(path: &str) -> Result<Value> {
-    let output = kubectl(path).output().map_err(|error| format!("kubectl: {error}"))?;
+    let output = kubectl(path).output().map_err(with_operation("run kubectl"))?;
     if !output.status.success() {
-        return Err(format!("read {path}: {}", String::from_utf8_lossy(&output.stderr).trim()));
+        return Err(Error::Command {
+            command: format!("kubectl get --raw {path}"),
+            status: output.status,
+            output: String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+        });
     }
     crate::parse(&String::from_utf8_lossy(&output.stdout))
 }
@@ -116,8 +121,7 @@ fn follow(changes: &Sender<Backends>) -> Result<()> {
     let list = read(INGRESSES)?;
     let version = list["metadata"]["resourceVersion"].as_str().unwrap_or_default();
     let path = format!("{INGRESSES}?watch=true&resourceVersion={version}");
-    let mut watch =
-        kubectl(&path).stdout(Stdio::piped()).spawn().map_err(|error| format!("kubectl: {error}"))?;
+    let mut watch = kubectl(&path).stdout(Stdio::piped()).spawn().map_err(with_operation("run kubectl"))?;
     let followed = match watch.stdout.take() {
         Some(events) => apply_events(&list, BufReader::new(events), changes),
         None => Ok(()),
@@ -134,17 +138,17 @@ fn apply_events(list: &Value, events: impl BufRead, changes: &Sender<Backends>) 
     let mut ingresses: BTreeMap<String, Value> =
         listed.map(|ingress| (id(ingress), ingress.clone())).collect();
     let send = |ingresses: &BTreeMap<String, Value>| {
-        changes.send(ingresses.values().flat_map(backends).collect()).map_err(|error| error.to_string())
+        changes.send(ingresses.values().flat_map(backends).collect()).map_err(|_| Error::ThreadPanicked)
     };
     send(&ingresses)?;
     for event in events.lines() {
-        let mut event: Value = crate::parse(&event.map_err(|error| error.to_string())?)?;
+        let mut event: Value = crate::parse(&event.map_err(with_operation("read a watch event"))?)?;
         let ingress = event["object"].take();
         match event["type"].as_str() {
             Some("ADDED" | "MODIFIED") => drop(ingresses.insert(id(&ingress), ingress)),
             Some("DELETED") => drop(ingresses.remove(&id(&ingress))),
             // Usually, the resourceVersion is too old. The caller relists.
-            _ => return Err(format!("the watch of Ingresses ended: {ingress}")),
+            _ => return Err(Error::IngressWatch { object: ingress.to_string() }),
         }
         send(&ingresses)?;
     }
@@ -191,8 +195,7 @@ impl Proxy {
         let folders = || workload::PATH.split(':').map(Path::new);
         let mut places =
             PROXIES.iter().flat_map(|kind| folders().map(move |folder| (kind, folder.join(kind.program))));
-        let (kind, program) =
-            places.find(|(_, program)| program.exists()).ok_or("this image has neither HAProxy nor Envoy")?;
+        let (kind, program) = places.find(|(_, program)| program.exists()).ok_or(Error::NoIngressProxy)?;
         Ok(Proxy { kind, program, address, running: None })
     }
 
@@ -222,7 +225,7 @@ impl Proxy {
         let began = Instant::now();
         while TcpStream::connect(self.address).is_err() {
             if began.elapsed() > START_LIMIT {
-                return Err(format!("{} does not listen on {}", self.program.display(), self.address));
+                return Err(Error::ProxyNotListening { binary: self.program.clone(), address: self.address });
             }
             thread::sleep(Duration::from_millis(20));
         }
@@ -264,7 +267,7 @@ mod tests {
         assert_eq!(hosts, ["a", "a b", "b c", "c"]);
         let gone = r#"{"type":"ERROR","object":{"code":410}}"#;
         let (sender, _changes) = channel();
-        assert!(apply_events(&list, gone.as_bytes(), &sender).unwrap_err().contains("410"));
+        assert!(apply_events(&list, gone.as_bytes(), &sender).unwrap_err().full_message().contains("410"));
     }
 
     #[test]

@@ -9,7 +9,10 @@ use std::{
 
 use recoup_node::{AuditLines, AuditQuery};
 
-use crate::node::{Node, Result, file_name, list, now, with_path};
+use crate::{
+    error::{Result, with_path},
+    node::{Node, file_name, list, now},
+};
 
 /// The `date` format of audit timestamps, without fractional seconds.
 const TIME: &str = "+%Y-%m-%dT%H:%M:%S";

@@ -18,7 +18,8 @@ use recoup_action::{
 };
 
 use crate::{
-    node::{Node, Result},
+    error::{Error, Result},
+    node::Node,
     process::{add_process, short_name},
 };
 
@@ -75,7 +76,7 @@ fn wait_while_open(node: &Node, wait: &ProcessWait, closed: &Receiver<()>) -> Re
             break;
         }
         if closed.recv_timeout(INTERVAL) != Err(RecvTimeoutError::Timeout) {
-            return Err("the caller has disconnected".to_owned());
+            return Err(Error::CallerDisconnected);
         }
     }
     node.find_component(*process).into_iter().for_each(|process| add_process(&mut report, process));

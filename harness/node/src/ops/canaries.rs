@@ -8,7 +8,10 @@ use recoup_action::{
 };
 use recoup_node::WORKLOAD_PROGRAM;
 
-use crate::node::{Node, Result, now, remove_file, with_path, write};
+use crate::{
+    error::{Result, with_path},
+    node::{Node, now, remove_file, write},
+};
 
 const STATIC_POD: &str = "/etc/kubernetes/manifests/recoup-canary.json";
 
@@ -53,7 +56,7 @@ pub fn inspect(node: &Node, skip: usize) -> Result<ActionReport> {
         node.text("/proc/net/nf_conntrack").or_else(|| node.run("conntrack", &["-L", "-p", "udp"]).ok());
     let processes = node.find_program(WORKLOAD_PROGRAM);
     let running = processes.iter().filter_map(|process| container_of(node, process.id.pid)).collect();
-    let text = node.text(&journal_path()).ok_or_else(|| format!("{} does not exist", journal_path()))?;
+    let text = node.read_text(&journal_path())?;
     let entries = text.lines().filter_map(|line| serde_json::from_str::<JournalEntry>(line).ok());
     let inspection = NodeInspection {
         time: now().as_micros() as u64,

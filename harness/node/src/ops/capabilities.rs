@@ -10,8 +10,9 @@ use recoup_action::action::{Capability, Process};
 
 use super::{certificate, limit, slow_network, static_pod::manifest};
 use crate::{
+    error::Result,
     etcd::KEY,
-    node::{Node, Result, list},
+    node::{Node, list},
     sys,
 };
 

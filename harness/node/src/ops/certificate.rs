@@ -12,7 +12,10 @@ use std::{
 use recoup_action::action::{ActionReport, Process, Unit};
 
 use super::{settings::running_flags, static_pod_flags::copy, unit};
-use crate::node::{Node, Result, file_name, now, remove_file, with_path};
+use crate::{
+    error::{Error, Result, with_path},
+    node::{Node, file_name, now, remove_file},
+};
 
 /// The symlink to the kubelet's current client certificate and key, which its kubeconfig refers to.
 const CLIENT: &str = "/var/lib/kubelet/pki/kubelet-client-current.pem";
@@ -34,7 +37,7 @@ fn files(node: &Node, process: Process) -> Result<Vec<[PathBuf; 3]>> {
         Process::KubeApiserver => &["/etc/kubernetes/pki/apiserver.crt"],
         Process::Etcd => &["/etc/kubernetes/pki/etcd/server.crt", "/etc/kubernetes/pki/etcd/peer.crt"],
         Process::Kubelet => &[CLIENT],
-        _ => return Err(format!("the certificate of {process} cannot be replaced")),
+        _ => return Err(Error::UnsupportedCertificate { process }),
     };
     let places = |file: &&str| {
         let path = node.path(file);
@@ -102,7 +105,7 @@ pub fn check(node: &Node, process: Process) -> ActionReport {
     let [ca, _] = authority(process);
     let options = ["--silent", "--show-error", "--noproxy", "*", "--max-time", "5", "--cacert", ca];
     let answer = node.run("curl", &[options.as_slice(), &[url.as_str()]].concat());
-    let expired = answer.is_err_and(|error| error.contains("certificate has expired"));
+    let expired = answer.is_err_and(|error| error.full_message().contains("certificate has expired"));
     ActionReport { expired: Some(expired), ..ActionReport::default() }
 }
 
@@ -112,7 +115,7 @@ fn write_expired(node: &Node, authority: [&str; 2], path: &Path, new: &Path) -> 
     let from = path.display().to_string();
     let to = new.display().to_string();
     let [authority, key] = authority.map(|file| node.path(file).display().to_string());
-    let unreadable = || format!("{from} does not contain a certificate as expected");
+    let unreadable = || Error::InvalidCertificate { path: path.to_owned() };
 
     openssl(&["x509", "-in", &from, "-outform", "DER", "-out", &to])?;
     let der = fs::read(new).map_err(with_path(new))?;
@@ -239,7 +242,12 @@ mod tests {
             let (text, verified) = read(&lab, SERVER, &path);
             assert_eq!(text, before.0);
             // This is the first error that openssl finds, so the signature is good.
-            assert!(verified.unwrap_err().contains("error 10 at 0 depth lookup: certificate has expired"));
+            assert!(
+                verified
+                    .unwrap_err()
+                    .full_message()
+                    .contains("error 10 at 0 depth lookup: certificate has expired")
+            );
         }
         assert!(restore(&lab.node, SERVER).unwrap().changed && !restore(&lab.node, SERVER).unwrap().changed);
         assert_eq!((fs::metadata(&path).unwrap().ino(), names()), (inode, count));
@@ -261,7 +269,7 @@ mod tests {
         assert!(verify().iter().all(Result::is_ok));
         expire(&lab.node, Process::Etcd).unwrap();
         for verified in verify() {
-            assert!(verified.unwrap_err().contains("certificate has expired"));
+            assert!(verified.unwrap_err().full_message().contains("certificate has expired"));
         }
         assert!(restore(&lab.node, Process::Etcd).unwrap().changed);
         assert!(verify().iter().all(Result::is_ok));
@@ -279,7 +287,9 @@ mod tests {
         assert!(before.1.is_ok());
         expire(&lab.node, Process::Kubelet).unwrap();
         let after = read(&lab, Process::Kubelet, &path);
-        assert!(after.0 == before.0 && after.1.unwrap_err().contains("certificate has expired"));
+        assert!(
+            after.0 == before.0 && after.1.unwrap_err().full_message().contains("certificate has expired")
+        );
         assert!(fs::read_to_string(&path).unwrap().ends_with(pem.split_once(END).unwrap().1));
         assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o600);
         assert_eq!(lab.asked(), "", "the kubelet is not restarted yet");

@@ -4,7 +4,10 @@
 use recoup_action::action::{ActionReport, NodeAction, ProcessState, Signal};
 use recoup_node::Answer;
 
-use crate::node::{Node, Result, this_program, to_json};
+use crate::{
+    error::{Error, Result},
+    node::{Node, this_program, to_json},
+};
 
 /// The minimum length of a container ID. Real IDs have 64 digits, and a short ID could match the cgroup paths
 /// of other containers.
@@ -37,13 +40,13 @@ pub fn signal(node: &Node, containers: &[String], signal: Signal) -> ActionRepor
 pub fn act_in(node: &Node, container: &str, action: &NodeAction) -> Result<ActionReport> {
     let (enter, network) = match processes(node, &[container.to_owned()]).first() {
         Some(process) if node.is_in_node_network(process.id.pid) => {
-            return Err("the pod uses the network of its node".to_owned());
+            return Err(Error::HostNetwork);
         }
         Some(process) => ("nsenter", format!("--net=/proc/{}/ns/net", process.id.pid)),
         None => ("unshare", "--net".to_owned()),
     };
     let answer = node.run(enter, &[&network, &this_program()?, "act", &to_json(action)?])?;
-    Ok(serde_json::from_str::<Answer>(&answer).map_err(|error| format!("{error} in {answer}"))?.report)
+    Ok(crate::parse::<Answer>(&answer)?.report)
 }
 
 #[cfg(test)]

@@ -17,7 +17,10 @@ use recoup_action::{
 use recoup_node::{NOTED_UNDOS, Note};
 
 use super::act;
-use crate::node::{Node, Result, now, remove_file, this_program, to_json, write};
+use crate::{
+    error::Result,
+    node::{Node, now, remove_file, this_program, to_json, write},
+};
 
 /// The number of attempts at an undo, one second apart.
 const ATTEMPTS: u32 = 5;

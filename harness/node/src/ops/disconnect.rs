@@ -10,7 +10,8 @@ use std::{collections::BTreeSet, net::SocketAddr};
 use recoup_action::action::{ActionReport, Process};
 
 use crate::{
-    node::{Node, Result},
+    error::{Error, Result},
+    node::Node,
     packet_filter::RuleSet,
 };
 
@@ -21,7 +22,7 @@ pub fn cut(node: &Node, process: Process, tag: &str) -> Result<ActionReport> {
     let connections: BTreeSet<(SocketAddr, SocketAddr)> =
         connections.map(|(_, socket)| (socket.own, socket.peer)).collect();
     if connections.is_empty() {
-        return Err(format!("{process} has no connection to an API server"));
+        return Err(Error::NoApiConnection { process });
     }
     let filter = RuleSet::new(node, "filter", tag)?;
     filter.remove()?;
@@ -62,7 +63,12 @@ mod tests {
         packet_filter::tests::install(&lab);
         let process = lab.start("kube-proxy");
         let folder = format!("/proc/{}", process.0.id());
-        assert!(cut(&lab.node, Process::KubeProxy, "run-1").unwrap_err().contains("has no connection"));
+        assert!(
+            cut(&lab.node, Process::KubeProxy, "run-1")
+                .unwrap_err()
+                .full_message()
+                .contains("has no connection")
+        );
         let node = [172, 18, 0, 3];
         let server = [172, 18, 0, 2];
         let loopback = [127, 0, 0, 1];

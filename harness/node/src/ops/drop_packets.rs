@@ -6,7 +6,8 @@ use recoup_action::action::{ActionReport, Direction, DropRule, Process};
 
 use super::settings::running_flags;
 use crate::{
-    node::{Node, Result},
+    error::{Error, Result},
+    node::Node,
     packet_filter::{API_PORT, RuleSet, parse_peers},
 };
 
@@ -59,7 +60,7 @@ fn find_api_servers(node: &Node) -> Result<Vec<SocketAddr>> {
     } else {
         // Use getent, because a statically linked binary cannot load the node's NSS modules.
         let found = node.run("getent", &["ahosts", &host]);
-        found.map_err(|_| "`getent` does not find the API server that the kubelet's kubeconfig names")?
+        found.map_err(|_| Error::ApiServerLookup)?
     };
     // Example line: `10.0.1.7 STREAM api.example.com`.
     let addresses = found.lines().filter_map(|line| line.split_whitespace().next()?.parse().ok());
@@ -185,7 +186,7 @@ mod tests {
             add(&lab.node, &DropRule { tag: "1".into(), peers: vec![], ports: vec![6443], only: None })?;
             let asked = lab.asked();
             let added = asked.lines().filter(|line| line.contains("-I ") && !line.contains("port 6443"));
-            Ok::<_, String>(added.map(str::to_owned).collect::<Vec<_>>())
+            Ok::<_, Error>(added.map(str::to_owned).collect::<Vec<_>>())
         };
         let both = |family: &str, ip: &str, port: u16| {
             let end = "-m comment --comment recoup:1 -j DROP";
@@ -199,7 +200,9 @@ mod tests {
         assert_eq!(rules("\0", "\"https://10.0.1.8:8443/\"").unwrap(), both("", "10.0.1.8", 8443));
         assert_eq!(rules("=", "https://[fd00::8]").unwrap(), both("v6 ", "fd00::8", 443));
         assert_eq!(rules("=", "https://control-plane:6443").unwrap(), [""; 0], "kind uses the usual port");
-        assert!(rules("=", "https://unknown.example.com").unwrap_err().contains("does not find"));
+        assert!(
+            rules("=", "https://unknown.example.com").unwrap_err().full_message().contains("cannot resolve")
+        );
     }
 
     #[test]

@@ -10,8 +10,9 @@ use recoup_action::{
 use serde_json::{Value, json};
 
 use crate::{
+    error::{Error, Result},
     etcd::{LOCAL, TIMEOUT, call, encode, parse_number, send},
-    node::{Node, Result, remove_with_folder, to_json, write},
+    node::{Node, remove_with_folder, to_json, write},
     process::this_process,
 };
 
@@ -41,7 +42,7 @@ fn read_space(node: &Node) -> Result<EtcdSpace> {
         let bytes = values.find_map(|value| value.trim().parse::<f64>().ok());
         bytes
             .and_then(|bytes| format!("{bytes:.0}").parse().ok())
-            .ok_or_else(|| "the etcd member of this node does not report its size and quota".to_owned())
+            .ok_or_else(|| Error::MissingEtcdMetric { name: name.to_owned() })
     };
     let size = value("etcd_mvcc_db_total_size_in_bytes")?;
     let in_use = value("etcd_mvcc_db_total_size_in_use_in_bytes")?;
@@ -68,9 +69,7 @@ pub fn write_ballast(node: &Node, values: u64) -> Result<ActionReport> {
     let EtcdSpace { in_use, quota, .. } = read_space(node)?;
     let free = quota.saturating_sub(in_use);
     if values.saturating_mul(2 * MIB) > free {
-        return Err(format!(
-            "only {free} bytes of etcd's quota are free: use less ballast than {values} MiB"
-        ));
+        return Err(Error::BallastTooLarge { mebibytes: values, free });
     }
     let own_note = to_json(&this_process())?;
     let value = random_value(node)?;
@@ -87,14 +86,11 @@ pub fn write_ballast(node: &Node, values: u64) -> Result<ActionReport> {
 pub fn fill(node: &Node) -> Result<ActionReport> {
     let EtcdSpace { in_use, quota, alarms, .. } = read_space(node)?;
     if !alarms.is_empty() {
-        return Err(format!("an alarm is raised already: {}", alarms.join(", ")));
+        return Err(Error::AlarmActive { alarms });
     }
     let free = quota.saturating_sub(in_use);
     if free > MAX_FILL {
-        return Err(format!(
-            "{free} bytes of etcd's quota of {quota} are free, and at most {MAX_FILL} are filled: give the experiment a \
-             smaller quota, as in 'flags: {{etcd: {{quota-backend-bytes: \"67108864\"}}}}'"
-        ));
+        return Err(Error::QuotaTooLarge { free, quota, max: MAX_FILL });
     }
     let own_note = to_json(&this_process())?;
     write(&node.path(NOTE), &own_note)?;
@@ -106,20 +102,20 @@ pub fn fill(node: &Node) -> Result<ActionReport> {
     while written < max_writes {
         // The undo changes the note before it frees the space.
         if node.text(NOTE).as_ref() != Some(&own_note) {
-            return Err(format!("cancelled after {written} writes"));
+            return Err(Error::FillCancelled { writes: written });
         }
         written += 1;
         let put = json!({ "key": encode(node, &format!("{FIRST_KEY}{written}"))?, "value": value });
         let error = match send(node, &format!("{LOCAL}/v3/kv/put"), Some(&put), TIMEOUT) {
             Ok((200, _)) => continue,
             Ok((_, answer)) if answer.contains("database space exceeded") => break,
-            Ok((status, answer)) => format!("{answer} ({status})"),
+            Ok((status, body)) => Error::EtcdStatus { status, body },
             Err(error) => error,
         };
         // Tolerate a few failed writes, because the member may be overloaded.
         failed += 1;
         if failed >= 5 {
-            return Err(format!("etcd refuses a write for another reason than its quota: {error:.300}"));
+            return Err(Error::FillWrite { source: Box::new(error) });
         }
         node.pause(Duration::from_millis(500));
     }
@@ -131,7 +127,7 @@ pub fn fill(node: &Node) -> Result<ActionReport> {
         }
         node.pause(Duration::from_millis(100));
     }
-    Err(format!("etcd accepted {written} writes of 1 MiB with a quota of {quota}, and raises no alarm"))
+    Err(Error::AlarmNotRaised { writes: written, quota })
 }
 
 /// Deletes the filler keys, compacts the history, defragments every member, and disarms the alarm. The alarm
@@ -162,7 +158,7 @@ pub fn free(node: &Node) -> Result<ActionReport> {
         write(&note, FREEING)?;
         let failures = free_members(node, &range, &full);
         if !failures.is_empty() {
-            return Err(format!("etcd was freed only in part: {}", failures.join("; ")));
+            return Err(Error::CleanupIncomplete { failures });
         }
     }
     remove_with_folder(&note)?;
@@ -170,39 +166,38 @@ pub fn free(node: &Node) -> Result<ActionReport> {
 }
 
 /// Runs every cleanup step, even if earlier steps fail, and returns the failures.
-fn free_members(node: &Node, range: &Value, full: &[Value]) -> Vec<String> {
-    let mut failures = Vec::new();
+fn free_members(node: &Node, range: &Value, full: &[Value]) -> Vec<Error> {
+    let mut failures: Vec<Error> = Vec::new();
+    let failed = |step: &'static str, source: Error| Error::CleanupStep { step, source: Box::new(source) };
     match call(node, LOCAL, "kv/deleterange", range) {
         Ok(deleted) => {
             let revision = parse_number(&deleted["header"]["revision"]).unwrap_or_default().to_string();
             let up_to = json!({ "revision": revision, "physical": true });
             // An earlier attempt may have compacted up to this revision.
             if let Err(error) = call(node, LOCAL, "kv/compaction", &up_to)
-                && !error.contains("compacted")
+                && !error.full_message().contains("compacted")
             {
-                failures.push(format!("the history is not compacted ({error})"));
+                failures.push(failed("compact the history", error));
             }
         }
-        Err(error) => failures.push(format!("what was written is not deleted ({error})")),
+        Err(error) => failures.push(failed("delete the filler keys", error)),
     }
     match call(node, LOCAL, "cluster/member/list", &json!({})) {
         Ok(answer) => {
             let members = answer["members"].as_array().into_iter().flatten();
             for url in members.filter_map(|member| member["clientURLs"][0].as_str()) {
                 if let Err(error) = call(node, url, "maintenance/defragment", &json!({})) {
-                    failures.push(format!("the member at {url} is not defragmented ({error})"));
+                    failures.push(failed("defragment a member", error));
                 }
             }
         }
-        Err(error) => {
-            failures.push(format!("no member is defragmented, because they are not listed ({error})"))
-        }
+        Err(error) => failures.push(failed("list the members to defragment", error)),
     }
     for alarm in full {
         let disarm =
             json!({ "action": "DEACTIVATE", "memberID": alarm["memberID"], "alarm": alarm["alarm"] });
         if let Err(error) = call(node, LOCAL, "maintenance/alarm", &disarm) {
-            failures.push(format!("an alarm is not disarmed ({error})"));
+            failures.push(failed("disarm an alarm", error));
         }
     }
     failures
@@ -234,14 +229,14 @@ mod tests {
         let space = inspect(&lab.node).unwrap().space.unwrap();
         assert_eq!((space.size, space.in_use, space.quota), (61_000_000, 24_576, 2_147_483_648));
         assert_eq!(space.alarms, ["NOSPACE"]);
-        assert_eq!(fill(&lab.node).unwrap_err(), "an alarm is raised already: NOSPACE");
+        assert_eq!(fill(&lab.node).unwrap_err().full_message(), "etcd already has an active alarm: NOSPACE");
     }
 
     #[test]
     fn a_refusal_is_an_error() {
         let refusal =
             r#"*) printf '{"code":8, "message":"etcdserver: mvcc: database space exceeded"}\n429' ;;"#;
-        let error = call(&lab(refusal).node, LOCAL, "kv/put", &json!({})).unwrap_err();
+        let error = call(&lab(refusal).node, LOCAL, "kv/put", &json!({})).unwrap_err().full_message();
         assert!(error.contains("kv/put") && error.contains("space exceeded"), "{error}");
         assert!(inspect(&lab("*) exit 7 ;;").node).is_err(), "etcd does not respond");
     }
@@ -264,7 +259,7 @@ mod tests {
         assert!(filled.changed && filled.space.unwrap().alarms == ["NOSPACE"]);
         assert_eq!(lab.node.text("/puts").unwrap().lines().count(), 4);
         assert!(lab.node.path(NOTE).exists(), "the space must still be freed");
-        let error = fill(&lab_to_fill(1 << 30).node).unwrap_err();
+        let error = fill(&lab_to_fill(1 << 30).node).unwrap_err().full_message();
         assert!(error.contains(r#"'flags: {etcd: {quota-backend-bytes: "67108864"}}'"#), "{error}");
     }
 
@@ -284,7 +279,7 @@ mod tests {
         if !note.is_empty() {
             lab.write(NOTE, note);
         }
-        let error = free(&lab.node).err().unwrap_or_default();
+        let error = free(&lab.node).err().map(|error| error.full_message()).unwrap_or_default();
         assert_eq!(
             error.is_empty(),
             !lab.node.path(NOTE).exists(),
@@ -323,11 +318,11 @@ mod tests {
             ("", ""),
             // An earlier attempt already compacted the history.
             (compacted, ""),
-            ("*kv/deleterange*) exit 7 ;;", "what was written is not deleted"),
-            ("*kv/compaction*) exit 7 ;;", "the history is not compacted"),
-            ("*member/list*) exit 7 ;;", "no member is defragmented"),
-            ("*m1:2379*defragment*) exit 7 ;;", "the member at https://m1:2379 is not defragmented"),
-            (r#"*DEACTIVATE*'"11"'*) exit 7 ;;"#, "an alarm is not disarmed"),
+            ("*kv/deleterange*) exit 7 ;;", "cannot delete the filler keys"),
+            ("*kv/compaction*) exit 7 ;;", "cannot compact the history"),
+            ("*member/list*) exit 7 ;;", "cannot list the members to defragment"),
+            ("*m1:2379*defragment*) exit 7 ;;", "defragment failed on the etcd member at https://m1:2379"),
+            (r#"*DEACTIVATE*'"11"'*) exit 7 ;;"#, "cannot disarm an alarm"),
         ] {
             let (asked, error) = try_free(THREE, "", fails);
             assert!(error.contains(expected) && error.is_empty() == expected.is_empty(), "{fails}: {error}");
@@ -335,7 +330,7 @@ mod tests {
                 |line: &str| line.contains(r#""DEACTIVATE""#) && line.contains(r#""memberID":"12""#);
             assert!(asked.lines().any(disarms), "{fails}: {asked}");
             let defragments = asked.contains("m2:2379/v3/maintenance/defragment");
-            assert!(defragments || expected.starts_with("no member"), "{fails}: {asked}");
+            assert!(defragments || expected.starts_with("cannot list"), "{fails}: {asked}");
         }
     }
 }

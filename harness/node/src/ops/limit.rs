@@ -11,7 +11,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     cgroup::{Group, Setting},
-    node::{Node, Result, remove_with_folder, to_json, with_path, write},
+    error::{Error, Result, with_path},
+    node::{Node, remove_with_folder, to_json, write},
 };
 
 /// The microseconds of CPU time per 100 ms period that equal one millicore. See
@@ -41,17 +42,14 @@ fn note(process: Process) -> String {
 /// Limits a component, replacing any earlier limit. Saves the previous values before changing them.
 pub fn set(node: &Node, process: Process, limit: &Limit) -> Result<ActionReport> {
     let processes = node.find_component(process);
-    let first = processes.first().ok_or_else(|| format!("no {process} runs on this node"))?;
+    let first = processes.first().ok_or(Error::NotRunning { process })?;
     clear(node, process)?;
     let changes = plan_changes(node, first.id.pid, limit)?;
     write(&node.path(&note(process)), &to_json(&changes)?)?;
     for Change { group, setting, wanted, .. } in &changes {
-        if let Err(error) = group.set(setting, wanted) {
+        if let Err(source) = group.set(setting, wanted) {
             clear(node, process)?;
-            let path = group.path.display();
-            return Err(format!(
-                "the kernel refuses the limit: a group below may have a larger one of its own ({path}: {error})"
-            ));
+            return Err(Error::LimitRejected { path: group.path.clone(), source });
         }
     }
     Ok(ActionReport { processes, changed: true, ..ActionReport::default() })
@@ -63,7 +61,7 @@ fn plan_changes(node: &Node, pid: u32, limit: &Limit) -> Result<Vec<Change>> {
     let mut add = |group: &Group, setting: Setting, wanted: String| {
         let before = group.get(&setting).map_err(with_path(&group.path))?;
         changes.push(Change { group: group.clone(), setting, before, wanted });
-        Ok::<_, String>(())
+        Ok::<_, Error>(())
     };
     if let Some(cores) = limit.cpu {
         let quota = format!("{} 100000", u64::from(cores.0) * QUOTA_PER_MILLICORE);
@@ -83,7 +81,7 @@ fn plan_changes(node: &Node, pid: u32, limit: &Limit) -> Result<Vec<Change>> {
     }
     let disks = node.writable_disks(pid);
     if disks.is_empty() {
-        return Err(format!("no disk is known that process {pid} can write to"));
+        return Err(Error::NoWritableDisk { pid });
     }
     let bearer = node.component_group(pid, DISK)?;
     let mut groups = vec![bearer.clone()];
@@ -381,13 +379,16 @@ mod tests {
     fn a_note_of_another_version_stays_and_is_an_error() {
         let lab = Lab::new();
         let note = lab.write(&note(ETCD), "cpu /group max 100000\n");
-        let error = clear(&lab.node, ETCD).unwrap_err();
+        let error = clear(&lab.node, ETCD).unwrap_err().full_message();
         assert!(error.contains("another version of recoup") && note.exists(), "{error}");
     }
 
     #[test]
     fn a_missing_component_is_refused() {
         let limit = Limit { cpu: Some(Millicores(50)), ..Limit::default() };
-        assert_eq!(set(&Lab::new().node, ETCD, &limit).unwrap_err(), "no etcd runs on this node");
+        assert_eq!(
+            set(&Lab::new().node, ETCD, &limit).unwrap_err().full_message(),
+            "etcd is not running on this node"
+        );
     }
 }

@@ -10,7 +10,10 @@ use std::{
 use recoup_action::time::Span;
 use recoup_node::{LOCK, LockAnswer};
 
-use crate::node::{Node, Result, create_folder_of, to_json, with_path};
+use crate::{
+    error::{Result, with_path},
+    node::{Node, create_folder_of, to_json},
+};
 
 /// Tries to acquire the lock, writes the result to `output`, and holds the lock until `input` is closed.
 ///

@@ -29,7 +29,10 @@ mod unit;
 
 use recoup_action::action::{ActionReport, HoldMethod, NodeAction};
 
-use crate::node::{Node, Result};
+use crate::{
+    error::{Error, Result},
+    node::Node,
+};
 
 /// Performs an action.
 ///
@@ -103,6 +106,6 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         | NodeAction::LoadClear
         | NodeAction::ProxyModeRestore { .. }
         | NodeAction::StartNode
-        | NodeAction::InspectNode => Err(format!("{} cannot be done by the node itself", action.name())),
+        | NodeAction::InspectNode => Err(Error::UnsupportedAction { action: action.name() }),
     }
 }

@@ -11,7 +11,10 @@ use recoup_action::{
     time::Span,
 };
 
-use crate::node::{Node, Result, now};
+use crate::{
+    error::{Result, with_operation},
+    node::{Node, now},
+};
 
 /// kube-proxy's default metrics port. See `ProxyStatusPort` in
 /// <https://github.com/kubernetes/kubernetes/blob/master/pkg/cluster/ports/ports.go>.
@@ -22,8 +25,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const TICK: Duration = Duration::from_millis(10);
 
 pub fn read(node: &Node, port: u16) -> Result<ActionReport> {
-    let metrics = request(port, "/metrics")
-        .map_err(|error| format!("kube-proxy does not show its metrics: {error}"))?;
+    let metrics = request(port, "/metrics").map_err(with_operation("read kube-proxy's metrics"))?;
     let total = |name: &str| values(&metrics, name).sum::<f64>();
     let span = |seconds: f64| Span(Duration::try_from_secs_f64(seconds).unwrap_or_default());
     let now = now().as_secs_f64();

@@ -9,7 +9,10 @@ use recoup_action::{
 };
 
 use super::certificate::authority;
-use crate::node::{Node, Result, now, with_path, write};
+use crate::{
+    error::{Result, with_path},
+    node::{Node, now, write},
+};
 
 const SERVER: &str = "/etc/kubernetes/pki/apiserver.crt";
 
@@ -28,12 +31,11 @@ fn sign_in(node: &Node, folder: &Path, wanted: &Reissue) -> Result<Reissued> {
         write(&path, text).map(|()| path.display().to_string())
     };
     let public_key = file("key", &wanted.public_key)?;
-    let read = |path: &str| node.text(path).ok_or_else(|| format!("{path} cannot be read"));
     let openssl = |arguments: &[&str], input: &str| node.run_with_input("openssl", arguments, input);
     let (original, extensions) = match &wanted.of {
         Original::Client(certificate) => (certificate.clone(), "extendedKeyUsage=clientAuth".to_owned()),
         Original::Server(addresses) => {
-            let original = read(SERVER)?;
+            let original = node.read_text(SERVER)?;
             // A heading, and a line like `DNS:kubernetes, IP Address:10.96.0.1`.
             let names = openssl(&["x509", "-noout", "-ext", "subjectAltName"], &original)?;
             let names = names.lines().nth(1).unwrap_or_default().trim().replace("IP Address:", "IP:");
@@ -51,7 +53,10 @@ fn sign_in(node: &Node, folder: &Path, wanted: &Reissue) -> Result<Reissued> {
     let serial = now().as_nanos().to_string();
     let by = ["x509", "-req", "-CA", &ca, "-CAkey", &ca_key, "-set_serial", &serial, "-days", "1"];
     let with = ["-force_pubkey", &public_key, "-extfile", &extensions];
-    Ok(Reissued { certificate: openssl(&[&by[..], &with].concat(), &request)?, ca: read(files[0])? })
+    Ok(Reissued {
+        certificate: openssl(&[&by[..], &with].concat(), &request)?,
+        ca: node.read_text(files[0])?,
+    })
 }
 
 #[cfg(test)]
@@ -80,7 +85,7 @@ mod tests {
         let shown = ["x509", "-noout", "-subject", "-nameopt", "RFC2253", "-pubkey"];
         let shown = lab.node.run_with_input("openssl", &shown, &certificate).unwrap();
         assert_eq!(shown, format!("subject=CN=user,O=b,O=a\n{public_key}"));
-        assert!(copy(foreign).unwrap_err().contains("openssl verify"));
+        assert!(copy(foreign).unwrap_err().full_message().contains("openssl verify"));
         assert!(list(&lab.node.path("/run")).is_empty());
     }
 }

@@ -8,7 +8,8 @@ use recoup_action::{
 };
 
 use crate::{
-    node::{Node, Result, remove_with_folder, to_json},
+    error::{Error, Result},
+    node::{Node, remove_with_folder, to_json},
     relay::{PROCESS_FILE, remove_rules},
 };
 
@@ -29,7 +30,7 @@ pub fn start(node: &Node, settings: &RelaySettings) -> Result<ActionReport> {
     // Fails if the relay has already exited.
     let _ = child.kill();
     let said = child.stderr.take().and_then(|stderr| io::read_to_string(stderr).ok()).unwrap_or_default();
-    Err(format!("the relay did not start: {}", said.trim()))
+    Err(Error::HelperStart { command: "relay", stderr: said.trim().to_owned() })
 }
 
 /// Stops the relay. Removes the rules first, so that disconnected clients reconnect directly to the API

@@ -8,7 +8,7 @@ use std::{
 
 use recoup_action::{action::ActionReport, time::Span};
 
-use crate::node::Result;
+use crate::error::{Error, Result};
 
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// No handshake starts after this time, so that the agent responds within 30 s.
@@ -16,7 +16,11 @@ const LAST_START: Duration = Duration::from_secs(20);
 
 /// Times handshakes with an `ADDRESS:PORT`; the report contains the successful ones, shortest first.
 pub fn measure(server: &str, times: u32) -> Result<ActionReport> {
-    let server: SocketAddr = server.parse().map_err(|_| format!("{server:?} is not ADDRESS:PORT"))?;
+    let server: SocketAddr = server.parse().map_err(|source| Error::InvalidAddress {
+        what: "ADDRESS:PORT",
+        value: server.to_owned(),
+        source,
+    })?;
     let began = Instant::now();
     let all = (0..times).take_while(|_| began.elapsed() <= LAST_START);
     let handshake = |_| {

@@ -19,7 +19,8 @@ use recoup_action::{
 
 use crate::{
     delay::{DelaySettings, Statistics},
-    node::{Node, Result, create_folder_of, this_program, to_json, with_path, write},
+    error::{Error, Result, with_path},
+    node::{Node, create_folder_of, this_program, to_json, write},
     packet_filter::{RuleSet, V4, parse_peers},
 };
 
@@ -154,13 +155,13 @@ impl RuleSet<'_> {
     /// Adds netem in a dedicated class, and the iptables rules that assign packets to that class.
     fn add_netem(&self, rule: &SlowRule) -> Result<DelayMethod> {
         if !is_supported(self.node, DelayMethod::Netem) {
-            return Err("netem does not work on this node".to_owned());
+            return Err(Error::Unavailable { feature: "netem" });
         }
         let device = default_device(self.node);
         let before = self.node.run("tc", &["qdisc", "show", "dev", &device])?;
         let is_default = |line: &str| line.split(' ').nth(2) == Some("0:") && line.contains(" root");
         if !before.lines().any(is_default) {
-            return Err(format!("{device} has a queueing discipline that is not the kernel's default"));
+            return Err(Error::CustomQdisc { device });
         }
         write(&self.file("device"), &device)?;
         create_netem(self.node, &device, &netem_options(rule))?;
@@ -190,7 +191,7 @@ impl RuleSet<'_> {
         }
         let _ = child.kill();
         let output = fs::read_to_string(&log).unwrap_or_default();
-        Err(format!("packets cannot be delayed by a program: {}", output.trim()))
+        Err(Error::HelperStart { command: "delay", stderr: output.trim().to_owned() })
     }
 }
 
@@ -249,7 +250,7 @@ pub fn test_means(node: &Node, means: &str) -> Result<()> {
     add_rule("PREROUTING -i lo", "NFQUEUE --queue-num 29000 --queue-bypass")?;
     match node.path("/proc/net/netfilter/nfnetlink_queue").exists() {
         true => Ok(()),
-        false => Err("the kernel has no packet queues".to_owned()),
+        false => Err(Error::Unavailable { feature: "NFQUEUE" }),
     }
 }
 

@@ -16,7 +16,8 @@ use recoup_node::{AGENT, LOAD_NAMESPACE, NOTED_UNDOS};
 use super::{request_load, slow_network};
 use crate::{
     cgroup::{Group, Setting},
-    node::{Node, Result, file_name, list},
+    error::Result,
+    node::{Node, file_name, list},
     packet_filter::{V4, V6},
     process::is_stopped,
 };

@@ -5,7 +5,8 @@ use std::{fs, time::Duration};
 use recoup_action::action::{ActionReport, Process, ProcessId, ProcessState, Signal};
 
 use crate::{
-    node::{Node, Result, create_folder_of, file_name, list, remove_with_folder, to_json, with_path, write},
+    error::{Error, Result, with_path},
+    node::{Node, create_folder_of, file_name, list, remove_with_folder, to_json, write},
     process::add_process,
 };
 
@@ -47,10 +48,7 @@ pub fn refuse_copies(node: &Node, process: Process) -> Result<()> {
     if copies.is_empty() {
         return Ok(());
     }
-    Err(format!(
-        "the kubelet would keep running {process} from {}: move copies of a manifest out of that directory",
-        copies.join(" and ")
-    ))
+    Err(Error::DuplicateManifests { process, copies })
 }
 
 /// Moves a static pod's manifest away, so that the kubelet does not restart the pod. With `kill`, also kills
@@ -65,7 +63,7 @@ pub fn hold_manifest(node: &Node, process: Process, kill: bool) -> Result<Action
         fs::rename(&manifest, &held).map_err(with_path(&manifest))?;
         report.changed = true;
     } else if !held.exists() {
-        return Err(format!("there is no static pod {process} on this node"));
+        return Err(Error::NoManifest { process });
     }
     if !kill {
         return Ok(ActionReport { processes, ..report });
@@ -81,7 +79,7 @@ pub fn hold_manifest(node: &Node, process: Process, kill: bool) -> Result<Action
         }
         node.pause(Duration::from_millis(50));
     }
-    Err(format!("{process} does not end"))
+    Err(Error::StillRunning { process })
 }
 
 /// Freezes the container runtime's monitor process (containerd's shim or CRI-O's conmon), and then terminates
@@ -92,7 +90,7 @@ pub fn freeze_runtime(node: &Node, process: Process, kill: bool) -> Result<Actio
     if found.is_empty() {
         return match node.path(&frozen_list(process)).exists() {
             true => Ok(ActionReport::default()),
-            false => Err(format!("no {process} runs on this node: there is nothing to hold down")),
+            false => Err(Error::NotRunning { process }),
         };
     }
     if let Err(error) = found.iter().try_for_each(|child| freeze_parent(node, process, child)) {
@@ -106,17 +104,17 @@ pub fn freeze_runtime(node: &Node, process: Process, kill: bool) -> Result<Actio
 
 fn freeze_parent(node: &Node, process: Process, child: &ProcessState) -> Result<()> {
     let parent = node.stat(child.id.pid).and_then(|stat| node.process_state(stat.parent));
-    let parent = parent.ok_or_else(|| format!("{process} ended before it could be held down"))?;
+    let parent = parent.ok_or(Error::ExitedEarly { process })?;
     let name = node.short_name_of(parent.id.pid).unwrap_or_default();
     if !name.starts_with("containerd-shim") && !name.starts_with("conmon") {
-        return Err(format!("the parent of {process} is {name}, which is not a known container runtime's"));
+        return Err(Error::UnknownRuntime { process, parent: name });
     }
     // Save the process ID before freezing the process, so that an undo always finds it.
     let mut frozen: Vec<ProcessId> = node.read_note(&frozen_list(process))?.unwrap_or_default();
     frozen.push(parent.id.clone());
     write(&node.path(&frozen_list(process)), &to_json(&frozen)?)?;
     let stopped = node.signal(Signal::Stop, vec![parent]);
-    if stopped.changed { Ok(()) } else { Err(format!("{name} of {process} cannot be frozen")) }
+    if stopped.changed { Ok(()) } else { Err(Error::Freeze { process, parent: name }) }
 }
 
 /// Thaws the processes that [`freeze_runtime`] has frozen for a pod.
@@ -147,9 +145,7 @@ pub fn restore(node: &Node, process: Process) -> Result<ActionReport> {
         changed = true;
     } else if !manifest.exists() && node.path(&self::manifest(Process::KubeApiserver)).exists() {
         // A missing manifest is an error only on a control plane node.
-        let manifest = manifest.display();
-        let held = held.display();
-        return Err(format!("the manifest {manifest} is missing, and {held} does not exist either"));
+        return Err(Error::ManifestLost { manifest, backup: held });
     }
     Ok(ActionReport { changed, ..ActionReport::default() })
 }
@@ -172,7 +168,7 @@ mod tests {
         let hold = || hold_manifest(&lab.node, SCHEDULER, true);
         assert!(hold().is_err(), "there is no such pod");
         lab.write(&manifest(Process::KubeApiserver), "");
-        assert!(restore(&lab.node, SCHEDULER).unwrap_err().contains("is missing"));
+        assert!(restore(&lab.node, SCHEDULER).unwrap_err().full_message().contains("is missing"));
         let manifest = lab.write(&manifest(SCHEDULER), "kind: Pod\n");
         let mut process = lab.start("kube-scheduler");
         let pid = process.0.id();
@@ -218,9 +214,9 @@ mod tests {
     fn the_runtimes_process_is_frozen_before_the_pod_ends_and_thawed_again() {
         let lab = Lab::new();
         let hold = || freeze_runtime(&lab.node, SCHEDULER, true);
-        assert!(hold().unwrap_err().contains("nothing to hold down"));
+        assert!(hold().unwrap_err().full_message().contains("kube-scheduler is not running"));
         let mut systemd = start_pod(&lab, "systemd");
-        let error = hold().unwrap_err();
+        let error = hold().unwrap_err().full_message();
         assert!(error.contains("the parent of kube-scheduler is systemd"), "{error}");
         assert!(!lab.node.path("/etc/kubernetes/recoup-held").exists(), "files were left behind");
         let unharmed = lab.node.find_component(SCHEDULER);
@@ -254,6 +250,11 @@ mod tests {
         lab.write(&format!("{MANIFESTS}/second.yaml"), &pod.replace("scheduler", "scheduler-2"));
         refuse_copies(&lab.node, SCHEDULER).unwrap();
         lab.write(&format!("{MANIFESTS}/old.bak"), pod);
-        assert!(refuse_copies(&lab.node, SCHEDULER).unwrap_err().contains("manifests/old.bak: move"));
+        assert!(
+            refuse_copies(&lab.node, SCHEDULER)
+                .unwrap_err()
+                .full_message()
+                .contains("manifests/old.bak: move")
+        );
     }
 }

@@ -10,7 +10,10 @@ use std::{
 use recoup_action::action::{ActionReport, Process};
 
 use super::static_pod::{held_manifest, manifest};
-use crate::node::{Node, Result, create_folder_of, remove_with_folder, with_path};
+use crate::{
+    error::{Error, Result, with_path},
+    node::{Node, create_folder_of, remove_with_folder},
+};
 
 /// Returns the backup path for a static pod's original manifest.
 fn original(process: Process) -> String {
@@ -23,7 +26,7 @@ pub fn change(node: &Node, process: Process, flags: &BTreeMap<String, String>) -
     let manifest = node.path(&manifest(process));
     let original = node.path(&original(process));
     if !manifest.exists() {
-        return Err(format!("there is no manifest of static pod {process} on this node"));
+        return Err(Error::NoManifest { process });
     }
     create_folder_of(&original)?;
     if !original.exists() {
@@ -33,11 +36,10 @@ pub fn change(node: &Node, process: Process, flags: &BTreeMap<String, String>) -
     }
     let mut text = fs::read_to_string(&manifest).map_err(with_path(&manifest))?;
     for (flag, value) in flags {
-        text = with_flag(&text, flag, value)
-            .ok_or_else(|| format!("the manifest of {process} has no command to edit"))?;
+        text = with_flag(&text, flag, value).ok_or(Error::NoCommandList { process })?;
         // A flag in `args:` would override the new value, because the last occurrence wins.
         if text.lines().filter(|line| item_flag(line) == Some(flag.as_str())).count() > 1 {
-            return Err(format!("the manifest of {process} sets --{flag} also outside of `command:`"));
+            return Err(Error::FlagOverridden { process, flag: flag.clone() });
         }
     }
     // The kubelet would read a temporary file in the manifest directory, so write it elsewhere and rename it.
@@ -163,7 +165,10 @@ mod tests {
         assert!(change("port", "1").is_err(), "there is no such pod");
         lab.write(&manifest(SCHEDULER), MANIFEST);
         assert!(change("port", "1").unwrap().changed && change("port", "2").unwrap().changed);
-        assert!(change("v", "2").unwrap_err().contains("sets --v also outside"), "`args:` would override it");
+        assert!(
+            change("v", "2").unwrap_err().full_message().contains("also sets --v outside"),
+            "`args:` would override it"
+        );
         assert!(fs::read_to_string(&path).unwrap().contains("    - --port=2\n"));
         assert!(restore(node, SCHEDULER).unwrap().changed && !restore(node, SCHEDULER).unwrap().changed);
         assert_eq!(fs::read_to_string(&path).unwrap(), MANIFEST);

@@ -4,7 +4,10 @@ use std::{collections::BTreeMap, fs};
 
 use recoup_action::action::{ActionReport, Unit};
 
-use crate::node::{Node, Result, remove_with_folder, with_path, write};
+use crate::{
+    error::{Result, with_path},
+    node::{Node, remove_with_folder, write},
+};
 
 fn name(unit: Unit) -> String {
     format!("{}.service", unit.process())

@@ -29,7 +29,8 @@ use recoup_node::{
 pub use self::redirect::remove_rules;
 use self::{connections::Connections, redirect::Redirection};
 use crate::{
-    node::{Node, Result, remove_with_folder, to_json, write},
+    error::{Error, Result},
+    node::{Node, remove_with_folder, to_json, write},
     packet_filter::API_PORT,
     process::this_process,
     sys,
@@ -49,7 +50,8 @@ const HTTPS_PORT: u16 = 443;
 /// Runs the relay until recoup's control connection closes.
 pub fn run(node: &Node, settings: RelaySettings) -> Result<()> {
     let address = SocketAddr::new(settings.address, RELAY_PORT);
-    let listener = TcpListener::bind(address).map_err(|error| format!("{address}: {error}"))?;
+    let listener =
+        TcpListener::bind(address).map_err(|source| Error::Listen { addresses: vec![address], source })?;
     let file = node.path(PROCESS_FILE);
     write(&file, &to_json(&this_process())?)?;
     let connections = Arc::new(Connections::new(node.clone(), settings));
@@ -164,7 +166,7 @@ fn obey(
     connections.report_to(control.try_clone()?);
     match redirect(node, connections, for_pods) {
         Ok(pods) => connections.tell(&Notice::Interrupted(pods))?,
-        Err(why) => return connections.tell(&Notice::Refused(why)),
+        Err(error) => return connections.tell(&Notice::Refused(error.full_message())),
     }
     connections.tell(&Notice::Ready)?;
     for line in BufReader::new(control).lines() {

@@ -10,7 +10,8 @@ use recoup_action::{action::ProcessId, relay::RelaySettings};
 
 use super::owner::Owner;
 use crate::{
-    node::{Node, Result},
+    error::{Error, Result},
+    node::Node,
     packet_filter::API_PORT,
     sys,
 };
@@ -61,12 +62,13 @@ pub fn close_connections(node: &Node, settings: &RelaySettings) -> Result<BTreeS
         }
         for (file, socket) in node.connections(pid).into_iter().filter(|(_, socket)| is_api(socket.peer)) {
             // Ignore the error if the process has exited or closed the connection.
-            if let Err(error) = sys::shut_down_socket(pid, file, socket.inode)
+            if let Err(source) = sys::shut_down_socket(pid, file, socket.inode)
                 && node.connections(pid).iter().any(|(_, left)| left.inode == socket.inode)
             {
-                return Err(format!(
-                    "a client's connection cannot be closed, which needs Linux 5.6: {error}"
-                ));
+                return Err(Error::Io {
+                    operation: "close a client's connection (requires Linux 5.6 or later)",
+                    source,
+                });
             }
             interrupted.extend(pod.clone());
         }

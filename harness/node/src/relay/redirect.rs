@@ -6,7 +6,8 @@ use std::{
 };
 
 use crate::{
-    node::{Node, Result},
+    error::Result,
+    node::Node,
     packet_filter::{API_PORT, RuleSet, V4, V6},
 };
 

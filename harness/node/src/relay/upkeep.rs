@@ -15,10 +15,7 @@ use super::{
     redirect::{MARK, Redirection, remove_rules},
     sync::lock,
 };
-use crate::{
-    node::{Node, Result},
-    sys,
-};
+use crate::{error::Result, node::Node, sys};
 
 /// The interval at which a server that is down is probed.
 const PROBE_PERIOD: Duration = Duration::from_millis(100);

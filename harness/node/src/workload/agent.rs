@@ -19,7 +19,10 @@ use hmac_sha256::HMAC;
 use recoup_node::{CommandOutput, FOLDER, to_hex};
 
 use super::http::{Answer, message, parameter};
-use crate::node::{Result, create_folder_of, to_json, with_path};
+use crate::{
+    error::{Error, Result, with_operation, with_path},
+    node::{create_folder_of, to_json},
+};
 
 /// The node's root file system, as seen from a pod with `hostPID`.
 const ROOT: &str = "/proc/1/root";
@@ -41,7 +44,7 @@ pub struct Agent {
 impl Agent {
     pub fn new(key: String) -> Result<Agent> {
         if key.len() < 32 {
-            return Err("AGENT_KEY has less than 32 characters".to_owned());
+            return Err(Error::ShortAgentKey);
         }
         Ok(Agent { key, nonces: Mutex::default() })
     }
@@ -52,13 +55,13 @@ impl Agent {
             Some(("/run", query)) => self.run(query),
             _ => return message(404, "path not found"),
         };
-        answer.unwrap_or_else(|error| message(400, &error))
+        answer.unwrap_or_else(|error| message(400, &error.full_message()))
     }
 
     fn new_nonce(&self) -> Result<String> {
         let mut bytes = [0; 16];
-        let mut source = fs::File::open("/dev/urandom").map_err(|error| error.to_string())?;
-        source.read_exact(&mut bytes).map_err(|error| error.to_string())?;
+        let mut source = fs::File::open("/dev/urandom").map_err(with_operation("open /dev/urandom"))?;
+        source.read_exact(&mut bytes).map_err(with_operation("read /dev/urandom"))?;
         let nonce = to_hex(&bytes);
         let mut nonces = self.nonces.lock().unwrap_or_else(PoisonError::into_inner);
         nonces.push_back(nonce.clone());
@@ -79,15 +82,16 @@ impl Agent {
         if known.is_none() || to_hex(&HMAC::mac(format!("{nonce}{command}"), &self.key)) != mac {
             return Ok(message(403, "the request has an invalid nonce or MAC"));
         }
-        let command = String::from_utf8(from_hex(command)?).map_err(|error| error.to_string())?;
+        let command =
+            String::from_utf8(from_hex(command)?).map_err(|source| Error::CommandNotUtf8 { source })?;
         let arguments: Vec<String> = crate::parse(&command)?;
         let own = arguments.first().is_some_and(|program| program.starts_with(FOLDER));
-        let mut output = run_on_node(&arguments).map_err(|error| error.to_string())?;
+        let mut output = run_on_node(&arguments).map_err(with_operation("run the command"))?;
         for _ in 0..RESTARTS {
             if !own || output.status.code() != Some(NOT_FOUND) {
                 break;
             }
-            output = run_on_node(&arguments).map_err(|error| error.to_string())?;
+            output = run_on_node(&arguments).map_err(with_operation("run the command"))?;
         }
         let text = |bytes: Vec<u8>| String::from_utf8_lossy(&bytes).into_owned();
         let status = output.status.code().unwrap_or(-1);
@@ -112,7 +116,7 @@ fn run_on_node(arguments: &[String]) -> std::io::Result<Output> {
 fn from_hex(text: &str) -> Result<Vec<u8>> {
     let digits = text.as_bytes().chunks(2);
     let bytes = digits.map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
-    bytes.collect::<Option<_>>().ok_or_else(|| "command is not hexadecimal".to_owned())
+    bytes.collect::<Option<_>>().ok_or(Error::CommandNotHex)
 }
 
 /// Copies the agent's binary to a path atomically.
@@ -128,15 +132,14 @@ pub fn install(to: &Path) -> Result<()> {
 /// Execs a command in the node's namespaces. If the command is the agent, first copies the binary to the
 /// node.
 pub fn enter(program: &str, arguments: &[&str]) -> Result<()> {
-    let failed = |doing: &'static str| move |error: std::io::Error| format!("{doing}: {error}");
     let there = Path::new(ROOT).join(program.trim_start_matches('/'));
     if program.starts_with(FOLDER) && !there.exists() {
         install(&there)?;
     }
-    std::os::unix::fs::chroot(ROOT).map_err(failed("enter the node's file system"))?;
-    env::set_current_dir("/").map_err(failed("enter the node's file system"))?;
+    std::os::unix::fs::chroot(ROOT).map_err(with_operation("enter the node's file system"))?;
+    env::set_current_dir("/").map_err(with_operation("enter the node's file system"))?;
     let namespaces = ["--target", "1", "--mount", "--uts", "--ipc", "--net", "--pid", "--", program];
-    Err(failed("start nsenter")(
+    Err(with_operation("start nsenter")(
         Command::new("nsenter").env("PATH", PATH).args(namespaces).args(arguments).exec(),
     ))
 }

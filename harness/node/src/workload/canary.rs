@@ -20,7 +20,8 @@ use super::{
     listen, variable,
 };
 use crate::{
-    node::{Result, now, to_json},
+    error::{Error, Result, with_operation},
+    node::{now, to_json},
     sys,
 };
 
@@ -47,7 +48,7 @@ pub fn run(options: &[&str]) -> Result<()> {
     let mut shutdown = SHUTDOWN_TIME;
     let mut tasks: Vec<thread::JoinHandle<Result<()>>> = Vec::new();
     for option in options {
-        let invalid = || format!("invalid option {option}");
+        let invalid = || Error::InvalidOption { option: (*option).to_owned() };
         match option.split_once('=').unwrap_or((option, "")) {
             ("--run-for", value) => lifetime = value.parse::<Span>().map_err(|_| invalid())?.0,
             ("--shutdown", value) => shutdown = value.parse::<Span>().map_err(|_| invalid())?.0,
@@ -67,7 +68,7 @@ pub fn run(options: &[&str]) -> Result<()> {
     }
     while started.elapsed() < lifetime && !sys::is_terminated() {
         if let Some(failed) = tasks.iter().position(thread::JoinHandle::is_finished) {
-            return tasks.swap_remove(failed).join().unwrap_or_else(|_| Err("a thread panicked".to_owned()));
+            return tasks.swap_remove(failed).join().unwrap_or(Err(Error::ThreadPanicked));
         }
         thread::sleep(Duration::from_millis(100));
     }
@@ -121,7 +122,8 @@ impl Probes {
 
 /// Responds to every packet with the UID of the pod.
 fn serve_udp() -> Result<()> {
-    let socket = UdpSocket::bind(&all_addresses(UDP_PORT)[..]).map_err(|error| error.to_string())?;
+    let socket =
+        UdpSocket::bind(&all_addresses(UDP_PORT)[..]).map_err(with_operation("bind a UDP socket"))?;
     let uid = variable("POD_UID");
     loop {
         if let Ok((_, client)) = socket.recv_from(&mut [0; 1]) {
@@ -133,8 +135,8 @@ fn serve_udp() -> Result<()> {
 /// Sends packets from one source port, so that they share a conntrack entry, and logs each change of the backend.
 fn send_flow(service: IpAddr, number: u16) -> Result<()> {
     let local: SocketAddr = all_addresses(0)[usize::from(service.is_ipv4())];
-    let socket = UdpSocket::bind(local).map_err(|error| error.to_string())?;
-    socket.set_nonblocking(true).map_err(|error| error.to_string())?;
+    let socket = UdpSocket::bind(local).map_err(with_operation("bind a UDP socket"))?;
+    socket.set_nonblocking(true).map_err(with_operation("configure a UDP socket"))?;
     let mut logged: Option<Option<String>> = None;
     let mut lost: u32 = 0;
     loop {

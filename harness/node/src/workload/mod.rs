@@ -29,7 +29,7 @@ use std::{
 use recoup_node::{AGENT_PORT, PROBER_PORT, SlowCount, TOKEN_HASH, WORKLOAD_PORT, hash_token};
 use serde_json::json;
 
-use crate::node::Result;
+use crate::error::{Error, Result};
 pub use agent::{PATH, enter, install};
 use http::{Answer, message, parameter};
 
@@ -58,9 +58,7 @@ pub fn serve_workload() -> Result<()> {
 pub fn serve_prober() -> Result<()> {
     let hash = variable(TOKEN_HASH);
     if hash.is_empty() {
-        return Err(format!(
-            "{TOKEN_HASH} is not set: use the image that this run's version of recoup writes"
-        ));
+        return Err(Error::MissingTokenHash);
     }
     listen(&[on_node(PROBER_PORT)?], move |target| answer_as_prober(&hash, target))
 }
@@ -78,14 +76,14 @@ fn all_addresses(port: u16) -> [SocketAddr; 2] {
 
 pub fn on_node(port: u16) -> Result<SocketAddr> {
     let host = variable("HOST_IP");
-    let ip = host.parse().map_err(|_| format!("HOST_IP is {host:?}, not an address"))?;
+    let ip = host.parse().map_err(|source| Error::InvalidAddress { what: "HOST_IP", value: host, source })?;
     Ok(SocketAddr::new(ip, port))
 }
 
 /// Serves `handler` on the first of `addresses` that can be bound.
 fn listen(addresses: &[SocketAddr], handler: impl Fn(&str) -> Answer + Send + Sync + 'static) -> Result<()> {
-    let listener =
-        TcpListener::bind(addresses).map_err(|error| format!("listen on {addresses:?}: {error}"))?;
+    let listener = TcpListener::bind(addresses)
+        .map_err(|source| Error::Listen { addresses: addresses.to_vec(), source })?;
     server::serve(&listener, MAX_CONNECTIONS, handler)
 }
 

@@ -5,7 +5,10 @@ use std::time::{Duration, Instant};
 use recoup_action::action::{ActionReport, Process, Signal};
 
 use super::work::changed;
-use crate::node::{Node, Result};
+use crate::{
+    error::{Error, Result},
+    node::Node,
+};
 
 /// Rejects only new connections, so that in-flight requests complete. Local components are exempt, because
 /// they use `lo`.
@@ -35,7 +38,7 @@ pub fn open(node: &Node) -> Result<ActionReport> {
 pub fn restart(node: &Node, grace: Duration) -> Result<ActionReport> {
     let report = node.signal(Signal::Term, node.find_component(Process::KubeApiserver));
     if report.processes.is_empty() {
-        return Err("no kube-apiserver runs on this node".to_owned());
+        return Err(Error::NotRunning { process: Process::KubeApiserver });
     }
     let is_gone = || report.processes.iter().all(|process| node.find_process(&process.id).is_none());
     let began = Instant::now();

@@ -10,8 +10,9 @@ use super::{
     work::{changed, insist},
 };
 use crate::{
+    error::{Error, Result, with_path},
     etcd::{LOCAL, call, encode},
-    node::{Node, Result, with_path},
+    node::Node,
 };
 
 const KEY: &str = "/recoup-canary";
@@ -45,7 +46,7 @@ pub fn corrupt(node: &Node) -> Result<ActionReport> {
     call(node, LOCAL, "kv/put", &json!({ "key": encode(node, KEY)?, "value": encode(node, WRITTEN)? }))?;
     insist(node, Duration::from_secs(10), || {
         overwrite(node, WRITTEN, ALTERED)?;
-        has(node, ALTERED)?.then(changed).ok_or_else(|| "the member still has the written value".to_owned())
+        has(node, ALTERED)?.then(changed).ok_or(Error::NotCorrupted)
     })
 }
 
@@ -53,11 +54,7 @@ pub fn mend(node: &Node) -> Result<ActionReport> {
     let changed = overwrite(node, ALTERED, WRITTEN)?;
     insist(node, Duration::from_secs(10), || {
         node.pause(Duration::from_millis(200));
-        if overwrite(node, ALTERED, WRITTEN)? {
-            Err("the altered value keeps coming back".to_owned())
-        } else {
-            Ok(())
-        }
+        if overwrite(node, ALTERED, WRITTEN)? { Err(Error::NotRepaired) } else { Ok(()) }
     })?;
     call(node, LOCAL, "kv/deleterange", &json!({ "key": encode(node, KEY)? }))?;
     Ok(ActionReport { changed, ..ActionReport::default() })

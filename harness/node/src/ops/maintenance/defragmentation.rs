@@ -11,8 +11,9 @@ use super::{
     work::{changed, finally},
 };
 use crate::{
+    error::{Error, Result, with_path},
     etcd::{LOCAL, send},
-    node::{Node, Result, with_path},
+    node::Node,
 };
 
 /// The request timeout in seconds, which is shorter than the action's timeout.
@@ -35,16 +36,15 @@ pub fn defragment(node: &Node) -> Result<ActionReport> {
     let path = node.path(&format!("{}/snap/db", Layout::read(node)?.data));
     let before = fs::metadata(&path).map_err(with_path(&path))?;
     let began = Instant::now();
-    let (status, answer) =
-        send(node, &format!("{LOCAL}/v3/maintenance/defragment"), Some(&json!({})), LIMIT)?;
+    let (status, body) = send(node, &format!("{LOCAL}/v3/maintenance/defragment"), Some(&json!({})), LIMIT)?;
     let after = fs::metadata(&path).map_err(with_path(&path))?;
     let took = figure::duration(began.elapsed());
     let seen = match status {
         200 if after.ino() != before.ino() => {
             Ok(format!("etcd wrote a new database file of {} in {took}", figure::bytes(after.len())))
         }
-        200 => Err("the database file is still the same".to_owned()),
-        _ => Err(format!("{answer:.200} ({status})")),
+        200 => Err(Error::NotDefragmented),
+        _ => Err(Error::EtcdStatus { status, body }),
     };
     Ok(ActionReport { changed: true, ..finally(seen) })
 }

@@ -9,7 +9,10 @@ use super::{
     api_server::{kubectl, restart},
     work::{changed, file},
 };
-use crate::node::{Node, Result, with_path, write};
+use crate::{
+    error::{Error, Result, with_path},
+    node::{Node, write},
+};
 
 /// The public keys. The API server accepts tokens signed by any key in this file.
 const PUBLIC: &str = "/etc/kubernetes/pki/sa.pub";
@@ -20,17 +23,13 @@ pub fn generate(node: &Node) -> Result<ActionReport> {
         .map(|_| changed())
 }
 
-fn read(node: &Node, path: &str) -> Result<String> {
-    node.text(path).ok_or_else(|| format!("there is no {path}"))
-}
-
 /// Overwrites the file in place, so that it keeps its mode.
 fn replace(node: &Node, path: &str, text: &str) -> Result<()> {
     fs::write(node.path(path), text).map_err(with_path(&node.path(path)))
 }
 
 fn new_public_key(node: &Node) -> Result<String> {
-    node.run_with_input("openssl", &["rsa", "-pubout"], &read(node, SHARED)?)
+    node.run_with_input("openssl", &["rsa", "-pubout"], &node.read_text(SHARED)?)
 }
 
 /// Returns the JWT header of a new token. The header identifies the signing key and is not secret.
@@ -40,7 +39,7 @@ fn token_header(node: &Node) -> Result<String> {
 }
 
 pub fn verify(node: &Node, keep_old: bool) -> Result<ActionReport> {
-    let old = read(node, PUBLIC)?;
+    let old = node.read_text(PUBLIC)?;
     write(&node.path(&file("header")), &token_header(node)?)?;
     write(&node.path(&file("public")), &old)?;
     let kept = if keep_old { old } else { String::new() };
@@ -48,12 +47,12 @@ pub fn verify(node: &Node, keep_old: bool) -> Result<ActionReport> {
 }
 
 pub fn sign(node: &Node) -> Result<ActionReport> {
-    replace(node, PRIVATE, &read(node, SHARED)?).map(|()| changed())
+    replace(node, PRIVATE, &node.read_text(SHARED)?).map(|()| changed())
 }
 
 /// Makes the API server accept both the old and the new key, because tokens signed by either may be in use.
 pub fn verify_with_all(node: &Node) -> Result<ActionReport> {
-    let now = read(node, PUBLIC)?;
+    let now = node.read_text(PUBLIC)?;
     let all = node.text(&file("public")).unwrap_or_else(|| now.clone());
     let new = new_public_key(node)?;
     let all = if all.contains(&new) { all } else { all + &new };
@@ -66,8 +65,8 @@ pub fn verify_with_all(node: &Node) -> Result<ActionReport> {
 }
 
 pub fn check(node: &Node) -> Result<String> {
-    match token_header(node)? == read(node, &file("header"))? {
-        true => Err("a new token names the old key".to_owned()),
+    match token_header(node)? == node.read_text(&file("header"))? {
+        true => Err(Error::OldSigningKey),
         false => Ok("new tokens are signed with a different key".to_owned()),
     }
 }

@@ -3,7 +3,8 @@
 use recoup_action::action::Process;
 
 use crate::{
-    node::{Node, Result},
+    error::{Error, Result},
+    node::Node,
     ops::{
         static_pod::{held_manifest, manifest},
         static_pod_flags::flag_value,
@@ -24,7 +25,7 @@ impl Layout {
     pub fn read(node: &Node) -> Result<Layout> {
         let text = node.text(&manifest(Process::Etcd)).or_else(|| node.text(&held_manifest(Process::Etcd)));
         let folder = text.as_deref().and_then(|text| flag_value(text, "data-dir"));
-        let folder = folder.ok_or("this node has no manifest of etcd with --data-dir")?;
+        let folder = folder.ok_or(Error::NoDataDir)?;
         let scratch = format!("{folder}/recoup");
         Ok(Layout { data: format!("{folder}/member"), former: format!("{scratch}/former"), scratch })
     }

@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 
 use super::work::file;
 use crate::{
-    etcd::{LOCAL, TIMEOUT, parse_number, send},
-    node::{Node, Result, create_folder_of, to_json, with_path, write},
+    error::{Error, Result, with_path},
+    etcd::{LOCAL, TIMEOUT, call_failed, parse_number, send},
+    node::{Node, create_folder_of, to_json, write},
 };
 
 /// Renames a file or folder of the node.
@@ -32,8 +33,8 @@ pub struct Listed {
 /// Calls a gateway method on a member, without retries.
 pub fn ask(node: &Node, member: &str, method: &str, body: &Value) -> Result<Value> {
     match send(node, &format!("{member}/v3/{method}"), Some(body), TIMEOUT)? {
-        (200, answer) => serde_json::from_str(&answer).map_err(|error| error.to_string()),
-        (status, answer) => Err(format!("{method} at {member}: {:.200} ({status})", answer.trim())),
+        (200, answer) => serde_json::from_str(&answer).map_err(|source| Error::Json { source }),
+        (status, body) => Err(call_failed(member, method, Error::EtcdStatus { status, body })),
     }
 }
 
@@ -75,7 +76,7 @@ impl Identity {
             cluster: number(&header["cluster_id"]),
             revision: number(&header["revision"]),
             leader: number(&status["leader"]),
-            own: own.ok_or("the member is not in its own member list")?,
+            own: own.ok_or(Error::MemberNotListed)?,
             members,
         })
     }
@@ -88,8 +89,7 @@ impl Identity {
     }
 
     pub fn noted(node: &Node) -> Result<Identity> {
-        node.read_note(&file("identity"))?
-            .ok_or_else(|| "the member's former identity is not noted".to_owned())
+        node.read_note(&file("identity"))?.ok_or(Error::IdentityNotSaved)
     }
 
     /// The value of `--initial-cluster`.
@@ -101,6 +101,6 @@ impl Identity {
     /// Returns another voting member.
     pub fn other(&self) -> Result<&Listed> {
         let mut others = self.members.iter().filter(|one| one.id != self.own.id && !one.is_learner);
-        others.next().ok_or_else(|| "etcd has no other member".to_owned())
+        others.next().ok_or(Error::NoOtherMember)
     }
 }

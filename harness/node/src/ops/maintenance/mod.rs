@@ -14,7 +14,10 @@ mod work;
 use recoup_action::{action::ActionReport, maintenance::Task};
 
 use super::etcd_quota;
-use crate::node::{Node, Result};
+use crate::{
+    error::{Error, Result},
+    node::Node,
+};
 
 /// Performs a maintenance task.
 ///
@@ -57,7 +60,7 @@ pub fn carry_out(node: &Node, task: &Task) -> Result<ActionReport> {
         Task::InstallKubelet => upgrade::install_kubelet(node),
         Task::CheckVersions { kubelet } => Ok(work::so_far(upgrade::check_versions(node, *kubelet))),
         Task::Receive { .. } | Task::FetchRelease { .. } => {
-            Err(format!("{} cannot be done by the node itself", task.name()))
+            Err(Error::UnsupportedAction { action: task.name().to_owned() })
         }
     }
 }

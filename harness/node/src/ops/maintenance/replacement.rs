@@ -12,7 +12,8 @@ use super::{
     work::{changed, finally, insist, remove_tree},
 };
 use crate::{
-    node::{Node, Result, with_path},
+    error::{Error, Result, with_path},
+    node::Node,
     ops::{
         static_pod::{self, held_manifest},
         static_pod_flags::with_flag,
@@ -75,7 +76,8 @@ pub fn add_learner(node: &Node) -> Result<ActionReport> {
     let text = fs::read_to_string(&path).map_err(with_path(&path))?;
     let text = with_flag(&text, "initial-cluster", &Identity::noted(node)?.initial_cluster());
     let text = text.and_then(|text| with_flag(&text, "initial-cluster-state", "existing"));
-    fs::write(&path, text.ok_or("the manifest of etcd has no command to edit")?).map_err(with_path(&path))?;
+    fs::write(&path, text.ok_or(Error::NoCommandList { process: Process::Etcd })?)
+        .map_err(with_path(&path))?;
     static_pod::hold_manifest(node, Process::KubeApiserver, true)?;
     static_pod::restore(node, Process::Etcd)
 }
@@ -115,5 +117,9 @@ pub fn check(node: &Node) -> Result<String> {
     let seen =
         format!("member ID {:x} (previously {:x}), {voters} voting members", now.own.id, before.own.id);
     let is_replaced = now.own.id != before.own.id && now.cluster == before.cluster;
-    if is_replaced && voters == before.members.len() { Ok(seen) } else { Err(seen) }
+    if is_replaced && voters == before.members.len() {
+        Ok(seen)
+    } else {
+        Err(Error::ConditionNotMet { observed: seen })
+    }
 }

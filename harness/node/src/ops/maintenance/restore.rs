@@ -13,8 +13,9 @@ use super::{
     work::{changed, remove_tree},
 };
 use crate::{
+    error::{Error, Result, with_path},
     etcd::{AUTHORITY, CERTIFICATE, KEY, LOCAL, encode, send_with},
-    node::{Node, Result, create_folder_of, with_path},
+    node::{Node, create_folder_of},
     ops::static_pod,
 };
 
@@ -26,13 +27,13 @@ const RESTORERS: [&str; 2] = ["etcdutl", "etcdctl"];
 fn find_program(node: &Node, root: &str, programs: &[&str]) -> Result<String> {
     let mut paths = programs.iter().map(|program| format!("/usr/local/bin/{program}"));
     let found = paths.find(|path| node.path(&format!("{root}{path}")).symlink_metadata().is_ok());
-    found.ok_or_else(|| format!("etcd's image has no {} in /usr/local/bin", programs.join(" or ")))
+    found.ok_or_else(|| Error::MissingEtcdTool { names: programs.iter().map(ToString::to_string).collect() })
 }
 
 /// Runs the first available of `programs` in a chroot of the running etcd container. The image has no shell.
 fn run_in_container(node: &Node, programs: &[&str], arguments: &[&str]) -> Result<()> {
     let found = node.find_component(Process::Etcd);
-    let pid = found.first().ok_or("no etcd runs on this node")?.id.pid;
+    let pid = found.first().ok_or(Error::NotRunning { process: Process::Etcd })?.id.pid;
     let root = format!("/proc/{pid}/root");
     let program = find_program(node, &root, programs)?;
     node.run("chroot", &[&[root.as_str(), &program], arguments].concat()).map(drop)
@@ -63,7 +64,7 @@ pub fn write_revisions(node: &Node, count: u32) -> Result<ActionReport> {
     send_with(node, &options, &format!("{LOCAL}/v3/kv/put?n=[1-{count}]"), Some(&put), 60)?;
     let grown = Identity::read(node)?.revision.saturating_sub(before);
     if grown < u64::from(count) {
-        return Err(format!("etcd's revision grew by {grown} after {count} writes"));
+        return Err(Error::TooFewRevisions { increase: grown, writes: count });
     }
     Ok(changed())
 }
@@ -91,7 +92,7 @@ pub fn build(node: &Node, token: &str, bump: Option<u64>) -> Result<ActionReport
 
 pub fn swap(node: &Node) -> Result<ActionReport> {
     if !node.find_component(Process::Etcd).is_empty() {
-        return Err("etcd still runs".to_owned());
+        return Err(Error::StillRunning { process: Process::Etcd });
     }
     let layout = Layout::read(node)?;
     rename(node, &layout.data, &layout.former)?;
@@ -121,8 +122,8 @@ pub fn check(node: &Node) -> Result<String> {
         now.cluster, now.revision, before.cluster, before.revision
     );
     match now.leader {
-        0 => Err(format!("it has no leader: {seen}")),
-        _ if now.cluster == before.cluster => Err(seen),
+        0 => Err(Error::ConditionNotMet { observed: format!("no leader in {seen}") }),
+        _ if now.cluster == before.cluster => Err(Error::ConditionNotMet { observed: seen }),
         _ => Ok(seen),
     }
 }

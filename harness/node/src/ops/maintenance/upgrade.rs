@@ -8,7 +8,8 @@ use recoup_node::RELEASE;
 
 use super::work::{changed, file, finally, so_far};
 use crate::{
-    node::{Node, Result, remove_file},
+    error::{Error, Result, with_operation},
+    node::{Node, remove_file},
     ops::{static_pod::manifest, unit},
 };
 
@@ -19,7 +20,7 @@ const IGNORED: &str = "--ignore-preflight-errors=Swap,SystemVerification,CreateJ
                        FileContent--proc-sys-net-bridge-bridge-nf-call-iptables";
 
 fn read_version(node: &Node, path: &str) -> Result<String> {
-    node.text(path).map(|text| text.trim().to_owned()).ok_or_else(|| format!("there is no {path}"))
+    node.read_text(path).map(|text| text.trim().to_owned())
 }
 
 fn target(node: &Node) -> Result<String> {
@@ -36,14 +37,12 @@ pub fn check_release(node: &Node) -> Result<String> {
     let from = read_version(node, VERSION)?;
     let to = target(node)?;
     match parse(&from).zip(parse(&to)) {
-        Some((old, new)) if new <= old => {
-            Err(format!("{to} is not newer than {from}: start from an older version"))
-        }
+        Some((old, new)) if new <= old => Err(Error::VersionNotNewer { from, to }),
         Some(((old, _), (new, _))) if new > old + 1 => {
-            Err(format!("kubeadm skips no minor version: upgrade {from} to 1.{}, not to {to}", old + 1))
+            Err(Error::MinorVersionSkipped { from, to, next_minor: old + 1 })
         }
         Some(_) => Ok(format!("from {from} to {to}")),
-        None => Err(format!("{from} or {to} is no version of Kubernetes")),
+        None => Err(Error::InvalidVersion { from, to }),
     }
 }
 
@@ -69,16 +68,20 @@ pub fn start(node: &Node, first: bool) -> Result<ActionReport> {
     shell.arg(status).arg(node.path(&file("kubeadm.log")));
     shell.args(if first { vec!["apply", &version, "--yes", IGNORED] } else { vec!["node", IGNORED] });
     shell.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::null());
-    shell.spawn().map(|_| changed()).map_err(|error| format!("kubeadm cannot be started: {error}"))
+    shell.spawn().map(|_| changed()).map_err(with_operation("start kubeadm"))
 }
 
 pub fn check_kubeadm(node: &Node) -> ActionReport {
     let log = node.text(&file("kubeadm.log")).unwrap_or_default();
     let last = log.lines().rfind(|line| line.starts_with("error")).or(log.lines().last()).unwrap_or_default();
     match node.text(&file("kubeadm.status")).unwrap_or_default().trim() {
-        "" => so_far(Err(format!("it still runs: {last:.300}"))),
+        "" => so_far(Err(Error::KubeadmRunning { last_line: last.to_owned() })),
         "0" => finally(Ok("exit status 0".to_owned())),
-        status => finally(Err(format!("exit status {status}: {last:.300} (see {})", file("kubeadm.log")))),
+        status => finally(Err(Error::KubeadmFailed {
+            status: status.to_owned(),
+            last_line: last.to_owned(),
+            log: file("kubeadm.log"),
+        })),
     }
 }
 
@@ -97,7 +100,7 @@ pub fn install_kubelet(node: &Node) -> Result<ActionReport> {
 /// Returns the `--version` of the binary that the component's process is running.
 fn running_version(node: &Node, process: Process) -> Result<String> {
     let found = node.find_component(process);
-    let pid = found.first().ok_or_else(|| format!("no {process} runs"))?.id.pid;
+    let pid = found.first().ok_or(Error::NotRunning { process })?.id.pid;
     let answer = node.run(&format!("/proc/{pid}/exe"), &["--version"])?;
     Ok(answer.split_whitespace().last().unwrap_or_default().to_owned())
 }
@@ -113,7 +116,7 @@ pub fn check_versions(node: &Node, kubelet: bool) -> Result<String> {
         holds &= (parse(&version) == target) == is_new;
         seen.push(format!("{process} {version}"));
     }
-    if holds { Ok(seen.join(", ")) } else { Err(seen.join(", ")) }
+    if holds { Ok(seen.join(", ")) } else { Err(Error::ConditionNotMet { observed: seen.join(", ") }) }
 }
 
 #[cfg(test)]
@@ -131,9 +134,9 @@ mod tests {
         };
         assert_eq!(check("v1.34.0-rc.1").unwrap(), "from v1.33.4 to v1.34.0-rc.1");
         assert!(check("v1.33.10").is_ok());
-        assert!(check("v1.33.4").unwrap_err().contains("is not newer"));
-        assert!(check("v1.32.9").unwrap_err().contains("is not newer"));
-        assert!(check("v1.35.0").unwrap_err().contains("to 1.34, not to v1.35.0"));
+        assert!(check("v1.33.4").unwrap_err().full_message().contains("is not newer"));
+        assert!(check("v1.32.9").unwrap_err().full_message().contains("is not newer"));
+        assert!(check("v1.35.0").unwrap_err().full_message().contains("to 1.34, not to v1.35.0"));
     }
 
     #[test]

@@ -6,7 +6,10 @@ use recoup_action::{action::ActionReport, maintenance::Condition};
 use recoup_node::{DOUBT, WORK};
 
 use super::layout::Layout;
-use crate::node::{Node, Result, remove_file, with_path, write};
+use crate::{
+    error::{Result, with_path},
+    node::{Node, remove_file, write},
+};
 
 /// Returns the path of a file in the working directory.
 pub fn file(name: &str) -> String {
@@ -58,7 +61,7 @@ pub fn finally(seen: Result<String>) -> ActionReport {
 
 fn report(seen: Result<String>, is_final: bool) -> ActionReport {
     let holds = seen.is_ok();
-    let seen = seen.unwrap_or_else(|why| why);
+    let seen = seen.unwrap_or_else(|error| error.full_message());
     ActionReport { condition: Some(Condition { holds, is_final, seen }), ..ActionReport::default() }
 }
 
