@@ -7,6 +7,7 @@
 
 mod chaos_toolkit;
 mod draft;
+mod error;
 mod faults;
 mod krkn;
 mod powerfulseal;

@@ -7,6 +7,7 @@ use serde_json::{Value, json};
 
 use crate::{
     draft::{Action, Check, Draft, Fault, Item, Recovery},
+    error::DraftError,
     text::{comment, mapping, scalar, slug, time},
 };
 
@@ -193,15 +194,15 @@ impl Suite {
             Some((step, waited)) => {
                 let why = if self.ending.is_zero() {
                     format!(
-                        "The original checks once, {} after step {step}. recoup checks continuously, and failures \
-                         must stop before the original check would time out.",
+                        "The original checks once, {} after step {step}. recoup checks continuously, and \
+                         failures must stop before the original check would time out.",
                         time(waited)
                     )
                 } else {
                     format!(
-                        "The original checks once, {} after the pods of step {step} have terminated. This budget \
-                         includes the full {} allowed for termination, so recoup may pass where the original \
-                         fails. Reduce the budget to the time that you expect.",
+                        "The original checks once, {} after the pods of step {step} have terminated. This \
+                         budget includes the full {} allowed for termination, so recoup may pass where the \
+                         original fails. Reduce the budget to the time that you expect.",
                         time(waited),
                         time(self.ending)
                     )
@@ -238,7 +239,7 @@ impl Suite {
 }
 
 /// Writes a draft as a suite. Fails if the suite would test nothing.
-pub fn write(draft: &Draft, name: &str) -> Result<String, &'static str> {
+pub fn write(draft: &Draft, name: &str) -> Result<String, DraftError> {
     let mut suite = Suite { stable: STABLE, ..Suite::default() };
     suite.setup.extend((!draft.setup.is_empty()).then(|| apply(4, &draft.setup, "")));
     // Objects that are applied before the first disruptive fault are its targets, so they belong in `setup`.
@@ -246,7 +247,7 @@ pub fn write(draft: &Draft, name: &str) -> Result<String, &'static str> {
         draft.items.iter().position(|item| fault_of(item).is_some_and(|fault| fault.objects.is_empty()));
     let has_faults = draft.items.iter().any(|item| fault_of(item).is_some());
     if draft.lost_fault && first.is_none() {
-        return Err("none of its faults could be translated");
+        return Err(DraftError::NoFaults);
     }
     for (n, item) in draft.items.iter().enumerate() {
         let later = &draft.items[n + 1..];
@@ -268,7 +269,7 @@ pub fn write(draft: &Draft, name: &str) -> Result<String, &'static str> {
     }
     if suite.milestones.is_empty() && suite.assertions.is_empty() {
         if !has_faults {
-            return Err("it has no faults or checks that recoup can translate");
+            return Err(DraftError::Empty);
         }
         let why = "The original has no checks that recoup can translate, so this suite checks only the \
                    Kubernetes API. Add streams for your application.";
@@ -299,8 +300,7 @@ fn text(draft: &Draft, name: &str, suite: &Suite) -> String {
     if draft.items.iter().filter_map(fault_of).any(|fault| fault.has_bystanders) {
         text += &comment(
             2,
-            "The original ignores these side effects. Remove any that should fail the \
-                         experiment.",
+            "The original ignores these side effects. Remove any that should fail the experiment.",
         );
         text += "  expects: [{leaseMoves: any}, {leaderMoves: any}, {nodeNotReady: any}, {containerRestarts: {on: any}}]\n";
     }

@@ -9,7 +9,9 @@ use recoup_model::{
 };
 
 use crate::{
-    chaos_toolkit, krkn, powerfulseal,
+    chaos_toolkit,
+    error::DraftError,
+    krkn, powerfulseal,
     source::Source,
     suite,
     text::{comment, slug},
@@ -90,7 +92,7 @@ pub fn translate(file: &str, text: &str, options: &Options) -> Result<Translatio
             name += &format!("-{number}");
         }
         untranslated.extend(draft.untranslated.clone());
-        match suite::write(draft, &name).map_err(str::to_owned).and_then(checked) {
+        match suite::write(draft, &name).and_then(checked) {
             Ok(text) => suites.push(text),
             Err(why) => {
                 let why = format!("the experiment {:?} was skipped: {why}", draft.title);
@@ -128,10 +130,7 @@ pub fn translate(file: &str, text: &str, options: &Options) -> Result<Translatio
 }
 
 /// Returns the suite if it passes recoup's validation.
-fn checked(suite: String) -> Result<String, String> {
-    let Err(SuiteError(problems)) = load("", &suite) else { return Ok(suite) };
-    let each = problems
-        .iter()
-        .map(|one| format!("{}: {}", one.field.rsplit('.').next().unwrap_or_default(), one.message));
-    Err(format!("the translated suite would be invalid ({})", each.collect::<Vec<_>>().join("; ")))
+fn checked(suite: String) -> Result<String, DraftError> {
+    load("", &suite)?;
+    Ok(suite)
 }

@@ -55,8 +55,9 @@ fn sample(action: &Field<'_>, repeats: &mut Repeats, differences: &mut Vec<Strin
                 }
                 repeats.times = times;
                 differences.push(
-                    "The schedule applies only if you use the command at the top of this file; set your time zone in it. \
-                    PowerfulSeal restricts only this step to the schedule, but recoup restricts all scenarios."
+                    "The schedule applies only if you use the command at the top of this file; set your \
+                     time zone in it. PowerfulSeal restricts only this step to the schedule, but recoup \
+                     restricts all scenarios."
                         .to_owned(),
                 );
             }
