@@ -74,6 +74,8 @@ jobs:
       - run: ./scripts/setup && cargo test --locked
       - name: the script tests that need jq
         run: cargo test --locked --test scripts -- --ignored
+      - name: the tests that need IPv6
+        run: cargo test --locked --workspace --bin recoup-node -- --ignored
       - name: every experiment on the simulated cluster
         run: cargo test --locked --test suites -- --include-ignored
       - name: test names do not depend on the cluster type
