@@ -1,7 +1,7 @@
 //! Every built-in experiment as a test: `cargo test --test suites -- --include-ignored`.
 //!
 //! The quick set runs by default. `RECOUP_CLUSTER=kind|sim|auto` chooses the cluster; in CI, `auto` never simulates,
-//! and the tests fail if no cluster is available. docs/guides/library.md lists the other variables.
+//! and the tests fail if no cluster is available. docs/reference/library.md lists the other variables.
 
 use recoup_model::plan::builtin::builtin;
 

@@ -140,7 +140,7 @@ jobs:
         with: {persist-credentials: false}
       - run: cargo build --locked
 
-  # The installation methods in docs/start/install.md that build from source.
+  # The installation methods in docs/guide/install.md that build from source.
   install:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -1,5 +1,5 @@
 # A reusable workflow that runs one job per Kubernetes version and shard, and merges the results into one table.
-# live.yml and nightly.yml call it, and so can other repositories: see docs/guides/ci.md.
+# live.yml and nightly.yml call it, and so can other repositories: see docs/guide/ci.md.
 name: clusters
 on:
   workflow_call:

@@ -1,4 +1,4 @@
-# Like ha, with API server flags that shorten outages. docs/guides/incidents.md explains the trade-offs.
+# Like ha, with API server flags that shorten outages. docs/reference/clusters.md explains the trade-offs.
 name: ha-hardened
 apiServer:
   etcd-servers: ALL_MEMBERS

@@ -1,5 +1,5 @@
 # Acceptance questions for a managed Kubernetes service. The first question needs only a kubeconfig. For the others,
-# recoup reports what is missing (docs/guides/acceptance.md). Copy this file, and replace the example product with yours.
+# recoup reports what is missing (docs/reference/acceptance.md). Copy this file, and replace the example product with yours.
 apiVersion: recoup/v1
 kind: Acceptance
 metadata: {name: managed}

@@ -1,4 +1,4 @@
-# Known bugs of upstream Kubernetes. docs/guides/state.md describes the fields.
+# Known bugs of upstream Kubernetes. docs/reference/rules.md describes the fields.
 #
 # A range without `from` may begin later than the oldest version that runs the canaries. `fixedIn` lists a backport only if
 # its version is known, so a range may include a few versions that already have the fix.

@@ -26,7 +26,7 @@ pub fn advise(foreign: &str) -> String {
     format!(
         "`{}` writes an image for {}. For {foreign}, set {} to the recoup-node binary from the release \
          archive recoup-{machine}-linux.tar.gz, save the image again, and push it under a new tag \
-         (docs/guides/disrupt.md)",
+         (docs/reference/clusters.md)",
         Remedy::ImageSave,
         agent::architecture(),
         agent::OVERRIDE

@@ -202,7 +202,7 @@ fn find_help(cause: &(dyn Error + 'static)) -> Option<String> {
     }
     if let Some(ProfileError::File(_)) = cause.downcast_ref() {
         return Some(
-            "docs/guides/your-cluster.md describes kind configurations; nothing was created".to_owned(),
+            "docs/reference/clusters.md describes kind configurations; nothing was created".to_owned(),
         );
     }
     let doctor = Remedy::Doctor;

@@ -1,4 +1,4 @@
-//! Chaos experiments on a Kubernetes cluster, as tests of your own crate. docs/guides/library.md is the guide.
+//! Chaos experiments on a Kubernetes cluster, as tests of your own crate. docs/reference/library.md is the guide.
 //!
 //! - [`test_suites`] runs each experiment in a directory of suite files as a test.
 //! - [`test_app`] runs built-in experiments against your application.

@@ -119,7 +119,7 @@ mod tests {
         // Bytes, not characters.
         assert_eq!(breaches("README.md", &"é".repeat(README_BYTES / 2 + 1)).len(), 1);
         assert!(
-            breaches("docs/reference/figures.md", &"x".repeat(README_BYTES + 1)).is_empty(),
+            breaches("docs/internals/measurements.md", &"x".repeat(README_BYTES + 1)).is_empty(),
             "only the README"
         );
     }

@@ -98,11 +98,11 @@ fn picture(root: &Path, run: &Path) -> Result<()> {
     let browser = ["chromium", "google-chrome"].into_iter().find(works);
     let mut browser = Command::new(browser.context("neither chromium nor google-chrome is installed")?);
     browser.args(["--headless=new", "--no-sandbox", "--hide-scrollbars", "--window-size=1300,900"]);
-    browser.arg(format!("--screenshot={}", root.join("docs/start/report.png").display()));
+    browser.arg(format!("--screenshot={}", root.join("docs/guide/report.png").display()));
     let taken = output(browser.arg(format!("file://{}", copy.display())));
     fs::remove_file(&copy)?;
     taken?;
-    println!("wrote docs/start/report.png");
+    println!("wrote docs/guide/report.png");
     Ok(())
 }
 

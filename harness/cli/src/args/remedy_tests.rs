@@ -156,7 +156,7 @@ fn every_variable_in_a_message_is_read_by_something() {
 
 #[test]
 fn every_message_that_the_documentation_explains_exists() {
-    let page = fs::read_to_string(root().join("docs/guides/troubleshooting.md")).unwrap();
+    let page = fs::read_to_string(root().join("docs/guide/troubleshooting.md")).unwrap();
     // The rest of the page explains cargo's messages.
     let (page, _) = page.split_once("## Building").unwrap();
     let mut sources = sources();

@@ -44,7 +44,7 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
         CliError::new(
             Exit::Usage,
             error.to_string(),
-            "docs/guides/acceptance.md lists the fields; nothing was run",
+            "docs/reference/acceptance.md lists the fields; nothing was run",
         )
     })?;
     let known = known_plans(&file, folder.as_deref())?;
@@ -302,9 +302,10 @@ mod tests {
 
     #[test]
     fn the_example_in_the_documentation_is_valid() {
-        let guide = include_str!("../../../../docs/guides/acceptance.md");
+        let guide = include_str!("../../../../docs/guide/existing-clusters.md");
         let example = guide.split("```yaml\n").nth(1).unwrap().split("```").next().unwrap();
-        acceptance::load("docs/guides/acceptance.md", example).unwrap_or_else(|error| panic!("{error}"));
+        acceptance::load("docs/guide/existing-clusters.md", example)
+            .unwrap_or_else(|error| panic!("{error}"));
     }
 
     #[test]

@@ -12,7 +12,7 @@ pub fn save(file: &Path) -> Result<()> {
     let Archive { name, content } = Archive::workload()?;
     std::fs::write(file, content).with_context(|| file.display().to_string())?;
     tell(&format!(
-        "the image runs on {} nodes; for other architectures, set RECOUP_NODE_BIN (docs/guides/disrupt.md)",
+        "the image runs on {} nodes; for other architectures, set RECOUP_NODE_BIN (docs/reference/clusters.md)",
         agent::architecture()
     ));
     print(&format!("{name}\n"))

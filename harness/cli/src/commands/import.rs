@@ -17,7 +17,7 @@ pub fn import(args: &args::Import) -> Result<Exit> {
     let suite_file = args.out.as_ref().map_or("SUITE".into(), |out| out.display().to_string());
     let translation =
         translate(&file, &text, &Options { values: args.set.iter().cloned().collect(), suite_file });
-    let help = "docs/guides/import.md lists what is translated";
+    let help = "docs/reference/import.md lists what is translated";
     let translation = translation.map_err(|error| CliError::new(Exit::Usage, error.to_string(), help))?;
     for part in &translation.untranslated {
         tell(&format!("NOT TRANSLATED  {file}, {part}"));

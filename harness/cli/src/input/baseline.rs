@@ -21,7 +21,7 @@ pub fn read(file: &Path) -> Result<Baseline> {
 /// If the file is invalid, or covers none of the plans.
 pub fn apply(file: &Path, plans: &mut [Plan]) -> Result<()> {
     let name = file.display().to_string();
-    let help = "docs/guides/regressions.md describes baseline files; nothing was run";
+    let help = "docs/reference/baselines.md describes baseline files; nothing was run";
     let unlimited = read(file).and_then(|baseline| Ok(baseline.apply(&name, plans)?));
     let unlimited = unlimited.map_err(|error| CliError::new(Exit::Usage, format!("{error:#}"), help))?;
     if plans.iter().all(|plan| plan.regression.is_none()) {

@@ -1,4 +1,4 @@
-//! API server settings that shorten outages, but that kubeadm does not set. docs/guides/incidents.md
+//! API server settings that shorten outages, but that kubeadm does not set. docs/reference/clusters.md
 //! describes their benefits and costs.
 
 use serde::{Deserialize, Serialize};

@@ -58,7 +58,7 @@ pub fn select(named: &[String], limit: Option<Span>) -> Result<Vec<Plan>> {
         bail!(CliError::new(
             Exit::Usage,
             message,
-            "add the field `gameday` to its variant: see docs/guides/gameday.md"
+            "add the field `gameday` to its variant: see docs/reference/gameday.md"
         ));
     }
     let Some(limit) = limit else { return Ok(plans) };

@@ -1,4 +1,4 @@
-//! The Prometheus metrics of a watch. docs/guides/watch.md lists them.
+//! The Prometheus metrics of a watch. docs/reference/watch.md lists them.
 
 use std::sync::Arc;
 
@@ -156,9 +156,9 @@ mod tests {
         metrics.show(&State::default(), &plans, &["99% over 1h".parse().unwrap()], 0);
         let served = metrics.streams.text();
         let users = [
-            include_str!("../../../../../docs/guides/grafana.json"),
-            include_str!("../../../../../docs/guides/alerts.yaml"),
-            include_str!("../../../../../docs/guides/watch.md"),
+            include_str!("../../../../../docs/reference/grafana.json"),
+            include_str!("../../../../../docs/reference/alerts.yaml"),
+            include_str!("../../../../../docs/reference/watch.md"),
         ];
         for text in users {
             let end = |c: char| !c.is_ascii_lowercase() && c != '_';
