@@ -59,15 +59,15 @@ pub(crate) fn architecture_of(program: &[u8]) -> &'static str {
         _ => 0,
     };
     let named = ARCHITECTURES.iter().find(|(known, ..)| *known == number);
-    let own = ARCHITECTURES.iter().find(|(.., machine)| *machine == env::consts::ARCH);
+    let own = ARCHITECTURES.iter().find(|(.., uname_architecture)| *uname_architecture == env::consts::ARCH);
     named.or(own).map_or(env::consts::ARCH, |(_, name, _)| *name)
 }
 
 /// Returns the name of an architecture in `uname -m` and in release archives, for example `aarch64` for
 /// `arm64`.
-pub(crate) fn machine(architecture: &str) -> &str {
+pub(crate) fn uname_architecture(architecture: &str) -> &str {
     let found = ARCHITECTURES.iter().find(|(_, name, _)| *name == architecture);
-    found.map_or(architecture, |(.., machine)| *machine)
+    found.map_or(architecture, |(.., uname_architecture)| *uname_architecture)
 }
 
 /// The SHA-256 of these bytes.

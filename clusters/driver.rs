@@ -33,21 +33,21 @@ use crate::{
 /// Time limit of `describe` and `evidence`.
 const ANSWER_LIMIT: Duration = Duration::from_secs(30);
 /// How many of the driver's last output lines go into an error.
-const KEPT_LINES: usize = 10;
+const ERROR_LINES: usize = 10;
 
 /// The allowlist of drivers, which is empty by default. Clones share the same list.
 #[derive(Clone, Debug, Default)]
-pub struct Drivers(Arc<Mutex<Consent>>);
+pub struct Drivers(Arc<Mutex<Allowlist>>);
 
 /// The allowed and the rejected drivers, by canonical path.
 #[derive(Debug, Default)]
-struct Consent {
+struct Allowlist {
     allowed: BTreeSet<String>,
-    refused: BTreeSet<String>,
+    rejected: BTreeSet<String>,
 }
 
 impl Drivers {
-    fn consent(&self) -> MutexGuard<'_, Consent> {
+    fn allowlist(&self) -> MutexGuard<'_, Allowlist> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -57,18 +57,18 @@ impl Drivers {
     /// Fails if the file does not exist.
     pub fn allow(&self, driver: &Path) -> io::Result<String> {
         let path = real_path(driver)?;
-        self.consent().allowed.insert(path.clone());
+        self.allowlist().allowed.insert(path.clone());
         Ok(path)
     }
 
     /// Returns the canonical paths of the allowed drivers.
     pub fn allowed(&self) -> Vec<String> {
-        self.consent().allowed.iter().cloned().collect()
+        self.allowlist().allowed.iter().cloned().collect()
     }
 
     /// The drivers that were not run because they are not allowed.
-    pub fn refused(&self) -> Vec<String> {
-        self.consent().refused.iter().cloned().collect()
+    pub fn rejected(&self) -> Vec<String> {
+        self.allowlist().rejected.iter().cloned().collect()
     }
 
     /// Checks that a driver is allowed, and returns its canonical path.
@@ -77,13 +77,13 @@ impl Drivers {
     /// Fails if the driver is not allowed.
     pub fn check(&self, driver: &str) -> Result<String, ClusterError> {
         let path = real_path(Path::new(driver)).unwrap_or_else(|_| driver.to_owned());
-        let mut consent = self.consent();
-        if consent.allowed.contains(&path) {
+        let mut allowlist = self.allowlist();
+        if allowlist.allowed.contains(&path) {
             return Ok(path);
         }
         let missing = format!("the command line does not allow the driver {}", quoted(&path));
         let remedy = format!("if you trust it, add {}", option(&path));
-        consent.refused.insert(path);
+        allowlist.rejected.insert(path);
         Err(ClusterError::Missing { missing, remedy })
     }
 
@@ -109,8 +109,8 @@ impl Drivers {
             DriverCommand::Evidence => self.run(driver, &evidence, ANSWER_LIMIT).await?.status.success(),
             DriverCommand::Undo => {
                 // Undo the operation even if `evidence` fails.
-                let answer = self.run(driver, &evidence, ANSWER_LIMIT).await;
-                let in_effect = answer.is_ok_and(|ended| ended.status.success());
+                let response = self.run(driver, &evidence, ANSWER_LIMIT).await;
+                let in_effect = response.is_ok_and(|ended| ended.status.success());
                 self.succeed(driver, &["undo", name], within.0).await?;
                 in_effect
             }
@@ -123,7 +123,7 @@ impl Drivers {
         driver: &str,
         arguments: &[&str],
         limit: Duration,
-    ) -> Result<subprocess::Ended, ClusterError> {
+    ) -> Result<subprocess::ProcessOutput, ClusterError> {
         let mut command = Command::new(self.check(driver)?);
         command.args(arguments);
         let line = command_line(&[[driver].as_slice(), arguments].concat());
@@ -141,7 +141,7 @@ impl Drivers {
         if ended.status.success() {
             return Ok(ended.stdout);
         }
-        let last = &ended.lines[ended.lines.len().saturating_sub(KEPT_LINES)..];
+        let last = &ended.lines[ended.lines.len().saturating_sub(ERROR_LINES)..];
         let command = command_line(&[[driver].as_slice(), arguments].concat());
         Err(ClusterError::Command { command, status: ended.status.to_string(), output: last.join("\n") })
     }
@@ -200,8 +200,11 @@ esac
             let operation = DriverAction { driver, name: name.to_owned(), command, within };
             async move { drivers.operate(&operation).await }
         };
-        let refused = ask("fail-over", DriverCommand::Inject).await.unwrap_err().to_string();
-        assert!(refused.contains("does not allow the driver") && refused.contains("--driver="), "{refused}");
+        let rejected = ask("fail-over", DriverCommand::Inject).await.unwrap_err().to_string();
+        assert!(
+            rejected.contains("does not allow the driver") && rejected.contains("--driver="),
+            "{rejected}"
+        );
         assert!(
             ask("fail-over", DriverCommand::Undo).await.is_err() && !dir.path().join("driver.on").exists()
         );

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use recoup_model::{
     cluster::observation::Failure,
-    figure,
+    humanize,
     remedy::{Remedy, RunOn},
 };
 
@@ -46,7 +46,7 @@ pub enum ClusterError {
         briefly: bool,
     },
     #[error("cluster {name:?} exists, but {what}: {remedy}")]
-    Unfit { name: String, what: String, remedy: String },
+    Unusable { name: String, what: String, remedy: String },
     /// The cluster reports a permanent problem that prevents the setup of any experiment.
     #[error("{what}: {why}")]
     Blocked { what: String, why: String },
@@ -72,7 +72,7 @@ pub enum ClusterError {
     /// A local file could not be read or written.
     #[error("{path}: {source}")]
     File { path: String, source: std::io::Error },
-    #[error("waited {} for {what}: {last}", figure::duration(*waited))]
+    #[error("waited {} for {what}: {last}", humanize::duration(*waited))]
     TimedOut { waited: Duration, what: String, last: String },
 }
 

@@ -36,7 +36,7 @@ pub(crate) const UNTAINTED: &str = "kind: InitConfiguration\nnodeRegistration: {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KindConfig {
-    kind: Kind,
+    kind: ConfigKind,
     api_version: ApiVersion,
     #[serde(default)]
     pub(crate) name: Option<String>,
@@ -61,7 +61,7 @@ pub struct KindConfig {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-enum Kind {
+enum ConfigKind {
     #[default]
     Cluster,
 }
@@ -446,8 +446,8 @@ mod tests {
     }
 
     #[test]
-    fn a_problem_has_its_line_and_cure() {
-        for (fields, line, cure) in [
+    fn a_problem_has_its_line_and_fix() {
+        for (fields, line, suggested_fix) in [
             ("nodes:\n- role: master", 4, "control-plane"),
             ("name: a\nnodes:\n- role: worker", 5, "add `- role: control-plane`"),
             ("featuregates: {}", 3, "featureGates"),
@@ -457,7 +457,10 @@ mod tests {
             ("nodes:\n- extraMounts:\n  - hostPath: /a", 5, "containerPath"),
         ] {
             let error = KindConfig::example(fields).unwrap_err().to_string();
-            assert!(error.starts_with(&format!("kind.yaml:{line}:")) && error.contains(cure), "{error}");
+            assert!(
+                error.starts_with(&format!("kind.yaml:{line}:")) && error.contains(suggested_fix),
+                "{error}"
+            );
         }
     }
 

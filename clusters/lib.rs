@@ -39,4 +39,4 @@ pub use provider::{
     ClusterAccess, ClusterCreation, ClusterRecovery, ClusterRequest, Discarded, ListedCluster, Progress,
     Provider,
 };
-pub use subprocess::run_lasting;
+pub use subprocess::run_until_exit;

@@ -16,7 +16,7 @@ use crate::ClusterError;
 #[async_trait]
 pub trait LoadGenerator: Send + Sync {
     /// Creates the objects for a request load in a dedicated namespace, and opens the load's connections.
-    async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError>;
+    async fn load(&self, requested: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError>;
 
     /// Sends `count` concurrent requests through the ingress controller, and waits for all responses. The
     /// canary pods delay each response by `takes`.

@@ -11,7 +11,7 @@ use std::{
 
 use recoup_model::{
     faults::{Apply, Helm, check_manifest},
-    figure,
+    humanize,
     limits::MANIFEST_BYTES,
     plan::Plan,
     suite::{
@@ -39,7 +39,7 @@ const WITHOUT_CLUSTER: [&str; 3] = ["execution error", "executing \"", "kubeVers
 #[expect(missing_docs, reason = "see the enum")]
 pub enum Programs {
     #[default]
-    Refused,
+    Denied,
     Allowed,
 }
 
@@ -62,7 +62,7 @@ pub enum ManifestError {
 
 impl ManifestError {
     /// Whether this is a failed command whose output contains `words`.
-    fn has_said(&self, words: &str) -> bool {
+    fn output_contains(&self, words: &str) -> bool {
         matches!(self, ManifestError::Program(ClusterError::Command { output, .. }) if output.contains(words))
     }
 }
@@ -116,7 +116,7 @@ pub async fn load(plan: &mut Plan, programs: Programs) -> Result<(), ManifestErr
         }
         if let Some(helm) = &apply.helm {
             apply.previewed = match preview(&id, helm, apply.namespace(), programs, &[]).await {
-                Err(error) if WITHOUT_CLUSTER.iter().any(|words| error.has_said(words)) => Vec::new(),
+                Err(error) if WITHOUT_CLUSTER.iter().any(|words| error.output_contains(words)) => Vec::new(),
                 previewed => previewed?,
             };
         } else if manifests.is_empty() && apply.objects.is_empty() {
@@ -134,7 +134,7 @@ fn allow(id: &str, process: &mut LocalProcess, programs: Programs) -> Result<(),
         return Ok(());
     }
     let id = id.to_owned();
-    if programs == Programs::Refused {
+    if programs == Programs::Denied {
         return Err(ManifestError::NotAllowed { id, line: process.line() });
     }
     let program = process.command.first().cloned().unwrap_or_default();
@@ -236,7 +236,7 @@ pub fn read_file(file: &Path) -> Result<Vec<Value>, SuiteError> {
 
 fn parse(source: &str, bytes: &[u8]) -> Result<Vec<Value>, SuiteError> {
     if bytes.len() as u64 > MANIFEST_BYTES {
-        let limit = figure::bytes(MANIFEST_BYTES);
+        let limit = humanize::bytes(MANIFEST_BYTES);
         return Err(problem(
             Path::new(source),
             format!("the manifests are larger than the limit of {limit}: split them into several files"),
@@ -281,7 +281,7 @@ async fn output(id: &str, words: &[String], programs: Programs) -> Result<Vec<u8
     let id = id.to_owned();
     let line = command_line(words);
     let [program, arguments @ ..] = words else { return Ok(Vec::new()) };
-    if programs == Programs::Refused {
+    if programs == Programs::Denied {
         return Err(ManifestError::NotAllowed { id, line });
     }
     let path = driver::in_path(Path::new(program));
@@ -306,7 +306,7 @@ mod tests {
     async fn loaded(apply: Apply) -> Result<Vec<Value>, ManifestError> {
         let mut plan =
             Plan { id: "a/b".into(), setup: vec![SetupStep::Apply(Box::new(apply))], ..Plan::default() };
-        load(&mut plan, Programs::Refused).await?;
+        load(&mut plan, Programs::Denied).await?;
         Ok(plan.applies_mut().next().unwrap().loaded.take().unwrap())
     }
 
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn hidden_files_are_left_out_and_an_empty_spec_stays() {
+    async fn hidden_files_are_skipped_and_an_empty_spec_stays() {
         let sample = "apiVersion: example.com/v1\nkind: Widget\nmetadata: {name: a}\nspec:\n  # fields\n";
         let all = of_folder(&[(".golangci.yml", "linters: {}"), ("._a.yaml", "\0"), ("a.yaml", sample)])
             .await
@@ -342,7 +342,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_bad_manifest_is_refused_with_its_place() {
+    async fn a_bad_manifest_is_rejected_with_its_place() {
         let nameless = of_folder(&[("a.yaml", &format!("{MAP}---\napiVersion: v1\nkind: Pod\n"))])
             .await
             .unwrap_err()
@@ -369,13 +369,13 @@ mod tests {
 
     #[tokio::test]
     async fn no_program_runs_unless_it_is_allowed() {
-        let refused = loaded(Apply { kustomize: Some("--enable-exec".into()), ..Apply::default() })
+        let rejected = loaded(Apply { kustomize: Some("--enable-exec".into()), ..Apply::default() })
             .await
             .unwrap_err()
             .to_string();
         assert!(
-            refused.contains("kubectl kustomize -- --enable-exec") && refused.contains("--allow-programs"),
-            "{refused}"
+            rejected.contains("kubectl kustomize -- --enable-exec") && rejected.contains("--allow-programs"),
+            "{rejected}"
         );
     }
 

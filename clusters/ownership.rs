@@ -166,7 +166,7 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[test]
-    fn liveness_of_a_holder_is_known_only_on_its_own_machine() {
+    fn liveness_of_a_holder_is_known_only_on_its_own_host() {
         let holder = Holder::this_process(Role::Heal, Path::new("."));
         assert_eq!(holder.is_dead(), Some(false));
         let mut child = std::process::Command::new("true").spawn().unwrap();

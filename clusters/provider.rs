@@ -153,7 +153,7 @@ pub trait Provider: ClusterAccess + ClusterRecovery {
     ///
     /// # Errors
     /// Reports the missing prerequisite, with a suggested fix.
-    async fn usable(&self, wanted: &ClusterRequest) -> Result<(), ClusterError>;
+    async fn usable(&self, requested: &ClusterRequest) -> Result<(), ClusterError>;
 
     /// Returns the reason why the provider does not support a profile, or `None` if it does.
     fn lacks(&self, _profile: &Profile) -> Option<String> {
@@ -171,7 +171,7 @@ pub trait Provider: ClusterAccess + ClusterRecovery {
     /// node logs.
     async fn obtain(
         &self,
-        wanted: &ClusterRequest,
+        requested: &ClusterRequest,
         progress: Progress<'_>,
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError>;
 

@@ -85,15 +85,15 @@ impl SelectedProvider {
 /// timeout.
 pub async fn select_provider(
     option: ClusterOption,
-    wanted: &ClusterRequest,
+    requested: &ClusterRequest,
 ) -> Result<SelectedProvider, ClusterError> {
     if option == ClusterOption::Sim {
         let why = "a simulated cluster was requested".into();
         return Ok(SelectedProvider { kind: ProviderKind::Sim, why, fell_back: false });
     }
-    let usable = KindProvider::default().usable(wanted).await;
+    let usable = KindProvider::default().usable(requested).await;
     // An existing cluster is always a real one.
-    if option == ClusterOption::Auto && !wanted.adopt {
+    if option == ClusterOption::Auto && !requested.adopt {
         return select_automatically(usable, is_ci::cached());
     }
     let why = "a kind cluster was requested".into();
@@ -138,8 +138,8 @@ mod tests {
         let warning = warning.expect("a simulation warns");
         assert!(warning.ends_with("`recoup doctor` shows what is missing"), "{warning}");
         assert!(!warning.contains("install it"), "not short: {warning}");
-        let refused = select(Err(missing()), true).expect_err("a false green").to_string();
-        assert!(refused.contains("there is no `kind`"), "{refused}");
+        let rejected = select(Err(missing()), true).expect_err("a false green").to_string();
+        assert!(rejected.contains("there is no `kind`"), "{rejected}");
         for is_ci in [false, true] {
             let what = "the Docker engine to respond".into();
             let last = "no response".into();

@@ -24,7 +24,7 @@ const NAME_LENGTH: usize = 120;
 /// A killed process is reaped by its parent within milliseconds.
 const COLLECT_LIMIT: Duration = Duration::from_secs(2);
 
-pub struct Ended {
+pub struct ProcessOutput {
     pub status: ExitStatus,
     pub stdout: Vec<u8>,
     /// The lines of stderr.
@@ -41,7 +41,7 @@ pub async fn run(
     line: &str,
     limit: Duration,
     on_line: &mut (dyn FnMut(&str) + Send),
-) -> Result<Ended, ClusterError> {
+) -> Result<ProcessOutput, ClusterError> {
     run_beside(command, None, line, limit, on_line).await
 }
 
@@ -52,7 +52,7 @@ pub async fn run_tethered(
     line: &str,
     limit: Duration,
     scratch: Option<&Path>,
-) -> Result<Ended, ClusterError> {
+) -> Result<ProcessOutput, ClusterError> {
     run_beside(command, Some(guard(scratch)), line, limit, &mut |_| ()).await
 }
 
@@ -69,7 +69,7 @@ fn guard(scratch: Option<&Path>) -> Command {
 ///
 /// # Errors
 /// Fails if the command cannot be started.
-pub async fn run_lasting(
+pub async fn run_until_exit(
     mut command: Command,
     on_line: &(dyn Fn(&str) + Sync),
 ) -> std::io::Result<ExitStatus> {
@@ -107,7 +107,7 @@ async fn run_beside(
     line: &str,
     limit: Duration,
     on_line: &mut (dyn FnMut(&str) + Send),
-) -> Result<Ended, ClusterError> {
+) -> Result<ProcessOutput, ClusterError> {
     let failed = |source| ClusterError::File { path: line.to_owned(), source };
     command.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).kill_on_drop(true);
     // A separate process group can be killed as a unit, and does not receive the Ctrl-C that recoup handles
@@ -123,7 +123,7 @@ async fn run_beside(
             let (status, stdout) = ended.map_err(failed)?;
             // The process was reaped: its PID may now be reused.
             group.pid = None;
-            Ok(Ended { status, stdout, lines })
+            Ok(ProcessOutput { status, stdout, lines })
         }
         Err(_) => {
             let started = group.pid.map(|pid| group_members(Path::new("/proc"), pid)).unwrap_or_default();

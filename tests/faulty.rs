@@ -163,9 +163,9 @@ pub trait Interceptor: Send + Sync {
     async fn load(
         &self,
         cluster: &Arc<dyn Cluster>,
-        wanted: &LoadSettings,
+        requested: &LoadSettings,
     ) -> Result<Arc<dyn LoadTarget>, ClusterError> {
-        cluster.load(wanted).await
+        cluster.load(requested).await
     }
 
     /// See [`ClusterHealth::processors`].
@@ -197,14 +197,14 @@ pub enum Interception {
     /// The call panics.
     Panic,
     /// The call fails.
-    Refuse,
+    Fail,
 }
 
 /// An interceptor that handles each action independently.
-struct Meddler<F>(F);
+struct ActionInterceptor<F>(F);
 
 #[async_trait]
-impl<F: Fn(&NodeAction) -> Interception + Send + Sync> Interceptor for Meddler<F> {
+impl<F: Fn(&NodeAction) -> Interception + Send + Sync> Interceptor for ActionInterceptor<F> {
     /// An action is performed only if its future is awaited.
     async fn act(
         &self,
@@ -216,7 +216,7 @@ impl<F: Fn(&NodeAction) -> Interception + Send + Sync> Interceptor for Meddler<F
             Interception::None => nodes.act(node, action).await,
             Interception::Swallow => Ok(ActionReport::default()),
             Interception::Panic => panic!("a panic on purpose: {}", action.name()),
-            Interception::Refuse => Err(ClusterError::NoSuchNode(node.to_owned())),
+            Interception::Fail => Err(ClusterError::NoSuchNode(node.to_owned())),
         }
     }
 }
@@ -228,12 +228,12 @@ pub struct FaultyProvider {
 }
 
 impl FaultyProvider {
-    /// Wraps the simulation. `meddler` decides how each node action is handled.
+    /// Wraps the simulation. `intercept` decides how each node action is handled.
     pub fn new(
         sim: &Arc<SimProvider>,
-        meddler: impl Fn(&NodeAction) -> Interception + Send + Sync + 'static,
+        intercept: impl Fn(&NodeAction) -> Interception + Send + Sync + 'static,
     ) -> Arc<FaultyProvider> {
-        FaultyProvider::with(Arc::<SimProvider>::clone(sim), Arc::new(Meddler(meddler)))
+        FaultyProvider::with(Arc::<SimProvider>::clone(sim), Arc::new(ActionInterceptor(intercept)))
     }
 
     /// Wraps any provider.
@@ -248,8 +248,8 @@ impl Provider for FaultyProvider {
         self.inner.kind()
     }
 
-    async fn usable(&self, wanted: &ClusterRequest) -> Result<(), ClusterError> {
-        self.inner.usable(wanted).await
+    async fn usable(&self, requested: &ClusterRequest) -> Result<(), ClusterError> {
+        self.inner.usable(requested).await
     }
 
     async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError> {
@@ -258,10 +258,10 @@ impl Provider for FaultyProvider {
 
     async fn obtain(
         &self,
-        wanted: &ClusterRequest,
+        requested: &ClusterRequest,
         progress: Progress<'_>,
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
-        let (inner, created) = self.inner.obtain(wanted, progress).await?;
+        let (inner, created) = self.inner.obtain(requested, progress).await?;
         self.interceptor.obtained(&inner);
         Ok((Arc::new(Faulty { inner, interceptor: Arc::clone(&self.interceptor) }), created))
     }
@@ -475,8 +475,8 @@ impl WriteHistory for Faulty {
 
 #[async_trait]
 impl LoadGenerator for Faulty {
-    async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
-        self.interceptor.load(&self.inner, wanted).await
+    async fn load(&self, requested: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
+        self.interceptor.load(&self.inner, requested).await
     }
 
     async fn request_slowly(&self, count: u32, takes: Duration) -> Result<SlowRequests, Failure> {

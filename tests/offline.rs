@@ -62,7 +62,7 @@ fn folder() -> std::io::Result<TempDir> {
 }
 
 /// A temporary directory for runs, with its own simulated clusters.
-pub struct Lab {
+pub struct TestEnvironment {
     runs: TempDir,
     /// The provider of the simulated clusters.
     pub sim: Arc<SimProvider>,
@@ -89,13 +89,13 @@ pub struct FinishedRun {
     pub experiments: Vec<Result<ExperimentResult, EngineError>>,
 }
 
-impl Lab {
+impl TestEnvironment {
     /// Creates an environment without clusters or runs.
     ///
     /// # Errors
     /// If the temporary directory cannot be created.
-    pub fn new() -> Result<Lab> {
-        Ok(Lab {
+    pub fn new() -> Result<TestEnvironment> {
+        Ok(TestEnvironment {
             runs: folder()?,
             sim: Arc::new(SimProvider::default()),
             provider: None,
@@ -112,8 +112,8 @@ impl Lab {
     /// # Errors
     /// If the cluster cannot be created.
     pub async fn make(&self, creation: ClusterCreation) -> Result<()> {
-        let wanted = ClusterRequest { seed: 1, creation, ..ClusterRequest::new("ha", None)? };
-        self.sim.obtain(&wanted, &|_| ()).await?;
+        let expected = ClusterRequest { seed: 1, creation, ..ClusterRequest::new("ha", None)? };
+        self.sim.obtain(&expected, &|_| ()).await?;
         Ok(())
     }
 
@@ -205,10 +205,10 @@ impl Lab {
         self.run_with_listener(plans, seed, |_| {}).await
     }
 
-    /// Like [`Lab::run`], but passes each record to `listener`.
+    /// Like [`TestEnvironment::run`], but passes each record to `listener`.
     ///
     /// # Errors
-    /// See [`Lab::run`].
+    /// See [`TestEnvironment::run`].
     pub async fn run_with_listener(
         &self,
         plans: &[Plan],

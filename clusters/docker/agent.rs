@@ -76,7 +76,7 @@ mod tests {
 
     /// Runs this build's agent as a node would.
     #[test]
-    fn the_agent_is_copied_atomically_answers_in_json_and_reports_errors_as_text() {
+    fn the_agent_is_copied_atomically_responds_in_json_and_reports_errors_as_text() {
         let built = &*program().unwrap();
         assert!(built.starts_with(b"\x7fELF"), "{} bytes", built.len());
         assert!(path().unwrap().starts_with("/kind/recoup/recoup-node-"));
@@ -103,8 +103,8 @@ mod tests {
         let act = |action: &str| Command::new(&program).args(["act", action]).output().unwrap();
         let output = act(r#"{"do":"inspect","process":"etcd"}"#);
         assert!(output.status.success(), "{output:?}");
-        let answer: recoup_node::Answer = serde_json::from_slice(&output.stdout).unwrap();
-        assert!(answer.ended >= answer.began && !answer.report.changed, "{answer:?}");
+        let response: recoup_node::Response = serde_json::from_slice(&output.stdout).unwrap();
+        assert!(response.ended >= response.began && !response.report.changed, "{response:?}");
         let output = act(r#"{"do":"pause"}"#);
         assert_eq!(output.status.code(), Some(1));
         assert_eq!(output.stderr, b"pausing the node cannot be done by the node itself\n");

@@ -210,7 +210,7 @@ mod tests {
     }
 
     #[test]
-    fn a_stopped_container_has_no_address_and_a_container_without_role_is_left_out() {
+    fn a_stopped_container_has_no_address_and_a_container_without_role_is_skipped() {
         let stopped = json!({
             "Names": ["/c-worker"], "State": "exited",
             "Labels": {"io.x-k8s.kind.cluster": "c", "io.x-k8s.kind.role": "worker"},

@@ -339,7 +339,7 @@ mod tests {
 
     /// Otherwise, recoup would simulate a cluster although there is an engine.
     #[tokio::test(start_paused = true)]
-    async fn an_engine_that_does_not_answer_is_not_taken_for_a_missing_one() {
+    async fn an_engine_that_does_not_respond_is_not_taken_for_a_missing_one() {
         let dir = tempfile::tempdir().expect("a folder");
         let socket = dir.path().join("docker.sock");
         let _accepts = UnixListener::bind(&socket).expect("a socket");

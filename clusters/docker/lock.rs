@@ -15,7 +15,7 @@ use async_trait::async_trait;
 use bollard::container::LogOutput;
 use futures::StreamExt;
 use recoup_model::cluster::topology::Node;
-use recoup_node::{LOCK, LockAnswer};
+use recoup_node::{LOCK, LockResponse};
 use tokio::{
     io::AsyncWrite,
     task::AbortHandle,
@@ -48,7 +48,7 @@ pub async fn take(
 
 /// Locks the local kind cluster that contains one of these nodes. Returns `None` if there is no such cluster.
 pub async fn take_by_nodes(
-    wanted: &[Node],
+    requested: &[Node],
     holder: &Holder,
 ) -> Result<Option<Arc<dyn ClusterLock>>, ClusterError> {
     let docker = match Docker::connect().await {
@@ -56,11 +56,11 @@ pub async fn take_by_nodes(
         Err(ClusterError::Missing { .. }) => return Ok(None),
         Err(error) => return Err(error),
     };
-    let is_wanted = |container: &Container| {
-        wanted.iter().any(|node| node.name == container.name && container.has_address(node.address))
+    let is_selected = |container: &Container| {
+        requested.iter().any(|node| node.name == container.name && container.has_address(node.address))
     };
     let clusters = docker.clusters().await?;
-    match clusters.into_iter().find(|(_, containers)| containers.iter().any(is_wanted)) {
+    match clusters.into_iter().find(|(_, containers)| containers.iter().any(is_selected)) {
         Some((name, _)) => take(docker, &name, holder).await.map(Some),
         None => Ok(None),
     }
@@ -147,7 +147,7 @@ impl Lock {
             return Ok(held);
         }
         self.docker.copy_agent(node).await?;
-        self.ask_agent(node).await?.ok_or_else(|| not_understood(node, b"nothing"))
+        self.ask_agent(node).await?.ok_or_else(|| unexpected_response(node, b"nothing"))
     }
 
     /// Runs the agent's `lock` command on a node. Returns `None` if the agent is not installed there.
@@ -157,13 +157,13 @@ impl Lock {
         let argv = [agent::path()?, "lock", holder.as_str()];
         let Attached { exec_id, mut output, input } =
             self.docker.attach(node, &argv, true).await.map_err(failed(doing()))?;
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         let read = async {
             while let Some(part) = output.next().await {
                 if let LogOutput::StdOut { message } | LogOutput::Console { message } = part? {
-                    answer.extend_from_slice(&message);
+                    response.extend_from_slice(&message);
                 }
-                if answer.ends_with(b"\n") {
+                if response.ends_with(b"\n") {
                     break;
                 }
             }
@@ -175,22 +175,22 @@ impl Lock {
             last: "the node did not respond".to_owned(),
         };
         timeout(EXEC_LIMIT, read).await.map_err(late)?.map_err(failed(doing()))?;
-        match serde_json::from_slice(&answer) {
-            Ok(LockAnswer::Taken { free_for }) => {
+        match serde_json::from_slice(&response) {
+            Ok(LockResponse::Taken { free_for }) => {
                 let free = free_for.and_then(|free_for| Instant::now().checked_sub(free_for.0));
                 let mut latest = self.free_since.lock().unwrap_or_else(PoisonError::into_inner);
                 *latest = (*latest).max(free);
                 let reader = tokio::spawn(async move { while output.next().await.is_some() {} });
                 Ok(Some(NodeLock { _input: input, reader: reader.abort_handle() }))
             }
-            Ok(LockAnswer::Held { by }) => {
+            Ok(LockResponse::Held { by }) => {
                 Err(ClusterError::in_use(&self.cluster, serde_json::from_str(by.trim()).ok()))
             }
             Err(_) => {
                 let ended = self.docker.engine.inspect_exec(&exec_id).await.map_err(failed(doing()))?;
                 match ended.exit_code.is_some_and(|status| NOT_STARTED.contains(&status)) {
                     true => Ok(None),
-                    false => Err(not_understood(node, &answer)),
+                    false => Err(unexpected_response(node, &response)),
                 }
             }
         }
@@ -223,10 +223,10 @@ impl Lock {
     }
 }
 
-fn not_understood(node: &str, answer: &[u8]) -> ClusterError {
+fn unexpected_response(node: &str, response: &[u8]) -> ClusterError {
     ClusterError::Command {
         command: format!("docker exec {node} flock -n {LOCK} true"),
         status: "the lock was not acquired".to_owned(),
-        output: format!("the node agent printed {:?}", String::from_utf8_lossy(answer).trim()),
+        output: format!("the node agent printed {:?}", String::from_utf8_lossy(response).trim()),
     }
 }

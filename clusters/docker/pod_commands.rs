@@ -8,7 +8,7 @@ use std::{
 };
 
 use futures::TryStreamExt as _;
-use recoup_node::pod_command::{IDLE, PodCommand, Ran};
+use recoup_node::pod_command::{ExecResult, IDLE, PodCommand};
 use tokio::{io::AsyncWriteExt as _, time::sleep};
 
 use super::{Docker, engine::Attached, failed};
@@ -58,17 +58,21 @@ impl Agents {
     }
 
     /// Sends a command to an agent, and returns the agent to the idle pool after it responds.
-    async fn ask(self: Arc<Self>, mut agent: Attached, command: PodCommand) -> Result<Ran, ClusterError> {
+    async fn ask(
+        self: Arc<Self>,
+        mut agent: Attached,
+        command: PodCommand,
+    ) -> Result<ExecResult, ClusterError> {
         let line = serde_json::to_string(&command).map_err(failed(DOING))? + "\n";
         agent.input.write_all(line.as_bytes()).await.map_err(failed(DOING))?;
-        let mut answer = Vec::new();
-        while !answer.ends_with(b"\n")
+        let mut response = Vec::new();
+        while !response.ends_with(b"\n")
             && let Some(part) = agent.output.try_next().await.map_err(failed(DOING))?
         {
-            answer.extend_from_slice(part.as_ref());
+            response.extend_from_slice(part.as_ref());
         }
-        let ran =
-            serde_json::from_slice(&answer).map_err(|_| failed(DOING)(String::from_utf8_lossy(&answer)))?;
+        let ran = serde_json::from_slice(&response)
+            .map_err(|_| failed(DOING)(String::from_utf8_lossy(&response)))?;
         self.idle().push((Instant::now(), agent));
         Ok(ran)
     }
@@ -81,7 +85,12 @@ pub struct PodCommands(Mutex<BTreeMap<String, Arc<Agents>>>);
 impl PodCommands {
     /// Runs a command once. Even if the caller cancels, the agent kills the command at its time limit and
     /// returns to the pool.
-    pub async fn run(&self, docker: &Docker, node: &str, command: &PodCommand) -> Result<Ran, ClusterError> {
+    pub async fn run(
+        &self,
+        docker: &Docker,
+        node: &str,
+        command: &PodCommand,
+    ) -> Result<ExecResult, ClusterError> {
         let agents = Arc::clone(
             self.0.lock().unwrap_or_else(PoisonError::into_inner).entry(node.to_owned()).or_default(),
         );

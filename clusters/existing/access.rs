@@ -36,12 +36,12 @@ use crate::{
         },
         observe::reads::read_call,
         settings::certificates::{REACHABLE, describe, read_port, read_ports},
-        workload::{architecture, left_out::LeftOut},
+        workload::{architecture, skipped_nodes::SkippedNodes},
     },
 };
 
 /// Time limit of the first request of each kind.
-pub(super) const FIRST: Duration = Duration::from_secs(10);
+pub(super) const FIRST_REQUEST_LIMIT: Duration = Duration::from_secs(10);
 
 /// The reason why an API server cannot be probed at its own address.
 #[derive(Debug, thiserror::Error)]
@@ -55,10 +55,10 @@ enum DirectAccessError {
 }
 
 /// A connection to the cluster of a kubeconfig, with the details that recoup discovered.
-pub(super) struct Reached {
+pub(super) struct ConnectedCluster {
     /// Lists all nodes, including those that experiments skip.
     pub fingerprint: Fingerprint,
-    pub left_out: LeftOut,
+    pub skipped_nodes: SkippedNodes,
     /// The architecture of the usable nodes, if recoup's image is for another one.
     foreign: Option<String>,
     /// The namespace in which the user may read.
@@ -100,21 +100,21 @@ pub async fn read_certificates(options: &KubeconfigOptions) -> Result<Vec<Certif
 pub(super) async fn connect(
     options: &KubeconfigOptions,
     namespace: Option<String>,
-) -> Result<Reached, ClusterError> {
+) -> Result<ConnectedCluster, ClusterError> {
     let target = options.read().await?;
     let client = Arc::new(ApiClient::for_target(&target).await?);
     let lb = Server { endpoint: Endpoint::Lb, requests: client.clone(), period: PERIOD };
     let namespace = namespace.unwrap_or_else(|| target.config.default_namespace.clone());
-    let mut found = Reached {
+    let mut found = ConnectedCluster {
         fingerprint: fingerprint(&target.context),
-        left_out: LeftOut::default(),
+        skipped_nodes: SkippedNodes::default(),
         foreign: None,
         namespace,
         api: Api { lb, servers: Vec::new() },
         not_testable: Vec::new(),
         notes: notes(&target),
     };
-    match found.api.lb.read::<Info>("/version", FIRST).await {
+    match found.api.lb.read::<Info>("/version", FIRST_REQUEST_LIMIT).await {
         Ok(version) => found.fingerprint.kubernetes = version.git_version,
         // Some managed clusters hide the version from unprivileged users. A rejection still shows that the
         // server is reachable.
@@ -159,10 +159,10 @@ fn notes(target: &Target) -> Vec<String> {
     notes
 }
 
-impl Reached {
+impl ConnectedCluster {
     /// The nodes on which recoup's pods can run.
     pub fn usable_nodes(&self) -> Vec<Node> {
-        self.fingerprint.nodes.iter().filter(|node| !self.left_out.has(&node.name)).cloned().collect()
+        self.fingerprint.nodes.iter().filter(|node| !self.skipped_nodes.has(&node.name)).cloned().collect()
     }
 
     /// Returns a warning if the nodes' architecture differs from that of the image that this recoup binary
@@ -174,9 +174,9 @@ impl Reached {
 
     /// Lists the nodes. Falls back to the API server's watch cache, which works while etcd is down.
     async fn list_nodes(&self) -> Result<Vec<ApiNode>, Failure> {
-        match self.api.lb.list("/api/v1/nodes", FIRST).await {
+        match self.api.lb.list("/api/v1/nodes", FIRST_REQUEST_LIMIT).await {
             Err(failure) if failure.class != FailureClass::Rejected => {
-                self.api.lb.list_at_once("/api/v1/nodes?resourceVersion=0", FIRST).await
+                self.api.lb.list_at_once("/api/v1/nodes?resourceVersion=0", FIRST_REQUEST_LIMIT).await
             }
             listed => listed,
         }
@@ -184,14 +184,16 @@ impl Reached {
 
     /// Fills in the cluster details that the user is allowed to read.
     async fn describe(&mut self) {
-        if let Ok(system) = self.api.lb.read::<Namespace>("/api/v1/namespaces/kube-system", FIRST).await {
+        if let Ok(system) =
+            self.api.lb.read::<Namespace>("/api/v1/namespaces/kube-system", FIRST_REQUEST_LIMIT).await
+        {
             self.fingerprint.instance = system.metadata.uid.unwrap_or_default();
         }
         match self.list_nodes().await {
             Ok(nodes) => {
-                self.left_out = LeftOut::find(&nodes, |one| node(one).is_some(), Timestamp::now());
+                self.skipped_nodes = SkippedNodes::find(&nodes, |one| node(one).is_some(), Timestamp::now());
                 let fingerprint = &mut self.fingerprint;
-                let first = nodes.iter().find(|node| !self.left_out.has(name(&node.metadata)));
+                let first = nodes.iter().find(|node| !self.skipped_nodes.has(name(&node.metadata)));
                 self.foreign = first.and_then(architecture::foreign).map(str::to_owned);
                 let info = first.and_then(|node| node.status.as_ref()?.node_info.as_ref());
                 if let Some(info) = info {
@@ -213,7 +215,7 @@ impl Reached {
     /// Adds the API servers behind the kubeconfig's address, if they can be reached from here.
     async fn add_servers(&mut self, target: &Target, client: &ApiClient) {
         let path = "/api/v1/namespaces/default/endpoints/kubernetes";
-        let known = match self.api.lb.read::<Endpoints>(path, FIRST).await {
+        let known = match self.api.lb.read::<Endpoints>(path, FIRST_REQUEST_LIMIT).await {
             Ok(known) => known,
             Err(failure) => {
                 self.not_testable.push(format!("requests to each API server: {}", failure.message));
@@ -258,10 +260,10 @@ impl Reached {
         let endpoint = Endpoint::Node(self.name_of(ip));
         let requests = Arc::new(client);
         let server = Server { endpoint, requests, period: PERIOD };
-        let answer = server
+        let response = server
             .call(Conn::New, read_call(Some(&self.namespace), Freshness::Linearizable), REACHABLE)
             .await;
-        answer.map(|_| server).map_err(DirectAccessError::Request)
+        response.map(|_| server).map_err(DirectAccessError::Request)
     }
 
     /// Returns the name of the node with this IP address, or the address itself if no node has it.

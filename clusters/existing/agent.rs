@@ -14,7 +14,7 @@ use recoup_model::{
         topology::{Node, NodeRole},
     },
 };
-use recoup_node::{AGENT_PORT, Answer, CommandOutput, NOTED_UNDOS, to_hex};
+use recoup_node::{AGENT_PORT, CommandOutput, NOTED_UNDOS, Response, to_hex};
 use ring::hmac;
 use serde::de::DeserializeOwned;
 use tokio::time::Instant;
@@ -35,8 +35,8 @@ use crate::{
         observe::node_prober::new_secret,
         settings::merge::{NodeSettings, merge},
         workload::{
-            left_out::LeftOut,
             manifests::{self, Image},
+            skipped_nodes::SkippedNodes,
         },
     },
 };
@@ -70,10 +70,10 @@ impl AgentHosts {
     }
 
     /// Returns the nodes whose agents respond.
-    pub async fn answering(&self) -> Vec<Node> {
+    pub async fn responding(&self) -> Vec<Node> {
         let asked = self.nodes.iter().map(|node| self.run(&node.name, &["true"]));
-        let answers = self.nodes.iter().zip(join_all(asked).await);
-        answers.filter(|(_, answer)| answer.is_ok()).map(|(node, _)| node.clone()).collect()
+        let responses = self.nodes.iter().zip(join_all(asked).await);
+        responses.filter(|(_, response)| response.is_ok()).map(|(node, _)| node.clone()).collect()
     }
 
     /// Removes the agents from the cluster.
@@ -91,14 +91,14 @@ impl AgentHosts {
         lb: &Server,
         image: &Image,
         nodes: Vec<Node>,
-        left_out: &LeftOut,
+        skipped_nodes: &SkippedNodes,
         minor: u32,
     ) -> Result<AgentHosts, ClusterError> {
         let key = new_secret();
         let deadline = Instant::now() + START_LIMIT;
         manifests::agent_key(&key).apply(lb, deadline).await?;
         let mut agents = manifests::agents(image, &hash(key.as_bytes())[..12]);
-        left_out.keep_off(&mut agents.object);
+        skipped_nodes.keep_off(&mut agents.object);
         agents.apply(lb, deadline).await?;
         AgentHosts::new(&key, nodes, minor)?.wait(lb, deadline).await
     }
@@ -120,8 +120,8 @@ impl AgentHosts {
         let ask = || {
             try_join_all(self.nodes.iter().map(|node| self.run(&node.name, &["true"])).collect::<Vec<_>>())
         };
-        let answers = wait_for("recoup's node agents to respond", deadline, ask);
-        Diagnosis::new(lb, &[], &self.nodes).during(answers).await??;
+        let responses = wait_for("recoup's node agents to respond", deadline, ask);
+        Diagnosis::new(lb, &[], &self.nodes).during(responses).await??;
         Ok(self)
     }
 
@@ -136,8 +136,8 @@ impl AgentHosts {
         let command = to_hex(serde_json::to_string(argv).unwrap_or_default().as_bytes());
         let mac = hmac::sign(&self.key, format!("{nonce}{command}").as_bytes());
         let path = format!("/run?nonce={nonce}&command={command}&mac={}", to_hex(mac.as_ref()));
-        let answer = self.client.get(address, &path, COMMAND_LIMIT).await.map_err(failed())?;
-        let output: CommandOutput = parse(&answer).map_err(failed())?;
+        let response = self.client.get(address, &path, COMMAND_LIMIT).await.map_err(failed())?;
+        let output: CommandOutput = parse(&response).map_err(failed())?;
         if output.status == 0 {
             return Ok(output.stdout);
         }
@@ -219,7 +219,7 @@ async fn read_key(lb: &Server) -> Result<Option<String>, ClusterError> {
 impl Nodes for AgentHosts {
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
         let json = serde_json::to_string(action).unwrap_or_default();
-        self.ask::<Answer>(node, &["act", &json]).await.map(|answer| answer.report)
+        self.ask::<Response>(node, &["act", &json]).await.map(|response| response.report)
     }
 }
 
@@ -279,8 +279,11 @@ mod tests {
         let lb = server(&mock.uri());
         assert!(AgentHosts::find(&lb, Vec::new(), 33).await.unwrap().is_none(), "404: no key");
         let secret = json!({ "metadata": {}, "data": { "key": "a2V5" } });
-        let answer = ResponseTemplate::new(200).set_body_json(secret);
-        Mock::given(path("/api/v1/namespaces/recoup/secrets/agent")).respond_with(answer).mount(&mock).await;
+        let response = ResponseTemplate::new(200).set_body_json(secret);
+        Mock::given(path("/api/v1/namespaces/recoup/secrets/agent"))
+            .respond_with(response)
+            .mount(&mock)
+            .await;
         assert_eq!(read_key(&lb).await.unwrap().as_deref(), Some("key"));
         assert!(AgentHosts::find(&lb, Vec::new(), 33).await.unwrap().is_some());
     }

@@ -75,7 +75,7 @@ pub(super) struct ApiClient {
     credentials: Credentials,
     tls: ClientConfig,
     certificates: Certificates,
-    kept: Service,
+    keep_alive: Service,
     new: Service,
     separate: Service,
 }
@@ -134,7 +134,7 @@ impl ApiClient {
         connector.set_nodelay(true);
         let certificates = Certificates::default();
         let seen = &certificates;
-        let [kept, new, separate] = match &target.proxy {
+        let [keep_alive, new, separate] = match &target.proxy {
             None => services(config, &tls, &connector, seen)?,
             Some(proxy) if proxy.uri().scheme_str() == Some("socks5") => {
                 let mut through = SocksV5::new(proxy.uri().clone(), connector);
@@ -156,7 +156,7 @@ impl ApiClient {
             credentials,
             tls,
             certificates,
-            kept,
+            keep_alive,
             new,
             separate,
         })
@@ -171,14 +171,14 @@ impl Requests for ApiClient {
         if let Some(header) = self.credentials.header().await? {
             request.headers_mut().insert(AUTHORIZATION, header);
         }
-        let service = if conn == Conn::New { self.new.clone() } else { self.kept.clone() };
-        let answer = service.oneshot(request).await.map_err(|error| from_chain(&*error))?;
+        let service = if conn == Conn::New { self.new.clone() } else { self.keep_alive.clone() };
+        let response = service.oneshot(request).await.map_err(|error| from_chain(&*error))?;
         // Expired credentials count as a failure of recoup, because the server itself works.
-        match answer.status() {
+        match response.status() {
             StatusCode::UNAUTHORIZED => {
                 Err(observer("401 Unauthorized: the API server rejected the credentials"))
             }
-            _ => Ok(answer),
+            _ => Ok(response),
         }
     }
 
@@ -187,7 +187,7 @@ impl Requests for ApiClient {
     }
 
     fn with_own_connections(&self) -> Arc<dyn Requests> {
-        Arc::new(ApiClient { kept: self.separate.clone(), ..self.clone() })
+        Arc::new(ApiClient { keep_alive: self.separate.clone(), ..self.clone() })
     }
 }
 
@@ -206,13 +206,13 @@ where
     C::Error: Into<AnyError>,
 {
     let headers = config.extra_headers_layer()?;
-    let service = |kept: bool| -> Result<Service, AnyError> {
+    let service = |keep_alive: bool| -> Result<Service, AnyError> {
         let mut builder = HttpsConnectorBuilder::new().with_tls_config(tls.clone()).https_or_http();
         if let Some(name) = &config.tls_server_name {
             builder =
                 builder.with_server_name_resolver(FixedServerNameResolver::new(name.clone().try_into()?));
         }
-        let connector = if kept {
+        let connector = if keep_alive {
             builder.enable_all_versions().wrap_connector(connector.clone())
         } else {
             builder.enable_http1().wrap_connector(connector.clone())
@@ -225,7 +225,7 @@ where
         let client = Client::builder(TokioExecutor::new())
             .timer(TokioTimer::new())
             .pool_timer(TokioTimer::new())
-            .pool_max_idle_per_host(if kept { usize::MAX } else { 0 })
+            .pool_max_idle_per_host(if keep_alive { usize::MAX } else { 0 })
             .http2_keep_alive_interval(PING_AFTER)
             .http2_keep_alive_timeout(PING_TIMEOUT)
             .retry_canceled_requests(false)

@@ -54,10 +54,10 @@ impl Credentials {
     pub fn new(config: &Config) -> Result<Credentials, AnyError> {
         let Some(layer) = config.auth_layer()? else { return Ok(Credentials(None)) };
         // kube adds the header only to requests, so it gets a dummy request that is never sent.
-        let kept = service_fn(|request: Request<Full<Bytes>>| async move {
+        let echo_header = service_fn(|request: Request<Full<Bytes>>| async move {
             Ok::<_, AnyError>(Response::new(request.headers().get(AUTHORIZATION).cloned()))
         });
-        let authorized = BoxCloneSyncService::new(layer.layer(kept));
+        let authorized = BoxCloneSyncService::new(layer.layer(echo_header));
         let file = config.auth_info.token_file.clone().filter(|_| config.auth_info.token.is_none());
         Ok(Credentials(Some(keep_renewed(move || {
             let authorized = authorized.clone();
@@ -67,7 +67,7 @@ impl Credentials {
                     // kube does not accept the line break that `kubectl create token > FILE` writes.
                     Some(file) => read_token(&file).await,
                     None => match authorized.oneshot(Request::default()).await {
-                        Ok(answer) => answer.into_body().ok_or(RenewalError::NoToken),
+                        Ok(response) => response.into_body().ok_or(RenewalError::NoToken),
                         Err(error) => Err(RenewalError::Authentication(Arc::from(error))),
                     },
                 }

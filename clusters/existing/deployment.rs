@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use recoup_model::{hash, suite::yaml};
 use serde_json::{Value, json};
 
-use crate::kubernetes::rights::Rights;
+use crate::kubernetes::permissions::Permissions;
 
 /// The name of the namespace, ServiceAccount, roles, Deployment, Service and Secret.
 pub const NAME: &str = "recoup-watch";
@@ -25,7 +25,7 @@ pub struct WatchDeployment<'a> {
     /// Environment variables, which go into a Secret.
     pub secrets: BTreeMap<&'a str, &'a str>,
     /// The RBAC permissions that the experiments need.
-    pub rights: Rights,
+    pub permissions: Permissions,
     /// The maximum total size of the run records, in bytes.
     pub max_size: u64,
 }
@@ -33,16 +33,16 @@ pub struct WatchDeployment<'a> {
 impl WatchDeployment<'_> {
     /// Renders all objects as multi-document YAML for `kubectl apply`.
     pub fn manifests(self) -> String {
-        let WatchDeployment { image, words, files, secrets, mut rights, max_size } = self;
-        rights.add(Some(NAME), "configmaps", None, &["get"]);
-        rights.add(Some(NAME), "configmaps", Some("state"), &["patch"]);
+        let WatchDeployment { image, words, files, secrets, mut permissions, max_size } = self;
+        permissions.add(Some(NAME), "configmaps", None, &["get"]);
+        permissions.add(Some(NAME), "configmaps", Some("state"), &["patch"]);
         // The hash goes into the pod template, so that changed files or secrets trigger a rollout.
         let version = hash::stable(0, &json!([files, secrets]).to_string());
         let mut all = vec![
             json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": NAME } }),
             object("v1", "ServiceAccount", NAME, json!({})),
         ];
-        all.extend(rights.manifests(NAME));
+        all.extend(permissions.manifests(NAME));
         all.extend([
             object("v1", "ConfigMap", "suites", json!({ "data": files })),
             object("v1", "ConfigMap", "state", json!({})),

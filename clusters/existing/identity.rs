@@ -96,7 +96,7 @@ mod tests {
                 .map_err(|error| error.to_string())
         };
         assert_eq!(with(&own), Ok(true));
-        let refused = with(&KeyPair::generate().unwrap()).unwrap_err();
-        assert_eq!(refused, "the client key does not belong to the client certificate");
+        let rejected = with(&KeyPair::generate().unwrap()).unwrap_err();
+        assert_eq!(rejected, "the client key does not belong to the client certificate");
     }
 }

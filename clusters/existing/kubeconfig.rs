@@ -111,18 +111,18 @@ impl KubeconfigOptions {
                 let known = names(kubeconfig.auth_infos.iter().map(|one| one.name.as_str()));
                 return Err(undefined(&by, "user", user, &known));
             };
-            let refused =
+            let rejected =
                 |field: &str, why: &str| unusable(format!("{place}: user {user:?}: `{field}`: {why}"));
             let info = named.auth_info.clone().unwrap_or_default();
             if info.username.is_some() {
-                return Err(refused(
+                return Err(rejected(
                     "username",
                     "Kubernetes 1.19 removed password authentication; use a token or a client certificate",
                 ));
             }
             if let Some(exec) = &info.exec {
                 if matches!(exec.interactive_mode, Some(ExecInteractiveMode::Always)) {
-                    return Err(refused(
+                    return Err(rejected(
                         "exec.interactiveMode",
                         "`Always` needs an interactive terminal; log in first and use a plugin mode without \
                          prompts, or use a service account token",
@@ -134,7 +134,7 @@ impl KubeconfigOptions {
                         .install_hint
                         .as_deref()
                         .unwrap_or("install it, or put its directory on the PATH");
-                    return Err(refused(
+                    return Err(rejected(
                         "exec.command",
                         &format!("{command:?} was not found: {}", hint.trim()),
                     ));
@@ -153,7 +153,7 @@ impl KubeconfigOptions {
         let options = KubeConfigOptions { context: Some(context.clone()), ..KubeConfigOptions::default() };
         let config = Config::from_custom_kubeconfig(kubeconfig, &options).await;
         let config = config.map_err(|error| failed(&place, error))?;
-        let refused = || {
+        let rejected = || {
             unusable(format!(
                 "{place}: `proxy-url` or HTTPS_PROXY: recoup supports only http:// and socks5:// proxies"
             ))
@@ -163,13 +163,13 @@ impl KubeconfigOptions {
         let proxy = match proxy_url.filter(|url| !url.is_empty()) {
             Some(url) => {
                 let proxy = Matcher::builder().all(url).build().intercept(&config.cluster_url);
-                Some(proxy.ok_or_else(refused)?)
+                Some(proxy.ok_or_else(rejected)?)
             }
             None => proxy_of(&config.cluster_url, &Matcher::from_env()),
         };
         let scheme = proxy.as_ref().and_then(|proxy| proxy.uri().scheme_str());
         if !matches!(scheme, None | Some("http" | "socks5")) {
-            return Err(refused());
+            return Err(rejected());
         }
         Ok(Target { context, place, config, proxy, plugin })
     }
@@ -199,8 +199,8 @@ impl Target {
     /// Builds the error for a failed connection to the server, with a suggested fix.
     pub fn unreachable(&self, failure: &Failure) -> ClusterError {
         let expired = self.client_certificate_expires().filter(|end| *end < Timestamp::now());
-        let has_answered = !matches!(failure.class, FailureClass::Refused | FailureClass::Timeout);
-        let advice = match expired.filter(|_| has_answered) {
+        let has_responded = !matches!(failure.class, FailureClass::Refused | FailureClass::Timeout);
+        let advice = match expired.filter(|_| has_responded) {
             Some(end) => format!("the user's client certificate expired on {}", end.strftime("%Y-%m-%d")),
             None if failure.class == FailureClass::Observer => {
                 "log in again, or replace the user's token or certificate".to_owned()

@@ -42,7 +42,7 @@ const DURATION: Duration = Duration::from_secs(30);
 /// acquire the Lease then.
 const RENEWAL: Duration = Duration::from_secs(10);
 /// The polling interval for a Lease that another process holds.
-const LOOK: Duration = Duration::from_secs(2);
+const POLL_PERIOD: Duration = Duration::from_secs(2);
 
 fn path() -> String {
     format!("/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases")
@@ -61,7 +61,7 @@ pub async fn take(
 ) -> Result<Arc<dyn ClusterLock>, ClusterError> {
     let on_nodes = unless_in_use(docker::lock::take_by_nodes(nodes, holder).await)?.flatten();
     let deadline = Instant::now() + DURATION;
-    let new_namespace = !namespace::claim(&lb, NAMESPACE, deadline).await?;
+    let new_namespace = !namespace::wait_until_available(&lb, NAMESPACE, deadline).await?;
     namespace::manifest(NAMESPACE).apply(&lb, deadline).await?;
     let failed = || while_doing("lock the cluster with a Lease");
     // Restart the timer, because another process may have created its Lease during the wait for the
@@ -105,7 +105,7 @@ pub async fn take(
             }
         }
         seen = Some(lease);
-        sleep(LOOK).await;
+        sleep(POLL_PERIOD).await;
     }
     let lb = Arc::new(lb);
     let held = Arc::new(AtomicBool::new(true));
@@ -148,8 +148,8 @@ async fn create(lb: &Server, identity: &str) -> Result<(), Failure> {
 async fn renew(lb: &Server, identity: &str) -> bool {
     let spec = json!({ "spec": { "renewTime": now() } }).to_string();
     let call = Call::patch(format!("{}/recoup", path()), MERGE, spec);
-    let answer = lb.call(Conn::Reused, call, REQUEST_TIMEOUT).await;
-    match answer.and_then(|answer| parse::<Lease>(&answer)) {
+    let response = lb.call(Conn::Reused, call, REQUEST_TIMEOUT).await;
+    match response.and_then(|response| parse::<Lease>(&response)) {
         Ok(lease) => lease.spec.and_then(|spec| spec.holder_identity).as_deref() == Some(identity),
         Err(failure) => {
             tracing::debug!(%failure, "the cluster's Lease was not renewed");
@@ -242,8 +242,8 @@ mod tests {
     async fn a_user_without_permissions_for_leases_leaves_no_namespace() {
         let mock = MockServer::start().await;
         for (verb, status) in [("PATCH", 200_u16), ("POST", 403), ("DELETE", 200)] {
-            let answer = ResponseTemplate::new(status).set_body_json(json!({}));
-            Mock::given(method(verb)).respond_with(answer).mount(&mock).await;
+            let response = ResponseTemplate::new(status).set_body_json(json!({}));
+            Mock::given(method(verb)).respond_with(response).mount(&mock).await;
         }
         let holder = Holder::this_process(Role::Run, Path::new("."));
         assert!(take(server(&mock.uri()), "c", &[], &holder).await.is_err());
@@ -269,8 +269,8 @@ mod tests {
         for (holder, is_ours) in [("ours", true), ("theirs", false)] {
             let mock = MockServer::start().await;
             let lease = json!({ "metadata": {}, "spec": { "holderIdentity": holder } });
-            let answer = ResponseTemplate::new(200).set_body_json(lease);
-            Mock::given(method("PATCH")).respond_with(answer).mount(&mock).await;
+            let response = ResponseTemplate::new(200).set_body_json(lease);
+            Mock::given(method("PATCH")).respond_with(response).mount(&mock).await;
             let lock = lock(&mock, true);
             assert_eq!((lock.renew().await.is_ok(), lock.is_held()), (is_ours, is_ours), "{holder}");
         }

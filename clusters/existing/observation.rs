@@ -8,7 +8,7 @@ use hyper::Version;
 use k8s_openapi::api::coordination::v1::Lease;
 use recoup_model::{
     cluster::observation::{
-        Conn, Endpoint, Failure, FailureClass, Freshness, LEASES, Observation, Observed as Answer, Route,
+        Conn, Endpoint, Failure, FailureClass, Freshness, LEASES, Observation, Observed as Response, Route,
     },
     history::{Resource, WatchTarget},
     probes::{ProbeSpecs, Rate, RateSpec, Stream},
@@ -21,7 +21,7 @@ use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    access::{FIRST, Reached, connect},
+    access::{ConnectedCluster, FIRST_REQUEST_LIMIT, connect},
     kubeconfig::KubeconfigOptions,
     lock,
     provider::ExistingProvider,
@@ -104,7 +104,7 @@ pub async fn observe(
                 not_testable
                     .push("requests to a workload: neither --url nor --workload-image was given".into());
             }
-            (KubernetesCluster::by_api(reached.api, reached.fingerprint, reached.left_out)?, None, None)
+            (KubernetesCluster::by_api(reached.api, reached.fingerprint, reached.skipped_nodes)?, None, None)
         }
     };
     let mut streams = Vec::new();
@@ -115,7 +115,7 @@ pub async fn observe(
         not_testable.extend(
             fixture.preconditions.into_iter().map(|(finding, remedy)| format!("{finding}; {remedy}")),
         );
-        not_testable.extend(cluster.left_out.describe());
+        not_testable.extend(cluster.skipped_nodes.describe());
         let first = cluster.fingerprint.nodes.iter().map(|node| node.name.clone()).collect();
         cluster.observer.substitutes = Some(Substitutes::new(first, unrouted.clone()));
     }
@@ -154,7 +154,7 @@ fn check_declared(options: &ObservationOptions) -> Result<(), ClusterError> {
 
 /// Deploys the canary pods from an image that the nodes can pull. Returns no fixture if interrupted.
 async fn place_workload(
-    reached: Reached,
+    reached: ConnectedCluster,
     image: &str,
     interrupted: &CancellationToken,
 ) -> Result<(KubernetesCluster, Option<Arc<dyn ClusterLock>>, Option<Fixture>), ClusterError> {
@@ -302,49 +302,54 @@ impl Observed {
     async fn speaks_http2(&self) -> Result<bool, Failure> {
         let call = read_call(self.cluster.observer.guest_of.as_deref(), Freshness::Cache);
         let asked = self.cluster.api.lb.requests.send(Conn::Reused, call);
-        Ok(timeout(FIRST, asked).await.map_err(|_| timed_out(FIRST))??.version() == Version::HTTP_2)
+        Ok(timeout(FIRST_REQUEST_LIMIT, asked).await.map_err(|_| timed_out(FIRST_REQUEST_LIMIT))??.version()
+            == Version::HTTP_2)
     }
 
     /// Adds the built-in streams that the user's RBAC permissions allow, and a stream for each of the `urls`.
     async fn choose_streams(&mut self, options: &ObservationOptions, urls: Vec<Observation>) {
         let rate = options.rate;
-        let mut wanted: Vec<Observation> = Vec::new();
+        let mut requested: Vec<Observation> = Vec::new();
         for Server { endpoint: via, .. } in self.cluster.api.all() {
             for conn in [Conn::New, Conn::Reused] {
-                wanted.push(Observation::ApiRead { via: via.clone(), conn, from: Freshness::Linearizable });
+                requested.push(Observation::ApiRead {
+                    via: via.clone(),
+                    conn,
+                    from: Freshness::Linearizable,
+                });
                 if !options.read_only {
-                    wanted.push(Observation::ApiWrite { via: via.clone(), conn });
+                    requested.push(Observation::ApiWrite { via: via.clone(), conn });
                 }
             }
             if !options.read_only {
-                wanted.push(Observation::ApiWatch { via: via.clone() });
+                requested.push(Observation::ApiWatch { via: via.clone() });
             }
         }
         if options.read_only {
             self.not_testable.push("writes: skipped because of --read-only".into());
         }
-        wanted.extend(urls);
-        wanted.extend(self.leases().await.into_iter().map(|name| Observation::Lease { name }));
+        requested.extend(urls);
+        requested.extend(self.leases().await.into_iter().map(|name| Observation::Lease { name }));
         let nodes = self.cluster.fingerprint.nodes.len();
         if nodes > 0 {
-            wanted.push(Observation::Nodes);
+            requested.push(Observation::Nodes);
         }
-        wanted.push(Observation::ControlPlane);
+        requested.push(Observation::ControlPlane);
         // First collect the certificates of all API servers behind the address, so that only later ones count as new.
         let read = Observation::ApiRead { via: Endpoint::Lb, conn: Conn::New, from: Freshness::Linearizable };
-        let first = Attempt { number: 0, timeout: FIRST };
+        let first = Attempt { number: 0, timeout: FIRST_REQUEST_LIMIT };
         let certificates = (0..FIRST_CONNECTIONS).map(|_| self.cluster.observe(&read, first));
-        let answers = wanted.iter().map(|observation| self.cluster.observe(observation, first));
-        let (_, answers) = tokio::join!(join_all(certificates), join_all(answers));
-        for (observation, answer) in wanted.into_iter().zip(answers) {
+        let responses = requested.iter().map(|observation| self.cluster.observe(observation, first));
+        let (_, responses) = tokio::join!(join_all(certificates), join_all(responses));
+        for (observation, response) in requested.into_iter().zip(responses) {
             let stream = observation.stream();
-            match answer {
+            match response {
                 // A rejection is permanent. Other failures may be transient, and observing them is the point.
                 Err(failure) if failure.class == FailureClass::Rejected => {
                     self.not_testable.push(format!("{stream}: {}", failure.message));
                     continue;
                 }
-                Ok(Answer::Containers(found)) if found.is_empty() => {
+                Ok(Response::Containers(found)) if found.is_empty() => {
                     self.not_testable.push(format!("{stream}: the API server lists no control plane pods"));
                     continue;
                 }
@@ -375,7 +380,7 @@ impl Observed {
     /// The leader election Leases of the components, and the identity Leases of the API servers.
     async fn leases(&mut self) -> Vec<String> {
         let path = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases?resourceVersion=0";
-        match self.cluster.api.lb.list_at_once::<Lease>(path, FIRST).await {
+        match self.cluster.api.lb.list_at_once::<Lease>(path, FIRST_REQUEST_LIMIT).await {
             Ok(leases) => {
                 let names = leases.into_iter().filter_map(|lease| lease.metadata.name);
                 let is_known = |name: &String| LEASES.contains(&&**name) || name.starts_with("apiserver-");

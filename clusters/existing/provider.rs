@@ -16,7 +16,7 @@ use recoup_model::{
 use tokio::sync::{Mutex, OnceCell};
 
 use super::{
-    access::{self, Reached},
+    access::{self, ConnectedCluster},
     agent::AgentHosts,
     kubeconfig::KubeconfigOptions,
 };
@@ -84,7 +84,10 @@ impl ExistingProvider {
 
     /// Returns the agents on the cluster's usable nodes, and starts them on the first call. Returns `None` if
     /// agents are disabled.
-    pub(super) async fn agents(&self, cluster: &Reached) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
+    pub(super) async fn agents(
+        &self,
+        cluster: &ConnectedCluster,
+    ) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
         let lb = &cluster.api.lb;
         let nodes = cluster.usable_nodes();
         let Some(name) = self.image.clone().filter(|_| self.node_agent) else { return Ok(None) };
@@ -96,7 +99,7 @@ impl ExistingProvider {
             None => {
                 let image = Image { name, pulled: true };
                 let minor = parse_minor(&cluster.fingerprint.kubernetes);
-                let started = AgentHosts::start(lb, &image, nodes, &cluster.left_out, minor).await;
+                let started = AgentHosts::start(lb, &image, nodes, &cluster.skipped_nodes, minor).await;
                 // Remove agents that failed to start, or later runs would look for them.
                 if started.is_err()
                     && let Err(error) = AgentHosts::remove(lb).await
@@ -115,7 +118,7 @@ impl ExistingProvider {
     }
 
     /// Connects to the cluster of that context, even if the kubeconfig's current context is another one.
-    pub(super) async fn reach(&self, cluster: &str) -> Result<Reached, ClusterError> {
+    pub(super) async fn reach(&self, cluster: &str) -> Result<ConnectedCluster, ClusterError> {
         self.check_name(cluster)?;
         access::connect(&self.kubeconfig, None).await
     }
@@ -131,12 +134,12 @@ impl ExistingProvider {
 
     pub(super) async fn open(
         &self,
-        reached: Reached,
+        reached: ConnectedCluster,
         agents: Option<Arc<AgentHosts>>,
         progress: Progress<'_>,
     ) -> Result<KubernetesCluster, ClusterError> {
         let nodes = reached.usable_nodes();
-        let Reached { api, mut fingerprint, left_out, not_testable, notes, .. } = reached;
+        let ConnectedCluster { api, mut fingerprint, skipped_nodes, not_testable, notes, .. } = reached;
         fingerprint.nodes = nodes;
         let planes = fingerprint.with_role(NodeRole::ControlPlane).count();
         let minor = parse_minor(&fingerprint.kubernetes);
@@ -165,7 +168,7 @@ impl ExistingProvider {
         }
         read_leases(&api.lb, &mut configuration).await;
         let missing = not_testable.iter().map(|what| format!("not testable: {what}"));
-        let missing: Vec<String> = missing.chain(left_out.describe()).collect();
+        let missing: Vec<String> = missing.chain(skipped_nodes.describe()).collect();
         missing.iter().cloned().for_each(progress);
         configuration.warnings.extend(notes.into_iter().chain(missing));
         Ok(KubernetesCluster {
@@ -174,7 +177,7 @@ impl ExistingProvider {
             configuration,
             members,
             image: self.image.clone().map(|name| Image { name, pulled: true }),
-            ..KubernetesCluster::by_api(api, fingerprint, left_out)?
+            ..KubernetesCluster::by_api(api, fingerprint, skipped_nodes)?
         })
     }
 }
@@ -204,7 +207,7 @@ impl Provider for ExistingProvider {
         self.drivers.clone()
     }
 
-    async fn usable(&self, _wanted: &ClusterRequest) -> Result<(), ClusterError> {
+    async fn usable(&self, _requested: &ClusterRequest) -> Result<(), ClusterError> {
         self.kubeconfig.read().await.map(drop)
     }
 
@@ -216,16 +219,16 @@ impl Provider for ExistingProvider {
 
     async fn obtain(
         &self,
-        wanted: &ClusterRequest,
+        requested: &ClusterRequest,
         progress: Progress<'_>,
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
         let mut cluster = self.connect(progress).await?;
         let objects = ObjectApi::new(&cluster.api.lb).with_kubeconfig(self.kubeconfig.clone());
         cluster.drivers = self.drivers();
-        cluster.objects = objects.patching_as(wanted.field_manager).into();
+        cluster.objects = objects.patching_as(requested.field_manager).into();
         check_alarms(&cluster.members).await?;
         let (ingress, unused) =
-            ingress_class::find(&cluster.api.lb, wanted.ingress_class.as_deref(), None).await?;
+            ingress_class::find(&cluster.api.lb, requested.ingress_class.as_deref(), None).await?;
         cluster.ingress = ingress;
         unused.iter().cloned().for_each(progress);
         cluster.configuration.warnings.extend(unused);
@@ -286,11 +289,11 @@ mod tests {
         let listener = std::net::TcpListener::bind(("127.0.0.9", recoup_node::AGENT_PORT)).unwrap();
         let agent = MockServer::builder().listener(listener).start().await;
         let done = json!({ "status": 0, "stdout": "", "stderr": "" });
-        for (asked, answer) in [
+        for (asked, response) in [
             ("/nonce", ResponseTemplate::new(200).set_body_string("1")),
             ("/run", ResponseTemplate::new(200).set_body_json(done)),
         ] {
-            Mock::given(path(asked)).respond_with(answer).mount(&agent).await;
+            Mock::given(path(asked)).respond_with(response).mount(&agent).await;
         }
         let server = MockServer::start().await;
         let addresses = json!([{ "type": "InternalIP", "address": "127.0.0.9" }]);
@@ -318,11 +321,11 @@ mod tests {
         let listed = Mock::given(path("/apis/networking.k8s.io/v1/ingressclasses"));
         listed.respond_with(ResponseTemplate::new(200).set_body_json(classes)).mount(&server).await;
         let (provider, _dir) = provider(&server);
-        let mut wanted = ClusterRequest::new("ha", None).unwrap();
-        let (cluster, _) = provider.obtain(&wanted, &|_| ()).await.unwrap();
+        let mut requested = ClusterRequest::new("ha", None).unwrap();
+        let (cluster, _) = provider.obtain(&requested, &|_| ()).await.unwrap();
         assert!(cluster.capabilities().contains(&Capability::Ingress));
-        wanted.ingress_class = Some("missing".to_owned());
-        let error = provider.obtain(&wanted, &|_| ()).await.err().unwrap().to_string();
+        requested.ingress_class = Some("missing".to_owned());
+        let error = provider.obtain(&requested, &|_| ()).await.err().unwrap().to_string();
         assert!(error.contains("there is no IngressClass \"missing\""), "{error}");
     }
 
@@ -352,9 +355,10 @@ mod tests {
     /// Obtains the cluster, and returns it with the progress messages.
     async fn obtain(provider: &ExistingProvider, class: Option<&str>) -> (Arc<dyn Cluster>, String) {
         let said = std::sync::Mutex::new(Vec::<String>::new());
-        let mut wanted = ClusterRequest::new("ha", None).unwrap();
-        wanted.ingress_class = class.map(str::to_owned);
-        let (cluster, _) = provider.obtain(&wanted, &|line| said.lock().unwrap().push(line)).await.unwrap();
+        let mut requested = ClusterRequest::new("ha", None).unwrap();
+        requested.ingress_class = class.map(str::to_owned);
+        let (cluster, _) =
+            provider.obtain(&requested, &|line| said.lock().unwrap().push(line)).await.unwrap();
         (cluster, said.into_inner().unwrap().join("\n"))
     }
 
@@ -394,7 +398,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn nodes_of_another_architecture_are_left_out_or_else_get_a_warning() {
+    async fn nodes_of_another_architecture_are_skipped_or_else_get_a_warning() {
         let own = crate::agent::architecture();
         let mixed = MockServer::start().await;
         let other = MockServer::start().await;

@@ -10,7 +10,7 @@ use recoup_model::{
 };
 
 use super::{
-    access::Reached,
+    access::ConnectedCluster,
     agent::AgentHosts,
     client::ApiClient,
     lock,
@@ -27,13 +27,13 @@ use crate::{
 };
 
 /// The suggested fix if no agent responds.
-const AGENTS_AGAIN: &str = "each node undoes its faults automatically at their deadlines; to make sure, \
+const RESTART_AGENTS_ADVICE: &str = "each node undoes its faults automatically at their deadlines; to make sure, \
                             start new node agents with --workload-image";
 
 #[async_trait]
 impl ClusterAccess for ExistingProvider {
     async fn lock(&self, cluster: &str, holder: &Holder) -> Result<Arc<dyn ClusterLock>, ClusterError> {
-        let Reached { api, fingerprint, .. } = self.reach(cluster).await?;
+        let ConnectedCluster { api, fingerprint, .. } = self.reach(cluster).await?;
         lock::take(api.lb, cluster, &fingerprint.nodes, holder).await
     }
 
@@ -81,7 +81,7 @@ impl ClusterRecovery for ExistingProvider {
         match self.agents_for_undos(cluster).await? {
             Some(agents) => agents.noted_undos().await.map_err(|error| ClusterError::Missing {
                 missing: format!("recoup's node agents on {cluster} did not respond ({error})"),
-                remedy: AGENTS_AGAIN.to_owned(),
+                remedy: RESTART_AGENTS_ADVICE.to_owned(),
             }),
             None => Ok(Vec::new()),
         }
@@ -120,23 +120,23 @@ impl ExistingProvider {
     async fn find_agents(&self, cluster: &str) -> Result<Option<Arc<AgentHosts>>, NoAgents> {
         let again = |error: ClusterError| NoAgents::Lookup(Arc::new(error));
         let cluster = self.reach(cluster).await.map_err(again)?;
-        let Reached { api, fingerprint, left_out, .. } = &cluster;
+        let ConnectedCluster { api, fingerprint, skipped_nodes, .. } = &cluster;
         let mut nodes = cluster.usable_nodes();
         let minor = parse_minor(&fingerprint.kubernetes);
         // A kubelet may have stopped reporting because of a killed run. The agent on its node still responds.
         let silent: Vec<Node> =
-            fingerprint.nodes.iter().filter(|node| left_out.is_silent(&node.name)).cloned().collect();
+            fingerprint.nodes.iter().filter(|node| skipped_nodes.is_silent(&node.name)).cloned().collect();
         if !silent.is_empty()
             && let Some(left) = AgentHosts::find(&api.lb, silent, minor).await.map_err(again)?
         {
-            nodes.extend(left.answering().await);
+            nodes.extend(left.responding().await);
         }
         // Without this check, every undo would count as done because its node seems not to exist.
         if nodes.is_empty() {
             return Err(NoAgents::NoNodes);
         }
         match AgentHosts::find(&api.lb, nodes, minor).await.map_err(again)? {
-            Some(left) if !self.node_agent || !left.answering().await.is_empty() => Ok(Some(Arc::new(left))),
+            Some(left) if !self.node_agent || !left.responding().await.is_empty() => Ok(Some(Arc::new(left))),
             Some(_) => self.agents(&cluster).await.map_err(again),
             // No run has left an agent, so new ones are started for later faults.
             None => self.agents(&cluster).await.map_err(|error| NoAgents::Start(Arc::new(error))),
@@ -148,7 +148,7 @@ impl NoAgents {
     /// Returns the suggested fix.
     fn remedy(&self) -> String {
         match self {
-            NoAgents::Lookup(_) => AGENTS_AGAIN.to_owned(),
+            NoAgents::Lookup(_) => RESTART_AGENTS_ADVICE.to_owned(),
             NoAgents::NoNodes => {
                 "try again when the API server responds; the kubeconfig's user must be allowed to list nodes"
                     .to_owned()
@@ -185,7 +185,7 @@ impl Nodes for ReachableNodes {
             Ok(Some(agents)) => agents.act(node, action).await,
             Ok(None) => Err(ClusterError::Missing {
                 missing: format!("no node agent is running on {node}"),
-                remedy: AGENTS_AGAIN.to_owned(),
+                remedy: RESTART_AGENTS_ADVICE.to_owned(),
             }),
             Err(ClusterError::NoSuchCluster(cluster)) => Err(without_kubeconfig(&cluster)),
             Err(error) => Err(error),

@@ -43,7 +43,7 @@ const LOG: &str = "/var/log/kubernetes/audit/audit.log";
 /// The size at which the log is rotated, in MiB. That is about 15,000 writes.
 const FILE_MIB: u32 = 16;
 /// The number of rotated files that are kept.
-const KEPT: usize = 2;
+const MAX_BACKUPS: usize = 2;
 /// Time limit for a node's response. All nodes are queried concurrently.
 const READ_LIMIT: Duration = Duration::from_secs(15);
 
@@ -53,7 +53,7 @@ pub fn flags() -> Value {
         "audit-log-path": LOG,
         "audit-policy-file": POLICY_FILE,
         "audit-log-maxsize": FILE_MIB.to_string(),
-        "audit-log-maxbackup": KEPT.to_string(),
+        "audit-log-maxbackup": MAX_BACKUPS.to_string(),
     })
 }
 
@@ -68,7 +68,7 @@ pub fn volumes() -> [Value; 2] {
 
 /// Returns the reason why a cluster of this profile cannot use recoup's audit log, if any. An API server has
 /// only one audit policy, and recoup never writes into the user's mounts.
-pub fn obstacle(profile: &Profile) -> Option<String> {
+pub fn unsupported_reason(profile: &Profile) -> Option<String> {
     let config = profile.kind_config.as_ref()?;
     if ["audit-log-", "audit-policy-file"].iter().any(|flag| config.patches_mention(flag)) {
         return Some("has its own audit settings".to_owned());
@@ -119,13 +119,17 @@ pub async fn read_writes(
         cluster.with_role(NodeRole::ControlPlane).map(|node| node.name.as_str()).collect();
     let began = Instant::now();
     // Clocks and log files round to seconds.
-    let query = AuditQuery { folder: LOGS.to_owned(), last: Span(last + Duration::from_secs(2)), kept: KEPT };
+    let query = AuditQuery {
+        folder: LOGS.to_owned(),
+        last: Span(last + Duration::from_secs(2)),
+        max_backups: MAX_BACKUPS,
+    };
     let query = serde_json::to_string(&query).map_err(observer)?;
     let query = &query;
     let read = planes.iter().map(|node| async move {
-        let answer = docker.ask_agent(READ_LIMIT, node, &["audit", query]).await;
-        let answer = answer.map_err(|error| log_failure(node, error))?;
-        Log::new(answer, began.elapsed()).map_err(|error| log_failure(node, error))
+        let response = docker.ask_agent(READ_LIMIT, node, &["audit", query]).await;
+        let response = response.map_err(|error| log_failure(node, error))?;
+        Log::new(response, began.elapsed()).map_err(|error| log_failure(node, error))
     });
     let logs = try_join_all(read).await?;
     // The nodes share one kernel and thus one clock, so the fastest response gives the most accurate time.
@@ -180,14 +184,14 @@ struct Log {
 
 impl Log {
     /// Parses the node's response. `took` is the duration of the request.
-    fn new(answer: AuditLines, took: Duration) -> Result<Log, AuditLogError> {
-        let began = Timestamp::from_microsecond(answer.began)?;
-        let ended = Timestamp::from_microsecond(answer.ended)?;
+    fn new(response: AuditLines, took: Duration) -> Result<Log, AuditLogError> {
+        let began = Timestamp::from_microsecond(response.began)?;
+        let ended = Timestamp::from_microsecond(response.ended)?;
         // The rest is the round trip; assume that each direction took half.
         let uncertainty = took.saturating_sub(elapsed(began, ended)) / 2;
         let asked = began.checked_sub(uncertainty)?;
-        let oldest = answer.oldest.map(|line| parse_line(&line)).transpose()?.map(|(_, received)| received);
-        Ok(Log { asked, uncertainty, oldest, lines: answer.lines })
+        let oldest = response.oldest.map(|line| parse_line(&line)).transpose()?.map(|(_, received)| received);
+        Ok(Log { asked, uncertainty, oldest, lines: response.lines })
     }
 }
 

@@ -7,7 +7,7 @@ use recoup_model::action::NodeAction;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::{
-    command::{Kind, SCRATCH},
+    command::{KindCli, SCRATCH},
     containers::{self, Container},
     docker::Docker,
     ownership::is_complete,
@@ -28,7 +28,7 @@ const PERIOD: Duration = Duration::from_millis(250);
 
 /// A container younger than this may belong to a cluster that is being created from another host or
 /// container, whose processes are not visible here. After this time, the creator holds the cluster's lock.
-const YOUNG: Duration = Duration::from_secs(20);
+const CREATION_GRACE: Duration = Duration::from_secs(20);
 
 /// Deletes the cluster if it was created with `token`, and repeats that until no new container appears. Keeps
 /// a complete cluster unless `even_complete` is set. The `kind` callback receives the time that remains of
@@ -40,7 +40,7 @@ pub async fn discard(
     even_complete: bool,
     progress: Progress<'_>,
     limit: Duration,
-    kind: impl Fn(Duration) -> Kind + Send + Sync,
+    kind: impl Fn(Duration) -> KindCli + Send + Sync,
 ) -> Result<Discarded, ClusterError> {
     let deadline = Instant::now() + limit;
     let mut result = Discarded::Nothing;
@@ -100,18 +100,18 @@ pub async fn discard(
 /// Whether the cluster may still be being created: its kind process runs here, or its containers are new.
 pub fn is_being_created(containers: &[Container], token: &str) -> bool {
     let name = containers.first().map(|container| container.cluster.as_str()).unwrap_or_default();
-    let is_young = |container: &Container| container.created.elapsed().is_ok_and(|age| age < YOUNG);
+    let is_young = |container: &Container| container.created.elapsed().is_ok_and(|age| age < CREATION_GRACE);
     !creators(Path::new("/proc"), name, token).is_empty() || containers.iter().any(is_young)
 }
 
-/// Waits while an unfinished cluster is younger than [`YOUNG`]. Its creator may run on another host and not
+/// Waits while an unfinished cluster is younger than [`CREATION_GRACE`]. Its creator may run on another host and not
 /// hold the lock yet, and the first process to lock an unfinished cluster may delete it.
 pub async fn give_precedence_to_creator(docker: &Docker, name: &str) -> Result<(), ClusterError> {
     let containers = docker.containers(name).await?;
     let Some(token) = containers::token(&containers) else { return Ok(()) };
     let ages = containers.iter().filter_map(|container| container.created.elapsed().ok());
     // There is no age if Docker's clock is ahead of this host's.
-    let left = ages.min().map_or(Duration::ZERO, |age| YOUNG.saturating_sub(age));
+    let left = ages.min().map_or(Duration::ZERO, |age| CREATION_GRACE.saturating_sub(age));
     if !left.is_zero()
         && creators(Path::new("/proc"), name, token).is_empty()
         && !is_complete(docker, &containers).await?

@@ -14,11 +14,11 @@ use tokio::{process::Command, sync::oneshot};
 use super::docker;
 use crate::{
     ClusterError, Progress,
-    subprocess::{self, Ended, command_line},
+    subprocess::{self, ProcessOutput, command_line},
 };
 
 /// Lines of a failed command that go into its error.
-const KEPT_LINES: usize = 3;
+const ERROR_LINES: usize = 3;
 /// The maximum length of each of these lines, in characters.
 const LONGEST: usize = 400;
 /// Time limit of read-only commands.
@@ -32,22 +32,22 @@ const EXPORT_LIMIT: Duration = Duration::from_secs(2 * 60);
 /// The name prefix of temporary folders for kind.
 pub const SCRATCH: &str = "recoup-kind-";
 
-pub struct Kind {
+pub struct KindCli {
     program: PathBuf,
     /// An upper bound on the time limit of every call.
     limit: Duration,
 }
 
-impl Default for Kind {
-    fn default() -> Kind {
-        Kind::within(Duration::MAX)
+impl Default for KindCli {
+    fn default() -> KindCli {
+        KindCli::within(Duration::MAX)
     }
 }
 
-impl Kind {
+impl KindCli {
     /// Returns a runner whose calls each take at most `limit`.
-    pub fn within(limit: Duration) -> Kind {
-        Kind { program: PathBuf::from("kind"), limit }
+    pub fn within(limit: Duration) -> KindCli {
+        KindCli { program: PathBuf::from("kind"), limit }
     }
 
     /// Returns kind's version, for example `v0.27.0`.
@@ -155,7 +155,7 @@ impl Kind {
             .env("DOCKER_HOST", docker::host());
         let line = command_line(&[["kind"].as_slice(), arguments].concat());
         let ended = subprocess::run(command, &line, self.limit.min(limit), on_line).await;
-        let Ended { status, stdout, lines } = ended.map_err(|error| match error {
+        let ProcessOutput { status, stdout, lines } = ended.map_err(|error| match error {
             ClusterError::File { source, .. } if source.kind() == ErrorKind::NotFound => {
                 ClusterError::Missing {
                     missing: "there is no `kind` in the PATH".to_owned(),
@@ -207,9 +207,9 @@ fn summarize(lines: &[String]) -> String {
         let line = line.trim_start_matches("Command Output:").trim_start().to_lowercase();
         ["error", "docker: ", "[error"].iter().any(|begin| line.starts_with(begin))
     };
-    let mut kept: Vec<&String> = lines.iter().filter(is_error).take(KEPT_LINES).collect();
+    let mut kept: Vec<&String> = lines.iter().filter(is_error).take(ERROR_LINES).collect();
     if kept.is_empty() {
-        kept.extend(&lines[lines.len().saturating_sub(KEPT_LINES)..]);
+        kept.extend(&lines[lines.len().saturating_sub(ERROR_LINES)..]);
     }
     kept.iter()
         .map(|line| line.trim().chars().take(LONGEST).collect::<String>())

@@ -31,7 +31,7 @@ pub fn render(cluster: &str, profile: &Profile, images: &[String], token: &str) 
     let append = |volume| json!({"op": "add", "path": "/apiServer/extraVolumes/-", "value": volume});
     let volumes = Patch(json!(audit::volumes().map(append)).to_string());
     let volumes = JsonPatch { group: None, version: None, kind: PATCHED.to_owned(), patch: volumes };
-    let audits = audit::obstacle(profile).is_none();
+    let audits = audit::unsupported_reason(profile).is_none();
     for (node, image) in config.nodes.iter_mut().zip(images) {
         node.image = Some(image.clone());
         node.extra_mounts.push(Mount {
@@ -49,12 +49,12 @@ pub fn render(cluster: &str, profile: &Profile, images: &[String], token: &str) 
 }
 
 /// Returns a warning for each of the user's patches that kind silently ignored when it created the cluster.
-pub async fn patch_warnings(docker: &Docker, wanted: &ClusterRequest) -> Vec<String> {
-    let Some(config) = wanted.profile.kind_config.as_ref().filter(|_| !wanted.adopt) else {
+pub async fn patch_warnings(docker: &Docker, requested: &ClusterRequest) -> Vec<String> {
+    let Some(config) = requested.profile.kind_config.as_ref().filter(|_| !requested.adopt) else {
         return Vec::new();
     };
-    let file = &wanted.profile.name;
-    let node = format!("{}-control-plane", wanted.name);
+    let file = &requested.profile.name;
+    let node = format!("{}-control-plane", requested.name);
     match docker.shell(&node, "grep -E '^(apiVersion:|kind:|---)' /kind/kubeadm.conf").await {
         Ok(generated) => config
             .ignored_patches(&generated)
@@ -117,7 +117,7 @@ fn patch(cluster: &str, profile: &Profile) -> Value {
         "controllerManager": {"extraArgs": arguments},
         "scheduler": {"extraArgs": arguments},
     });
-    if audit::obstacle(profile).is_none() {
+    if audit::unsupported_reason(profile).is_none() {
         // A JSON patch can append only to a list that exists.
         patch["apiServer"] = json!({"extraArgs": audit::flags(), "extraVolumes": []});
     }

@@ -22,13 +22,13 @@ use recoup_model::{
     },
     record::processors::Processors,
 };
-use recoup_node::pod_command::{PodCommand, Ran};
+use recoup_node::pod_command::{ExecResult, PodCommand};
 use rustls::ClientConfig;
 use tokio::sync::Mutex;
 
 use super::{
     audit,
-    command::Kind,
+    command::KindCli,
     configuration,
     containers::{Container, control_planes, load_balancer, nodes},
     docker::{Docker, pod_commands::PodCommands},
@@ -49,10 +49,10 @@ use crate::{
         etcd::Member,
         host::Hosts,
         objects::states::{ZONE, internal_addresses, label, name, restrict_dual_stack},
-        observe::{metrics::Meters, node_prober::NodeProber},
+        observe::{metrics::MetricsClients, node_prober::NodeProber},
         settings::certificates,
         state::KubernetesCluster,
-        workload::{ingress_class, left_out::LeftOut, manifests::Image, routes::has_kube_proxy},
+        workload::{ingress_class, manifests::Image, routes::has_kube_proxy, skipped_nodes::SkippedNodes},
     },
 };
 
@@ -83,7 +83,7 @@ impl Hosts for KindHosts {
         self.docker.shell(node, script).await
     }
 
-    async fn run_in_pod(&self, node: &str, command: &PodCommand) -> Result<Ran, ClusterError> {
+    async fn run_in_pod(&self, node: &str, command: &PodCommand) -> Result<ExecResult, ClusterError> {
         self.commands.run(&self.docker, node, command).await
     }
 
@@ -152,7 +152,7 @@ fn choose_addresses(
             } else {
                 "use a cluster whose node addresses have not changed since it was created"
             };
-            return Err(ClusterError::Unfit { name: cluster.to_owned(), what, remedy: remedy.to_owned() });
+            return Err(ClusterError::Unusable { name: cluster.to_owned(), what, remedy: remedy.to_owned() });
         }
     }
     Ok(())
@@ -175,14 +175,14 @@ pub async fn open_api(
     cluster: &str,
 ) -> Result<(Server, ClientConfig, NodeProber), ClusterError> {
     let in_network = network::join(docker).await?;
-    let kubeconfig = Kind::default().kubeconfig(cluster, in_network).await?;
+    let kubeconfig = KindCli::default().kubeconfig(cluster, in_network).await?;
     let (url, tls) = read_kubeconfig(&kubeconfig)?;
     Ok((Server::new(Endpoint::Lb, &url, &tls)?, tls, NodeProber::of_administrator(&kubeconfig)?))
 }
 
 /// Returns a `kube::Config` with the cluster's admin credentials.
 pub async fn client_config(docker: &Docker, cluster: &str) -> Result<kube::Config, ClusterError> {
-    let text = Kind::default().kubeconfig(cluster, network::join(docker).await?).await?;
+    let text = KindCli::default().kubeconfig(cluster, network::join(docker).await?).await?;
     let unreadable = |error: KubeconfigError| ClusterError::Kubeconfig {
         why: format!("kind's kubeconfig of {cluster} cannot be read: {error}"),
         source: Some(error.into()),
@@ -210,8 +210,8 @@ pub async fn connect(
         |listed: &KubernetesNode| nodes(&containers).any(|node| node.name == name(&listed.metadata));
     // Skip only the nodes without a container. Any other unhealthy node must fail the health check.
     let foreign: Vec<_> = listed.iter().filter(|node| !has_container(node)).cloned().collect();
-    let left_out = LeftOut::find(&foreign, has_container, jiff::Timestamp::now());
-    left_out.remove_from(&mut listed);
+    let skipped_nodes = SkippedNodes::find(&foreign, has_container, jiff::Timestamp::now());
+    skipped_nodes.remove_from(&mut listed);
     choose_addresses(cluster, &mut containers, &listed)?;
     let owned = ClusterOwner::read(&docker, &containers).await?.is_some();
     let planes: Vec<_> = control_planes(&containers).collect();
@@ -222,7 +222,7 @@ pub async fn connect(
     let servers = servers.collect::<Result<Vec<_>, _>>()?;
     let mut capabilities = kind_nodes.capabilities().await?;
     let mut restrictions: Vec<_> = restrict_dual_stack(&mut capabilities, &listed).into_iter().collect();
-    restrictions.extend(left_out.describe());
+    restrictions.extend(skipped_nodes.describe());
     let members = match try_join_all(planes.iter().map(|node| open_member(&docker, node))).await {
         Ok(members) => members,
         Err(error) if owned => return Err(error),
@@ -284,7 +284,7 @@ pub async fn connect(
         kubernetes,
     };
     let planes: Vec<&Node> = fingerprint.with_role(NodeRole::ControlPlane).collect();
-    let meters = Meters::connect(&planes, &members, &tls).await?;
+    let meters = MetricsClients::connect(&planes, &members, &tls).await?;
     if meters.open {
         capabilities.push(Capability::Metrics);
     }
@@ -314,7 +314,7 @@ pub async fn connect(
         hosts: Some(Arc::new(hosts)),
         capabilities,
         fingerprint,
-        left_out,
+        skipped_nodes,
         api,
         tls: Some(tls),
         members,
@@ -363,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn a_cluster_with_unknown_addresses_or_only_ipv6_is_refused_with_the_reason() {
+    fn a_cluster_with_unknown_addresses_or_only_ipv6_is_rejected_with_the_reason() {
         let moved = choose(&["172.18.0.9"]).unwrap_err().to_string();
         assert!(moved.contains("172.18.0.9 in Kubernetes, but 172.18.0.2 in Docker"), "{moved}");
         assert!(!moved.contains("IPv6"), "{moved}");

@@ -1,13 +1,13 @@
 //! Creates and replaces kind clusters, and cleans up if a creation fails.
 
-use recoup_model::{figure, remedy::Remedy};
+use recoup_model::{humanize, remedy::Remedy};
 use tempfile::TempDir;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
 use super::{
     audit,
-    command::{Kind, scratch},
+    command::{KindCli, scratch},
     config,
     containers::token,
     crash_loop,
@@ -22,73 +22,73 @@ use crate::{ClusterError, ClusterRequest, Progress};
 /// Saves the node logs of a broken cluster, deletes it and creates it again. Returns the new node image.
 pub async fn replace(
     docker: &Docker,
-    wanted: &ClusterRequest,
+    requested: &ClusterRequest,
     kind: &str,
     why: &str,
     progress: Progress<'_>,
 ) -> Result<String, ClusterError> {
     // Check the image first, so that the cluster is not deleted if no replacement can be created.
-    node_image::choose(docker, kind, wanted).await?;
-    let name = &wanted.name;
+    node_image::choose(docker, kind, requested).await?;
+    let name = &requested.name;
     progress(format!("replacing kind cluster {name} ({why})"));
     progress(format!("saving the node logs of kind cluster {name} before deleting it"));
     let logs = match scratch("logs") {
-        Ok(folder) => Kind::default().export_logs(name, &folder.keep().join("logs")).await,
+        Ok(folder) => KindCli::default().export_logs(name, &folder.keep().join("logs")).await,
         Err(error) => format!("could not save the node logs: {error}"),
     };
     progress(format!("kind cluster {name}: {logs}"));
-    wanted.creation.begins(name).await?;
-    Kind::default().delete(name).await?;
-    create(docker, wanted, kind, progress).await
+    requested.creation.begins(name).await?;
+    KindCli::default().delete(name).await?;
+    create(docker, requested, kind, progress).await
 }
 
 /// Creates the cluster with this version of kind, and returns its image.
 pub async fn create(
     docker: &Docker,
-    wanted: &ClusterRequest,
+    requested: &ClusterRequest,
     kind: &str,
     progress: Progress<'_>,
 ) -> Result<String, ClusterError> {
-    name::check(&wanted.name, &wanted.profile)?;
-    let choice = node_image::choose(docker, kind, wanted).await?;
+    name::check(&requested.name, &requested.profile)?;
+    let choice = node_image::choose(docker, kind, requested).await?;
     progress(format!(
         "creating kind cluster {}: profile {}, {}, {} ({})",
-        wanted.name,
-        wanted.profile.name,
-        figure::count(wanted.profile.nodes.len(), "node"),
+        requested.name,
+        requested.profile.name,
+        humanize::count(requested.profile.nodes.len(), "node"),
         choice.image,
         choice.because
     ));
-    if let Some(obstacle) = audit::obstacle(&wanted.profile) {
-        let file = &wanted.profile.name;
+    if let Some(unsupported_reason) = audit::unsupported_reason(&requested.profile) {
+        let file = &requested.profile.name;
         progress(format!(
-            "{file} {obstacle}, so recoup cannot enable its audit log, and cannot check that only Lease \
+            "{file} {unsupported_reason}, so recoup cannot enable its audit log, and cannot check that only Lease \
              holders write"
         ));
     }
-    describe_outdated(docker, wanted).await.unwrap_or_default().into_iter().for_each(progress);
-    resource_warnings(docker, &wanted.profile).await.into_iter().for_each(progress);
+    describe_outdated(docker, requested).await.unwrap_or_default().into_iter().for_each(progress);
+    resource_warnings(docker, &requested.profile).await.into_iter().for_each(progress);
     // The folder's name identifies this cluster's kind process, in case this process dies.
-    let folder = scratch(&wanted.creation.token)?;
-    wanted.creation.begins(&wanted.name).await?;
-    let images = choice.of_nodes(wanted);
-    match try_create(docker, wanted, &images, &folder, progress).await {
+    let folder = scratch(&requested.creation.token)?;
+    requested.creation.begins(&requested.name).await?;
+    let images = choice.of_nodes(requested);
+    match try_create(docker, requested, &images, &folder, progress).await {
         Ok(()) => Ok(images.into_iter().next().unwrap_or(choice.image)),
-        Err(error) => Err(clean_up_failed(docker, wanted, error, folder, progress).await),
+        Err(error) => Err(clean_up_failed(docker, requested, error, folder, progress).await),
     }
 }
 
 /// Describes the clusters that were created from another version of the same kind configuration. They use
 /// memory, and may occupy its host ports.
-async fn describe_outdated(docker: &Docker, wanted: &ClusterRequest) -> Result<Vec<String>, ClusterError> {
+async fn describe_outdated(docker: &Docker, requested: &ClusterRequest) -> Result<Vec<String>, ClusterError> {
     let mut found = Vec::new();
-    if wanted.profile.kind_config.is_none() {
+    if requested.profile.kind_config.is_none() {
         return Ok(found);
     }
     for (name, containers) in docker.clusters().await? {
         let owner = ClusterOwner::read(docker, &containers).await?;
-        let owner = owner.filter(|owner| owner.profile == wanted.profile.name);
-        if let Some(origin) = owner.and_then(|owner| owner.other_origin(&wanted.profile)) {
+        let owner = owner.filter(|owner| owner.profile == requested.profile.name);
+        if let Some(origin) = owner.and_then(|owner| owner.other_origin(&requested.profile)) {
             let down = Remedy::cluster_down(&name);
             found.push(format!("cluster {name} was created from {origin}; to delete it: {down}"));
         }
@@ -98,16 +98,19 @@ async fn describe_outdated(docker: &Docker, wanted: &ClusterRequest) -> Result<V
 
 async fn try_create(
     docker: &Docker,
-    wanted: &ClusterRequest,
+    requested: &ClusterRequest,
     images: &[String],
     folder: &TempDir,
     progress: Progress<'_>,
 ) -> Result<(), ClusterError> {
     let path = folder.path().join("kind.yaml");
-    std::fs::write(&path, config::render(&wanted.name, &wanted.profile, images, &wanted.creation.token))
-        .map_err(|source| ClusterError::File { path: path.display().to_string(), source })?;
+    std::fs::write(
+        &path,
+        config::render(&requested.name, &requested.profile, images, &requested.creation.token),
+    )
+    .map_err(|source| ClusterError::File { path: path.display().to_string(), source })?;
     let (prepared, are_prepared) = oneshot::channel();
-    let kind = Kind::default();
+    let kind = KindCli::default();
     let has_started = CancellationToken::new();
     let follow = |step: String| {
         if step.ends_with("Starting control-plane") {
@@ -115,17 +118,17 @@ async fn try_create(
         }
         progress(step);
     };
-    let creating = kind.create(&wanted.name, folder.path(), &follow, prepared);
+    let creating = kind.create(&requested.name, folder.path(), &follow, prepared);
     // Watch only the first control plane node. On the others, API servers crash until their etcd members
     // join.
-    let first = format!("{}-control-plane", wanted.name);
-    let crashing = has_started.run_until_cancelled(crash_loop::watch(docker, &wanted.name, &first));
+    let first = format!("{}-control-plane", requested.name);
+    let crashing = has_started.run_until_cancelled(crash_loop::watch(docker, &requested.name, &first));
     // Mark the cluster as recoup's as early as possible, in case its creation is interrupted.
     let marking = async {
         if are_prepared.await.is_ok() {
-            let containers = docker.containers(&wanted.name).await?;
-            ClusterOwner::of(&wanted.profile, false, &containers).write(docker, &containers).await?;
-            if audit::obstacle(&wanted.profile).is_none() {
+            let containers = docker.containers(&requested.name).await?;
+            ClusterOwner::of(&requested.profile, false, &containers).write(docker, &containers).await?;
+            if audit::unsupported_reason(&requested.profile).is_none() {
                 audit::install_policy(docker, &containers).await?;
             }
         }
@@ -137,15 +140,15 @@ async fn try_create(
     };
     created?;
     marked?;
-    progress(format!("waiting for the nodes of {}", wanted.name));
+    progress(format!("waiting for the nodes of {}", requested.name));
     // Without a pod network, no canary pod can start.
-    let begun = match wanted.profile.has_own_pod_network() {
+    let begun = match requested.profile.has_own_pod_network() {
         true => None,
-        false => Some(first_workload::begin(docker, &wanted.name).await),
+        false => Some(first_workload::begin(docker, &requested.name).await),
     };
-    ready::wait(docker, wanted, ready::NEW).await?;
-    let containers = docker.containers(&wanted.name).await?;
-    ClusterOwner::of(&wanted.profile, true, &containers).write(docker, &containers).await?;
+    ready::wait(docker, requested, ready::NEW).await?;
+    let containers = docker.containers(&requested.name).await?;
+    ClusterOwner::of(&requested.profile, true, &containers).write(docker, &containers).await?;
     let started = match begun {
         Some(Ok((lb, others))) => first_workload::apply(&lb, &others).await,
         Some(Err(error)) => Err(error),
@@ -161,7 +164,7 @@ async fn try_create(
 /// cluster, and adds the file locations to the error.
 async fn clean_up_failed(
     docker: &Docker,
-    wanted: &ClusterRequest,
+    requested: &ClusterRequest,
     error: ClusterError,
     folder: TempDir,
     progress: Progress<'_>,
@@ -171,15 +174,15 @@ async fn clean_up_failed(
     let mut notes = format!("\nconfiguration: {}", folder.join("kind.yaml").display());
     // Nothing to delete if there is no container (with an unknown image, for instance), or if another process created a
     // cluster of that name first.
-    let containers = docker.containers(&wanted.name).await.unwrap_or_default();
-    if token(&containers) == Some(wanted.creation.token.as_str()) {
+    let containers = docker.containers(&requested.name).await.unwrap_or_default();
+    if token(&containers) == Some(requested.creation.token.as_str()) {
         progress(format!(
             "kind cluster {} could not be created: saving its logs, then deleting it",
-            wanted.name
+            requested.name
         ));
-        let logs = Kind::default().export_logs(&wanted.name, &folder.join("logs")).await;
+        let logs = KindCli::default().export_logs(&requested.name, &folder.join("logs")).await;
         notes.push_str(&format!("\n{logs}"));
-        if let Err(error) = Kind::default().delete(&wanted.name).await {
+        if let Err(error) = KindCli::default().delete(&requested.name).await {
             notes.push_str(&format!("\ncould not delete the partially created cluster: {error}"));
         }
     }

@@ -116,7 +116,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_deadline_on_this_machine_is_listed_and_cancelled_for_its_own_node_only() {
+    async fn a_deadline_on_this_host_is_listed_and_cancelled_for_its_own_node_only() {
         let dir = tempfile::tempdir().expect("a directory");
         let deadlines = HostDeadlines { dir: dir.path().join("deadlines") };
         deadlines.set("run-1", Duration::from_secs(3600), "no-such-node", "unpause").expect("set");

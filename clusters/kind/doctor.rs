@@ -9,7 +9,7 @@ use serde::Serialize;
 use super::{
     agent,
     balancer_image::load_balancer_image,
-    command::{Kind, parse_release},
+    command::{KindCli, parse_release},
     containers::{Container, nodes},
     docker::{Docker, EXEC_LIMIT, Stdin},
     network, node_image,
@@ -17,10 +17,10 @@ use super::{
 };
 use crate::{ClusterError, ClusterRequest, Profile};
 
-/// The inotify instances that one node needs (five nodes use 104). `INSTANCES_BESIDE` is for the rest of the
+/// The inotify instances that one node needs (five nodes use 104). `INSTANCES_FOR_HOST` is for the rest of the
 /// host.
 const INSTANCES_PER_NODE: u64 = 21;
-const INSTANCES_BESIDE: u64 = 64;
+const INSTANCES_FOR_HOST: u64 = 64;
 /// The minimum number of inotify watches. A stock kernel allows at least 8192, and kind recommends 524288:
 /// <https://kind.sigs.k8s.io/docs/user/known-issues/#pod-errors-due-to-too-many-open-files>.
 const WATCHES: u64 = 65_536;
@@ -77,8 +77,8 @@ impl Check {
 }
 
 /// Checks everything that the requested kind cluster needs. Changes nothing.
-pub async fn doctor(wanted: &ClusterRequest) -> Vec<Check> {
-    let version = Kind::default().version().await;
+pub async fn doctor(requested: &ClusterRequest) -> Vec<Check> {
+    let version = KindCli::default().version().await;
     let kind = match &version {
         Ok(version) => Check::new("kind", version)
             .unless(is_supported(version), "install kind 0.27 or newer (https://kind.sigs.k8s.io)"),
@@ -104,7 +104,7 @@ pub async fn doctor(wanted: &ClusterRequest) -> Vec<Check> {
         Ok(()) => Check::new("network", "containers are reachable from this host"),
         Err(error) => Check::failed("network", &error),
     });
-    checks.push(match node_image::choose(&docker, version.as_deref().unwrap_or_default(), wanted).await {
+    checks.push(match node_image::choose(&docker, version.as_deref().unwrap_or_default(), requested).await {
         Ok(choice) if choice.local => {
             Check::new("node image", format!("{} ({})", choice.image, choice.because))
         }
@@ -114,13 +114,13 @@ pub async fn doctor(wanted: &ClusterRequest) -> Vec<Check> {
         Err(error) => Check::failed("node image", &error),
     });
     if let Ok(version) = version
-        && wanted.profile.count(NodeRole::ControlPlane) > 1
+        && requested.profile.count(NodeRole::ControlPlane) > 1
     {
         checks.push(check_load_balancer(&docker, &version).await);
     }
-    let machine = Machine::find(&docker, info).await;
-    checks.extend(machine.check_resources(&wanted.profile).await);
-    checks.extend(machine.check_kernel().await);
+    let host = DockerHost::find(&docker, info).await;
+    checks.extend(host.check_resources(&requested.profile).await);
+    checks.extend(host.check_kernel().await);
     checks.push(check_clusters(&docker).await);
     checks
 }
@@ -128,7 +128,7 @@ pub async fn doctor(wanted: &ClusterRequest) -> Vec<Check> {
 /// Warnings about resources that are too low for a new cluster of that profile, each with a remedy.
 pub async fn resource_warnings(docker: &Docker, profile: &Profile) -> Vec<String> {
     let Ok(info) = docker.info().await else { return Vec::new() };
-    let checks = Machine::find(docker, info).await.check_resources(profile).await;
+    let checks = DockerHost::find(docker, info).await.check_resources(profile).await;
     let failed = checks.into_iter().filter(|check| !check.ok);
     failed.map(|Check { name, found, remedy, .. }| format!("WARNING: {name}: {found}; {remedy}")).collect()
 }
@@ -139,13 +139,13 @@ pub async fn room_for(profile: &Profile) -> usize {
     let Ok(info) = docker.info().await else { return 1 };
     let cores = info.ncpu.unwrap_or_default().unsigned_abs();
     let memory = info.mem_total.unwrap_or_default().unsigned_abs();
-    let instances = Machine::find(&docker, info).await.inotify_limit("max_user_instances").await;
+    let instances = DockerHost::find(&docker, info).await.inotify_limit("max_user_instances").await;
     let nodes = room_for_nodes(cores, memory, instances.unwrap_or(DEFAULT_INSTANCES));
     (usize::try_from(nodes).unwrap_or_default() / profile.nodes.len().max(1)).max(1)
 }
 
 fn room_for_nodes(cores: u64, memory: u64, inotify_instances: u64) -> u64 {
-    let by_inotify = inotify_instances.saturating_sub(INSTANCES_BESIDE) / INSTANCES_PER_NODE;
+    let by_inotify = inotify_instances.saturating_sub(INSTANCES_FOR_HOST) / INSTANCES_PER_NODE;
     by_inotify.min(cores * NODES_PER_CORE).min(memory / MEMORY_PER_WORKING_NODE)
 }
 
@@ -169,7 +169,7 @@ async fn check_load_balancer(docker: &Docker, version: &str) -> Check {
 }
 
 /// The Docker host. It is inspected from inside a node if one is running, or else directly if it is local.
-struct Machine<'a> {
+struct DockerHost<'a> {
     docker: &'a Docker,
     info: SystemInfo,
     node: Option<Container>,
@@ -178,7 +178,7 @@ struct Machine<'a> {
 }
 
 /// A kernel feature for filtering or delaying packets.
-struct Ability {
+struct KernelFeature {
     name: &'static str,
     /// A command that tests the feature. It runs in a temporary network namespace.
     trial: &'static str,
@@ -187,22 +187,22 @@ struct Ability {
     required: bool,
 }
 
-const ABILITIES: [Ability; 3] = [
-    Ability {
+const KERNEL_FEATURES: [KernelFeature; 3] = [
+    KernelFeature {
         name: "iptables in nodes",
         trial: "iptables -A INPUT -s 192.0.2.1 -p tcp --dport 1 -m comment --comment recoup -j DROP",
         module: "x_tables",
         needed_for: "`drop:`",
         required: true,
     },
-    Ability {
+    KernelFeature {
         name: "netem",
         trial: "ip link set lo up && tc qdisc add dev lo root netem delay 1ms",
         module: "sch_netem",
         needed_for: "delaying packets without a helper process",
         required: false,
     },
-    Ability {
+    KernelFeature {
         name: "nfqueue",
         trial: "iptables -A INPUT -j NFQUEUE --queue-num 0",
         module: "nfnetlink_queue",
@@ -211,15 +211,15 @@ const ABILITIES: [Ability; 3] = [
     },
 ];
 
-impl<'a> Machine<'a> {
-    async fn find(docker: &'a Docker, info: SystemInfo) -> Machine<'a> {
+impl<'a> DockerHost<'a> {
+    async fn find(docker: &'a Docker, info: SystemInfo) -> DockerHost<'a> {
         let containers: Vec<Container> =
             docker.clusters().await.unwrap_or_default().into_values().flatten().collect();
         let node = nodes(&containers).find(|node| node.running && !node.paused).cloned();
         // If Docker runs in a virtual machine, its kernel release differs from this host's.
         let release = fs::read_to_string("/proc/sys/kernel/osrelease").unwrap_or_default();
         let here = release.trim() == info.kernel_version.as_deref().unwrap_or_default();
-        Machine { docker, info, node, here }
+        DockerHost { docker, info, node, here }
     }
 
     async fn check_resources(&self, profile: &Profile) -> Vec<Check> {
@@ -237,7 +237,7 @@ impl<'a> Machine<'a> {
         let enough = free.unwrap_or(memory) >= needed;
         let mut checks = vec![Check::new("memory", found).unless(enough, remedy)];
 
-        let instances = INSTANCES_PER_NODE * nodes + INSTANCES_BESIDE;
+        let instances = INSTANCES_PER_NODE * nodes + INSTANCES_FOR_HOST;
         for (key, needed, advised) in
             [("max_user_instances", instances, 512), ("max_user_watches", WATCHES, 524_288)]
         {
@@ -300,12 +300,12 @@ impl<'a> Machine<'a> {
             cgroups != "1",
             "Kubernetes 1.35 and newer need cgroup version 2 (boot with systemd.unified_cgroup_hierarchy=1)",
         )];
-        for ability in &ABILITIES {
-            let Ability { name, module, needed_for, .. } = ability;
-            checks.push(match self.try_ability(ability).await {
+        for feature in &KERNEL_FEATURES {
+            let KernelFeature { name, module, needed_for, .. } = feature;
+            checks.push(match self.test_feature(feature).await {
                 Some((works, found)) => {
                     let remedy = format!("load or install {module}, which is needed for {needed_for}");
-                    Check { required: ability.required, ..Check::new(name, found).unless(works, remedy) }
+                    Check { required: feature.required, ..Check::new(name, found).unless(works, remedy) }
                 }
                 None => Check::unknown(name),
             });
@@ -327,15 +327,15 @@ impl<'a> Machine<'a> {
     }
 
     /// Whether the feature works, and how that was determined. Returns `None` if unknown.
-    async fn try_ability(&self, ability: &Ability) -> Option<(bool, String)> {
+    async fn test_feature(&self, feature: &KernelFeature) -> Option<(bool, String)> {
         let Some(Container { name, .. }) = &self.node else {
-            let module = ability.module;
+            let module = feature.module;
             return Some(match find_module(module).filter(|_| self.here)? {
                 true => (true, format!("kernel module {module} is available")),
                 false => (false, format!("there is no kernel module {module}")),
             });
         };
-        let argv = ["unshare", "--net", "sh", "-c", ability.trial];
+        let argv = ["unshare", "--net", "sh", "-c", feature.trial];
         Some(match self.docker.exec(name, &argv, Stdin::Closed, EXEC_LIMIT).await {
             Ok(output) if output.status == 0 => (true, format!("works (tested on {name})")),
             Ok(output) => {

@@ -11,12 +11,12 @@ const LONGEST: usize = 63;
 /// Rejects a name with which kind would fail, possibly after creating some nodes. For the characters, see
 /// `validNameRE` in <https://github.com/kubernetes-sigs/kind/blob/main/pkg/internal/apis/config/validate.go>.
 pub fn check(name: &str, profile: &Profile) -> Result<(), ClusterError> {
-    let refuse = |why: String| Err(ClusterError::Name { name: name.to_owned(), why });
+    let reject = |why: String| Err(ClusterError::Name { name: name.to_owned(), why });
     let is_alphanumeric = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
     let is_valid =
         name.starts_with(is_alphanumeric) && name.chars().all(|c| is_alphanumeric(c) || "-.".contains(c));
     if !is_valid {
-        return refuse(
+        return reject(
             "use lower-case letters, digits, `-` and `.`, and begin with a letter or digit".to_owned(),
         );
     }
@@ -24,7 +24,7 @@ pub fn check(name: &str, profile: &Profile) -> Result<(), ClusterError> {
     let suffix = if is_balanced { "external-load-balancer" } else { role_name(NodeRole::ControlPlane) };
     let longest = LONGEST - suffix.len() - 1;
     if name.len() > longest {
-        return refuse(format!(
+        return reject(format!(
             "it has {} characters; use at most {longest}, because kind appends `-{suffix}` to form a hostname",
             name.len()
         ));

@@ -85,14 +85,14 @@ async fn reaches_container(docker: &Docker) -> Option<bool> {
     let network = docker.engine.inspect_network(&network_name(), None).await.ok()?;
     let mut addresses = network.containers?.into_values().filter_map(|one| one.ipv4_address);
     let address = addresses.find_map(|address| address.split('/').next()?.parse().ok())?;
-    Some(answers(address).await)
+    Some(responds(address).await)
 }
 
 /// Whether this address responds to a TCP connection attempt. "Connection refused" counts as a response.
-async fn answers(address: IpAddr) -> bool {
+async fn responds(address: IpAddr) -> bool {
     match timeout(CONNECT_LIMIT, TcpStream::connect((address, 1))).await {
         Ok(Err(error)) => error.kind() == ErrorKind::ConnectionRefused,
-        answer => answer.is_ok(),
+        response => response.is_ok(),
     }
 }
 
@@ -109,7 +109,7 @@ async fn reaches_gateway(docker: &Docker) -> bool {
         let is_rootless = info.security_options.iter().flatten().any(|option| option == "name=rootless");
         return !is_rootless && info.operating_system.as_deref() != Some("Docker Desktop");
     }
-    answers(gateway).await
+    responds(gateway).await
 }
 
 /// Extracts the container ID from /proc/self/mountinfo. Docker mounts `/etc/hosts` from a directory named
@@ -146,8 +146,8 @@ mod tests {
             // If this test runs in a container, that container belongs to another engine.
             ("/containers/.+/json$", 404, json!({ "message": "no such container" })),
         ] {
-            let answer = ResponseTemplate::new(status).set_body_json(body);
-            Mock::given(path_regex(path)).respond_with(answer).with_priority(1).mount(&mock).await;
+            let response = ResponseTemplate::new(status).set_body_json(body);
+            Mock::given(path_regex(path)).respond_with(response).with_priority(1).mount(&mock).await;
         }
         check(&docker).await
     }

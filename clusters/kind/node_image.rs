@@ -60,8 +60,8 @@ impl Versions {
 
     /// Looks up a version, written as `1.33` or `v1.33`.
     pub fn named(&self, name: &str) -> Result<&Version, ClusterError> {
-        let wanted = name.strip_prefix('v').unwrap_or(name);
-        self.versions.iter().find(|version| version.kubernetes == wanted).ok_or_else(|| {
+        let requested = name.strip_prefix('v').unwrap_or(name);
+        self.versions.iter().find(|version| version.kubernetes == requested).ok_or_else(|| {
             let known: Vec<&str> = self.versions.iter().map(|version| version.kubernetes.as_str()).collect();
             ClusterError::Missing {
                 missing: format!("recoup has no default node image for Kubernetes version {name:?}"),
@@ -101,10 +101,10 @@ pub struct SelectedImage {
 pub async fn choose(
     docker: &Docker,
     kind: &str,
-    wanted: &ClusterRequest,
+    requested: &ClusterRequest,
 ) -> Result<SelectedImage, ClusterError> {
-    let configured: Option<Vec<&str>> = configured(wanted).into_iter().collect();
-    let choice = match (find_named(docker, wanted).await?, configured.as_deref()) {
+    let configured: Option<Vec<&str>> = configured(requested).into_iter().collect();
+    let choice = match (find_named(docker, requested).await?, configured.as_deref()) {
         (Some(choice), _) => choice,
         (None, Some([image, ..])) => {
             let local = docker.has_image(image).await?;
@@ -113,26 +113,26 @@ pub async fn choose(
         }
         (None, _) => find_default(docker, kind).await?,
     };
-    choice.of_nodes(wanted).iter().try_for_each(|image| check_kind(kind, image))?;
+    choice.of_nodes(requested).iter().try_for_each(|image| check_kind(kind, image))?;
     Ok(choice)
 }
 
 /// Returns each node's image from the kind configuration. `--image` and `--kubernetes` override all of them,
 /// as kind's own `--image` does.
-pub fn configured(wanted: &ClusterRequest) -> Vec<Option<&str>> {
-    let is_named = wanted.image.is_some() || wanted.version.is_some();
-    match wanted.profile.kind_config.as_ref().filter(|_| !is_named) {
+pub fn configured(requested: &ClusterRequest) -> Vec<Option<&str>> {
+    let is_named = requested.image.is_some() || requested.version.is_some();
+    match requested.profile.kind_config.as_ref().filter(|_| !is_named) {
         Some(config) => {
             config.nodes.iter().map(|node| node.image.as_deref().filter(|image| !image.is_empty())).collect()
         }
-        None => vec![None; wanted.profile.nodes.len()],
+        None => vec![None; requested.profile.nodes.len()],
     }
 }
 
 impl SelectedImage {
     /// Returns the image of each node: the one from the kind configuration, or else the selected image.
-    pub fn of_nodes(&self, wanted: &ClusterRequest) -> Vec<String> {
-        configured(wanted).into_iter().map(|own| own.unwrap_or(&self.image).to_owned()).collect()
+    pub fn of_nodes(&self, requested: &ClusterRequest) -> Vec<String> {
+        configured(requested).into_iter().map(|own| own.unwrap_or(&self.image).to_owned()).collect()
     }
 }
 
@@ -142,13 +142,13 @@ impl SelectedImage {
 /// [`ClusterError::Missing`] if versions.yaml does not have that version.
 pub async fn find_named(
     docker: &Docker,
-    wanted: &ClusterRequest,
+    requested: &ClusterRequest,
 ) -> Result<Option<SelectedImage>, ClusterError> {
-    if let Some(image) = &wanted.image {
+    if let Some(image) = &requested.image {
         let local = docker.has_image(image).await?;
         return Ok(Some(SelectedImage { image: image.clone(), because: "--image".to_owned(), local }));
     }
-    let Some(name) = &wanted.version else { return Ok(None) };
+    let Some(name) = &requested.version else { return Ok(None) };
     let versions = Versions::load()?;
     let version = versions.named(name)?;
     let because = format!("Kubernetes {}", version.kubernetes);
@@ -246,17 +246,17 @@ mod tests {
     fn a_node_keeps_its_own_image_unless_an_option_names_one() {
         let config =
             crate::kind_config::KindConfig::example("nodes: [{role: worker, image: own}, {}]").unwrap();
-        let wanted = ClusterRequest::of(crate::Profile::of_kind_config("./kind.yaml", config), None);
+        let requested = ClusterRequest::of(crate::Profile::of_kind_config("./kind.yaml", config), None);
         let choice = SelectedImage { image: "chosen".into(), because: String::new(), local: true };
-        assert_eq!(choice.of_nodes(&wanted), ["chosen", "own"]);
+        assert_eq!(choice.of_nodes(&requested), ["chosen", "own"]);
         assert_eq!(
-            choice.of_nodes(&ClusterRequest { version: Some("1.34".into()), ..wanted }),
+            choice.of_nodes(&ClusterRequest { version: Some("1.34".into()), ..requested }),
             ["chosen"; 2]
         );
     }
 
     #[test]
-    fn an_old_kind_is_refused_only_for_images_that_need_a_newer_one() {
+    fn an_old_kind_is_rejected_only_for_images_that_need_a_newer_one() {
         let new = "kindest/node:v1.36.4@sha256:0123";
         let error = check_kind("v0.27.0", new).expect_err("kubeadm would fail").to_string();
         assert!(error.contains("kind v0.27.0 cannot create Kubernetes 1.36: install kind 0.32"), "{error}");

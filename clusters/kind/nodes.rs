@@ -9,7 +9,7 @@ use recoup_model::{
     maintenance::Task,
     time::Span,
 };
-use recoup_node::{Answer, SHARED};
+use recoup_node::{Response, SHARED};
 
 use super::{
     containers::{load_balancer, nodes},
@@ -69,9 +69,9 @@ impl KindNodes {
         let json = serde_json::to_string(action).map_err(failed(action.name()))?;
         let limit = action.time_limit().unwrap_or(EXEC_LIMIT);
         let asked = uptime();
-        let mut answer: Answer = self.docker.ask_agent(limit, node, &["act", &json]).await?;
-        widen(&mut answer, asked, uptime());
-        Ok(answer.report)
+        let mut response: Response = self.docker.ask_agent(limit, node, &["act", &json]).await?;
+        widen(&mut response, asked, uptime());
+        Ok(response.report)
     }
 
     /// Returns the node's snapshot, plus its deadlines on the host. For a paused or stopped node, reports the
@@ -148,15 +148,15 @@ fn uptime() -> Option<Duration> {
 ///
 /// If the node is a container on this host, it shares the uptime, so the difference is known and added.
 /// Otherwise the times remain valid as bounds, because the wait lies between request and response.
-fn widen(answer: &mut Answer, asked: Option<Duration>, answered: Option<Duration>) {
-    let began = answer.began.0;
-    let ended = answer.ended.0;
+fn widen(response: &mut Response, asked: Option<Duration>, answered: Option<Duration>) {
+    let began = response.began.0;
+    let ended = response.ended.0;
     let shared = asked.zip(answered).filter(|(asked, answered)| {
         asked.saturating_sub(UPTIME_RESOLUTION) <= began && ended <= *answered + UPTIME_RESOLUTION
     });
     let Some((asked, answered)) = shared else { return };
     let between = |earlier: Duration, later: Duration| later.saturating_sub(earlier + UPTIME_RESOLUTION);
-    if let Some(waited) = &mut answer.report.waited {
+    if let Some(waited) = &mut response.report.waited {
         waited.missed_after = waited.missed_after.map(|span| Span(span.0 + between(asked, began)));
         waited.seen_before = waited.seen_before.map(|span| Span(span.0 + between(ended, answered)));
     }
@@ -218,13 +218,13 @@ mod tests {
         // returned 10 ms later.
         let widened = |asked: Option<u64>, answered: Option<u64>, seen| {
             let waited = WaitReport { missed_after: Some(Span::millis(400)), seen_before: seen };
-            let mut answer = Answer {
+            let mut response = Response {
                 began: Span::millis(10_100),
                 ended: Span::millis(10_540),
                 report: ActionReport { waited: Some(waited), ..ActionReport::default() },
             };
-            widen(&mut answer, asked.map(Duration::from_millis), answered.map(Duration::from_millis));
-            let waited = answer.report.waited.unwrap();
+            widen(&mut response, asked.map(Duration::from_millis), answered.map(Duration::from_millis));
+            let waited = response.report.waited.unwrap();
             (waited.missed_after.unwrap(), waited.seen_before)
         };
         let seen = Some(Span::millis(10));

@@ -6,7 +6,7 @@
 use std::{collections::BTreeMap, net::IpAddr};
 
 use futures::future::try_join_all;
-use recoup_node::{DOUBT, NOTED_UNDOS, OWNED};
+use recoup_node::{DIRTY_MARKER, NOTED_UNDOS, OWNED};
 use serde::{Deserialize, Serialize};
 
 use super::{
@@ -118,9 +118,9 @@ pub fn describe_moved_nodes(created: &BTreeMap<String, IpAddr>, containers: &[Co
 }
 
 /// Returns the reason why the cluster is dirty, if a maintenance procedure marked it as unsafe to reuse.
-pub async fn doubt(docker: &Docker, containers: &[Container]) -> Result<Option<String>, ClusterError> {
+pub async fn dirty_reason(docker: &Docker, containers: &[Container]) -> Result<Option<String>, ClusterError> {
     for node in control_planes(containers) {
-        if let Some((_, why)) = docker.copy_files(&node.name, DOUBT).await?.pop() {
+        if let Some((_, why)) = docker.copy_files(&node.name, DIRTY_MARKER).await?.pop() {
             return Ok(Some(format!("is marked as dirty: {}", String::from_utf8_lossy(&why))));
         }
     }

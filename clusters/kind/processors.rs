@@ -47,10 +47,13 @@ impl Docker {
     /// Reads the CPU time that a container has used since it started, in milliseconds.
     async fn read_processor_ms(&self, container: &str) -> Result<u64, ClusterError> {
         let once = StatsOptionsBuilder::default().stream(false).one_shot(true).build();
-        let mut answers = std::pin::pin!(self.engine.stats(container, Some(once)));
-        let answer =
-            answers.next().await.transpose().map_err(failed(format!("read the CPU usage of {container}")))?;
-        let nanos = answer.and_then(|answer| answer.cpu_stats?.cpu_usage?.total_usage);
+        let mut responses = std::pin::pin!(self.engine.stats(container, Some(once)));
+        let response = responses
+            .next()
+            .await
+            .transpose()
+            .map_err(failed(format!("read the CPU usage of {container}")))?;
+        let nanos = response.and_then(|response| response.cpu_stats?.cpu_usage?.total_usage);
         nanos.map(|nanos| nanos / 1_000_000).ok_or_else(|| ClusterError::Missing {
             missing: format!("Docker reported no CPU usage for {container}"),
             remedy: "see `docker stats`".into(),
@@ -92,9 +95,9 @@ mod tests {
     #[test]
     fn the_kernels_counters_are_read() {
         let text = "cpu  100 5 50 1000 20 3 4 9 0 0\ncpu0 50 5 25 500 10 3 4 9 0 0\ncpu1 50 0 25 500 10 0 0 0 0 0\nintr 77\n";
-        let wanted =
+        let requested =
             Processors { count: 2, busy_ms: 1620, idle_ms: 10_200, stolen_ms: 90, ..Processors::default() };
-        assert_eq!(sums(text), Some(wanted));
+        assert_eq!(sums(text), Some(requested));
         assert_eq!(sums("intr 77\n"), None);
     }
 }

@@ -7,7 +7,7 @@ use recoup_model::cluster::topology::ProviderKind;
 
 use super::{
     agent, cleanup_partial,
-    command::{Kind, check_engine},
+    command::{KindCli, check_engine},
     config, connect,
     containers::{nodes, token},
     creation::{create, replace},
@@ -43,7 +43,7 @@ struct Administrator(String);
 impl KubeconfigSource for Administrator {
     async fn kubeconfig(&self) -> Result<Kubeconfig, ClusterError> {
         let in_network = network::join(&Docker::connect().await?).await?;
-        Kind::default().kubeconfig(&self.0, in_network).await.map(Kubeconfig::Text)
+        KindCli::default().kubeconfig(&self.0, in_network).await.map(Kubeconfig::Text)
     }
 }
 
@@ -57,26 +57,26 @@ impl Provider for KindProvider {
         self.drivers.clone()
     }
 
-    async fn usable(&self, wanted: &ClusterRequest) -> Result<(), ClusterError> {
-        if !wanted.adopt {
-            name::check(&wanted.name, &wanted.profile)?;
+    async fn usable(&self, requested: &ClusterRequest) -> Result<(), ClusterError> {
+        if !requested.adopt {
+            name::check(&requested.name, &requested.profile)?;
         }
         // Where podman is used, Docker is usually missing, too.
         check_engine()?;
         let docker = Docker::connect().await?;
-        let kind = Kind::default().version().await?;
+        let kind = KindCli::default().version().await?;
         network::check(&docker).await?;
         agent::program()?;
-        if wanted.adopt {
+        if requested.adopt {
             // Do not check the nodes yet. One may be down because of another run that holds the lock, or
             // because of a killed run whose faults will be undone before the cluster is used.
-            let exists = !docker.containers(&wanted.name).await?.is_empty();
-            return if exists { Ok(()) } else { Err(ClusterError::NoSuchCluster(wanted.name.clone())) };
+            let exists = !docker.containers(&requested.name).await?.is_empty();
+            return if exists { Ok(()) } else { Err(ClusterError::NoSuchCluster(requested.name.clone())) };
         }
-        if let Existing::Usable { .. } = find_existing(&docker, wanted).await? {
+        if let Existing::Usable { .. } = find_existing(&docker, requested).await? {
             return Ok(());
         }
-        node_image::choose(&docker, &kind, wanted).await.map(drop)
+        node_image::choose(&docker, &kind, requested).await.map(drop)
     }
 
     async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError> {
@@ -92,49 +92,49 @@ impl Provider for KindProvider {
 
     async fn obtain(
         &self,
-        wanted: &ClusterRequest,
+        requested: &ClusterRequest,
         progress: Progress<'_>,
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
         let docker = Docker::connect().await?;
-        let version = Kind::default().version().await?;
+        let version = KindCli::default().version().await?;
         network::check(&docker).await?;
-        let (image, created) = match find_existing(&docker, wanted).await? {
+        let (image, created) = match find_existing(&docker, requested).await? {
             Existing::Usable { image } => {
-                progress(format!("using kind cluster {}", wanted.name));
-                match ready::wait(&docker, wanted, ready::EXISTING).await {
+                progress(format!("using kind cluster {}", requested.name));
+                match ready::wait(&docker, requested, ready::EXISTING).await {
                     Ok(()) => {
-                        if wanted.adopt {
-                            ownership::keep(&docker, &wanted.name).await?;
+                        if requested.adopt {
+                            ownership::keep(&docker, &requested.name).await?;
                         }
                         (image, false)
                     }
                     // Replace an unhealthy cluster, or the experiment would measure the effects of an earlier
                     // fault.
-                    Err(why) if !wanted.adopt => {
-                        (replace(&docker, wanted, &version, &why.to_string(), progress).await?, true)
+                    Err(why) if !requested.adopt => {
+                        (replace(&docker, requested, &version, &why.to_string(), progress).await?, true)
                     }
                     Err(why) => return Err(why),
                 }
             }
-            Existing::Broken { why } => (replace(&docker, wanted, &version, &why, progress).await?, true),
+            Existing::Broken { why } => (replace(&docker, requested, &version, &why, progress).await?, true),
             // An adopted cluster must exist.
-            Existing::Nothing if wanted.adopt => {
-                return Err(ClusterError::NoSuchCluster(wanted.name.clone()));
+            Existing::Nothing if requested.adopt => {
+                return Err(ClusterError::NoSuchCluster(requested.name.clone()));
             }
-            Existing::Nothing => (create(&docker, wanted, &version, progress).await?, true),
+            Existing::Nothing => (create(&docker, requested, &version, progress).await?, true),
         };
-        config::patch_warnings(&docker, wanted).await.into_iter().for_each(progress);
+        config::patch_warnings(&docker, requested).await.into_iter().for_each(progress);
         // An adopted cluster has no profile, and is used with whatever nodes it has.
-        let profile = if wanted.adopt { "" } else { &*wanted.profile.name };
-        let class = wanted.ingress_class.as_deref();
-        let mut cluster = connect::connect(docker, &wanted.name, profile, &image, &version, class).await?;
+        let profile = if requested.adopt { "" } else { &*requested.profile.name };
+        let class = requested.ingress_class.as_deref();
+        let mut cluster = connect::connect(docker, &requested.name, profile, &image, &version, class).await?;
         cluster.drivers = self.drivers();
         cluster.objects = ObjectApi::new(&cluster.api.lb)
-            .with_kubeconfig(Administrator(wanted.name.clone()))
-            .patching_as(wanted.field_manager)
+            .with_kubeconfig(Administrator(requested.name.clone()))
+            .patching_as(requested.field_manager)
             .into();
         check_alarms(&cluster.members).await?;
-        cluster.left_out.describe().into_iter().for_each(progress);
+        cluster.skipped_nodes.describe().into_iter().for_each(progress);
         if !cluster.own {
             cluster.warnings().await.into_iter().for_each(progress);
         }
@@ -151,7 +151,7 @@ impl Provider for KindProvider {
             return Err(ClusterError::Foreign { name: name.to_owned() });
         }
         progress(format!("deleting kind cluster {name}"));
-        Kind::default().delete(name).await
+        KindCli::default().delete(name).await
     }
 }
 
@@ -168,7 +168,7 @@ impl ClusterAccess for KindProvider {
     }
 
     async fn kubeconfig(&self, cluster: &str) -> Result<Option<String>, ClusterError> {
-        Kind::default().kubeconfig(cluster, false).await.map(Some)
+        KindCli::default().kubeconfig(cluster, false).await.map(Some)
     }
 
     async fn objects(&self, cluster: &str) -> Result<Arc<dyn crate::Objects>, ClusterError> {

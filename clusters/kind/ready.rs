@@ -24,9 +24,9 @@ const NO_NETWORK: &str = "NetworkReady=false";
 
 /// Waits until every node is Ready. With `disableDefaultCNI`, also accepts nodes that have no pod network
 /// yet.
-pub async fn wait(docker: &Docker, wanted: &ClusterRequest, limit: Duration) -> Result<(), ClusterError> {
-    let cluster = &wanted.name;
-    let needs_network = !wanted.profile.has_own_pod_network();
+pub async fn wait(docker: &Docker, requested: &ClusterRequest, limit: Duration) -> Result<(), ClusterError> {
+    let cluster = &requested.name;
+    let needs_network = !requested.profile.has_own_pod_network();
     wait_for(format!("the nodes of {cluster} to be Ready"), Instant::now() + limit, || async {
         let last = match find_unready(docker, cluster, needs_network).await {
             Ok(unready) if unready.is_empty() => return Ok(()),
@@ -45,20 +45,20 @@ async fn find_unready(
     needs_network: bool,
 ) -> Result<Vec<String>, ClusterError> {
     let containers = docker.containers(cluster).await?;
-    let mut answer = Err(ClusterError::NoSuchCluster(cluster.to_owned()));
+    let mut response = Err(ClusterError::NoSuchCluster(cluster.to_owned()));
     // One API server may be down, so run kubectl on each control plane node until it succeeds.
     for node in control_planes(&containers) {
-        answer = docker.shell(&node.name, SCRIPT).await;
-        if answer.is_ok() {
+        response = docker.shell(&node.name, SCRIPT).await;
+        if response.is_ok() {
             break;
         }
     }
-    Ok(describe_unready(&containers, &answer?, needs_network))
+    Ok(describe_unready(&containers, &response?, needs_network))
 }
 
-fn describe_unready(containers: &[Container], answer: &str, needs_network: bool) -> Vec<String> {
+fn describe_unready(containers: &[Container], response: &str, needs_network: bool) -> Vec<String> {
     let unready = nodes(containers).filter_map(|node| {
-        let mut lines = answer.lines().filter_map(|line| line.split_once(' '));
+        let mut lines = response.lines().filter_map(|line| line.split_once(' '));
         match lines.find(|(name, _)| *name == node.name) {
             Some((_, status)) if status.starts_with("True") => None,
             Some((_, status)) if !needs_network && status.contains(NO_NETWORK) => None,

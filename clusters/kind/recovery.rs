@@ -4,7 +4,7 @@ use async_trait::async_trait;
 
 use super::{
     cleanup_partial,
-    command::Kind,
+    command::KindCli,
     connect,
     containers::{Container, nodes, token},
     docker::Docker,
@@ -26,7 +26,7 @@ impl ClusterRecovery for KindProvider {
     ) -> Result<Discarded, ClusterError> {
         let docker = Docker::connect().await?;
         let limit = cleanup_partial::LIMIT;
-        let kind = Kind::within;
+        let kind = KindCli::within;
         cleanup_partial::discard(&docker, name, token, even_complete, progress, limit, kind).await
     }
 

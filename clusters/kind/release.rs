@@ -29,13 +29,13 @@ const IMAGES: [&str; 3] = ["ctr", "--namespace=k8s.io", "images"];
 ///
 /// # Errors
 /// Fails if the version is unknown or the image cannot be pulled.
-pub async fn find_release(wanted: &str) -> Result<String, ClusterError> {
+pub async fn find_release(requested: &str) -> Result<String, ClusterError> {
     let docker = Docker::connect().await?;
-    let image = if wanted.contains([':', '/']) {
-        wanted.to_owned()
+    let image = if requested.contains([':', '/']) {
+        requested.to_owned()
     } else {
         let versions = Versions::load()?;
-        let version = versions.named(wanted)?;
+        let version = versions.named(requested)?;
         find_local(&docker, version).await?.unwrap_or_else(|| version.pinned())
     };
     if !docker.has_image(&image).await? {

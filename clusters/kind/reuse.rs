@@ -27,8 +27,8 @@ pub enum Existing {
 ///
 /// # Errors
 /// Fails if the cluster exists, but may be neither used nor replaced. For example, it has another profile.
-pub async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<Existing, ClusterError> {
-    let containers = docker.containers(&wanted.name).await?;
+pub async fn find_existing(docker: &Docker, requested: &ClusterRequest) -> Result<Existing, ClusterError> {
+    let containers = docker.containers(&requested.name).await?;
     let Some(node) = nodes(&containers).next() else { return Ok(Existing::Nothing) };
     let owner = ClusterOwner::read(docker, &containers).await?;
     let (down, waking) = describe_down(&containers);
@@ -36,29 +36,29 @@ pub async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<E
         Some(owner) => owner.addresses.clone(),
         None => ownership::certified_addresses(docker, &containers).await?,
     };
-    let doubt = ownership::doubt(docker, &containers).await?;
-    let unusable = down.or_else(|| ownership::describe_moved_nodes(&addresses, &containers)).or(doubt);
-    let differs = |what: String| ClusterError::Unfit {
-        name: wanted.name.clone(),
+    let dirty_reason = ownership::dirty_reason(docker, &containers).await?;
+    let unusable = down.or_else(|| ownership::describe_moved_nodes(&addresses, &containers)).or(dirty_reason);
+    let differs = |what: String| ClusterError::Unusable {
+        name: requested.name.clone(),
         what,
-        remedy: if wanted.adopt {
+        remedy: if requested.adopt {
             "remove --kubernetes and --image, because an adopted cluster is used as it is".to_owned()
         } else {
             format!(
                 "choose another name (`{}`), or delete it first: `{}`",
                 Remedy::Run(RunOn::Named("NAME".to_owned())),
-                Remedy::cluster_down(&wanted.name)
+                Remedy::cluster_down(&requested.name)
             )
         },
     };
-    if wanted.adopt {
+    if requested.adopt {
         // An adopted cluster may have any origin and nodes. It is never deleted, so the remedy does not suggest that.
         if let Some(what) = unusable {
             let remedy = waking.unwrap_or_else(|| "adopt another cluster".to_owned());
-            return Err(ClusterError::Unfit { name: wanted.name.clone(), what, remedy });
+            return Err(ClusterError::Unusable { name: requested.name.clone(), what, remedy });
         }
     } else if let Some(owner) = owner.as_ref().filter(|owner| owner.complete) {
-        if let Some(origin) = owner.other_origin(&wanted.profile) {
+        if let Some(origin) = owner.other_origin(&requested.profile) {
             return Err(differs(format!("was created from {origin}")));
         }
         if let Some(why) = unusable {
@@ -67,24 +67,24 @@ pub async fn find_existing(docker: &Docker, wanted: &ClusterRequest) -> Result<E
     } else {
         // If recoup began to create the cluster, replace it, unless another process is still creating it.
         let token = token(&containers).or(owner.as_ref().map(|_| ""));
-        let token = token.ok_or_else(|| ClusterError::Foreign { name: wanted.name.clone() })?;
+        let token = token.ok_or_else(|| ClusterError::Foreign { name: requested.name.clone() })?;
         if cleanup_partial::is_being_created(&containers, token) {
             let by = "another recoup process, which is creating it".to_owned();
-            return Err(ClusterError::InUse { cluster: wanted.name.clone(), by, briefly: false });
+            return Err(ClusterError::InUse { cluster: requested.name.clone(), by, briefly: false });
         }
         return Ok(Existing::Broken { why: "its creation was interrupted".to_owned() });
     }
     // Only an image that the user specified must match. The newest local image may have changed since.
-    let named = node_image::find_named(docker, wanted).await?.map(|choice| choice.image);
+    let named = node_image::find_named(docker, requested).await?.map(|choice| choice.image);
     let tag =
         |image: &str| image.split('@').next().unwrap_or_default().trim_start_matches("docker.io/").to_owned();
-    for (node, configured) in nodes(&containers).zip(node_image::configured(wanted)) {
-        let image = named.as_deref().or(configured.filter(|_| !wanted.adopt));
+    for (node, configured) in nodes(&containers).zip(node_image::configured(requested)) {
+        let image = named.as_deref().or(configured.filter(|_| !requested.adopt));
         if let Some(image) = image.filter(|image| tag(image) != tag(&node.image)) {
             return Err(differs(format!("runs {}, not {image}", node.image)));
         }
         // The other nodes of an adopted cluster may be of any version.
-        if wanted.adopt {
+        if requested.adopt {
             break;
         }
     }
@@ -119,7 +119,7 @@ mod tests {
 
     /// Otherwise recoup would wait for such a cluster until the time limit, and report only "not Ready".
     #[tokio::test]
-    async fn an_adopted_cluster_with_swapped_node_addresses_is_refused_and_the_error_names_both() {
+    async fn an_adopted_cluster_with_swapped_node_addresses_is_rejected_and_the_error_names_both() {
         let (mock, docker) = engine().await;
         let labels = json!({ "io.x-k8s.kind.cluster": "c", "io.x-k8s.kind.role": "control-plane" });
         let networks = json!({ "Networks": { "kind": { "IPAddress": "172.18.0.3" } } });
@@ -146,9 +146,10 @@ mod tests {
         let files = Mock::given(path_regex("/archive$"));
         files.respond_with(no_file).with_priority(2).mount(&mock).await;
 
-        let wanted = ClusterRequest { adopt: true, ..ClusterRequest::new("ha", Some("c".into())).unwrap() };
-        let refused = find_existing(&docker, &wanted).await.map(drop).unwrap_err().to_string();
+        let requested =
+            ClusterRequest { adopt: true, ..ClusterRequest::new("ha", Some("c".into())).unwrap() };
+        let rejected = find_existing(&docker, &requested).await.map(drop).unwrap_err().to_string();
         let expected = "the address of c-control-plane is 172.18.0.3 and was 172.18.0.2 when it was created";
-        assert!(refused.contains(expected), "{refused}");
+        assert!(rejected.contains(expected), "{rejected}");
     }
 }

@@ -25,11 +25,11 @@ const SHIM: &str = "containerd-shim";
 pub struct RuntimeMeter {
     /// Identifiers of the nodes' containers.
     containers: Vec<String>,
-    known: Mutex<Known>,
+    known: Mutex<LastReading>,
 }
 
 #[derive(Default)]
-struct Known {
+struct LastReading {
     /// The CPU ticks at the last reading, by PID and process start time.
     used: BTreeMap<(u32, u64), u64>,
     /// The running total in milliseconds, or `None` before the first reading.
@@ -67,7 +67,7 @@ impl RuntimeMeter {
                 .sum(),
         };
         let sum = known.sum.unwrap_or_default() + grown * TICK_MS;
-        *known = Known { used: now, sum: Some(sum) };
+        *known = LastReading { used: now, sum: Some(sum) };
         Some(sum)
     }
 

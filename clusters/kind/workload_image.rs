@@ -11,7 +11,7 @@ use super::{
     agent::{self, hash},
     docker::{Docker, Stdin, succeeded},
 };
-use crate::{ClusterError, kubernetes::workload::manifests::program_path};
+use crate::{ClusterError, kubernetes::workload::manifests::binary_path};
 
 /// A registry of that name cannot exist: `.local` is never resolved by DNS.
 const REPOSITORY: &str = "recoup.local/workload";
@@ -84,7 +84,7 @@ fn pack(program: &[u8]) -> io::Result<Archive> {
         "architecture": agent::architecture_of(program),
         "os": "linux",
         "created": "1970-01-01T00:00:00Z",
-        "config": { "Entrypoint": [program_path()] },
+        "config": { "Entrypoint": [binary_path()] },
         "rootfs": { "type": "layers", "diff_ids": [format!("sha256:{layer_hash}")] },
         "history": [{ "created": "1970-01-01T00:00:00Z", "created_by": "recoup" }],
     })
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn the_image_has_the_architecture_of_its_program_and_not_of_this_machine() {
+    fn the_image_has_the_architecture_of_its_program_and_not_of_this_host() {
         for (order, machine, expected) in
             [(1_u8, [62_u8, 0], "amd64"), (1, [183, 0], "arm64"), (2, [0, 22], "s390x")]
         {

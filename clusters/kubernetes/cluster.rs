@@ -30,7 +30,7 @@ use super::{
     etcd::list_members,
     load::requests::ApiLoad,
     objects::{
-        api::{ObjectApi, refusal},
+        api::{ObjectApi, rejection},
         states::running_containers,
     },
     observe::{watch, writes},
@@ -64,7 +64,7 @@ impl Objects for KubernetesCluster {
         let objects = self.objects.get_or_init(|| ObjectApi::new(&self.api.lb));
         match action {
             ApiAction::ReuseAddress { pod, within } => {
-                self.give_address(pod, within.0).await.map_err(|error| refusal(408, error))?;
+                self.reassign_address(pod, within.0).await.map_err(|error| rejection(408, error))?;
                 Ok(ApiReport::of_change(true))
             }
             ApiAction::Note(_) => {
@@ -141,7 +141,7 @@ impl Cluster for KubernetesCluster {
 
     fn application(&self, scope: Scope) -> Option<Arc<dyn Application>> {
         // Only kind nodes are known to store their logs at the expected paths, with UTC timestamps.
-        let hosts = self.hosts.clone().filter(|_| self.fingerprint.provider.shares_machine());
+        let hosts = self.hosts.clone().filter(|_| self.fingerprint.provider.shares_host());
         let nodes = self.fingerprint.nodes.iter().map(|node| node.name.clone()).collect();
         Some(Arc::new(
             LiveApplication::new(ObjectApi::new(&self.api.lb), scope, hosts, nodes)
@@ -174,10 +174,10 @@ impl Fixtures for KubernetesCluster {
         self.find_closed_workers().await
     }
 
-    async fn load_image(&self, image: &str, wanted: ImageNodes) -> Result<bool, ClusterError> {
+    async fn load_image(&self, image: &str, requested: ImageNodes) -> Result<bool, ClusterError> {
         let Some(hosts) = &self.hosts else { return Ok(false) };
         let mut nodes = Vec::from_iter(self.fingerprint.nodes.iter().map(|node| &*node.name));
-        if wanted == ImageNodes::Untainted {
+        if requested == ImageNodes::Untainted {
             // If the nodes cannot be listed, copy the image to all of them.
             for state in
                 self.list_nodes().await.unwrap_or_default().iter().map(super::objects::states::node_state)
@@ -260,14 +260,14 @@ impl WriteHistory for KubernetesCluster {
 
 #[async_trait]
 impl LoadGenerator for KubernetesCluster {
-    async fn load(&self, wanted: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
+    async fn load(&self, requested: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
         let planes = self.fingerprint.with_role(NodeRole::ControlPlane);
         let addresses: Vec<_> = planes.map(|node| SocketAddr::new(node.address, API_PORT)).collect();
         let tls = self.tls.as_ref().ok_or_else(|| ClusterError::Missing {
             missing: "a request load needs a client certificate for the API servers".to_owned(),
             remedy: "run this experiment on a kind cluster".to_owned(),
         })?;
-        Ok(Arc::new(ApiLoad::prepare(self, &addresses, tls, wanted).await?))
+        Ok(Arc::new(ApiLoad::prepare(self, &addresses, tls, requested).await?))
     }
 
     async fn request_slowly(&self, count: u32, takes: Duration) -> Result<SlowRequests, Failure> {
@@ -301,8 +301,8 @@ mod tests {
     async fn machines_that_the_vendor_has_replaced_do_not_make_the_cluster_unhealthy() {
         let api = MockServer::start().await;
         let show = |nodes: Value| {
-            let answer = ResponseTemplate::new(200).set_body_json(json!({ "items": nodes }));
-            Mock::given(path("/api/v1/nodes")).respond_with(answer)
+            let response = ResponseTemplate::new(200).set_body_json(json!({ "items": nodes }));
+            Mock::given(path("/api/v1/nodes")).respond_with(response)
         };
         let mut cluster = example::cluster(&api.uri(), false);
         cluster.configuration.elections.clear();

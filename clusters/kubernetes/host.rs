@@ -7,7 +7,7 @@ use recoup_model::{
     cluster::{configuration::Configuration, observation::Failure},
     record::processors::Processors,
 };
-use recoup_node::pod_command::{PodCommand, Ran};
+use recoup_node::pod_command::{ExecResult, PodCommand};
 
 use super::client::failure::observer;
 use crate::{AuditedWrite, ClusterError, Nodes};
@@ -21,8 +21,8 @@ pub trait Hosts: Nodes + Sync {
     async fn shell(&self, node: &str, script: &str) -> Result<String, ClusterError>;
 
     /// Runs a command in a pod on the given node, and kills the command when its timeout expires.
-    async fn run_in_pod(&self, _node: &str, _command: &PodCommand) -> Result<Ran, ClusterError> {
-        Ok(Ran::Unsupported)
+    async fn run_in_pod(&self, _node: &str, _command: &PodCommand) -> Result<ExecResult, ClusterError> {
+        Ok(ExecResult::Unsupported)
     }
 
     /// Loads the image of the canary pods into a node that lacks it. Does nothing if the kubelet pulls the

@@ -13,7 +13,7 @@ pub(crate) mod host;
 pub(crate) mod load;
 pub(crate) mod objects;
 pub(crate) mod observe;
-pub mod rights;
+pub mod permissions;
 pub(crate) mod settings;
 pub(crate) mod state;
 mod watches;
@@ -24,7 +24,7 @@ pub use client::{
     resend::noting_resends,
     target::{HttpLoad, HttpTarget},
 };
-pub use objects::api::is_refusal;
+pub use objects::api::is_rejection;
 pub use observe::{
     declared::{DeclaredStream, HttpStream, check_local_inputs},
     node_prober::NodeProber,

@@ -28,12 +28,12 @@ use super::{
     etcd::Member,
     host::Hosts,
     objects::states::parse_minor,
-    observe::{metrics::Meters, node_prober::NodeProber, state::ObserverState},
+    observe::{metrics::MetricsClients, node_prober::NodeProber, state::ObserverState},
     watches::Watches,
     workload::{
         ingress_class::IngressController,
-        left_out::LeftOut,
         manifests::{Image, NAMESPACE, PORT},
+        skipped_nodes::SkippedNodes,
     },
 };
 use crate::{ClusterError, driver::Drivers};
@@ -61,7 +61,7 @@ pub struct KubernetesCluster {
     pub capabilities: Vec<Capability>,
     pub fingerprint: Fingerprint,
     /// The skipped nodes, which have a Node object but are not in the fingerprint.
-    pub left_out: LeftOut,
+    pub skipped_nodes: SkippedNodes,
     pub configuration: Configuration,
     pub api: Arc<Api>,
     /// The client for actions on objects, which is created on first use.
@@ -72,7 +72,7 @@ pub struct KubernetesCluster {
     /// to authenticate.
     pub tls: Option<ClientConfig>,
     pub members: Vec<Member>,
-    pub meters: Meters,
+    pub meters: MetricsClients,
     pub prober: NodeProber,
     pub observer: ObserverState,
     /// The image of the canary pods. Without an image, no canary pods are deployed.
@@ -93,7 +93,7 @@ impl KubernetesCluster {
     pub fn by_api(
         api: Api,
         fingerprint: Fingerprint,
-        left_out: LeftOut,
+        skipped_nodes: SkippedNodes,
     ) -> Result<KubernetesCluster, ClusterError> {
         let planes = u32::try_from(fingerprint.with_role(NodeRole::ControlPlane).count()).unwrap_or_default();
         Ok(KubernetesCluster {
@@ -103,11 +103,11 @@ impl KubernetesCluster {
             capabilities: Vec::new(),
             configuration: Configuration::documented(parse_minor(&fingerprint.kubernetes), planes),
             fingerprint,
-            left_out,
+            skipped_nodes,
             api: Arc::new(api),
             tls: None,
             members: Vec::new(),
-            meters: Meters::default(),
+            meters: MetricsClients::default(),
             prober: NodeProber::new()?,
             observer: ObserverState::default(),
             image: None,
@@ -128,8 +128,8 @@ impl KubernetesCluster {
 
     /// Lists the cluster's current nodes, except for the skipped nodes.
     pub async fn list_nodes(&self) -> Result<Vec<ApiNode>, Failure> {
-        let mut nodes = self.api.lb.list(self.left_out.list_path(), REQUEST_TIMEOUT).await?;
-        self.left_out.remove_from(&mut nodes);
+        let mut nodes = self.api.lb.list(self.skipped_nodes.list_path(), REQUEST_TIMEOUT).await?;
+        self.skipped_nodes.remove_from(&mut nodes);
         Ok(nodes)
     }
 

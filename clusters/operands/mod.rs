@@ -76,8 +76,9 @@ impl Operands {
 
     /// Whether a pod is simulated. This must agree with the CEL expression in [`Operands::policy`].
     fn contains(&self, namespace: &str, name: &str) -> bool {
-        let whole = format!("{namespace}/{name}-");
-        self.namespaces.contains(namespace) && !self.real.iter().any(|prefix| whole.starts_with(prefix))
+        let qualified_name = format!("{namespace}/{name}-");
+        self.namespaces.contains(namespace)
+            && !self.real.iter().any(|prefix| qualified_name.starts_with(prefix))
     }
 
     /// The objects that keep the scheduler and the pod garbage collector away from the simulated pods, and a StorageClass.
@@ -119,12 +120,11 @@ impl Operands {
     /// Starts and stops the pods, and binds their PVCs, until the future is dropped.
     pub async fn simulate(self, client: kube::Client) {
         let (pods, pod_writer) = reflector::store::<Pod>();
-        let (claims, claim_writer) = reflector::store::<PersistentVolumeClaim>();
+        let (pvcs, pvc_writer) = reflector::store::<PersistentVolumeClaim>();
         let pod_events = reflector(pod_writer, watcher(Api::all(client.clone()), watcher::Config::default()));
-        let claim_events =
-            reflector(claim_writer, watcher(Api::all(client.clone()), watcher::Config::default()));
+        let pvc_events = reflector(pvc_writer, watcher(Api::all(client.clone()), watcher::Config::default()));
         let mut events =
-            pin!(select(pod_events.map_ok(drop), claim_events.map_ok(drop)).ready_chunks(MAX_BATCH));
+            pin!(select(pod_events.map_ok(drop), pvc_events.map_ok(drop)).ready_chunks(MAX_BATCH));
         let mut provisioner = volumes::Provisioner::new(client.clone());
         loop {
             let batch = timeout(PERIOD, events.next()).await.ok().flatten().unwrap_or_default();
@@ -132,7 +132,7 @@ impl Operands {
             if batch.iter().any(Result::is_err) {
                 sleep(PERIOD).await;
             }
-            let round = self.reconcile(&client, &pods, &claims, &mut provisioner);
+            let round = self.reconcile(&client, &pods, &pvcs, &mut provisioner);
             if timeout(ROUND_LIMIT, round).await.is_err() {
                 tracing::debug!("the simulation of pods timed out");
             }
@@ -143,21 +143,21 @@ impl Operands {
         &self,
         client: &kube::Client,
         pods: &Store<Pod>,
-        claims: &Store<PersistentVolumeClaim>,
+        pvcs: &Store<PersistentVolumeClaim>,
         provisioner: &mut volumes::Provisioner,
     ) {
         let (simulated, real): (Vec<_>, Vec<_>) = pods.state().into_iter().partition(|pod| {
             pods::can_simulate(pod) && self.contains(&pod.namespace().unwrap_or_default(), &pod.name_any())
         });
-        let mut claims = claims.state();
-        claims.retain(|claim| {
-            let is_of_operator = !claim.owner_references().is_empty()
-                && self.namespaces.contains(&claim.namespace().unwrap_or_default());
-            (is_of_operator || simulated.iter().any(|pod| volumes::mounts(pod, claim)))
-                && !real.iter().any(|pod| volumes::mounts(pod, claim))
+        let mut pvcs = pvcs.state();
+        pvcs.retain(|pvc| {
+            let is_of_operator = !pvc.owner_references().is_empty()
+                && self.namespaces.contains(&pvc.namespace().unwrap_or_default());
+            (is_of_operator || simulated.iter().any(|pod| volumes::mounts(pod, pvc)))
+                && !real.iter().any(|pod| volumes::mounts(pod, pvc))
         });
-        for claim in claims {
-            if let Err(error) = provisioner.provision(&claim).await {
+        for pvc in pvcs {
+            if let Err(error) = provisioner.provision(&pvc).await {
                 tracing::debug!(%error, "a simulated volume was not created");
             }
         }

@@ -25,12 +25,12 @@ pub(super) fn storage_class() -> Value {
 }
 
 /// Whether the pod has a volume with this PVC.
-pub(super) fn mounts(pod: &Pod, claim: &PersistentVolumeClaim) -> bool {
+pub(super) fn mounts(pod: &Pod, pvc: &PersistentVolumeClaim) -> bool {
     let volumes = pod.spec.iter().flat_map(|spec| spec.volumes.iter().flatten());
-    pod.namespace() == claim.namespace()
+    pod.namespace() == pvc.namespace()
         && volumes
             .flat_map(|volume| &volume.persistent_volume_claim)
-            .any(|source| source.claim_name == claim.name_any())
+            .any(|source| source.claim_name == pvc.name_any())
 }
 
 /// Creates a volume that is reserved for a PVC, which the controller-manager then binds:
@@ -47,21 +47,20 @@ impl Provisioner {
     }
 
     /// Creates a volume for the PVC, or completes its expansion.
-    pub async fn provision(&mut self, claim: &PersistentVolumeClaim) -> Result<(), kube::Error> {
-        let name = format!("recoup-{}", claim.uid().unwrap_or_default());
-        let spec = json!(claim.spec);
-        let status = json!(claim.status);
+    pub async fn provision(&mut self, pvc: &PersistentVolumeClaim) -> Result<(), kube::Error> {
+        let name = format!("recoup-{}", pvc.uid().unwrap_or_default());
+        let spec = json!(pvc.spec);
+        let status = json!(pvc.status);
         let requested = &spec["resources"]["requests"];
         if spec["volumeName"] == name && status["phase"] == "Bound" && status["capacity"] != *requested {
-            let claims: Api<PersistentVolumeClaim> =
-                Api::namespaced(self.client.clone(), &claim.namespace().unwrap_or_default());
-            claims
-                .patch_status(
-                    &claim.name_any(),
-                    &PatchParams::default(),
-                    &Patch::Merge(json!({ "status": { "capacity": requested } })),
-                )
-                .await?;
+            let pvcs: Api<PersistentVolumeClaim> =
+                Api::namespaced(self.client.clone(), &pvc.namespace().unwrap_or_default());
+            pvcs.patch_status(
+                &pvc.name_any(),
+                &PatchParams::default(),
+                &Patch::Merge(json!({ "status": { "capacity": requested } })),
+            )
+            .await?;
         }
         if self.created.contains(&name) || spec["volumeName"].is_string() {
             return Ok(());
@@ -75,7 +74,7 @@ impl Provisioner {
             "spec": {
                 "accessModes": spec["accessModes"],
                 "capacity": requested,
-                "claimRef": claim.object_ref(&()),
+                "claimRef": pvc.object_ref(&()),
                 "nfs": { "server": "simulated.invalid", "path": "/" },
                 "storageClassName": spec["storageClassName"],
                 "volumeMode": spec["volumeMode"],

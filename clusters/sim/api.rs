@@ -35,7 +35,7 @@ pub(super) struct Call {
     /// The index of a control plane node, or `None` for the load balancer.
     pub(super) via: Option<usize>,
     /// The keep-alive connection to use, or `None` to open a new connection.
-    pub(super) kept: Option<u8>,
+    pub(super) keep_alive: Option<u8>,
     pub(super) request: Request,
     pub(super) latency: Duration,
     pub(super) limit: Duration,
@@ -53,23 +53,23 @@ impl SimCluster {
     pub(super) async fn call<T>(
         &self,
         call: Call,
-        mut answer: impl FnMut(&mut World, usize) -> T,
+        mut respond: impl FnMut(&mut World, usize) -> T,
     ) -> Result<T, Failure> {
-        let Call { via, kept, request, latency, limit } = call;
-        let key = kept.map(|kind| (via, kind));
+        let Call { via, keep_alive, request, latency, limit } = call;
+        let key = keep_alive.map(|kind| (via, kind));
         let mut asked = None;
         let mut own = None;
-        let latency = if kept.is_none() { latency + CONNECT } else { latency };
-        self.answer(latency, limit, |world| {
+        let latency = if keep_alive.is_none() { latency + CONNECT } else { latency };
+        self.respond(latency, limit, |world| {
             let asked = *asked.get_or_insert(world.now);
-            let mut connection = key.map_or(own, |key| world.kept.remove(&key));
+            let mut connection = key.map_or(own, |key| world.keep_alive.remove(&key));
             let outcome = world.ask(&mut connection, via, request, asked);
             match (key, connection) {
-                (Some(key), Some(open)) => drop(world.kept.insert(key, open)),
+                (Some(key), Some(open)) => drop(world.keep_alive.insert(key, open)),
                 (Some(_), None) => {}
                 (None, open) => own = open,
             }
-            Some(outcome?.map(|server| answer(world, server)))
+            Some(outcome?.map(|server| respond(world, server)))
         })
         .await
     }
@@ -85,8 +85,8 @@ impl SimCluster {
             Freshness::Linearizable => (Request::Quorum, READS),
             Freshness::Cache => (Request::Cached, CACHED_READS),
         };
-        let kept = (conn == Conn::Reused).then_some(kind);
-        let call = Call { via: self.via(via)?, kept, request, latency: READ, limit: attempt.timeout };
+        let keep_alive = (conn == Conn::Reused).then_some(kind);
+        let call = Call { via: self.via(via)?, keep_alive, request, latency: READ, limit: attempt.timeout };
         self.call(call, |_, _| Observed::Answered).await
     }
 
@@ -97,10 +97,10 @@ impl SimCluster {
         conn: Conn,
         Attempt { number, timeout }: Attempt,
     ) -> Result<Observed, Failure> {
-        let kept = (conn == Conn::Reused).then_some(WRITES);
+        let keep_alive = (conn == Conn::Reused).then_some(WRITES);
         let via = self.via(via)?;
         let request = Request::Quorum;
-        let call = Call { via, kept, request, latency: WRITE, limit: timeout };
+        let call = Call { via, keep_alive, request, latency: WRITE, limit: timeout };
         let write = |world: &mut World, _| {
             let revision = world.commit_number(&observation.stream(), number % SLOTS, number);
             Observed::Acknowledged { number, revision: Some(revision) }
@@ -114,7 +114,7 @@ impl SimCluster {
         limit: Duration,
         mut change: impl FnMut(&mut World),
     ) -> Result<(), Failure> {
-        let call = Call { via: None, kept: None, request: Request::Quorum, latency: WRITE, limit };
+        let call = Call { via: None, keep_alive: None, request: Request::Quorum, latency: WRITE, limit };
         self.call(call, |world, _| change(world)).await
     }
 
@@ -122,12 +122,12 @@ impl SimCluster {
     async fn read_in_turn<T>(
         &self,
         attempt: Attempt,
-        answer: impl FnMut(&mut World, usize) -> T,
+        respond: impl FnMut(&mut World, usize) -> T,
     ) -> Result<T, Failure> {
         let via = Some(self.turn(attempt.number));
         let limit = attempt.timeout;
-        let call = Call { via, kept: Some(READS), request: Request::Quorum, latency: READ, limit };
-        self.call(call, answer).await
+        let call = Call { via, keep_alive: Some(READS), request: Request::Quorum, latency: READ, limit };
+        self.call(call, respond).await
     }
 
     pub(super) async fn read_lease(&self, name: &str, attempt: Attempt) -> Result<Observed, Failure> {
@@ -183,7 +183,7 @@ impl SimCluster {
             pods.sort_by(|a, b| a.name.cmp(&b.name));
             pods
         };
-        let call = Call { via, kept: Some(READS), request: Request::Quorum, latency: READ, limit };
+        let call = Call { via, keep_alive: Some(READS), request: Request::Quorum, latency: READ, limit };
         self.call(call, pods).await
     }
 
@@ -196,7 +196,7 @@ impl SimCluster {
     ) -> Result<Observed, Failure> {
         let node = self.plane(node)?;
         let process = component.process();
-        self.answer(READ, attempt.timeout, |world| {
+        self.respond(READ, attempt.timeout, |world| {
             if !world.reaches(Party::Observer, Party::Node(node), PORT) || world.frozen(node, process) {
                 return None;
             }

@@ -51,15 +51,15 @@ pub struct SimCluster {
 
 impl SimCluster {
     /// Creates a running cluster. `number` distinguishes it from the provider's other clusters.
-    pub fn new(wanted: &ClusterRequest, number: u64) -> SimCluster {
-        let nodes = name_nodes(&wanted.name, &wanted.profile);
-        let single = wanted.profile.count(NodeRole::ControlPlane) == 1;
-        let world = World::new(&wanted.profile, &nodes, wanted.seed);
+    pub fn new(requested: &ClusterRequest, number: u64) -> SimCluster {
+        let nodes = name_nodes(&requested.name, &requested.profile);
+        let single = requested.profile.count(NodeRole::ControlPlane) == 1;
+        let world = World::new(&requested.profile, &nodes, requested.seed);
         let fingerprint = Fingerprint {
             provider: ProviderKind::Sim,
-            cluster: wanted.name.clone(),
+            cluster: requested.name.clone(),
             instance: format!("sim-{number}"),
-            profile: wanted.profile.name.clone(),
+            profile: requested.profile.name.clone(),
             kubernetes: format!("v1.{}.0", timing::MINOR),
             etcd: "3.5.21".into(),
             runtime: "SIMULATED".into(),
@@ -71,7 +71,7 @@ impl SimCluster {
             cpus: 0,
             nodes,
         };
-        let mut configuration = wanted.profile.configuration(timing::MINOR);
+        let mut configuration = requested.profile.configuration(timing::MINOR);
         // The model uses the documented defaults.
         let settings = configuration.settings.values_mut();
         settings.for_each(|setting| setting.source = "the simulation's model".to_owned());
@@ -109,7 +109,7 @@ impl SimCluster {
     }
 
     /// Waits for `latency`, then calls `step` at every tick until it returns a result or `limit` elapses.
-    pub(super) async fn answer<T>(
+    pub(super) async fn respond<T>(
         &self,
         latency: Duration,
         limit: Duration,
@@ -120,8 +120,8 @@ impl SimCluster {
         loop {
             let tick = {
                 let mut world = self.lock_world();
-                if let Some(answer) = step(&mut world) {
-                    return answer;
+                if let Some(response) = step(&mut world) {
+                    return response;
                 }
                 self.created + (world.next_tick - timing::WARM_UP)
             };

@@ -41,7 +41,7 @@ impl SimCluster {
                 Observed::Member { id: id(member), leader: state.leader.map(id), term: state.term, applied };
             Some(reach(world, member)?.map(|()| observed))
         };
-        self.answer(READ, attempt.timeout, status).await
+        self.respond(READ, attempt.timeout, status).await
     }
 
     /// Sends a request that needs a quorum through one member; it is lost if that member exits meanwhile.
@@ -50,10 +50,10 @@ impl SimCluster {
         member: usize,
         latency: Duration,
         limit: Duration,
-        mut answer: impl FnMut(&mut World) -> T,
+        mut respond: impl FnMut(&mut World) -> T,
     ) -> Result<T, Failure> {
         let mut sent = None;
-        self.answer(latency, limit, |world| {
+        self.respond(latency, limit, |world| {
             if let Err(refused) = reach(world, member)? {
                 return Some(Err(refused));
             }
@@ -62,7 +62,7 @@ impl SimCluster {
             if to != pid {
                 return Some(Err(Failure::new(FailureClass::Reset, "connection reset by peer")));
             }
-            Some(world.etcd_answer(member, asked)?.map(|_| answer(world)))
+            Some(world.etcd_response(member, asked)?.map(|_| respond(world)))
         })
         .await
     }

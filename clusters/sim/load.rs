@@ -14,7 +14,7 @@ use super::{
 use crate::{ClusterError, LoadGenerator, LoadRequest, LoadSettings, LoadTarget, ServiceTarget};
 
 /// The number of objects that a load creates before its first request, the same as on a real cluster.
-const STANDING: u64 = 32;
+const INITIAL_OBJECTS: u64 = 32;
 const LIMIT: Duration = Duration::from_secs(60);
 /// The ID of the load's keep-alive connections, which are separate from those of the probes.
 const CONNECTION: u8 = 3;
@@ -22,7 +22,7 @@ const CONNECTION: u8 = 3;
 #[async_trait]
 impl LoadGenerator for SimCluster {
     async fn load(&self, _: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError> {
-        self.lock_world().load_objects = STANDING;
+        self.lock_world().load_objects = INITIAL_OBJECTS;
         Ok(Arc::new(self.clone()))
     }
 }
@@ -31,11 +31,11 @@ impl LoadGenerator for SimCluster {
 impl LoadTarget for SimCluster {
     async fn send(&self, request: LoadRequest) -> Result<(), Failure> {
         let via = Some(self.turn(request.connection.into()));
-        let kept = Some(CONNECTION);
-        let call = Call { via, kept, request: Request::Quorum, latency: READ, limit: LIMIT };
+        let keep_alive = Some(CONNECTION);
+        let call = Call { via, keep_alive, request: Request::Quorum, latency: READ, limit: LIMIT };
         self.call(call, |world, _| match request.verb {
             LoadVerb::Create => world.load_objects += 1,
-            LoadVerb::Delete if world.load_objects > STANDING => world.load_objects -= 1,
+            LoadVerb::Delete if world.load_objects > INITIAL_OBJECTS => world.load_objects -= 1,
             _ => {}
         })
         .await

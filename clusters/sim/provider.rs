@@ -26,12 +26,12 @@ pub struct SimProvider(Mutex<State>);
 
 #[derive(Default)]
 struct State {
-    clusters: BTreeMap<String, Made>,
+    clusters: BTreeMap<String, StoredCluster>,
     /// The number of clusters created so far.
     made: u64,
 }
 
-struct Made {
+struct StoredCluster {
     cluster: Arc<SimCluster>,
     token: String,
     complete: bool,
@@ -98,7 +98,7 @@ impl Provider for SimProvider {
         ProviderKind::Sim
     }
 
-    async fn usable(&self, _wanted: &ClusterRequest) -> Result<(), ClusterError> {
+    async fn usable(&self, _requested: &ClusterRequest) -> Result<(), ClusterError> {
         Ok(())
     }
 
@@ -112,7 +112,7 @@ impl Provider for SimProvider {
     }
 
     async fn list(&self) -> Result<Vec<ListedCluster>, ClusterError> {
-        let listed = |(name, Made { cluster, .. }): (&String, &Made)| ListedCluster {
+        let listed = |(name, StoredCluster { cluster, .. }): (&String, &StoredCluster)| ListedCluster {
             name: name.clone(),
             profile: Some(cluster.fingerprint().profile.clone()),
             nodes: cluster.fingerprint().nodes.iter().map(|node| node.name.clone()).collect(),
@@ -122,12 +122,12 @@ impl Provider for SimProvider {
 
     async fn obtain(
         &self,
-        wanted: &ClusterRequest,
+        requested: &ClusterRequest,
         progress: Progress<'_>,
     ) -> Result<(Arc<dyn Cluster>, bool), ClusterError> {
-        let ClusterRequest { name, seed, .. } = wanted;
+        let ClusterRequest { name, seed, .. } = requested;
         if let Some(known) = self.cluster(name)
-            && known.fingerprint().profile == wanted.profile.name
+            && known.fingerprint().profile == requested.profile.name
         {
             let deadline = Instant::now() + HEALTHY_WITHIN;
             while Instant::now() < deadline {
@@ -143,14 +143,14 @@ impl Provider for SimProvider {
             progress(format!("replacing simulated cluster {name}, because it did not become healthy"));
         }
         progress(format!("creating simulated cluster {name} (seed {seed})"));
-        wanted.creation.begins(name).await?;
+        requested.creation.begins(name).await?;
         let mut state = self.state();
         state.made += 1;
-        let cluster = Arc::new(SimCluster::new(wanted, state.made));
+        let cluster = Arc::new(SimCluster::new(requested, state.made));
         // The new cluster inherits the lock of the cluster that it replaces.
         let (lock, freed) = state.clusters.remove(name).map(|old| (old.lock, old.freed)).unwrap_or_default();
-        let token = wanted.creation.token.clone();
-        let made = Made { cluster: Arc::clone(&cluster), token, complete: true, lock, freed };
+        let token = requested.creation.token.clone();
+        let made = StoredCluster { cluster: Arc::clone(&cluster), token, complete: true, lock, freed };
         state.clusters.insert(name.clone(), made);
         Ok((cluster, true))
     }

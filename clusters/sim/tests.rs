@@ -11,7 +11,7 @@ use tokio::time::sleep;
 use super::{SimCluster, SimProvider, Truth, model::timing::secs};
 use crate::{ClusterHealth, ClusterRequest, Fixtures, Nodes, Observer, PROFILES, Provider};
 
-fn wanted(profile: &str, seed: u64) -> ClusterRequest {
+fn requested(profile: &str, seed: u64) -> ClusterRequest {
     ClusterRequest { seed, ..ClusterRequest::new(profile, Some("t".into())).unwrap() }
 }
 
@@ -23,7 +23,7 @@ fn signal(process: Process, signal: Signal) -> NodeAction {
 async fn a_new_cluster_is_healthy_whatever_its_seed_and_stays_as_it_is() {
     for seed in 0..12 {
         for profile in PROFILES {
-            let cluster = SimCluster::new(&wanted(profile, seed), 1);
+            let cluster = SimCluster::new(&requested(profile, seed), 1);
             assert_eq!(cluster.health().await, [""; 0], "{profile} {seed}");
             cluster.fixture(&WorkloadSpec::default()).await.unwrap();
             sleep(secs(120)).await;
@@ -35,7 +35,7 @@ async fn a_new_cluster_is_healthy_whatever_its_seed_and_stays_as_it_is() {
 #[tokio::test(start_paused = true)]
 async fn failures_are_detected_and_recovered_within_the_configured_times() {
     for seed in 0..20 {
-        let cluster = SimCluster::new(&wanted("ha", seed), 1);
+        let cluster = SimCluster::new(&requested("ha", seed), 1);
         let after = async |node: usize, action: NodeAction, happens: fn(&Truth) -> bool| {
             let name = cluster.fingerprint().nodes[node].name.clone();
             let began = cluster.lock_world().now;
@@ -68,7 +68,7 @@ async fn failures_are_detected_and_recovered_within_the_configured_times() {
 #[tokio::test(start_paused = true)]
 async fn a_released_lease_is_acquired_and_not_renewed() {
     for turn in 0..60 {
-        let cluster = SimCluster::new(&wanted("ha", 3), 1);
+        let cluster = SimCluster::new(&requested("ha", 3), 1);
         // Renewals are 2 s apart. Cover that interval in steps of 35 ms.
         sleep(Duration::from_millis(35 * turn)).await;
         let holder = cluster.lock_world().holder(1).unwrap();
@@ -85,11 +85,11 @@ async fn a_released_lease_is_acquired_and_not_renewed() {
 #[tokio::test(start_paused = true)]
 async fn a_broken_cluster_is_replaced() {
     let provider = SimProvider::default();
-    let (first, made) = provider.obtain(&wanted("ha", 1), &|_| ()).await.unwrap();
-    let (same, again) = provider.obtain(&wanted("ha", 1), &|_| ()).await.unwrap();
+    let (first, made) = provider.obtain(&requested("ha", 1), &|_| ()).await.unwrap();
+    let (same, again) = provider.obtain(&requested("ha", 1), &|_| ()).await.unwrap();
     assert!(made && !again && same.fingerprint().instance == first.fingerprint().instance);
     let hold = NodeAction::StaticPodHold { pod: StaticPod::Etcd, kill: true, by: HoldMethod::Manifest };
     first.act("t-control-plane", &hold).await.unwrap();
-    let (other, made) = provider.obtain(&wanted("ha", 2), &|_| ()).await.unwrap();
+    let (other, made) = provider.obtain(&requested("ha", 2), &|_| ()).await.unwrap();
     assert!(made && other.fingerprint().instance != first.fingerprint().instance);
 }

@@ -59,7 +59,7 @@ impl SimCluster {
             world.converged = 0;
             world.routing = workload.routing;
             // The next experiment opens new connections through the load balancer.
-            world.kept.retain(|(via, _), _| via.is_some());
+            world.keep_alive.retain(|(via, _), _| via.is_some());
         };
         let mut last = "the API server did not accept the Deployment".to_owned();
         let ready = async {
@@ -70,7 +70,7 @@ impl SimCluster {
                 }
                 tokio::time::sleep(timing::secs(1)).await;
             }
-            self.answer(Duration::ZERO, FIXTURE, |world| match missing(world, replicas) {
+            self.respond(Duration::ZERO, FIXTURE, |world| match missing(world, replicas) {
                 None => Some(Ok(())),
                 Some(what) => {
                     last = what;
@@ -96,7 +96,7 @@ impl SimCluster {
         let number: u32 =
             old.ip.as_ref().and_then(|ip| ip.rsplit('.').next()?.parse().ok()).unwrap_or_default();
         let node = self.node(old.node.as_deref().unwrap_or_default())?;
-        self.answer(Duration::ZERO, limit, |world| {
+        self.respond(Duration::ZERO, limit, |world| {
             if world.pods.iter().any(|pod| pod.name == old.name) {
                 return None;
             }
@@ -112,7 +112,7 @@ impl SimCluster {
     /// Toggles the small Deployment between zero replicas and one.
     pub(super) async fn converge(&self, attempt: Attempt) -> Result<Observed, Failure> {
         self.change(attempt.timeout, |world| world.converged = 1 - world.converged).await?;
-        self.answer(Duration::ZERO, attempt.timeout, |world| {
+        self.respond(Duration::ZERO, attempt.timeout, |world| {
             let pods = || world.pods.iter().filter(|pod| pod.owner == Owner::Converge);
             let agrees = pods().count() == world.converged && pods().all(|pod| pod.ready && !pod.deleting);
             agrees.then_some(Ok(Observed::Answered))
@@ -134,7 +134,7 @@ impl SimCluster {
             pod.deleting = true;
             Some(Ok(Observed::Scheduled { node }))
         };
-        self.answer(Duration::ZERO, attempt.timeout, placed).await
+        self.respond(Duration::ZERO, attempt.timeout, placed).await
     }
 
     pub(super) async fn ask_workload(
@@ -146,7 +146,7 @@ impl SimCluster {
         let from = self.node(from)?;
         // kube-proxy's rules choose once per connection.
         let mut chosen = None;
-        self.answer(LATENCY, timeout, |world| {
+        self.respond(LATENCY, timeout, |world| {
             let node = &world.nodes[from];
             if has_no_prober(world, from) {
                 return failed(FailureClass::Observer, "the node's prober did not respond");
@@ -205,7 +205,7 @@ impl SimCluster {
     pub(super) async fn ask_node(&self, from: &str, to: &str, attempt: Attempt) -> Result<Observed, Failure> {
         let from = self.node(from)?;
         let to = self.node(to)?;
-        self.answer(LATENCY, attempt.timeout, |world| {
+        self.respond(LATENCY, attempt.timeout, |world| {
             if has_no_prober(world, from) {
                 return failed(FailureClass::Observer, "the node's prober did not respond");
             }
@@ -219,7 +219,7 @@ impl SimCluster {
     pub(super) async fn ask_pod(&self, from: &str, to: &str, attempt: Attempt) -> Result<Observed, Failure> {
         let from = self.node(from)?;
         let to = self.node(to)?;
-        self.answer(LATENCY, attempt.timeout, |world| {
+        self.respond(LATENCY, attempt.timeout, |world| {
             let on = |node| {
                 let pods = world.pods.iter().filter(|pod| pod.owner == Owner::Workload && !pod.deleting);
                 pods.filter(|pod| pod.ready).find(|pod| pod.node == Some(node))
@@ -245,7 +245,7 @@ impl SimCluster {
     ) -> Result<Observed, Failure> {
         let node = self.node(node)?;
         let process = component.process();
-        self.answer(LATENCY, attempt.timeout, |world| {
+        self.respond(LATENCY, attempt.timeout, |world| {
             if has_no_prober(world, node) {
                 return failed(FailureClass::Observer, "the node's prober did not respond");
             }

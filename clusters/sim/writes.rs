@@ -17,18 +17,23 @@ use super::{
 use crate::{AuditedWrite, ReadBack, WatchCallback, WriteHistory, kubernetes::client::failure::observer};
 
 /// Time limit of requests that are not probes.
-const ASK: Duration = timing::secs(10);
+const REQUEST_LIMIT: Duration = timing::secs(10);
 
 #[async_trait]
 impl WriteHistory for SimCluster {
     async fn read_back_api(&self, through: &Endpoint) -> Result<ReadBack, Failure> {
-        let call =
-            Call { via: self.via(through)?, kept: None, request: Request::Quorum, latency: READ, limit: ASK };
+        let call = Call {
+            via: self.via(through)?,
+            keep_alive: None,
+            request: Request::Quorum,
+            latency: READ,
+            limit: REQUEST_LIMIT,
+        };
         self.call(call, |world, _| world.written("api/")).await
     }
 
     async fn read_back_etcd(&self, member: &str) -> Result<ReadBack, Failure> {
-        self.ask_member(self.plane(member)?, READ, ASK, |world| world.written("etcd/")).await
+        self.ask_member(self.plane(member)?, READ, REQUEST_LIMIT, |world| world.written("etcd/")).await
     }
 
     async fn watch(
@@ -41,7 +46,13 @@ impl WriteHistory for SimCluster {
         let mut known = match after {
             Some(revision) => revision,
             None => {
-                let list = Call { via, kept: None, request: Request::Quorum, latency: READ, limit: ASK };
+                let list = Call {
+                    via,
+                    keep_alive: None,
+                    request: Request::Quorum,
+                    latency: READ,
+                    limit: REQUEST_LIMIT,
+                };
                 let revision = self.call(list, |world, server| world.revision(server)).await?;
                 tell(WatchEvent::Listed { revision });
                 revision
@@ -53,8 +64,8 @@ impl WriteHistory for SimCluster {
         loop {
             {
                 let mut world = self.lock_world();
-                if let Some(answer) = world.ask(&mut connection, via, Request::Cached, asked) {
-                    let server = answer?;
+                if let Some(response) = world.ask(&mut connection, via, Request::Cached, asked) {
+                    let server = response?;
                     if !opened && known < world.apis[server].cache_from {
                         tell(WatchEvent::Expired);
                         return Ok(());

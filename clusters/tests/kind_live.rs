@@ -30,9 +30,9 @@ const WORKLOAD: WorkloadSpec =
     WorkloadSpec { replicas: 2, toleration_seconds: Some(5), routing: Routing::Even, ingress: None };
 
 /// Runs a command, asserts that it succeeds, and returns its stdout.
-fn run(program: &str, arguments: &[&str]) -> String {
-    let output = Command::new(program).args(arguments).output().expect("it starts");
-    assert!(output.status.success(), "{program} {arguments:?}: {output:?}");
+fn run(binary: &str, arguments: &[&str]) -> String {
+    let output = Command::new(binary).args(arguments).output().expect("it starts");
+    assert!(output.status.success(), "{binary} {arguments:?}: {output:?}");
     String::from_utf8(output.stdout).expect("text")
 }
 
@@ -49,7 +49,7 @@ fn print(message: String) {
 }
 
 /// Requests a cluster with one control plane node and one worker.
-fn wanted(name: &str) -> ClusterRequest {
+fn requested(name: &str) -> ClusterRequest {
     let node = |role| ProfileNode { role, zone: Some("zone-a".into()) };
     let profile = Profile {
         api_server: Default::default(),
@@ -69,10 +69,10 @@ fn wanted(name: &str) -> ClusterRequest {
 /// Adopts the cluster in `RECOUP_TEST_CLUSTER`. Also returns the name of its first control plane node.
 async fn adopt() -> (Arc<dyn Cluster>, String) {
     let name = std::env::var("RECOUP_TEST_CLUSTER").expect("RECOUP_TEST_CLUSTER names a kind cluster");
-    let mut wanted = ClusterRequest { adopt: true, ..wanted(&name) };
-    wanted.profile.nodes.truncate(1);
+    let mut requested = ClusterRequest { adopt: true, ..requested(&name) };
+    requested.profile.nodes.truncate(1);
     let (cluster, _) =
-        KindProvider::default().obtain(&wanted, &print).await.unwrap_or_else(|e| panic!("{e}"));
+        KindProvider::default().obtain(&requested, &print).await.unwrap_or_else(|e| panic!("{e}"));
     let node = cluster.fingerprint().nodes[0].name.clone();
     (cluster, node)
 }
@@ -86,8 +86,8 @@ async fn act(nodes: &dyn Nodes, node: &str, action: &NodeAction) -> recoup_model
 async fn a_cluster_is_created_found_again_and_deleted() {
     let name = "recoup-provider-test";
     let provider = KindProvider::default();
-    let wanted = wanted(name);
-    let (cluster, created) = provider.obtain(&wanted, &print).await.expect("created");
+    let requested = requested(name);
+    let (cluster, created) = provider.obtain(&requested, &print).await.expect("created");
     assert!(created && cluster.fingerprint().nodes.len() == 2);
     assert_eq!(cluster.configuration().warnings, Vec::<String>::new());
     for name in [names::KUBELET_RESTART, names::CONTAINERD_RESTART, names::PROXY_SYNC] {
@@ -101,20 +101,21 @@ async fn a_cluster_is_created_found_again_and_deleted() {
     let started = kubectl(&node, "get daemonsets,deployments --namespace recoup");
     assert!(started.contains("/prober ") && started.contains("/workload "), "{started}");
 
-    assert!(!provider.obtain(&wanted, &print).await.expect("found again").1);
-    let mut other = wanted.clone();
+    assert!(!provider.obtain(&requested, &print).await.expect("found again").1);
+    let mut other = requested.clone();
     other.profile.name = "ha".into();
     let differs = provider.obtain(&other, &print).await.map(drop);
-    assert!(matches!(differs, Err(ClusterError::Unfit { .. })), "{differs:?}");
+    assert!(matches!(differs, Err(ClusterError::Unusable { .. })), "{differs:?}");
 
     // Simulate a Docker restart that starts the containers in another order, which swaps their addresses.
     let worker = format!("{name}-worker");
     run("docker", &["stop", &node, &worker]);
     run("docker", &["start", &worker]);
     run("docker", &["start", &node]);
-    let adopted = provider.obtain(&ClusterRequest { adopt: true, ..wanted.clone() }, &print).await.map(drop);
-    assert!(matches!(adopted, Err(ClusterError::Unfit { .. })), "{adopted:?}");
-    let (cluster, created) = provider.obtain(&wanted, &print).await.expect("created again");
+    let adopted =
+        provider.obtain(&ClusterRequest { adopt: true, ..requested.clone() }, &print).await.map(drop);
+    assert!(matches!(adopted, Err(ClusterError::Unusable { .. })), "{adopted:?}");
+    let (cluster, created) = provider.obtain(&requested, &print).await.expect("created again");
     assert!(created, "a cluster is used whose nodes have exchanged their addresses");
     let problems = cluster.health().await;
     assert!(!problems.iter().any(|problem| problem.contains("certificate")), "{problems:?}");
@@ -128,7 +129,7 @@ async fn a_cluster_is_created_found_again_and_deleted() {
 async fn a_cluster_whose_creation_was_interrupted_can_be_deleted_although_it_is_paused() {
     let name = "recoup-interrupted-test";
     let provider = KindProvider::default();
-    let wanted = wanted(name);
+    let requested = requested(name);
     let prepared = tokio::sync::Notify::new();
     let progress = |message: String| {
         if message.contains("Preparing nodes") {
@@ -137,7 +138,7 @@ async fn a_cluster_whose_creation_was_interrupted_can_be_deleted_although_it_is_
         print(message);
     };
     tokio::select! {
-        obtained = provider.obtain(&wanted, &progress) => panic!("the creation finished before the interruption: {:?}", obtained.map(drop)),
+        obtained = provider.obtain(&requested, &progress) => panic!("the creation finished before the interruption: {:?}", obtained.map(drop)),
         () = async { prepared.notified().await; sleep(Duration::from_secs(2)).await } => {}
     }
     let listed = provider.list().await.expect("listed").into_iter().find(|cluster| cluster.name == name);
@@ -154,8 +155,8 @@ async fn a_cluster_that_cannot_be_created_leaves_logs_and_nothing_else() {
     let provider = KindProvider::default();
     // Neither is a node image. With busybox, the containers start before kind fails, so there are logs.
     for (image, has_logs) in [("recoup.invalid/no-such-image:none", false), ("busybox:latest", true)] {
-        let wanted = ClusterRequest { image: Some(image.into()), ..wanted(name) };
-        let error = provider.obtain(&wanted, &print).await.map(drop).expect_err("no node").to_string();
+        let requested = ClusterRequest { image: Some(image.into()), ..requested(name) };
+        let error = provider.obtain(&requested, &print).await.map(drop).expect_err("no node").to_string();
         println!("{error}");
         assert!(error.contains("kind create cluster") && error.contains(image), "{error}");
         let kept = error.lines().find_map(|line| line.strip_prefix("configuration: ")).expect("kept");
@@ -172,7 +173,7 @@ async fn a_foreign_cluster_is_rejected_listed_and_never_deleted() {
     let (cluster, node) = adopt().await;
     let name = &cluster.fingerprint().cluster;
     let provider = KindProvider::default();
-    let obtained = provider.obtain(&wanted(name), &print).await.map(drop);
+    let obtained = provider.obtain(&requested(name), &print).await.map(drop);
     assert!(matches!(obtained, Err(ClusterError::Foreign { .. })), "{obtained:?}");
     let deleted = provider.delete(name, &print).await;
     assert!(matches!(deleted, Err(ClusterError::Foreign { .. })), "{deleted:?}");
@@ -185,7 +186,7 @@ async fn a_foreign_cluster_is_rejected_listed_and_never_deleted() {
     let listed = provider.list().await.expect("listed");
     let listed = listed.iter().find(|cluster| cluster.name == *name).expect("still there");
     assert!(listed.profile.is_none() && listed.nodes.contains(&node), "{listed:?}");
-    println!("{:#?}", doctor(&wanted("recoup-doctor")).await);
+    println!("{:#?}", doctor(&requested("recoup-doctor")).await);
 }
 
 #[tokio::test]
@@ -198,9 +199,9 @@ async fn the_lock_is_exclusive_even_with_a_paused_node_and_released_when_dropped
     let held = provider.lock(name, &holder).await.expect("free");
     assert!(held.is_held());
     run("docker", &["pause", &node]);
-    let refused = provider.lock(name, &other).await.map(drop);
+    let rejected = provider.lock(name, &other).await.map(drop);
     run("docker", &["unpause", &node]);
-    let Err(ClusterError::InUse { by, briefly, .. }) = refused else { panic!("{refused:?}") };
+    let Err(ClusterError::InUse { by, briefly, .. }) = rejected else { panic!("{rejected:?}") };
     assert_eq!((by, briefly), (holder.to_string(), false));
     drop(held);
     // The process that holds the lock on the node exits shortly after its connection closes.
@@ -217,17 +218,17 @@ async fn a_cluster_has_one_lock_by_its_name_and_by_its_kubeconfig() {
     let options = KubeconfigOptions { file: None, context: Some(context.clone()) };
     let by_kubeconfig = ExistingProvider::new(options, None, false);
     let [holder, other] = [Role::Run, Role::Heal].map(|role| Holder::this_process(role, Path::new(".")));
-    let is_refused = |taken: Result<_, ClusterError>| match taken.map(drop) {
+    let is_rejected = |taken: Result<_, ClusterError>| match taken.map(drop) {
         Err(ClusterError::InUse { by, .. }) => by == holder.to_string(),
         other => panic!("{other:?}"),
     };
     let held = KindProvider::default().lock(name, &holder).await.expect("free");
-    assert!(is_refused(by_kubeconfig.lock(&context, &other).await));
+    assert!(is_rejected(by_kubeconfig.lock(&context, &other).await));
     drop(held);
     sleep(Duration::from_secs(2)).await;
     let held = by_kubeconfig.lock(&context, &holder).await.expect("free again");
-    assert!(held.is_held() && is_refused(KindProvider::default().lock(name, &other).await));
-    assert!(is_refused(by_kubeconfig.lock(&context, &other).await));
+    assert!(held.is_held() && is_rejected(KindProvider::default().lock(name, &other).await));
+    assert!(is_rejected(by_kubeconfig.lock(&context, &other).await));
     drop(held);
     sleep(Duration::from_secs(2)).await;
     assert!(by_kubeconfig.lock(&context, &other).await.expect("free once more").is_held());

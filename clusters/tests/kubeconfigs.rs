@@ -61,7 +61,7 @@ struct Identity {
 
 /// The mock API server's settings, and the requests that it received.
 #[derive(Default)]
-struct Served {
+struct ServerState {
     /// The valid token.
     token: String,
     /// The Endpoints object that lists the API servers. If `None`, reading it returns HTTP 403.
@@ -72,13 +72,13 @@ struct Served {
     server_name: Option<String>,
 }
 
-struct Lab {
+struct TestServer {
     directory: tempfile::TempDir,
     address: SocketAddr,
     authority: String,
     issuer: Issuer<'static, KeyPair>,
     client: Identity,
-    served: Arc<Mutex<Served>>,
+    served: Arc<Mutex<ServerState>>,
 }
 
 fn issued(name: &str, issuer: &Issuer<'_, KeyPair>) -> Result<(CertificateDer<'static>, KeyPair, Identity)> {
@@ -98,14 +98,14 @@ fn issued_until(
     Ok((certificate.der().clone(), key, identity))
 }
 
-impl Lab {
+impl TestServer {
     /// A server whose certificate is for `name`.
-    async fn start(name: &str) -> Result<Lab> {
-        Lab::start_with(name, &["h2", "http/1.1"]).await
+    async fn start(name: &str) -> Result<TestServer> {
+        TestServer::start_with(name, &["h2", "http/1.1"]).await
     }
 
-    /// Like [`Lab::start`], but offers only these ALPN protocols.
-    async fn start_with(name: &str, protocols: &[&str]) -> Result<Lab> {
+    /// Like [`TestServer::start`], but offers only these ALPN protocols.
+    async fn start_with(name: &str, protocols: &[&str]) -> Result<TestServer> {
         let mut params = CertificateParams::new(Vec::new())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let key = KeyPair::generate()?;
@@ -125,10 +125,10 @@ impl Lab {
         config.alpn_protocols = protocols.iter().map(|name| name.as_bytes().to_vec()).collect();
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;
-        let served = Arc::new(Mutex::new(Served { token: TOKEN.to_owned(), ..Served::default() }));
+        let served = Arc::new(Mutex::new(ServerState { token: TOKEN.to_owned(), ..ServerState::default() }));
         tokio::spawn(serve(listener, TlsAcceptor::from(Arc::new(config)), Arc::clone(&served)));
         let directory = tempfile::tempdir()?;
-        Ok(Lab { directory, address, authority: authority.pem(), issuer, client, served })
+        Ok(TestServer { directory, address, authority: authority.pem(), issuer, client, served })
     }
 
     /// Writes a kubeconfig with these fields of its cluster and its user.
@@ -144,7 +144,7 @@ impl Lab {
     }
 
     /// Writes a kubeconfig with these cluster and user fields, and starts an observation with it.
-    async fn try_out(&self, cluster: &str, user: &str) -> Result<Observed> {
+    async fn observe_as(&self, cluster: &str, user: &str) -> Result<Observed> {
         observe_with(&self.write(cluster, user)?, None).await
     }
 
@@ -181,7 +181,7 @@ fn base64(bytes: impl AsRef<[u8]>) -> String {
     value.ok().and_then(|value| value.as_str().map(str::to_owned)).unwrap_or_default()
 }
 
-async fn serve(listener: TcpListener, acceptor: TlsAcceptor, served: Arc<Mutex<Served>>) {
+async fn serve(listener: TcpListener, acceptor: TlsAcceptor, served: Arc<Mutex<ServerState>>) {
     while let Ok((stream, _)) = listener.accept().await {
         let acceptor = acceptor.clone();
         let served = Arc::clone(&served);
@@ -192,8 +192,8 @@ async fn serve(listener: TcpListener, acceptor: TlsAcceptor, served: Arc<Mutex<S
             served.lock().unwrap_or_else(PoisonError::into_inner).server_name =
                 session.server_name().map(str::to_owned);
             let service = service_fn(move |request| {
-                let answer = answer(&request, known, &served);
-                async move { Ok::<_, Infallible>(answer) }
+                let response = respond(&request, known, &served);
+                async move { Ok::<_, Infallible>(response) }
             });
             let server = auto::Builder::new(TokioExecutor::new());
             drop(server.serve_connection(TokioIo::new(stream), service).await);
@@ -204,7 +204,7 @@ async fn serve(listener: TcpListener, acceptor: TlsAcceptor, served: Arc<Mutex<S
 /// The watch event for the first write.
 const WATCHED: &str = r#"{"type": "ADDED", "object": {"metadata": {"resourceVersion": "1"}}}"#;
 
-fn answer(request: &Request<Incoming>, known: bool, served: &Mutex<Served>) -> Response<Full<Bytes>> {
+fn respond(request: &Request<Incoming>, known: bool, served: &Mutex<ServerState>) -> Response<Full<Bytes>> {
     let header = |name: &str| {
         let values = request.headers().get_all(name).iter().filter_map(|value| value.to_str().ok());
         values.collect::<Vec<_>>().join(",")
@@ -242,22 +242,23 @@ fn is_complete(observed: &Observed) {
             "api/watch/lb/reused"
         ]
     );
-    let left_out = |why: &str| observed.not_testable.iter().filter(|missing| missing.contains(why)).count();
-    let reasons = [left_out("only the namespace team"), left_out("--workload-image")];
+    let count_skipped =
+        |why: &str| observed.not_testable.iter().filter(|missing| missing.contains(why)).count();
+    let reasons = [count_skipped("only the namespace team"), count_skipped("--workload-image")];
     assert_eq!(reasons, [4, 2], "{:?}", observed.not_testable);
 }
 
 #[tokio::test]
 async fn certificates_as_data_and_as_files_next_to_the_kubeconfig() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
-    let Identity { certificate, key } = &lab.client;
+    let api = TestServer::start("127.0.0.1").await.unwrap();
+    let Identity { certificate, key } = &api.client;
     let data = format!("client-certificate-data: {}, client-key-data: {}", base64(certificate), base64(key));
-    is_complete(&lab.try_out(&lab.trusted(), &data).await.unwrap());
-    for (name, text) in [("ca.crt", &lab.authority), ("me.crt", certificate), ("me.key", key)] {
-        fs::write(lab.directory.path().join(name), text).unwrap();
+    is_complete(&api.observe_as(&api.trusted(), &data).await.unwrap());
+    for (name, text) in [("ca.crt", &api.authority), ("me.crt", certificate), ("me.key", key)] {
+        fs::write(api.directory.path().join(name), text).unwrap();
     }
-    let cluster = format!("{}, certificate-authority: ca.crt", lab.server());
-    is_complete(&lab.try_out(&cluster, "client-certificate: me.crt, client-key: me.key").await.unwrap());
+    let cluster = format!("{}, certificate-authority: ca.crt", api.server());
+    is_complete(&api.observe_as(&cluster, "client-certificate: me.crt, client-key: me.key").await.unwrap());
 }
 
 /// A private key as k3s and OpenSSL write it (RFC 5915), with the name of its curve.
@@ -271,16 +272,16 @@ fn ec_private_key(key: &KeyPair) -> String {
 
 #[tokio::test]
 async fn a_certificate_of_an_intermediate_authority_with_an_ec_private_key() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
+    let api = TestServer::start("127.0.0.1").await.unwrap();
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let key = KeyPair::generate().unwrap();
-    let intermediate = params.signed_by(&key, &lab.issuer).unwrap().pem();
+    let intermediate = params.signed_by(&key, &api.issuer).unwrap().pem();
     let (_, key, Identity { certificate, .. }) = issued("somebody", &Issuer::new(params, key)).unwrap();
     let chain = base64(certificate + &intermediate);
     let key = base64(ec_private_key(&key));
     let user = format!("client-certificate-data: {chain}, client-key-data: {key}");
-    is_complete(&lab.try_out(&lab.trusted(), &user).await.unwrap());
+    is_complete(&api.observe_as(&api.trusted(), &user).await.unwrap());
 }
 
 #[tokio::test]
@@ -291,10 +292,10 @@ async fn without_a_certificate_authority_those_of_the_system_are_trusted() {
         is_complete(&observe_with(Path::new(&file), None).await.unwrap());
         return;
     }
-    let lab = Lab::start("127.0.0.1").await.unwrap();
-    let authorities = lab.directory.path().join("authorities.pem");
-    fs::write(&authorities, &lab.authority).unwrap();
-    let kubeconfig = lab.write(&lab.server(), &format!("token: {TOKEN}")).unwrap();
+    let api = TestServer::start("127.0.0.1").await.unwrap();
+    let authorities = api.directory.path().join("authorities.pem");
+    fs::write(&authorities, &api.authority).unwrap();
+    let kubeconfig = api.write(&api.server(), &format!("token: {TOKEN}")).unwrap();
     observe_with(&kubeconfig, None).await.err().expect("an unknown authority");
     let mut child = Command::new(env::current_exe().unwrap());
     child.args(["--exact", "kubeconfigs::without_a_certificate_authority_those_of_the_system_are_trusted"]);
@@ -307,8 +308,8 @@ async fn without_a_certificate_authority_those_of_the_system_are_trusted() {
 #[tokio::test]
 async fn a_server_without_http2_is_observed_and_the_result_says_so() {
     for (protocols, is_noted) in [(&["h2", "http/1.1"][..], false), (&["http/1.1"][..], true)] {
-        let lab = Lab::start_with("127.0.0.1", protocols).await.unwrap();
-        let observed = lab.try_out(&lab.trusted(), &format!("token: {TOKEN}")).await.unwrap();
+        let api = TestServer::start_with("127.0.0.1", protocols).await.unwrap();
+        let observed = api.observe_as(&api.trusted(), &format!("token: {TOKEN}")).await.unwrap();
         is_complete(&observed);
         let notes = observed.notes.join("\n");
         assert_eq!(notes.contains("the server does not offer HTTP/2"), is_noted, "{notes}");
@@ -329,16 +330,16 @@ fn with_expired_token(script: &str) -> String {
 
 #[tokio::test]
 async fn a_replaced_token_is_read_again_and_a_401_until_then_is_no_outage() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
-    let file = lab.directory.path().join("token");
+    let api = TestServer::start("127.0.0.1").await.unwrap();
+    let file = api.directory.path().join("token");
     fs::write(&file, TOKEN).unwrap();
     let read = Observation::ApiRead { via: Endpoint::Lb, conn: Conn::New, from: Freshness::Cache };
     let attempt = Attempt { number: 0, timeout: Duration::from_secs(10) };
     let file_user = format!("tokenFile: {}", file.display());
     let plugin = with_expired_token(&format!("T=$(cat {})", file.display()));
     for (user, next) in [(file_user, "second"), (plugin, "third")] {
-        let observed = lab.try_out(&lab.trusted(), &user).await.unwrap();
-        lab.served.lock().unwrap().token = next.to_owned();
+        let observed = api.observe_as(&api.trusted(), &user).await.unwrap();
+        api.served.lock().unwrap().token = next.to_owned();
         let failure = observed.observer().observe(&read, attempt).await.unwrap_err();
         assert_eq!(failure.class, FailureClass::Observer, "{failure}");
         fs::write(&file, next).unwrap();
@@ -357,18 +358,18 @@ async fn a_replaced_token_is_read_again_and_a_401_until_then_is_no_outage() {
 
 #[tokio::test(start_paused = true)]
 async fn a_credential_plugin_that_hangs_is_named() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
+    let api = TestServer::start("127.0.0.1").await.unwrap();
     let user = "exec: {apiVersion: client.authentication.k8s.io/v1, command: sleep, args: ['9'], \
                 interactiveMode: Never}";
-    let options = options(&lab.write(&lab.trusted(), user).unwrap(), None);
+    let options = options(&api.write(&api.trusted(), user).unwrap(), None);
     let error = observe(&options, &CancellationToken::new()).await.err().expect("it hangs").to_string();
     assert!(error.contains("the credential plugin `sleep 9` did not finish"), "{error}");
 }
 
 #[tokio::test]
 async fn tokens_token_files_and_credential_plugins() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
-    let file = lab.directory.path().join("token");
+    let api = TestServer::start("127.0.0.1").await.unwrap();
+    let file = api.directory.path().join("token");
     // The output of `kubectl create token` ends with a newline.
     fs::write(&file, format!("{TOKEN}\n")).unwrap();
     let credential = "{\"apiVersion\": \"client.authentication.k8s.io/v1\", \"kind\": \"ExecCredential\", \
@@ -384,50 +385,50 @@ async fn tokens_token_files_and_credential_plugins() {
          provideClusterInfo: true, env: [{{name: T, value: {TOKEN}}}], args: ['-c', {:?}]}}",
         format!(
             "case $KUBERNETES_EXEC_INFO in *v1beta1*{}*) echo '{}';; esac",
-            lab.address,
+            api.address,
             credential.replace("/v1", "/v1beta1")
         )
     );
     for user in [format!("token: {TOKEN}"), format!("tokenFile: {}", file.display()), plugin, informed] {
         is_complete(
-            &lab.try_out(&lab.trusted(), &user).await.unwrap_or_else(|error| panic!("{user}: {error}")),
+            &api.observe_as(&api.trusted(), &user).await.unwrap_or_else(|error| panic!("{user}: {error}")),
         );
     }
 }
 
 #[tokio::test]
 async fn no_request_waits_for_a_credential_plugin() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
-    let runs = lab.directory.path().join("runs");
+    let api = TestServer::start("127.0.0.1").await.unwrap();
+    let runs = api.directory.path().join("runs");
     let user = with_expired_token(&format!("echo >> {}; sleep 1; T={TOKEN}", runs.display()));
-    is_complete(&lab.try_out(&lab.trusted(), &user).await.unwrap());
+    is_complete(&api.observe_as(&api.trusted(), &user).await.unwrap());
     let runs = fs::read_to_string(runs).unwrap().lines().count();
-    let asked = lab.served.lock().unwrap().asked.len();
+    let asked = api.served.lock().unwrap().asked.len();
     assert!(runs < asked / 2, "{runs} runs for {asked} requests");
 }
 
 #[tokio::test]
 async fn other_names_path_prefixes_impersonation_and_proxies() {
-    let lab = Lab::start("kubernetes.example.com").await.unwrap();
+    let api = TestServer::start("kubernetes.example.com").await.unwrap();
     let token = format!("token: {TOKEN}");
-    let named = format!("{}, tls-server-name: kubernetes.example.com", lab.trusted());
-    is_complete(&lab.try_out(&named, &token).await.unwrap());
+    let named = format!("{}, tls-server-name: kubernetes.example.com", api.trusted());
+    is_complete(&api.observe_as(&named, &token).await.unwrap());
 
-    let unchecked = format!("{}, insecure-skip-tls-verify: true, tls-server-name: bastion", lab.server());
-    let observed = lab.try_out(&unchecked, &token).await.unwrap();
+    let unchecked = format!("{}, insecure-skip-tls-verify: true, tls-server-name: bastion", api.server());
+    let observed = api.observe_as(&unchecked, &token).await.unwrap();
     assert!(
         observed.notes.iter().any(|note| note.contains("insecure-skip-tls-verify")),
         "{:?}",
         observed.notes
     );
-    assert_eq!(lab.served.lock().unwrap().server_name.as_deref(), Some("bastion"));
+    assert_eq!(api.served.lock().unwrap().server_name.as_deref(), Some("bastion"));
 
-    let behind = Lab::start("kubernetes.example.com").await.unwrap();
+    let behind = TestServer::start("kubernetes.example.com").await.unwrap();
     let server = format!("{}/k8s/clusters/c-m-1", behind.address);
     let trusted = behind.trusted().replace(&behind.address.to_string(), &server);
     let prefix = format!("{trusted}, tls-server-name: kubernetes.example.com");
     let user = format!("{token}, as: somebody, as-groups: [admins, viewers]");
-    is_complete(&behind.try_out(&prefix, &user).await.unwrap());
+    is_complete(&behind.observe_as(&prefix, &user).await.unwrap());
     for (path, who) in &behind.served.lock().unwrap().asked {
         assert!(
             path.starts_with("/k8s/clusters/c-m-1/") && *who == ["somebody", "admins,viewers"],
@@ -435,9 +436,9 @@ async fn other_names_path_prefixes_impersonation_and_proxies() {
         );
     }
 
-    let (proxy, heard) = start_proxy("http", lab.address).await.unwrap();
+    let (proxy, heard) = start_proxy("http", api.address).await.unwrap();
     let through = format!("{named}, proxy-url: 'http://{proxy}'");
-    let observed = lab.try_out(&through, &token).await.unwrap();
+    let observed = api.observe_as(&through, &token).await.unwrap();
     is_complete(&observed);
     assert!(observed.notes.iter().any(|note| note.contains("through the proxy")), "{:?}", observed.notes);
     assert!(!heard.lock().unwrap().is_empty());
@@ -506,12 +507,12 @@ async fn read_socks(stream: &mut BufReader<TcpStream>) -> io::Result<String> {
 
 #[tokio::test]
 async fn proxies_get_the_user_and_the_password_of_their_url() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
+    let api = TestServer::start("127.0.0.1").await.unwrap();
     let in_base64 = "Proxy-Authorization: Basic bWU6c2VjcmV0\r\n";
     for (scheme, words) in [("http", in_base64), ("socks5", "me:secret")] {
-        let (proxy, heard) = start_proxy(scheme, lab.address).await.unwrap();
-        let through = format!("{}, proxy-url: '{scheme}://me:secret@{proxy}'", lab.trusted());
-        is_complete(&lab.try_out(&through, &format!("token: {TOKEN}")).await.unwrap());
+        let (proxy, heard) = start_proxy(scheme, api.address).await.unwrap();
+        let through = format!("{}, proxy-url: '{scheme}://me:secret@{proxy}'", api.trusted());
+        is_complete(&api.observe_as(&through, &format!("token: {TOKEN}")).await.unwrap());
         let heard = heard.lock().unwrap();
         assert!(!heard.is_empty() && heard.iter().all(|head| head.contains(words)), "{heard:?}");
     }
@@ -519,14 +520,14 @@ async fn proxies_get_the_user_and_the_password_of_their_url() {
 
 #[tokio::test]
 async fn addresses_without_scheme_or_port_and_of_ipv6() {
-    let lab = Lab::start("kubernetes.example.com").await.unwrap();
+    let api = TestServer::start("kubernetes.example.com").await.unwrap();
     for (server, asked) in [("10.0.0.1", "10.0.0.1:443"), ("https://[fd00::1]:6443", "[fd00::1]:6443")] {
-        let (proxy, heard) = start_proxy("http", lab.address).await.unwrap();
+        let (proxy, heard) = start_proxy("http", api.address).await.unwrap();
         let cluster = format!(
             "{}, tls-server-name: kubernetes.example.com, proxy-url: 'http://{proxy}'",
-            lab.trusted().replace(&format!("https://{}", lab.address), server)
+            api.trusted().replace(&format!("https://{}", api.address), server)
         );
-        is_complete(&lab.try_out(&cluster, &format!("token: {TOKEN}")).await.unwrap());
+        is_complete(&api.observe_as(&cluster, &format!("token: {TOKEN}")).await.unwrap());
         let heard = heard.lock().unwrap();
         let asked = format!("CONNECT {asked} ");
         assert!(!heard.is_empty() && heard.iter().all(|head| head.starts_with(&asked)), "{heard:?}");
@@ -535,11 +536,11 @@ async fn addresses_without_scheme_or_port_and_of_ipv6() {
 
 #[tokio::test]
 async fn a_redirect_of_an_application_is_not_an_outage() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
+    let api = TestServer::start("127.0.0.1").await.unwrap();
     let shop = MockServer::start().await;
     let to_login = ResponseTemplate::new(302).insert_header("location", "/login");
     Mock::given(any()).respond_with(to_login).mount(&shop).await;
-    let file = lab.write(&lab.trusted(), &format!("token: {TOKEN}")).unwrap();
+    let file = api.write(&api.trusted(), &format!("token: {TOKEN}")).unwrap();
     let options = ObservationOptions { urls: vec![shop.uri()], ..options(&file, None) };
     let observed = observe(&options, &CancellationToken::new()).await.unwrap();
     let url = Observation::Url { name: shop.address().to_string() };
@@ -549,14 +550,14 @@ async fn a_redirect_of_an_application_is_not_an_outage() {
 
 #[tokio::test]
 async fn api_servers_that_do_not_respond_are_probed_concurrently() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
+    let api = TestServer::start("127.0.0.1").await.unwrap();
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = json!({ "ip": "127.0.0.1" });
     let port = silent.local_addr().unwrap().port();
     // Probing 15 addresses sequentially would exceed the timeout in `observe_with`.
     let subset = json!({ "addresses": vec![address; 15], "ports": [{ "port": port }] });
-    lab.served.lock().unwrap().endpoints = Some(json!({ "subsets": [subset] }).to_string());
-    let observed = lab.try_out(&lab.trusted(), &format!("token: {TOKEN}")).await.unwrap();
+    api.served.lock().unwrap().endpoints = Some(json!({ "subsets": [subset] }).to_string());
+    let observed = api.observe_as(&api.trusted(), &format!("token: {TOKEN}")).await.unwrap();
     let unreachable: usize =
         observed.not_testable.iter().map(|why| why.matches("no response within").count()).sum();
     assert_eq!(unreachable, 15, "{:?}", observed.not_testable);
@@ -564,22 +565,22 @@ async fn api_servers_that_do_not_respond_are_probed_concurrently() {
 
 #[tokio::test]
 async fn the_first_error_says_what_to_do() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
-    let (.., Identity { certificate, key }) = issued_until(2020, "somebody", &lab.issuer).unwrap();
+    let api = TestServer::start("127.0.0.1").await.unwrap();
+    let (.., Identity { certificate, key }) = issued_until(2020, "somebody", &api.issuer).unwrap();
     let expired =
         format!("client-certificate-data: {}, client-key-data: {}", base64(&certificate), base64(&key));
     let nobody = TcpListener::bind("127.0.0.1:0").await.unwrap().local_addr().unwrap();
-    let elsewhere = lab.trusted().replace(&lab.address.to_string(), &nobody.to_string());
+    let elsewhere = api.trusted().replace(&api.address.to_string(), &nobody.to_string());
     for (cluster, user, words) in [
-        (lab.trusted(), "token: wrong", ["401 Unauthorized", "log in again"]),
-        (lab.trusted(), expired.as_str(), ["cannot connect to", "certificate expired on 2020-03-02"]),
+        (api.trusted(), "token: wrong", ["401 Unauthorized", "log in again"]),
+        (api.trusted(), expired.as_str(), ["cannot connect to", "certificate expired on 2020-03-02"]),
         (elsewhere, "token: right", ["refused", "VPN or a proxy"]),
     ] {
-        let error = lab.try_out(&cluster, user).await.err().expect(user).to_string();
+        let error = api.observe_as(&cluster, user).await.err().expect(user).to_string();
         assert!(words.iter().all(|word| error.contains(word)), "{error}");
     }
-    lab.try_out(&lab.trusted(), &format!("token: {TOKEN}")).await.unwrap();
-    let path = lab.directory.path().join("kubeconfig");
+    api.observe_as(&api.trusted(), &format!("token: {TOKEN}")).await.unwrap();
+    let path = api.directory.path().join("kubeconfig");
     let text = fs::read_to_string(&path).unwrap().replace("namespace: team", "namespace: other");
     fs::write(&path, text).unwrap();
     let error = observe_with(&path, None).await.err().expect("no permissions").to_string();
@@ -588,14 +589,14 @@ async fn the_first_error_says_what_to_do() {
 
 #[tokio::test]
 async fn certificates_of_user_and_server_are_read_with_a_kubeconfig_alone() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
-    let port = format!("of port {}", lab.address.port());
+    let api = TestServer::start("127.0.0.1").await.unwrap();
+    let port = format!("of port {}", api.address.port());
     // With the expired client certificate, no API request succeeds.
     for (year, expires) in [(2090, "2090-03-02"), (2020, "2020-03-02")] {
-        let (.., Identity { certificate, key }) = issued_until(year, "somebody", &lab.issuer).unwrap();
+        let (.., Identity { certificate, key }) = issued_until(year, "somebody", &api.issuer).unwrap();
         let user =
             format!("client-certificate-data: {}, client-key-data: {}", base64(&certificate), base64(&key));
-        let file = lab.write(&lab.trusted(), &user).unwrap();
+        let file = api.write(&api.trusted(), &user).unwrap();
         let options = KubeconfigOptions { file: Some(file.clone()), context: None };
         let found = read_certificates(&options).await.unwrap();
         let found: Vec<_> = found.iter().map(|one| (one.file.as_str(), one.expires.as_str())).collect();
@@ -605,11 +606,12 @@ async fn certificates_of_user_and_server_are_read_with_a_kubeconfig_alone() {
 
 #[tokio::test]
 async fn another_certificate_at_the_same_address_is_seen_once() {
-    let [one, other] = [Lab::start("127.0.0.1").await.unwrap(), Lab::start("127.0.0.1").await.unwrap()];
+    let [one, other] =
+        [TestServer::start("127.0.0.1").await.unwrap(), TestServer::start("127.0.0.1").await.unwrap()];
     let to = Arc::new(Mutex::new(one.address));
     let balancer = balancer(Arc::clone(&to)).await.unwrap();
     let cluster = format!("server: 'https://{balancer}', insecure-skip-tls-verify: true");
-    let observed = one.try_out(&cluster, &format!("token: {TOKEN}")).await.unwrap();
+    let observed = one.observe_as(&cluster, &format!("token: {TOKEN}")).await.unwrap();
     let read = &observed.streams[0];
     assert_eq!(read.name, "api/read/lb/new");
     let mut seen = Vec::new();
@@ -624,15 +626,15 @@ async fn another_certificate_at_the_same_address_is_seen_once() {
 
 #[tokio::test]
 async fn individual_api_servers_get_frequent_reads_and_rare_writes() {
-    let lab = Lab::start("kubernetes.default.svc").await.unwrap();
-    let balancer = balancer(Arc::new(Mutex::new(lab.address))).await.unwrap();
-    let cluster = lab.trusted().replace(&lab.address.to_string(), &balancer.to_string());
+    let api = TestServer::start("kubernetes.default.svc").await.unwrap();
+    let balancer = balancer(Arc::new(Mutex::new(api.address))).await.unwrap();
+    let cluster = api.trusted().replace(&api.address.to_string(), &balancer.to_string());
     let cluster = format!("{cluster}, tls-server-name: kubernetes.default.svc");
-    let address = json!({ "ip": lab.address.ip() });
-    let port = lab.address.port();
+    let address = json!({ "ip": api.address.ip() });
+    let port = api.address.port();
     let subset = json!({ "addresses": [address], "ports": [{ "port": port }] });
-    lab.served.lock().unwrap().endpoints = Some(json!({ "subsets": [subset] }).to_string());
-    let observed = lab.try_out(&cluster, &format!("token: {TOKEN}")).await.unwrap();
+    api.served.lock().unwrap().endpoints = Some(json!({ "subsets": [subset] }).to_string());
+    let observed = api.observe_as(&cluster, &format!("token: {TOKEN}")).await.unwrap();
     let own = observed.streams.iter().filter(|stream| stream.name.contains("/127.0.0.1/"));
     let own: Vec<(&str, Span)> = own.map(|stream| (stream.name.as_str(), stream.rate.period)).collect();
     let often = Span::millis(200);
@@ -667,7 +669,7 @@ async fn balancer(to: Arc<Mutex<SocketAddr>>) -> Result<SocketAddr> {
 
 #[tokio::test]
 async fn an_unusable_setting_is_rejected_with_the_name_of_its_field() {
-    let lab = Lab::start("127.0.0.1").await.unwrap();
+    let api = TestServer::start("127.0.0.1").await.unwrap();
     let prompts = "exec: {apiVersion: client.authentication.k8s.io/v1, command: sh, interactiveMode: Always}";
     let missing = "exec: {apiVersion: client.authentication.k8s.io/v1, command: no-such-plugin, \
                    installHint: get it from the shop}";
@@ -676,19 +678,19 @@ async fn an_unusable_setting_is_rejected_with_the_name_of_its_field() {
         (prompts, ["`exec.interactiveMode`", "needs an interactive terminal"]),
         (missing, ["no-such-plugin", "get it from the shop"]),
     ] {
-        let refused = lab.try_out(&lab.trusted(), user).await.err().expect(user).to_string();
-        assert!(words.iter().all(|word| refused.contains(word)), "{refused}");
-        assert!(!refused.contains("secret"), "{refused}");
+        let rejected = api.observe_as(&api.trusted(), user).await.err().expect(user).to_string();
+        assert!(words.iter().all(|word| rejected.contains(word)), "{rejected}");
+        assert!(!rejected.contains("secret"), "{rejected}");
     }
-    let path = lab.directory.path().join("kubeconfig");
-    let refused = observe_with(&path, Some("other")).await.err().expect("no such context").to_string();
+    let path = api.directory.path().join("kubeconfig");
+    let rejected = observe_with(&path, Some("other")).await.err().expect("no such context").to_string();
     assert!(
-        refused.contains("the command line refers to the context \"other\"")
-            && refused.ends_with("available: it"),
-        "{refused}"
+        rejected.contains("the command line refers to the context \"other\"")
+            && rejected.ends_with("available: it"),
+        "{rejected}"
     );
     let text = fs::read_to_string(&path).unwrap().replace("user: u,", "user: nobody,");
     fs::write(&path, text).unwrap();
-    let refused = observe_with(&path, None).await.err().expect("no such user").to_string();
-    assert!(refused.contains("the user \"nobody\"") && refused.ends_with("available: u"), "{refused}");
+    let rejected = observe_with(&path, None).await.err().expect("no such user").to_string();
+    assert!(rejected.contains("the user \"nobody\"") && rejected.ends_with("available: u"), "{rejected}");
 }

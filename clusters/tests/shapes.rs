@@ -66,9 +66,9 @@ impl Shape {
     }
 
     async fn adopt(&self) -> Arc<dyn Cluster> {
-        let wanted = ClusterRequest::new("ha", Some(CLUSTER.to_owned())).expect("a profile");
-        let wanted = ClusterRequest { adopt: true, ..wanted };
-        let adopted = KindProvider::default().obtain(&wanted, &|message| println!("… {message}")).await;
+        let requested = ClusterRequest::new("ha", Some(CLUSTER.to_owned())).expect("a profile");
+        let requested = ClusterRequest { adopt: true, ..requested };
+        let adopted = KindProvider::default().obtain(&requested, &|message| println!("… {message}")).await;
         let (cluster, created) = adopted.unwrap_or_else(|error| panic!("{error}"));
         assert!(!created);
         cluster

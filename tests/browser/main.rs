@@ -18,7 +18,7 @@ use recoup_model::{
     trials::repetition::repetitions,
 };
 use recoup_tests::{
-    offline::{Lab, plans},
+    offline::{TestEnvironment, plans},
     test_requiring,
 };
 
@@ -40,7 +40,7 @@ fn main() -> ExitCode {
 /// Simulates the built-in experiments whose ids have one of these prefixes.
 fn results(prefixes: &[&str]) -> RunResult {
     let plans = plans(prefixes).unwrap();
-    let running = async { Lab::new().unwrap().run(&plans, 1).await.unwrap().run };
+    let running = async { TestEnvironment::new().unwrap().run(&plans, 1).await.unwrap().run };
     virtual_time().unwrap().block_on(running)
 }
 

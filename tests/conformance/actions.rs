@@ -257,7 +257,7 @@ async fn certificates(handle: &NodeHandle) {
 async fn pods(cluster: &dyn Cluster, nodes: &Arc<dyn Nodes>) {
     let attempt = Attempt { number: 0, timeout: Duration::from_secs(5) };
     let poll = || cluster.observe(&Observation::Pods, attempt);
-    let all_ready = |answer: &Result<Observed, _>| matches!(answer, Ok(Observed::Pods(pods)) if pods.len() == 2 && pods.iter().all(|pod| pod.serves()));
+    let all_ready = |response: &Result<Observed, _>| matches!(response, Ok(Observed::Pods(pods)) if pods.len() == 2 && pods.iter().all(|pod| pod.serves()));
     let Ok(Observed::Pods(before)) = until("two ready pods", poll, all_ready).await else {
         panic!("no pods")
     };
@@ -266,7 +266,7 @@ async fn pods(cluster: &dyn Cluster, nodes: &Arc<dyn Nodes>) {
     let handle = NodeHandle { nodes: Arc::clone(nodes), node };
     let kill = NodeAction::SignalPod { pod: pod.name.clone(), signal: Signal::Kill };
     assert_eq!(handle.act(kill).await.processes.len(), 1);
-    let restarted = |answer: &Result<Observed, _>| matches!(answer, Ok(Observed::Pods(pods)) if pods.iter().any(|now| now.name == pod.name && now.ready && now.restarts > pod.restarts));
+    let restarted = |response: &Result<Observed, _>| matches!(response, Ok(Observed::Pods(pods)) if pods.iter().any(|now| now.name == pod.name && now.ready && now.restarts > pod.restarts));
     drop(until("a restarted container", poll, restarted).await);
     let gone = [before[1].name.clone()];
     let deletion = ApiAction::DeletePods {
@@ -275,7 +275,7 @@ async fn pods(cluster: &dyn Cluster, nodes: &Arc<dyn Nodes>) {
         own_grace: false,
     };
     cluster.request(&deletion).await.unwrap();
-    let replaced = |answer: &Result<Observed, _>| matches!(answer, Ok(Observed::Pods(pods)) if pods.iter().all(|now| now.name != gone[0]) && pods.iter().filter(|now| now.serves()).count() == 2);
+    let replaced = |response: &Result<Observed, _>| matches!(response, Ok(Observed::Pods(pods)) if pods.iter().all(|now| now.name != gone[0]) && pods.iter().filter(|now| now.serves()).count() == 2);
     drop(until("a replaced pod", poll, replaced).await);
     if cluster.capabilities().contains(&Capability::PodAddresses) {
         cluster

@@ -47,10 +47,10 @@ impl WatchLog {
         self.news().iter().flat_map(of).collect()
     }
 
-    /// Waits for an event that matches `wanted`.
-    async fn wait_for(&self, what: &str, wanted: impl Fn(&WatchEvent) -> bool) {
+    /// Waits for an event that matches `expected`.
+    async fn wait_for(&self, what: &str, expected: impl Fn(&WatchEvent) -> bool) {
         let poll = || async { self.news() };
-        until(what, poll, |news: &Vec<WatchEvent>| news.iter().any(&wanted)).await;
+        until(what, poll, |news: &Vec<WatchEvent>| news.iter().any(&expected)).await;
     }
 }
 
@@ -85,21 +85,21 @@ pub async fn watchers_report_every_write(cluster: &dyn Cluster) {
             log.wait_for("an open watch", |news| matches!(news, WatchEvent::Opened { .. })).await;
             // Use different numbers for each endpoint: rewriting the same value would produce no event.
             let numbers = 100 + 20 * turn;
-            let wanted = write_through_endpoints(cluster, numbers..numbers + 10).await;
-            let last = *wanted.last().unwrap();
+            let expected = write_through_endpoints(cluster, numbers..numbers + 10).await;
+            let last = *expected.last().unwrap();
             let caught_up = |news: &WatchEvent| matches!(news, WatchEvent::Changed { revisions } if revisions.contains(&last));
             timeout(EVENT_TIMEOUT, log.wait_for("the last write", caught_up)).await.unwrap();
-            wanted
+            expected
         };
-        let wanted = tokio::select! {
+        let expected = tokio::select! {
             ended = cluster.watch(&through, None, &notify) => panic!("the watch through {through} ended: {ended:?}"),
-            wanted = writing => wanted,
+            expected = writing => expected,
         };
-        assert_eq!(log.revisions(), wanted, "through {through}");
+        assert_eq!(log.revisions(), expected, "through {through}");
         let news = log.news();
         let WatchEvent::Listed { revision } = news[0] else { panic!("a list first: {news:?}") };
         assert_eq!(news[1], WatchEvent::Opened { after: revision }, "through {through}");
-        assert!(revision < wanted[0], "through {through}");
+        assert!(revision < expected[0], "through {through}");
     }
 }
 
@@ -112,14 +112,14 @@ pub async fn a_watcher_survives_its_server(cluster: &dyn Cluster, nodes: &dyn No
     let before = Mutex::new(Vec::new());
     let killing = async {
         log.wait_for("an open watch", |news| matches!(news, WatchEvent::Opened { .. })).await;
-        let wanted = write_through_endpoints(cluster, 300..303).await;
-        let last = *wanted.last().unwrap();
+        let expected = write_through_endpoints(cluster, 300..303).await;
+        let last = *expected.last().unwrap();
         log.wait_for(
             "the last write",
             |news| matches!(news, WatchEvent::Changed { revisions } if revisions.contains(&last)),
         )
         .await;
-        before.lock().unwrap().extend(wanted);
+        before.lock().unwrap().extend(expected);
         let kill = NodeAction::Signal { process: Process::KubeApiserver, signal: Signal::Kill, only: None };
         assert!(nodes.act(&node, &kill).await.unwrap().changed);
     };

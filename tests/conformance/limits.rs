@@ -75,9 +75,9 @@ pub async fn a_full_etcd(handle: &NodeHandle, cluster: &dyn Cluster) {
         return;
     }
     if first.quota >= 1 << 30 {
-        let refused = handle.try_act(NodeAction::EtcdFill).await;
+        let rejected = handle.try_act(NodeAction::EtcdFill).await;
         assert!(
-            refused.unwrap_err().to_string().contains("quota-backend-bytes"),
+            rejected.unwrap_err().to_string().contains("quota-backend-bytes"),
             "gigabytes would be written"
         );
     }
@@ -100,8 +100,8 @@ pub async fn a_full_etcd(handle: &NodeHandle, cluster: &dyn Cluster) {
     assert!(handle.try_act(NodeAction::EtcdFill).await.is_err(), "an alarm is raised already");
     let put = Observation::EtcdPut { member: handle.node.clone() };
     let write = |number| cluster.observe(&put, Attempt { number, timeout: Duration::from_secs(5) });
-    let refusal = write(900_001).await.unwrap_err();
-    assert_eq!(refusal.class, FailureClass::Rejected, "{refusal:?}");
+    let rejection = write(900_001).await.unwrap_err();
+    assert_eq!(rejection.class, FailureClass::Rejected, "{rejection:?}");
     assert!(handle.act(NodeAction::EtcdFree).await.changed);
     assert!(!handle.act(NodeAction::EtcdFree).await.changed, "freed twice");
     let freed = handle.space().await;

@@ -29,8 +29,8 @@ const LOAD: &str = r#"{
 }"#;
 
 async fn run(cluster: &dyn Cluster, load: &LoadStep) -> (Totals, BTreeMap<LoadVerb, VerbSlice>, u64) {
-    let wanted = LoadSettings::of(load);
-    let target = cluster.load(&wanted).await.unwrap();
+    let expected = LoadSettings::of(load);
+    let target = cluster.load(&expected).await.unwrap();
     let slices: Arc<Mutex<Vec<Slice>>> = Arc::default();
     let collected = Arc::clone(&slices);
     let generator = Generator {
@@ -84,8 +84,8 @@ pub async fn every_verb_succeeds_and_leaves_no_objects(cluster: &dyn Cluster) {
     assert!(shows().await, "the snapshot lacks the load's namespace");
     assert!(clear().await, "nothing was there to remove");
     assert!(!shows().await, "the snapshot still shows the load's namespace");
-    let wanted = LoadSettings::small();
-    let target = cluster.load(&wanted).await.unwrap();
+    let expected = LoadSettings::small();
+    let target = cluster.load(&expected).await.unwrap();
     assert_eq!(target.left().await.unwrap(), 32, "objects of an earlier load remain");
     assert!(clear().await);
     assert_eq!(target.left().await.unwrap(), 0);

@@ -94,11 +94,11 @@ pub async fn networks(cluster: &dyn Cluster, handle: &NodeHandle, plane: &str) {
         before,
         "a slow rule leaves something behind"
     );
-    means(handle, &to, plane).await;
+    compare_delay_methods(handle, &to, plane).await;
 }
 
 /// If a node supports both netem and NFQUEUE, they must add the same delay.
-async fn means(handle: &NodeHandle, to: &str, plane: &str) {
+async fn compare_delay_methods(handle: &NodeHandle, to: &str, plane: &str) {
     let mut lacking = None;
     for by in [DelayMethod::Netem, DelayMethod::Nfqueue] {
         let added = handle.try_act(add(rule("conformance-means", plane, DELAY), Some(by))).await;
@@ -115,6 +115,6 @@ async fn means(handle: &NodeHandle, to: &str, plane: &str) {
         return;
     }
     let netem = handle.slowed(to, plane, DelayMethod::Netem).await;
-    let program = handle.slowed(to, plane, DelayMethod::Nfqueue).await;
-    assert!(netem.abs_diff(program) <= SLACK, "netem {netem} ms, NFQUEUE {program} ms");
+    let nfqueue = handle.slowed(to, plane, DelayMethod::Nfqueue).await;
+    assert!(netem.abs_diff(nfqueue) <= SLACK, "netem {netem} ms, NFQUEUE {nfqueue} ms");
 }

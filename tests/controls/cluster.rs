@@ -67,14 +67,14 @@ impl ClusterControl {
     }
 
     /// Applies the defect once. Each undo is written to the undo log before its action runs.
-    async fn apply_defect(&self, hit: Option<&str>) -> Result<()> {
+    async fn apply_defect(&self, targeted: Option<&str>) -> Result<()> {
         let mut state = self.state.lock().await;
         if *state != State::Pending {
             return Ok(());
         }
         *state = State::Applied;
         let cluster = self.cluster()?;
-        let actions = plan_actions(&*cluster, &self.defect, hit).await?;
+        let actions = plan_actions(&*cluster, &self.defect, targeted).await?;
         for planned in &actions {
             register_undo(&self.undo_log, &*cluster, &planned.node, planned.undo.clone())?;
         }
@@ -273,13 +273,13 @@ impl Interceptor for ClusterControl {
     async fn load(
         &self,
         cluster: &Arc<dyn Cluster>,
-        wanted: &LoadSettings,
+        requested: &LoadSettings,
     ) -> Result<Arc<dyn LoadTarget>, ClusterError> {
         if self.defect.from == Onset::Fault && !matches!(self.defect.what, NodeDefect::Flapping(_)) {
             let first = cluster.fingerprint().nodes.first().map(|node| node.name.as_str());
             self.apply_defect(first).await.map_err(|error| failed(&error))?;
         }
-        cluster.load(wanted).await
+        cluster.load(requested).await
     }
 
     /// Removes a defect that began with the fault. Otherwise the harness would report it as a leftover.

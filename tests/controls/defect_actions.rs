@@ -96,8 +96,8 @@ pub async fn holder(cluster: &dyn Cluster, lease: &str) -> Result<String> {
     bail!("the Lease {lease} has no holder: {last:?}")
 }
 
-/// The nodes that have the defect; `hit` is the node of the first fault.
-async fn nodes(cluster: &dyn Cluster, on: &Where, hit: Option<&str>) -> Result<Vec<String>> {
+/// The nodes that have the defect; `targeted` is the node of the first fault.
+async fn nodes(cluster: &dyn Cluster, on: &Where, targeted: Option<&str>) -> Result<Vec<String>> {
     let with = |role| cluster.fingerprint().with_role(role).map(|node| node.name.clone());
     let mut nodes: Vec<String> = match on {
         Where::ControlPlanes => with(NodeRole::ControlPlane).collect(),
@@ -108,8 +108,8 @@ async fn nodes(cluster: &dyn Cluster, on: &Where, hit: Option<&str>) -> Result<V
             let holder = holder(cluster, lease).await?;
             with(NodeRole::ControlPlane).filter(|node| *node != holder).collect()
         }
-        Where::Hit => vec![hit.context("no fault has targeted a node yet")?.to_owned()],
-        Where::OtherWorkers => with(NodeRole::Worker).filter(|node| hit != Some(node)).collect(),
+        Where::Hit => vec![targeted.context("no fault has targeted a node yet")?.to_owned()],
+        Where::OtherWorkers => with(NodeRole::Worker).filter(|node| targeted != Some(node)).collect(),
     };
     nodes.dedup();
     anyhow::ensure!(!nodes.is_empty(), "no node of this cluster can have the defect");
@@ -120,10 +120,10 @@ async fn nodes(cluster: &dyn Cluster, on: &Where, hit: Option<&str>) -> Result<V
 pub async fn plan_actions(
     cluster: &dyn Cluster,
     defect: &ClusterDefect,
-    hit: Option<&str>,
+    targeted: Option<&str>,
 ) -> Result<Vec<DefectAction>> {
     let mut actions = Vec::new();
-    for node in nodes(cluster, &defect.on, hit).await? {
+    for node in nodes(cluster, &defect.on, targeted).await? {
         let mut add = |action, undo| actions.push(DefectAction { node: node.clone(), action, undo });
         match &defect.what {
             NodeDefect::Flags(flags) => add(
@@ -167,7 +167,7 @@ pub async fn plan_actions(
                 add(NodeAction::DropAdd { rule }, NodeAction::DropRemove { tag });
             }
             NodeDefect::Flapping(_) => {}
-            NodeDefect::Corrupted => add(Task::Corrupt.into(), Task::Mend.into()),
+            NodeDefect::Corrupted => add(Task::Corrupt.into(), Task::Repair.into()),
         }
     }
     Ok(actions)

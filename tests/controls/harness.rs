@@ -49,7 +49,7 @@ pub struct HarnessControl {
     /// Whether the first fault was injected.
     begun: AtomicBool,
     /// The nodes that faults have targeted.
-    hit: Mutex<BTreeSet<String>>,
+    targeted: Mutex<BTreeSet<String>>,
     /// The first write of each kind that was acknowledged after the injection: its stream and number.
     written: Mutex<BTreeMap<&'static str, (String, u64)>>,
     /// Watchers and streams that have been tampered with.
@@ -71,7 +71,7 @@ impl HarnessControl {
             cluster: Mutex::default(),
             created_at: Instant::now(),
             begun: AtomicBool::new(false),
-            hit: Mutex::default(),
+            targeted: Mutex::default(),
             written: Mutex::default(),
             tampered: Mutex::default(),
             holder: Mutex::default(),
@@ -80,7 +80,7 @@ impl HarnessControl {
     }
 
     async fn begin(&self, node: &str) {
-        lock(&self.hit).insert(node.to_owned());
+        lock(&self.targeted).insert(node.to_owned());
         if self.begun.swap(true, Ordering::Relaxed) {
             return;
         }
@@ -194,9 +194,9 @@ impl HarnessControl {
     }
 
     fn record_holder(&self, lease: &str, response: &Result<Observed, Failure>) {
-        let wanted = matches!(&self.defect, HarnessDefect::LateWrite(of) if of == lease);
+        let requested = matches!(&self.defect, HarnessDefect::LateWrite(of) if of == lease);
         if let (true, Ok(Observed::Lease { holder, .. }), Some(old)) =
-            (wanted, response, &*lock(&self.holder))
+            (requested, response, &*lock(&self.holder))
             && !holder.is_empty()
             && holder_node(holder) != old
         {
@@ -257,7 +257,7 @@ impl Interceptor for HarnessControl {
                 Ok(ActionReport { changed: true, ..ActionReport::default() })
             }
             HarnessDefect::OtherAddress
-                if matches!(action, NodeAction::Snapshot) && lock(&self.hit).contains(node) =>
+                if matches!(action, NodeAction::Snapshot) && lock(&self.targeted).contains(node) =>
             {
                 let mut report = nodes.act(node, action).await?;
                 report.snapshot = self.replace_address(node, &report.snapshot);
@@ -336,9 +336,9 @@ impl Interceptor for HarnessControl {
     async fn load(
         &self,
         cluster: &Arc<dyn Cluster>,
-        wanted: &LoadSettings,
+        requested: &LoadSettings,
     ) -> Result<Arc<dyn LoadTarget>, ClusterError> {
-        let target = cluster.load(wanted).await?;
+        let target = cluster.load(requested).await?;
         match self.defect {
             HarnessDefect::ThrottledLoad(every) => {
                 Ok(Arc::new(ThrottledLoad { target, every: every.max(1) }))

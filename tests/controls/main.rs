@@ -25,7 +25,7 @@ use std::{
 use anyhow::{Context, Result, anyhow};
 use control::{Control, ControlFile, controls};
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
-use recoup::internal::{Live, reap_if_asked};
+use recoup::internal::{TestSession, reap_if_asked};
 use recoup_clusters::select::provider;
 use recoup_engine::Settings;
 use recoup_model::{cluster::topology::ProviderKind, plan::builtin::with_unsafe, result::Verdict};
@@ -48,24 +48,24 @@ fn main() -> ExitCode {
 /// suites/controls/schema.json is generated from the types of the control files. `UPDATE_SCHEMA=1` regenerates it.
 fn schema_is_current() -> Result<()> {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../suites/controls/schema.json");
-    let mut wanted = schemars::schema_for!(ControlFile).to_value();
+    let mut requested = schemars::schema_for!(ControlFile).to_value();
     // The key order of JSON maps depends on the Cargo features that other crates enable.
-    wanted.sort_all_objects();
+    requested.sort_all_objects();
     if env::var_os("UPDATE_SCHEMA").is_some() {
-        fs::write(&path, serde_json::to_string_pretty(&wanted)? + "\n")?;
+        fs::write(&path, serde_json::to_string_pretty(&requested)? + "\n")?;
     }
     let found: serde_json::Value = serde_json::from_str(&fs::read_to_string(&path)?)?;
     anyhow::ensure!(
-        found == wanted,
+        found == requested,
         "suites/controls/schema.json differs from the types: set UPDATE_SCHEMA=1"
     );
     Ok(())
 }
 
 /// The maximum number of attempts for a control on a busy host. One attempt takes two minutes.
-const MAX_TRIES: u32 = 2;
+const MAX_ATTEMPTS: u32 = 2;
 
-struct Program {
+struct ControlSuite {
     settings: Settings,
     /// Why controls on a real cluster are skipped. `None` if a real cluster was requested and is available.
     skip_reason: Option<String>,
@@ -87,28 +87,28 @@ fn run(mut arguments: Arguments) -> Result<ExitCode> {
         arguments.test_threads = Some(1);
     }
     // Listing the tests must not wait for Docker.
-    let program = (!arguments.list).then(|| program(kind, &plans)).transpose()?.map(Arc::new);
+    let suite = (!arguments.list).then(|| suite(kind, &plans)).transpose()?.map(Arc::new);
     let mut trials = vec![Trial::test("schema", || schema_is_current().map_err(Failed::from))];
     for control in controls {
         for provider in control.spec.on.clone() {
-            let program = program.clone();
+            let suite = suite.clone();
             let control = control.clone();
             let name = format!("controls::{provider}::{}", control.name);
             let slow = provider == ProviderKind::Kind && !(kind && control.spec.smoke);
-            let trial = Trial::ignorable_test(name, move || match &program {
-                Some(program) => program.trial(&control, provider),
+            let trial = Trial::ignorable_test(name, move || match &suite {
+                Some(suite) => suite.trial(&control, provider),
                 None => Ok(Completion::ignored()),
             });
             trials.push(trial.with_ignored_flag(slow));
         }
     }
     let conclusion = libtest_mimic::run(&arguments, trials);
-    program.map_or(Ok(()), |program| program.finish())?;
+    suite.map_or(Ok(()), |suite| suite.finish())?;
     Ok(conclusion.exit_code())
 }
 
-fn program(kind: bool, plans: &[recoup_model::plan::Plan]) -> Result<Program> {
-    let live = Live::from_env(plans, &recoup_tests::defaults())?;
+fn suite(kind: bool, plans: &[recoup_model::plan::Plan]) -> Result<ControlSuite> {
+    let live = TestSession::from_env(plans, &recoup_tests::defaults())?;
     let skip_reason = match live.chosen() {
         Ok(chosen) if kind && chosen.kind == ProviderKind::Kind => None,
         Ok(_) => Some("needs a real cluster: set RECOUP_CLUSTER=kind".to_owned()),
@@ -120,10 +120,10 @@ fn program(kind: bool, plans: &[recoup_model::plan::Plan]) -> Result<Program> {
     }
     let stamp = format!("controls-{}", settings.seed);
     let dir = settings.runs.join(stamp);
-    Ok(Program { settings, skip_reason, dir, created_clusters: Arc::default(), rows: Mutex::default() })
+    Ok(ControlSuite { settings, skip_reason, dir, created_clusters: Arc::default(), rows: Mutex::default() })
 }
 
-impl Program {
+impl ControlSuite {
     fn trial(&self, control: &Control, provider: ProviderKind) -> Result<Completion, Failed> {
         if provider == ProviderKind::Kind
             && let Some(reason) = &self.skip_reason
@@ -172,13 +172,15 @@ impl Program {
         let runner = Runner { settings, created_clusters: Arc::clone(&self.created_clusters) };
         let mut ended = runner.run(control, provider, &undo_log)?;
         // Retry if the host was busy and the result is inconclusive for a reason other than the defect.
-        for attempt in 2..=MAX_TRIES + 1 {
+        for attempt in 2..=MAX_ATTEMPTS + 1 {
             let ControlResult::Ran(outcome) = &ended else { break };
             if !outcome.busy || outcome.caught || outcome.actual != Verdict::Inconclusive {
                 break;
             }
-            if attempt > MAX_TRIES {
-                return Ok(ControlResult::Skipped(format!("the host was busy in all {MAX_TRIES} attempts")));
+            if attempt > MAX_ATTEMPTS {
+                return Ok(ControlResult::Skipped(format!(
+                    "the host was busy in all {MAX_ATTEMPTS} attempts"
+                )));
             }
             eprintln!("{}: retrying because the host was busy:\n{}", control.name, outcome.text);
             let undo_log = self.dir.join(format!("{}-defect-{attempt}", control.name));

@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Context, Result, bail};
 use recoup::internal::explain;
 use recoup_clusters::{Provider, select::provider, sim::SimProvider};
-use recoup_engine::{Conducted, EngineError, Session, Settings, reaper::Reaper, runtime, undo_log::UndoLog};
+use recoup_engine::{EngineError, Execution, Session, Settings, reaper::Reaper, runtime, undo_log::UndoLog};
 use recoup_model::{
     cluster::topology::ProviderKind,
     plan::Plan,
@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// The outcome of a control.
-pub struct Outcome {
+pub struct ControlVerdict {
     /// The experiment's verdict.
     pub actual: Verdict,
     /// Both the verdict and its reason are as expected.
@@ -40,7 +40,7 @@ pub struct Outcome {
 /// How a control ended.
 pub enum ControlResult {
     /// The experiment ran and has a verdict.
-    Ran(Outcome),
+    Ran(ControlVerdict),
     /// The control was skipped for this reason.
     Skipped(String),
 }
@@ -88,10 +88,11 @@ impl Runner {
             };
             let ran = async {
                 if let Some(defect) = &defect {
-                    let wanted = settings.wanted(&control.plan.profile)?;
-                    let (cluster, created) = base.obtain(&wanted, &|message| eprintln!("{message}")).await?;
+                    let requested = settings.cluster_request(&control.plan.profile)?;
+                    let (cluster, created) =
+                        base.obtain(&requested, &|message| eprintln!("{message}")).await?;
                     if created && kind == ProviderKind::Kind {
-                        self.record_created(&wanted.name);
+                        self.record_created(&requested.name);
                     }
                     defect.start(&cluster).await?;
                 }
@@ -102,7 +103,7 @@ impl Runner {
             if let Some(defect) = &defect
                 && let Err(error) = defect.end().await
             {
-                let name = settings.wanted(&control.plan.profile)?.name;
+                let name = settings.cluster_request(&control.plan.profile)?.name;
                 anyhow::ensure!(!settings.adopt, "{error:#}: cluster {name} must be repaired manually");
                 eprintln!("{}: {error:#}: deleting cluster {name}", control.name);
                 base.delete(&name, &|message| eprintln!("{message}")).await?;
@@ -131,8 +132,8 @@ impl Runner {
         let runtime = runtime::virtual_time()?;
         let ran = runtime.block_on(self.run_session(control, Arc::new(SimProvider::default())))?;
         let result = match ran.0 {
-            Conducted::Ran(result) => *result,
-            Conducted::Skipped { why } => anyhow::bail!(why),
+            Execution::Ran(result) => *result,
+            Execution::Skipped { why } => anyhow::bail!(why),
         };
         known().push((control.plan.clone(), result.clone()));
         Ok(result)
@@ -142,8 +143,8 @@ impl Runner {
         let kind = provider.kind();
         let (ran, dir, kubernetes) = self.run_session(control, provider).await?;
         let result = match ran {
-            Conducted::Ran(result) => *result,
-            Conducted::Skipped { why } => return Ok(ControlResult::Skipped(why)),
+            Execution::Ran(result) => *result,
+            Execution::Skipped { why } => return Ok(ControlResult::Skipped(why)),
         };
         let expected = control.spec.expect.with(kind);
         let messages = result.reasons.iter().chain(&result.notes);
@@ -156,7 +157,7 @@ impl Runner {
         for note in &result.notes {
             text += &format!("\n  note: {note}");
         }
-        Ok(ControlResult::Ran(Outcome {
+        Ok(ControlResult::Ran(ControlVerdict {
             actual: result.verdict,
             caught: result.verdict == expected && found,
             busy: kind == ProviderKind::Kind && result.machine.is_some_and(|used| used.was_contended()),
@@ -170,7 +171,7 @@ impl Runner {
         &self,
         control: &Control,
         provider: Arc<dyn Provider>,
-    ) -> Result<(Conducted, PathBuf, String)> {
+    ) -> Result<(Execution, PathBuf, String)> {
         let plan = &control.plan;
         let created_clusters = Arc::clone(&self.created_clusters);
         let listener = Arc::new(move |record: &Record| {

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fs, path::Path};
 use anyhow::{Context, Result};
 use recoup_model::{cluster::topology::ProviderKind, result::Verdict};
 
-use crate::{control::Control, run::Outcome};
+use crate::{control::Control, run::ControlVerdict};
 
 /// The result of one control on one provider.
 pub struct Row {
@@ -21,7 +21,7 @@ pub struct Row {
 
 impl Row {
     /// The row of a control. `outcome` is `None` if the control could not run.
-    pub fn new(control: &Control, provider: ProviderKind, outcome: Option<&Outcome>) -> Row {
+    pub fn new(control: &Control, provider: ProviderKind, outcome: Option<&ControlVerdict>) -> Row {
         Row {
             name: control.name.clone(),
             why: control.spec.why.clone(),

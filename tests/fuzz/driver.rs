@@ -12,7 +12,7 @@ use std::{
 
 use recoup_model::time::Span;
 
-use crate::mutation::Dice;
+use crate::mutation::Mutator;
 
 /// An input that takes longer counts as a hang, even on a busy host.
 const SLOW: Duration = Duration::from_secs(30);
@@ -23,7 +23,12 @@ thread_local! {
 }
 
 /// Checks `cases` inputs. The property panics if it does not hold, and tells whether the input was accepted.
-pub fn check(name: &str, cases: u64, input: impl Fn(&mut Dice) -> Vec<u8>, property: impl Fn(&[u8]) -> bool) {
+pub fn check(
+    name: &str,
+    cases: u64,
+    input: impl Fn(&mut Mutator) -> Vec<u8>,
+    property: impl Fn(&[u8]) -> bool,
+) {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let usual = panic::take_hook();
@@ -43,7 +48,7 @@ pub fn check(name: &str, cases: u64, input: impl Fn(&mut Dice) -> Vec<u8>, prope
     let mut accepted = 0;
     while length.map_or(done < cases, |length| began.elapsed() < length) {
         let seed = first + done;
-        let bytes = input(&mut Dice::new(seed));
+        let bytes = input(&mut Mutator::new(seed));
         let started = Instant::now();
         PANIC.set(Some(Default::default()));
         let outcome = panic::catch_unwind(AssertUnwindSafe(|| property(&bytes)));

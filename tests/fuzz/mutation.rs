@@ -31,11 +31,11 @@ const SYNTAX: [&str; 36] = [
 ];
 
 /// Mutates inputs with a seeded random number generator.
-pub struct Dice(SplitMix64);
+pub struct Mutator(SplitMix64);
 
-impl Dice {
-    pub fn new(seed: u64) -> Dice {
-        Dice(SplitMix64(mixed(seed)))
+impl Mutator {
+    pub fn new(seed: u64) -> Mutator {
+        Mutator(SplitMix64(mixed(seed)))
     }
 
     /// A number below `end`, or 0.

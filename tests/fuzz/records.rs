@@ -7,10 +7,10 @@ use recoup_engine::{
     reader::{ReadError, read_run},
 };
 use recoup_model::{record::event::Record, result::Verdict, time::Span};
-use recoup_tests::offline::{Lab, plan};
+use recoup_tests::offline::{TestEnvironment, plan};
 use serde_json::{Value, json};
 
-use crate::{driver::check, mutation::Dice};
+use crate::{driver::check, mutation::Mutator};
 
 /// Experiments with different steps, milestones and assertions.
 const EXPERIMENTS: [&str; 8] = [
@@ -40,13 +40,13 @@ async fn a_mutated_record_is_judged_or_rejected() {
     for entry in env::var_os("RECOUP_FUZZ_RECORDS").into_iter().flat_map(|dir| fs::read_dir(dir).unwrap()) {
         originals.push(original(&fs::read(entry.unwrap().path()).unwrap()));
     }
-    let lab = Lab::new().unwrap();
-    check("records", 100, |dice| input(dice, &originals), |bytes| holds(bytes, lab.runs()));
+    let environment = TestEnvironment::new().unwrap();
+    check("records", 100, |mutator| input(mutator, &originals), |bytes| holds(bytes, environment.runs()));
 }
 
 #[tokio::test(start_paused = true)]
 async fn impossible_counters_and_times_are_judged_or_rejected() {
-    let lab = Lab::new().unwrap();
+    let environment = TestEnvironment::new().unwrap();
     let lines = original(&simulated("scheduler/under-load").await).lines;
     let changed = |change: &dyn Fn(usize, &mut Value)| {
         let lines = lines.iter().enumerate().map(|(n, line)| {
@@ -54,7 +54,7 @@ async fn impossible_counters_and_times_are_judged_or_rejected() {
             change(n, &mut value);
             format!("{value}\n")
         });
-        holds(lines.collect::<String>().as_bytes(), lab.runs())
+        holds(lines.collect::<String>().as_bytes(), environment.runs())
     };
     let of_load = |value: &Value| value["event"] == "loadSlice";
     assert!(!changed(&|_, value| if of_load(value) {
@@ -78,14 +78,14 @@ async fn impossible_counters_and_times_are_judged_or_rejected() {
 
 /// The compressed record of an experiment.
 async fn simulated(id: &str) -> Vec<u8> {
-    let lab = Lab::new().unwrap();
+    let environment = TestEnvironment::new().unwrap();
     let mut plan = plan(id).unwrap();
     // Fewer samples make more inputs per second.
     let probes = &mut plan.probes;
     for probe in [&mut probes.api, &mut probes.etcd, &mut probes.workload, &mut probes.health] {
         probe.period = Some(Span::millis(500));
     }
-    let ran = lab.run(&[plan], 1).await.unwrap();
+    let ran = environment.run(&[plan], 1).await.unwrap();
     assert!(!ran.run.experiments[0].faults.is_empty() || id.contains("balance"), "{id} did not get far");
     fs::read(ran.dir.join(EVENTS)).unwrap()
 }
@@ -96,9 +96,9 @@ fn original(compressed: &[u8]) -> Original {
     let mut by_event: BTreeMap<String, Vec<usize>> = BTreeMap::new();
     for (n, line) in lines.iter().enumerate() {
         let value: Value = serde_json::from_str(line).unwrap();
-        let answer =
+        let response =
             value[5]["told"].as_object().or(value["told"].as_object()).and_then(|told| told.keys().next());
-        by_event.entry(format!("{} {answer:?}", value["event"])).or_default().push(n);
+        by_event.entry(format!("{} {response:?}", value["event"])).or_default().push(n);
     }
     let mut by_event: Vec<Vec<usize>> = by_event.into_values().collect();
     // Mutate the plan more often, because it is as varied as all other events together.
@@ -107,28 +107,28 @@ fn original(compressed: &[u8]) -> Original {
     Original { lines, by_event }
 }
 
-fn input(dice: &mut Dice, originals: &[Original]) -> Vec<u8> {
-    let original = dice.pick(originals);
-    let other = dice.pick(originals);
-    let line_of = |dice: &mut Dice, record: &Original| {
-        let event = dice.pick(&record.by_event);
-        *dice.pick(event)
+fn input(mutator: &mut Mutator, originals: &[Original]) -> Vec<u8> {
+    let original = mutator.pick(originals);
+    let other = mutator.pick(originals);
+    let line_of = |mutator: &mut Mutator, record: &Original| {
+        let event = mutator.pick(&record.by_event);
+        *mutator.pick(event)
     };
     let mut lines: Vec<Cow<'_, str>> = original.lines.iter().map(Cow::from).collect();
     // A line that cannot be read hides what the other changes would do.
-    let readable = dice.below(5) > 0;
-    for _ in 0..=dice.below(16) {
-        let at = line_of(dice, original).min(lines.len() - 1);
-        let donor = &other.lines[line_of(dice, other)];
-        if dice.below(8) == 0 {
-            dice.change_list(&mut lines, at, &[donor.into()]);
+    let readable = mutator.below(5) > 0;
+    for _ in 0..=mutator.below(16) {
+        let at = line_of(mutator, original).min(lines.len() - 1);
+        let donor = &other.lines[line_of(mutator, other)];
+        if mutator.below(8) == 0 {
+            mutator.change_list(&mut lines, at, &[donor.into()]);
         } else {
             let mut value: Value = serde_json::from_str(&lines[at]).unwrap();
             let alike = other
                 .lines
                 .iter()
                 .find(|line| value["event"].as_str().is_some_and(|event| line.contains(event)));
-            dice.change_value(&mut value, &serde_json::from_str(alike.unwrap_or(donor)).unwrap());
+            mutator.change_value(&mut value, &serde_json::from_str(alike.unwrap_or(donor)).unwrap());
             let line = value.to_string();
             if !readable || line.starts_with('[') || Record::from_json(line.as_bytes()).is_ok() {
                 lines[at] = line.into();
@@ -136,11 +136,11 @@ fn input(dice: &mut Dice, originals: &[Original]) -> Vec<u8> {
         }
     }
     let mut bytes = (lines.join("\n") + "\n").into_bytes();
-    if dice.below(10) == 0 {
+    if mutator.below(10) == 0 {
         bytes = zstd::encode_all(bytes.as_slice(), 1).unwrap();
     }
-    if dice.below(10) == 0 {
-        dice.change_bytes(&mut bytes);
+    if mutator.below(10) == 0 {
+        mutator.change_bytes(&mut bytes);
     }
     bytes
 }

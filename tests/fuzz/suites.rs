@@ -19,7 +19,7 @@ use recoup_model::{
 };
 use serde_json::Value;
 
-use crate::{driver::check, mutation::Dice};
+use crate::{driver::check, mutation::Mutator};
 
 /// Parser and Rust terms that must not appear in error messages.
 const JARGON: [&str; 12] = [
@@ -43,7 +43,7 @@ fn a_mutated_suite_loads_within_its_limits_or_is_rejected_in_plain_words() {
         serde_json::to_value(yaml::parse::<ExperimentFile>(name, text).unwrap()).unwrap()
     };
     let values: Vec<Value> = SUITES.iter().map(value).collect();
-    check("suites", 1500, |dice| input(dice, &values), holds);
+    check("suites", 1500, |mutator| input(mutator, &values), holds);
 }
 
 #[test]
@@ -53,29 +53,29 @@ fn a_signal_count_of_zero_is_rejected_before_its_pauses_are_predicted() {
     assert!(load("s.yaml", &text).unwrap_err().to_string().contains("times: must be at least 1"));
 }
 
-fn input(dice: &mut Dice, values: &[Value]) -> Vec<u8> {
-    let changes = 1 + dice.below(3);
-    let mut bytes = if dice.below(2) == 0 {
-        let mut value = dice.pick(values).clone();
+fn input(mutator: &mut Mutator, values: &[Value]) -> Vec<u8> {
+    let changes = 1 + mutator.below(3);
+    let mut bytes = if mutator.below(2) == 0 {
+        let mut value = mutator.pick(values).clone();
         for _ in 0..changes {
-            let other = dice.pick(values);
-            dice.change_value(&mut value, other);
+            let other = mutator.pick(values);
+            mutator.change_value(&mut value, other);
         }
         serde_json::to_vec_pretty(&value).unwrap()
     } else {
-        let mut lines: Vec<&str> = dice.pick(SUITES).1.split_inclusive('\n').collect();
-        for _ in 0..dice.below(3) {
-            let at = dice.below(lines.len());
-            let others = dice.pick(SUITES).1.split_inclusive('\n');
-            dice.change_list(&mut lines, at, &others.collect::<Vec<_>>());
+        let mut lines: Vec<&str> = mutator.pick(SUITES).1.split_inclusive('\n').collect();
+        for _ in 0..mutator.below(3) {
+            let at = mutator.below(lines.len());
+            let others = mutator.pick(SUITES).1.split_inclusive('\n');
+            mutator.change_list(&mut lines, at, &others.collect::<Vec<_>>());
         }
         let mut bytes = lines.concat().into_bytes();
-        (1..changes).for_each(|_| dice.change_bytes(&mut bytes));
+        (1..changes).for_each(|_| mutator.change_bytes(&mut bytes));
         bytes
     };
-    if dice.below(20) == 0 {
+    if mutator.below(20) == 0 {
         bytes = String::from_utf8_lossy(&bytes).encode_utf16().flat_map(u16::to_le_bytes).collect();
-        (1..changes).for_each(|_| dice.change_bytes(&mut bytes));
+        (1..changes).for_each(|_| mutator.change_bytes(&mut bytes));
     }
     bytes
 }

@@ -55,10 +55,10 @@ fn a_fault_ends_when_the_test_undoes_it_or_after_its_time() {
         assert!(cluster.client().is_err_and(|error| error.to_string().contains("simulated")));
         let early = cluster.inject(outage()).await.unwrap().undo().await.unwrap();
         assert!(lasted(early.result()) < FOR / 2, "{early}");
-        let whole = cluster.inject(outage()).await.unwrap().wait().await.unwrap().passed().unwrap();
-        assert!(lasted(whole.result()) > FOR.mul_f64(0.9), "{whole}");
-        assert!(whole.milestone("back").unwrap() > Duration::from_secs(1));
-        assert!(whole.milestone("bak").unwrap_err().to_string().contains("[\"back\"]"));
+        let full_length = cluster.inject(outage()).await.unwrap().wait().await.unwrap().passed().unwrap();
+        assert!(lasted(full_length.result()) > FOR.mul_f64(0.9), "{full_length}");
+        assert!(full_length.milestone("back").unwrap() > Duration::from_secs(1));
+        assert!(full_length.milestone("bak").unwrap_err().to_string().contains("[\"back\"]"));
         let tight = outage().assertion("gap: {of: api/write/lb/reused, max: 1s}");
         let failed = cluster.inject(tight).await.unwrap().wait().await.unwrap();
         assert!(failed.verdict() == Verdict::Fail && failed.passed().is_err());
@@ -113,8 +113,8 @@ fn a_fault_that_was_over_or_never_began_is_an_error() {
         // The second step finds no process.
         let twice = Experiment::from("staticPod: {pod: kube-scheduler, on: controlPlanes, for: 1m}")
             .step("signal: {process: kube-scheduler, on: controlPlane, signal: KILL}");
-        let refused = cluster.inject(twice).await.err();
-        assert!(matches!(refused, Some(Error::NotInjected(_))), "{refused:?}");
+        let rejected = cluster.inject(twice).await.err();
+        assert!(matches!(rejected, Some(Error::NotInjected(_))), "{rejected:?}");
         let over = Experiment::from("pause: {on: worker, for: 2s}").step("wait: 10s");
         let expired = cluster.inject(over).await.unwrap().undo().await;
         assert!(matches!(expired, Err(Error::Expired(_))), "{expired:?}");
@@ -137,7 +137,7 @@ fn steps_after_an_expired_wait_are_not_injected() {
             .milestone("{name: elected, when: newLeader, within: 2s}")
             .step("waitFor: {milestone: elected, within: 2s}")
             .step("pause: {on: worker, for: 5s}");
-        let refused = cluster.inject(waits).await.err();
-        assert!(matches!(refused, Some(Error::NotInjected(_))), "{refused:?}");
+        let rejected = cluster.inject(waits).await.err();
+        assert!(matches!(rejected, Some(Error::NotInjected(_))), "{rejected:?}");
     });
 }

@@ -23,8 +23,8 @@ fn main() -> ExitCode {
     if let Some(dir) = env::var_os(SUITES) {
         return recoup::test_suites(dir);
     }
-    if let Ok(wanted) = env::var(FAULTS) {
-        faults::TESTS.iter().find(|(name, _)| *name == wanted).unwrap().1();
+    if let Ok(expected) = env::var(FAULTS) {
+        faults::TESTS.iter().find(|(name, _)| *name == expected).unwrap().1();
         return ExitCode::SUCCESS;
     }
     let suites = suites::TESTS.iter().map(|(name, test)| {

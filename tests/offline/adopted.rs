@@ -22,7 +22,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
-    offline::{Lab, plan},
+    offline::{TestEnvironment, plan},
 };
 use serde_json::json;
 use tokio::time::{self, Instant};
@@ -41,11 +41,11 @@ impl Interceptor for Withdrawn {
 
 #[tokio::test(start_paused = true)]
 async fn own_objects_are_removed_and_leftovers_are_reported() {
-    let mut lab = Lab::new().unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
     let withdrawn = Arc::new(Withdrawn::default());
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), withdrawn.clone()));
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), withdrawn.clone()));
     let plan = plan("kubelet/crash-patterns/one").unwrap();
-    let mut session = lab.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
+    let mut session = environment.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
     session.experiment(&plan).await.unwrap();
     assert_eq!(withdrawn.0.load(Ordering::Relaxed), 0, "other experiments may follow");
     let (finished, teardown) = session.finish().await;
@@ -94,11 +94,12 @@ impl Interceptor for Taken {
 /// and removed the workload of both.
 #[tokio::test(start_paused = true)]
 async fn a_cluster_that_another_run_has_taken_is_left_to_it() {
-    let mut lab = Lab::new().unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
     let is_taken = Arc::new(AtomicBool::new(false));
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(Taken(Arc::clone(&is_taken)))));
+    environment.provider =
+        Some(FaultyProvider::with(environment.sim.clone(), Arc::new(Taken(Arc::clone(&is_taken)))));
     let plan = plan("kubelet/crash-patterns/one").unwrap();
-    let mut session = lab
+    let mut session = environment
         .session(std::slice::from_ref(&plan), 1, move |record| {
             if matches!(record.event, Event::PhaseStarted { phase: Phase::Baseline }) {
                 is_taken.store(true, Ordering::Relaxed);
@@ -107,7 +108,7 @@ async fn a_cluster_that_another_run_has_taken_is_left_to_it() {
         .unwrap();
     let result = session.experiment(&plan).await.unwrap();
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
-    assert!(!lab.records().iter().any(|record| matches!(record.event, Event::StepStarted { .. })));
+    assert!(!environment.records().iter().any(|record| matches!(record.event, Event::StepStarted { .. })));
     let (_, teardown) = session.finish().await;
     let messages = Mutex::new(Vec::new());
     let progress = |message| messages.lock().unwrap().push(message);
@@ -120,8 +121,8 @@ async fn a_cluster_that_another_run_has_taken_is_left_to_it() {
 }
 
 /// A mock API server with one node. Its admission control denies the DaemonSet of recoup's node agents.
-async fn refusing_server(namespace_exists: Arc<AtomicBool>) -> MockServer {
-    let answer = move |request: &Request| {
+async fn denying_server(namespace_exists: Arc<AtomicBool>) -> MockServer {
+    let response = move |request: &Request| {
         let ok = ResponseTemplate::new(200);
         match (request.method.as_str(), request.url.path()) {
             ("GET", "/version") => ok.set_body_json(json!({ "gitVersion": "v1.36.2" })),
@@ -142,14 +143,14 @@ async fn refusing_server(namespace_exists: Arc<AtomicBool>) -> MockServer {
         }
     };
     let server = MockServer::start().await;
-    Mock::given(any()).respond_with(answer).mount(&server).await;
+    Mock::given(any()).respond_with(response).mount(&server).await;
     server
 }
 
 #[tokio::test]
 async fn agents_that_cannot_start_leave_nothing_and_the_error_names_the_cause() {
     let namespace_exists = Arc::new(AtomicBool::new(false));
-    let server = refusing_server(Arc::clone(&namespace_exists)).await;
+    let server = denying_server(Arc::clone(&namespace_exists)).await;
     let runs = tempfile::tempdir().unwrap();
     let kubeconfig = runs.path().join("kubeconfig");
     let text = format!(
@@ -169,9 +170,9 @@ async fn agents_that_cannot_start_leave_nothing_and_the_error_names_the_cause() 
     };
     let plan = plan("kubelet/crash-patterns/one").unwrap();
     let mut session = Session::start(settings, provider, &[], Arc::new(|_| ())).unwrap();
-    let is_refused = |request: &&Request| request.url.path().ends_with("/daemonsets/agent");
+    let is_rejected = |request: &&Request| request.url.path().ends_with("/daemonsets/agent");
     let skip_repetitions = async {
-        while server.received_requests().await.unwrap().iter().filter(is_refused).count() < 2 {
+        while server.received_requests().await.unwrap().iter().filter(is_rejected).count() < 2 {
             time::sleep(Duration::from_millis(10)).await;
         }
         // A rejection only counts as an error after 4 s.
@@ -224,11 +225,11 @@ impl Interceptor for Growing {
 /// Regression: a new node was never probed, and the next workload waited for a prober on it.
 #[tokio::test(start_paused = true)]
 async fn the_session_reconnects_after_a_node_has_joined() {
-    let mut lab = Lab::new().unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
     let growing = Arc::new(Growing::default());
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), growing.clone()));
-    lab.adopt = true;
-    let mut session = lab.session(&[], 1, |_| {}).unwrap();
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), growing.clone()));
+    environment.adopt = true;
+    let mut session = environment.session(&[], 1, |_| {}).unwrap();
     let mut connections = Vec::new();
     for has_grown in [false, false, true, true] {
         growing.has_grown.store(has_grown, Ordering::Relaxed);
@@ -238,5 +239,5 @@ async fn the_session_reconnects_after_a_node_has_joined() {
     assert_eq!(connections, [1, 1, 2, 2]);
     let is_noted =
         |event: &Event| matches!(event, Event::Note { message } if message.contains("new-worker joined"));
-    assert!(lab.records().iter().any(|record| is_noted(&record.event)));
+    assert!(environment.records().iter().any(|record| is_noted(&record.event)));
 }

@@ -24,7 +24,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
-    offline::Lab,
+    offline::TestEnvironment,
 };
 use serde_json::{Value, json};
 use tokio::time::Instant;
@@ -41,12 +41,12 @@ struct Shop {
     has_data: bool,
     /// Every version of the only object.
     versions: Mutex<Vec<Value>>,
-    hit: OnceLock<Instant>,
+    first_fault_at: OnceLock<Instant>,
 }
 
 impl Shop {
     fn seconds(&self) -> u64 {
-        self.hit.get().map_or(0, |at| at.elapsed().as_secs())
+        self.first_fault_at.get().map_or(0, |at| at.elapsed().as_secs())
     }
 
     fn replicas(&self) -> Vec<u64> {
@@ -88,14 +88,14 @@ impl Interceptor for Api {
     }
 
     async fn request(&self, api: &dyn Objects, action: &ApiAction) -> Result<ApiReport, Failure> {
-        let Shop { versions, hit, .. } = &*self.0;
+        let Shop { versions, first_fault_at, .. } = &*self.0;
         let mut report = ApiReport::of_change(true);
         let now = versions.lock().unwrap().last().cloned().unwrap();
         match action {
             ApiAction::Get { .. } | ApiAction::Evict { .. } => {}
             ApiAction::Patch { patch, dry_run: true, .. } => report.found.after = Some(patch.clone()),
             ApiAction::Patch { patch, .. } => {
-                hit.get_or_init(Instant::now);
+                first_fault_at.get_or_init(Instant::now);
                 versions.lock().unwrap().push(patch.clone());
             }
             ApiAction::Restore { change, .. } => {
@@ -126,10 +126,10 @@ async fn run(script: Script, has_data: bool, steps: &str) -> (ExperimentResult, 
          observe: 20s, assertions: [noLostWrites], variants: [{{name: default, steps: [{steps}]}}]}}}}"
     );
     let versions = Mutex::new(vec![json!({ "spec": { "replicas": 3 } })]);
-    let mut lab = Lab::new().unwrap();
-    let shop = Arc::new(Shop { script, has_data, versions, hit: OnceLock::new() });
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(Api(shop.clone()))));
-    let mut finished = lab.run(&load("f", &suite).unwrap(), 1).await.unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
+    let shop = Arc::new(Shop { script, has_data, versions, first_fault_at: OnceLock::new() });
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(Api(shop.clone()))));
+    let mut finished = environment.run(&load("f", &suite).unwrap(), 1).await.unwrap();
     let page = recoup_report::html(&finished.run);
     let result = finished.run.experiments.remove(0);
     let has_log = result

@@ -24,7 +24,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
-    offline::{CLUSTER, Lab, plan, plans},
+    offline::{CLUSTER, TestEnvironment, plan, plans},
 };
 use tokio::time::{Instant, sleep};
 
@@ -38,13 +38,13 @@ fn breaks(action: &NodeAction) -> bool {
 }
 
 /// The provider that a reaper would use for this environment's runs.
-fn provider(lab: &Lab) -> Arc<dyn Provider> {
-    lab.provider.clone().unwrap_or_else(|| lab.sim.clone())
+fn provider(environment: &TestEnvironment) -> Arc<dyn Provider> {
+    environment.provider.clone().unwrap_or_else(|| environment.sim.clone())
 }
 
-async fn reaped(lab: &Lab, dir: &std::path::Path) -> (usize, Vec<String>) {
+async fn reaped(environment: &TestEnvironment, dir: &std::path::Path) -> (usize, Vec<String>) {
     let said = Mutex::new(Vec::new());
-    let provider = provider(lab);
+    let provider = provider(environment);
     let left =
         reap(dir, move |_| Arc::clone(&provider), &|line| said.lock().unwrap().push(line)).await.unwrap();
     (left, said.into_inner().unwrap())
@@ -52,21 +52,21 @@ async fn reaped(lab: &Lab, dir: &std::path::Path) -> (usize, Vec<String>) {
 
 #[tokio::test(start_paused = true)]
 async fn the_reaper_undoes_everything_within_15_s_and_records_it() {
-    let lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.snapshots().await.unwrap();
-    let dir = lab.killed(&two_held(), |event| matches!(event, Event::Evidence { .. })).await.unwrap();
+    let environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::default()).await.unwrap();
+    let before = environment.snapshots().await.unwrap();
+    let dir = environment.killed(&two_held(), |event| matches!(event, Event::Evidence { .. })).await.unwrap();
     let pending = peek(&dir).unwrap();
     assert!(pending.len() >= 2 && pending.iter().all(|entry| entry.deadline.is_some()), "{pending:?}");
-    assert_ne!(lab.snapshots().await.unwrap(), before, "the snapshots must show the fault");
+    assert_ne!(environment.snapshots().await.unwrap(), before, "the snapshots must show the fault");
     let began = Instant::now();
-    let (left, said) = reaped(&lab, &dir).await;
+    let (left, said) = reaped(&environment, &dir).await;
     assert!(began.elapsed() < Duration::from_secs(15), "{:?}", began.elapsed());
     assert_eq!(left, 0, "{said:?}");
     assert_eq!(said.iter().filter(|line| line.ends_with(": undone")).count(), pending.len(), "{said:?}");
-    assert_eq!(lab.snapshots().await.unwrap(), before);
+    assert_eq!(environment.snapshots().await.unwrap(), before);
     assert!(peek(&dir).unwrap().is_empty());
-    assert_eq!(reaped(&lab, &dir).await, (0, Vec::new()), "a second reaper has nothing to undo");
+    assert_eq!(reaped(&environment, &dir).await, (0, Vec::new()), "a second reaper has nothing to undo");
 }
 
 /// Records the undo actions.
@@ -93,21 +93,21 @@ impl Interceptor for UndoLog {
 /// Restoring flags restarts the process that a step's undo targets.
 #[tokio::test(start_paused = true)]
 async fn the_reaper_restores_flags_only_after_the_steps_are_undone() {
-    let mut lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.snapshots().await.unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::default()).await.unwrap();
+    let before = environment.snapshots().await.unwrap();
     let steps = plan("controller-manager/lease-expiry/stop").unwrap().steps;
     let plan = Plan { steps, ..plan("controller-manager/lease-tuning/short").unwrap() };
-    let dir = lab.killed(&plan, |event| matches!(event, Event::Evidence { .. })).await.unwrap();
+    let dir = environment.killed(&plan, |event| matches!(event, Event::Evidence { .. })).await.unwrap();
     let noted = Arc::new(UndoLog::default());
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), noted.clone()));
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), noted.clone()));
     let began = Instant::now();
-    let (left, said) = reaped(&lab, &dir).await;
+    let (left, said) = reaped(&environment, &dir).await;
     assert!(left == 0 && began.elapsed() < Duration::from_secs(15), "{:?}: {said:?}", began.elapsed());
     let undos = std::mem::take(&mut *noted.0.lock().unwrap());
     let first = undos.iter().position(|undo| *undo == "restored").unwrap();
     assert!(first > 0 && !undos[first..].contains(&"resumed"), "{undos:?}");
-    assert_eq!(lab.snapshots().await.unwrap(), before, "{said:?}");
+    assert_eq!(environment.snapshots().await.unwrap(), before, "{said:?}");
 }
 
 /// Simulates a finalizer that blocks every deletion.
@@ -129,9 +129,9 @@ impl Interceptor for NeverFinalized {
 
 #[tokio::test(start_paused = true)]
 async fn the_reaper_waits_for_a_finalizer_once_in_each_attempt() {
-    let mut lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::default()).await.unwrap();
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(NeverFinalized)));
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::default()).await.unwrap();
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(NeverFinalized)));
     let dir = tempfile::tempdir().unwrap();
     let undo_log = recoup_engine::undo_log::UndoLog::open(dir.path()).unwrap();
     for object in ["Namespace/a", "a/Widget.example.com/v", "a/Widget.example.com/w"] {
@@ -144,7 +144,7 @@ async fn the_reaper_waits_for_a_finalizer_once_in_each_attempt() {
     }
     drop(undo_log);
     let began = Instant::now();
-    let (left, said) = reaped(&lab, dir.path()).await;
+    let (left, said) = reaped(&environment, dir.path()).await;
     // The second attempt begins within the reaper's five minutes.
     assert_eq!((left, began.elapsed().as_secs() / 90), (3, 2 * 3), "{said:?}");
     assert_eq!(peek(dir.path()).unwrap().len(), 3, "they stay in the undo log");
@@ -185,15 +185,15 @@ impl Interceptor for Late {
 
 #[tokio::test(start_paused = true)]
 async fn actions_in_flight_at_a_crash_are_rolled_back() {
-    let mut lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.snapshots().await.unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::default()).await.unwrap();
+    let before = environment.snapshots().await.unwrap();
     let (sent, mut on_its_way) = tokio::sync::mpsc::unbounded_channel();
     let landed = Arc::new(AtomicBool::new(false));
     let late = Late { sent, landed: Arc::clone(&landed) };
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(late)));
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(late)));
     let plan = two_held();
-    let mut session = lab.session(std::slice::from_ref(&plan), 1, |_| ()).unwrap();
+    let mut session = environment.session(std::slice::from_ref(&plan), 1, |_| ()).unwrap();
     let dir = session.dir().to_owned();
     let dying = tokio::spawn(async move { session.experiment(&plan).await.map(drop) });
     on_its_way.recv().await.unwrap();
@@ -201,11 +201,11 @@ async fn actions_in_flight_at_a_crash_are_rolled_back() {
     assert!(dying.await.unwrap_err().is_cancelled());
     sleep(Duration::from_millis(1)).await;
     assert!(!landed.load(Ordering::Relaxed) && !peek(&dir).unwrap().is_empty());
-    let (left, said) = reaped(&lab, &dir).await;
+    let (left, said) = reaped(&environment, &dir).await;
     assert_eq!(left, 0, "{said:?}");
     assert!(landed.load(Ordering::Relaxed), "nothing came late: {said:?}");
     sleep(Duration::from_secs(5)).await;
-    assert_eq!(lab.snapshots().await.unwrap(), before, "{said:?}");
+    assert_eq!(environment.snapshots().await.unwrap(), before, "{said:?}");
 }
 
 /// Simulates a Docker restart: no node is reachable for a while.
@@ -232,28 +232,28 @@ impl Interceptor for Restarting {
 
 #[tokio::test(start_paused = true)]
 async fn the_reaper_waits_for_a_docker_restart() {
-    let mut lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.snapshots().await.unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::default()).await.unwrap();
+    let before = environment.snapshots().await.unwrap();
     let restarting = Arc::new(Restarting::default());
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), restarting.clone()));
-    let dir = lab.killed(&two_held(), |event| matches!(event, Event::Evidence { .. })).await.unwrap();
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), restarting.clone()));
+    let dir = environment.killed(&two_held(), |event| matches!(event, Event::Evidence { .. })).await.unwrap();
     // Shorter than the nodes' own deadlines, so that only the reaper can have done the undo.
     *restarting.until.lock().unwrap() = Some(Instant::now() + Duration::from_secs(12));
-    let (left, said) = reaped(&lab, &dir).await;
+    let (left, said) = reaped(&environment, &dir).await;
     assert_eq!(left, 0, "{said:?}");
     assert!(said.iter().any(|line| line.contains("NOT UNDONE: cannot connect to Docker")), "{said:?}");
     assert!(said.iter().any(|line| line.ends_with(": undone")), "{said:?}");
-    assert_eq!(lab.snapshots().await.unwrap(), before);
+    assert_eq!(environment.snapshots().await.unwrap(), before);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_docker_restart_makes_a_run_inconclusive_without_leftovers() {
-    let mut lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.snapshots().await.unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::default()).await.unwrap();
+    let before = environment.snapshots().await.unwrap();
     let restarting = Arc::new(Restarting::default());
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), restarting.clone()));
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), restarting.clone()));
     let down = Arc::clone(&restarting);
     let telling = move |record: &recoup_model::record::event::Record| {
         if matches!(record.event, Event::Evidence { .. }) {
@@ -262,7 +262,7 @@ async fn a_docker_restart_makes_a_run_inconclusive_without_leftovers() {
             until.get_or_insert_with(|| Instant::now() + Duration::from_secs(40));
         }
     };
-    let mut session = lab.session(&[two_held()], 1, telling).unwrap();
+    let mut session = environment.session(&[two_held()], 1, telling).unwrap();
     let dir = session.dir().to_owned();
     let result = session.experiment(&two_held()).await.unwrap();
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
@@ -278,8 +278,8 @@ async fn a_docker_restart_makes_a_run_inconclusive_without_leftovers() {
     drop(teardown);
     sleep(Duration::from_secs(60)).await;
     // The reaper was not dismissed, so it cleans up.
-    assert_eq!(reaped(&lab, &dir).await.0, 0);
-    assert_eq!(lab.snapshots().await.unwrap(), before);
+    assert_eq!(reaped(&environment, &dir).await.0, 0);
+    assert_eq!(environment.snapshots().await.unwrap(), before);
 }
 
 /// Simulates the deletion of the container of the first node that a fault targets.
@@ -316,13 +316,13 @@ impl Interceptor for Deleted {
 
 #[tokio::test(start_paused = true)]
 async fn a_node_deleted_during_a_fault_is_reported_and_the_others_are_healed() {
-    let mut lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::default()).await.unwrap();
-    let before = lab.snapshots().await.unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::default()).await.unwrap();
+    let before = environment.snapshots().await.unwrap();
     let deleted = Arc::new(Deleted::default());
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), deleted.clone()));
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), deleted.clone()));
     let began = Instant::now();
-    let ran = lab.run(&[two_held()], 1).await.unwrap();
+    let ran = environment.run(&[two_held()], 1).await.unwrap();
     assert!(began.elapsed() < Duration::from_secs(600), "the run hung: {:?}", began.elapsed());
     let gone = deleted.gone.lock().unwrap().clone().unwrap();
     let result = &ran.run.experiments[0];
@@ -333,8 +333,8 @@ async fn a_node_deleted_during_a_fault_is_reported_and_the_others_are_healed() {
         result.reasons
     );
     assert!(peek(&ran.dir).unwrap().is_empty(), "a deleted node has no pending undos");
-    let after = lab.snapshots().await.unwrap();
-    let cluster = lab.sim.cluster(CLUSTER).unwrap();
+    let after = environment.snapshots().await.unwrap();
+    let cluster = environment.sim.cluster(CLUSTER).unwrap();
     let nodes = &recoup_clusters::Observer::fingerprint(&*cluster).nodes;
     for (index, node) in nodes.iter().enumerate().filter(|(_, node)| node.name != gone) {
         assert_eq!(after[index], before[index], "{}", node.name);

@@ -7,13 +7,13 @@ use recoup_model::{
     faults::Step,
     result::{Measure, RunResult, Verdict},
 };
-use recoup_tests::offline::{Lab, plans};
+use recoup_tests::offline::{TestEnvironment, plans};
 
 /// Runs the experiments of an area. Also returns the size of the record, in bytes.
 pub fn run(area: &str, seed: u64) -> (RunResult, u64) {
     let running = async {
-        let lab = Lab::new().unwrap();
-        let ran = lab.run(&plans(&[area]).unwrap(), seed).await.unwrap();
+        let environment = TestEnvironment::new().unwrap();
+        let ran = environment.run(&plans(&[area]).unwrap(), seed).await.unwrap();
         (ran.run, fs::metadata(ran.dir.join(EVENTS)).unwrap().len())
     };
     virtual_time().unwrap().block_on(running)
@@ -30,9 +30,9 @@ pub fn first_run(area: &str) -> &'static (RunResult, u64) {
 pub fn results(prefixes: &[&str]) -> RunResult {
     let is_needed = |area: &&&str| prefixes.iter().any(|prefix| prefix.starts_with(**area));
     let runs: Vec<&RunResult> = AREAS.iter().filter(is_needed).map(|area| &first_run(area).0).collect();
-    let is_wanted = |id: &str| prefixes.iter().any(|prefix| id.starts_with(prefix));
+    let is_selected = |id: &str| prefixes.iter().any(|prefix| id.starts_with(prefix));
     let all = runs.iter().flat_map(|run| &run.experiments);
-    let experiments = all.filter(|result| is_wanted(&result.id)).cloned().collect();
+    let experiments = all.filter(|result| is_selected(&result.id)).cloned().collect();
     RunResult { experiments, ..runs[0].clone() }
 }
 

@@ -4,7 +4,7 @@
 
 use std::{env, process::Command};
 
-use recoup::internal::{Ended, Live};
+use recoup::internal::{TestSession, TestStatus};
 use recoup_model::plan::{builtin::builtin, from_suite::load};
 use recoup_tests::defaults;
 
@@ -29,10 +29,10 @@ fn one_experiment_of_the_suites() {
     // Any experiment that the simulation can run.
     let plans: Vec<_> =
         builtin().unwrap().into_iter().filter(|plan| plan.id == "scheduler/lease-expiry/kill").collect();
-    let mut live = Live::from_env(&plans, &defaults()).unwrap();
+    let mut live = TestSession::from_env(&plans, &defaults()).unwrap();
     eprintln!("chosen: {:?}", live.chosen().map(|chosen| (chosen.kind, chosen.warning())));
     match live.run(&plans[0].id) {
-        Ended::Failed(text) => eprintln!("failed: {text}"),
+        TestStatus::Failed(text) => eprintln!("failed: {text}"),
         other => eprintln!("ended: {other:?}"),
     }
     live.finish().unwrap();
@@ -68,8 +68,8 @@ fn a_skipped_experiment_of_the_suites() {
     // The simulation has no disks.
     let mut plans = builtin().unwrap();
     plans.retain(|plan| plan.id == "etcd/full-disk");
-    let mut live = Live::from_env(&plans, &defaults()).unwrap();
-    assert!(matches!(live.run(&plans[0].id), Ended::Skipped(_)));
+    let mut live = TestSession::from_env(&plans, &defaults()).unwrap();
+    assert!(matches!(live.run(&plans[0].id), TestStatus::Skipped(_)));
     eprintln!("finished: {:?}", live.finish().map(drop));
 }
 
@@ -88,6 +88,7 @@ fn the_suites_reject_an_experiment_that_names_an_executable() {
     let suite = "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {name: a/b}\nspec:\n  hypothesis: h\n  \
         profile: ha\n  assertions: [{gap: {of: api/read/lb/reused, max: 5s}}]\n  \
         variants: [{name: default, steps: [{operation: {name: x, driver: ./theirs}}]}]\n";
-    let refused = Live::from_env(&load("x.yaml", suite).unwrap(), &defaults()).err().unwrap().to_string();
-    assert!(refused.contains("a/b would run the executable \"./theirs\""), "{refused}");
+    let rejected =
+        TestSession::from_env(&load("x.yaml", suite).unwrap(), &defaults()).err().unwrap().to_string();
+    assert!(rejected.contains("a/b would run the executable \"./theirs\""), "{rejected}");
 }

@@ -25,7 +25,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
-    offline::{FinishedRun, Lab, plan},
+    offline::{FinishedRun, TestEnvironment, plan},
 };
 use serde_json::json;
 
@@ -40,7 +40,7 @@ struct Changes {
     cluster: Mutex<Option<Arc<dyn Cluster>>>,
     seen: Seen,
     /// The change fails on the node whose name has this suffix.
-    refuses: Option<&'static str>,
+    failing_node: Option<&'static str>,
 }
 
 #[async_trait]
@@ -80,7 +80,7 @@ impl Interceptor for Changes {
                 pending.iter().any(|one| one.node == node && one.undo == undo.clone().into()),
                 "not in the undo log"
             );
-            if self.refuses.is_some_and(|name| node.ends_with(name)) {
+            if self.failing_node.is_some_and(|name| node.ends_with(name)) {
                 return Err(ClusterError::NoSuchNode(node.to_owned()));
             }
         }
@@ -89,22 +89,22 @@ impl Interceptor for Changes {
 }
 
 struct TestBed {
-    lab: Lab,
+    environment: TestEnvironment,
     seen: Seen,
 }
 
 impl TestBed {
-    fn new(refuses: Option<&'static str>) -> TestBed {
-        let mut lab = Lab::new().unwrap();
+    fn new(failing_node: Option<&'static str>) -> TestBed {
+        let mut environment = TestEnvironment::new().unwrap();
         let seen = Arc::default();
         let between = Changes {
-            runs: lab.runs().to_owned(),
+            runs: environment.runs().to_owned(),
             cluster: Mutex::default(),
             seen: Arc::clone(&seen),
-            refuses,
+            failing_node,
         };
-        lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(between)));
-        TestBed { lab, seen }
+        environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(between)));
+        TestBed { environment, seen }
     }
 
     fn count(&self, what: &str) -> usize {
@@ -113,20 +113,20 @@ impl TestBed {
 
     /// Cancels the run when `cancels` returns true for an event and the number of changes so far.
     async fn run(&self, plan: &Plan, cancels: fn(&Event, usize) -> bool) -> FinishedRun {
-        let cancel = self.lab.cancel.clone();
+        let cancel = self.environment.cancel.clone();
         let seen = Arc::clone(&self.seen);
         let listener = move |record: &recoup_model::record::event::Record| {
             if cancels(&record.event, seen.lock().unwrap().len()) {
                 cancel.cancel();
             }
         };
-        self.lab.run_with_listener(std::slice::from_ref(plan), 1, listener).await.unwrap()
+        self.environment.run_with_listener(std::slice::from_ref(plan), 1, listener).await.unwrap()
     }
 
     /// Asserts that all flags are restored and no undo is pending.
     async fn assert_flags_restored(&self) {
-        assert!(find(self.lab.runs()).unwrap().unhealed.is_empty());
-        let cluster = self.lab.sim.cluster(CLUSTER).unwrap();
+        assert!(find(self.environment.runs()).unwrap().unhealed.is_empty());
+        let cluster = self.environment.sim.cluster(CLUSTER).unwrap();
         for node in &cluster.fingerprint().nodes {
             let snapshot = cluster.act(&node.name, &NodeAction::Snapshot).await.unwrap().snapshot;
             let odd = |line: &&String| {
@@ -156,7 +156,7 @@ async fn flags_are_changed_used_for_predictions_and_restored() {
     bed.assert_flags_restored().await;
     // The record shows which settings were in effect at each point.
     let leases: Vec<u64> = bed
-        .lab
+        .environment
         .records()
         .iter()
         .filter_map(|record| match &record.event {
@@ -181,7 +181,7 @@ async fn flags_stay_in_place_as_long_as_the_harness_extends_their_deadline() {
     assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
     bed.assert_flags_restored().await;
     // Without deadline extensions, the node restores its flags, and the harness detects that.
-    let cluster = bed.lab.sim.cluster(CLUSTER).unwrap();
+    let cluster = bed.environment.sim.cluster(CLUSTER).unwrap();
     let node = cluster.fingerprint().nodes[0].name.clone();
     let pod = StaticPod::KubeControllerManager;
     let snapshot = || async { cluster.act(&node, &NodeAction::Snapshot).await.unwrap().snapshot };
@@ -232,7 +232,7 @@ async fn a_failed_flag_change_aborts_the_experiment_and_restores_the_other_nodes
 struct Proxies(Mutex<Option<KubeProxyMode>>);
 
 impl Proxies {
-    fn answer(&self, action: &NodeAction) -> Option<ActionReport> {
+    fn respond(&self, action: &NodeAction) -> Option<ActionReport> {
         let changed = self.0.lock().unwrap();
         let mut report = ActionReport { changed: true, ..ActionReport::default() };
         match action {
@@ -287,7 +287,7 @@ impl Interceptor for Proxies {
         node: &str,
         action: &NodeAction,
     ) -> Result<ActionReport, ClusterError> {
-        match self.answer(action) {
+        match self.respond(action) {
             Some(report) => Ok(report),
             None => nodes.act(node, action).await,
         }
@@ -305,7 +305,7 @@ async fn the_kube_proxy_mode_is_restored_after_the_experiment_and_after_cancelli
     for cancels in [never, fault] {
         let mut bed = TestBed::new(None);
         let proxies = Arc::new(Proxies::default());
-        bed.lab.provider = Some(FaultyProvider::with(bed.lab.sim.clone(), proxies.clone()));
+        bed.environment.provider = Some(FaultyProvider::with(bed.environment.sim.clone(), proxies.clone()));
         let ran = bed.run(&plan, cancels).await;
         match &ran.experiments[0] {
             Ok(result) => assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons),

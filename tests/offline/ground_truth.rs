@@ -9,25 +9,25 @@ use recoup_model::{
     result::{ExperimentResult, Measure},
     suite::When,
 };
-use recoup_tests::offline::{Lab, plan};
+use recoup_tests::offline::{TestEnvironment, plan};
 
 const SEEDS: [u64; 3] = [1, 2, 3];
 
 /// An experiment's result and the ground truth since the fault, timed on the run's clock.
 async fn measured(id: &str, seed: u64) -> (ExperimentResult, Vec<(Duration, Truth)>) {
-    let lab = Lab::new().unwrap();
-    let ran = lab.run(&[plan(id).unwrap()], seed).await.unwrap();
-    let made = lab.records().into_iter().find_map(|record| match record.event {
+    let environment = TestEnvironment::new().unwrap();
+    let ran = environment.run(&[plan(id).unwrap()], seed).await.unwrap();
+    let made = environment.records().into_iter().find_map(|record| match record.event {
         Event::ClusterReady { fingerprint, created: true, .. } => Some((record.at, fingerprint.cluster)),
         _ => None,
     });
     let (at, name) = made.expect("a cluster was made");
-    let began = lab.records().into_iter().find_map(|record| match record.event {
+    let began = environment.records().into_iter().find_map(|record| match record.event {
         Event::Injected { began, .. } => Some(Duration::from_micros(began.0)),
         _ => None,
     });
     let began = began.expect("something was injected");
-    let mut truth = lab.sim.cluster(&name).expect("the cluster is there").truth();
+    let mut truth = environment.sim.cluster(&name).expect("the cluster is there").truth();
     for (when, _) in &mut truth {
         *when += Duration::from_micros(at.0);
     }

@@ -24,7 +24,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
-    offline::{FinishedRun, Lab, plan, plans, thoroughness},
+    offline::{FinishedRun, TestEnvironment, plan, plans, thoroughness},
 };
 use tokio::time::{Instant, sleep};
 
@@ -85,13 +85,13 @@ impl Interceptor for Busy {
 
 /// Cancels the run `after` an event that matches `counts`. Also returns how long the shutdown took.
 async fn cancelled(
-    lab: &Lab,
+    environment: &TestEnvironment,
     plan: &Plan,
     counts: fn(&Event) -> bool,
     after: Duration,
 ) -> (FinishedRun, Duration) {
     let at = Arc::new(Mutex::new(None));
-    let cancel = lab.cancel.clone();
+    let cancel = environment.cancel.clone();
     let noted = Arc::clone(&at);
     let begun = AtomicBool::new(false);
     let telling = move |record: &Record| {
@@ -105,19 +105,24 @@ async fn cancelled(
             });
         }
     };
-    let ran = lab.run_with_listener(std::slice::from_ref(plan), 1, telling).await.unwrap();
+    let ran = environment.run_with_listener(std::slice::from_ref(plan), 1, telling).await.unwrap();
     let took = at.lock().unwrap().map(|at| at.elapsed()).unwrap_or_default();
     (ran, took)
 }
 
 /// Asserts that the nodes and the undo log have no leftovers, and that none appear later.
-async fn assert_nothing_left(lab: &Lab, ran: &FinishedRun, before: &[Vec<String>], when: &str) {
+async fn assert_nothing_left(
+    environment: &TestEnvironment,
+    ran: &FinishedRun,
+    before: &[Vec<String>],
+    when: &str,
+) {
     assert!(peek(&ran.dir).unwrap().is_empty(), "{when}: {:?}", peek(&ran.dir));
-    assert!(find(lab.runs()).unwrap().unhealed.is_empty(), "{when}");
-    assert_eq!(lab.snapshots().await.unwrap(), before, "{when}: at the end");
+    assert!(find(environment.runs()).unwrap().unhealed.is_empty(), "{when}");
+    assert_eq!(environment.snapshots().await.unwrap(), before, "{when}: at the end");
     // Wait for in-flight actions and node deadlines.
     sleep(Duration::from_secs(150)).await;
-    assert_eq!(lab.snapshots().await.unwrap(), before, "{when}: later");
+    assert_eq!(environment.snapshots().await.unwrap(), before, "{when}: later");
 }
 
 /// Regression: SIGCONT overtook SIGSTOP, and a process stayed frozen after its undo log entry and deadline were cleared.
@@ -128,12 +133,12 @@ async fn a_cancel_between_an_injection_and_its_response_does_not_undo_too_early(
     for plan in faults() {
         let mut injected = 0;
         for after in moments.iter().copied() {
-            let mut lab = Lab::new().unwrap();
-            lab.make(ClusterCreation::default()).await.unwrap();
-            let before = lab.snapshots().await.unwrap();
-            lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(Busy)));
+            let mut environment = TestEnvironment::new().unwrap();
+            environment.make(ClusterCreation::default()).await.unwrap();
+            let before = environment.snapshots().await.unwrap();
+            environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(Busy)));
             let begins = |event: &Event| matches!(event, Event::StepStarted { .. });
-            let (ran, took) = cancelled(&lab, &plan, begins, Duration::from_millis(after)).await;
+            let (ran, took) = cancelled(&environment, &plan, begins, Duration::from_millis(after)).await;
             let when = format!("{}, {after} ms after the step began", plan.id);
             assert!(
                 matches!(ran.experiments[0], Err(EngineError::Interrupted)),
@@ -141,15 +146,15 @@ async fn a_cancel_between_an_injection_and_its_response_does_not_undo_too_early(
                 ran.experiments
             );
             assert!(took < Duration::from_secs(10), "{when}: the shutdown took {took:?}");
-            assert_nothing_left(&lab, &ran, &before, &when).await;
+            assert_nothing_left(&environment, &ran, &before, &when).await;
             // Executed actions are recorded even if the caller stopped waiting.
             let count = |which: fn(&Event) -> bool| {
-                lab.records().iter().filter(|record| which(&record.event)).count()
+                environment.records().iter().filter(|record| which(&record.event)).count()
             };
-            let hit = count(|event| matches!(event, Event::Injected { .. }));
+            let injections = count(|event| matches!(event, Event::Injected { .. }));
             let changed = count(|event| matches!(event, Event::Undone { .. }));
-            assert!(changed >= hit, "{when}: {hit} injected, {changed} undone");
-            injected += usize::from(hit > 0);
+            assert!(changed >= injections, "{when}: {injections} injected, {changed} undone");
+            injected += usize::from(injections > 0);
         }
         assert!(
             4 * injected > moments.len(),
@@ -189,15 +194,17 @@ impl Interceptor for LostResponse {
 #[tokio::test(start_paused = true)]
 async fn an_injection_with_a_lost_response_is_undone_after_it_takes_effect() {
     for plan in faults() {
-        let mut lab = Lab::new().unwrap();
-        lab.make(ClusterCreation::default()).await.unwrap();
-        let before = lab.snapshots().await.unwrap();
-        lab.provider =
-            Some(FaultyProvider::with(lab.sim.clone(), Arc::new(LostResponse(AtomicBool::new(false)))));
-        let ran = lab.run(std::slice::from_ref(&plan), 1).await.unwrap();
+        let mut environment = TestEnvironment::new().unwrap();
+        environment.make(ClusterCreation::default()).await.unwrap();
+        let before = environment.snapshots().await.unwrap();
+        environment.provider = Some(FaultyProvider::with(
+            environment.sim.clone(),
+            Arc::new(LostResponse(AtomicBool::new(false))),
+        ));
+        let ran = environment.run(std::slice::from_ref(&plan), 1).await.unwrap();
         let result = ran.experiments[0].as_ref().unwrap();
         assert!(result.reasons.iter().any(|reason| reason.contains("it still runs")), "{:?}", result.reasons);
-        assert_nothing_left(&lab, &ran, &before, &plan.id).await;
+        assert_nothing_left(&environment, &ran, &before, &plan.id).await;
     }
 }
 
@@ -243,17 +250,20 @@ fn begins(event: &Event) -> bool {
 }
 
 /// How long an experiment takes from its run's start, and when its last phase begins.
-async fn length(provider: &dyn Fn(&Lab) -> Option<Arc<dyn Provider>>, plan: &Plan) -> (Duration, Duration) {
-    let mut lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::default()).await.unwrap();
-    lab.provider = provider(&lab);
+async fn length(
+    provider: &dyn Fn(&TestEnvironment) -> Option<Arc<dyn Provider>>,
+    plan: &Plan,
+) -> (Duration, Duration) {
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::default()).await.unwrap();
+    environment.provider = provider(&environment);
     let began = Instant::now();
-    lab.run(std::slice::from_ref(plan), 1).await.unwrap();
+    environment.run(std::slice::from_ref(plan), 1).await.unwrap();
     let cleanup = |record: &Record| match record.event {
         Event::PhaseStarted { phase: Phase::Cleanup } => Some(record.at),
         _ => None,
     };
-    let cleanup = lab.records().iter().find_map(cleanup).unwrap();
+    let cleanup = environment.records().iter().find_map(cleanup).unwrap();
     (began.elapsed(), cleanup.since(recoup_model::time::Offset::default()))
 }
 
@@ -263,26 +273,29 @@ async fn length(provider: &dyn Fn(&Lab) -> Option<Arc<dyn Provider>>, plan: &Pla
 async fn a_cancel_at_any_moment_ends_the_run_within_seconds() {
     let mut plan = plan("controller-manager/lease-expiry/stop").unwrap();
     plan.baseline = Span(Duration::from_secs(2));
-    let slow = |lab: &Lab| -> Option<Arc<dyn Provider>> {
-        Some(FaultyProvider::with(lab.sim.clone(), Arc::new(Slow)))
+    let slow = |environment: &TestEnvironment| -> Option<Arc<dyn Provider>> {
+        Some(FaultyProvider::with(environment.sim.clone(), Arc::new(Slow)))
     };
-    let (whole, cleanup) = length(&slow, &plan).await;
-    assert!(whole > cleanup + Duration::from_secs(300), "{whole:?} with the last phase from {cleanup:?}");
+    let (full_length, cleanup) = length(&slow, &plan).await;
+    assert!(
+        full_length > cleanup + Duration::from_secs(300),
+        "{full_length:?} with the last phase from {cleanup:?}"
+    );
     let early = 4 * thoroughness();
     let late = 8 * thoroughness();
     let mut moments: Vec<Duration> = (1..early).map(|part| cleanup * part / early).collect();
-    moments.extend((0..late).map(|part| cleanup + (whole - cleanup) * part / late));
+    moments.extend((0..late).map(|part| cleanup + (full_length - cleanup) * part / late));
     for after in moments {
-        let mut lab = Lab::new().unwrap();
-        lab.make(ClusterCreation::default()).await.unwrap();
-        let before = lab.snapshots().await.unwrap();
-        lab.provider = slow(&lab);
-        let (ran, took) = cancelled(&lab, &plan, begins, after).await;
-        let when = format!("{after:?} of {whole:?}");
+        let mut environment = TestEnvironment::new().unwrap();
+        environment.make(ClusterCreation::default()).await.unwrap();
+        let before = environment.snapshots().await.unwrap();
+        environment.provider = slow(&environment);
+        let (ran, took) = cancelled(&environment, &plan, begins, after).await;
+        let when = format!("{after:?} of {full_length:?}");
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{when}: {:?}", ran.experiments);
         assert!(took < Duration::from_secs(10), "{when}: the shutdown took {took:?}");
-        lab.provider = None;
-        assert_nothing_left(&lab, &ran, &before, &when).await;
+        environment.provider = None;
+        assert_nothing_left(&environment, &ran, &before, &when).await;
     }
 }
 
@@ -293,18 +306,18 @@ async fn a_cancel_at_any_moment_ends_the_run_within_seconds() {
 async fn a_cancel_while_flags_are_in_place_waits_for_nothing_after_the_last_node() {
     let mut plan = plan("controller-manager/lease-tuning/short").unwrap();
     plan.baseline = Span(Duration::from_secs(2));
-    let (whole, _) = length(&|_| None, &plan).await;
+    let (full_length, _) = length(&|_| None, &plan).await;
     let parts = 8 * thoroughness();
     for part in 1..parts - thoroughness() {
-        let after = whole * part / parts;
-        let lab = Lab::new().unwrap();
-        lab.make(ClusterCreation::default()).await.unwrap();
-        let before = lab.snapshots().await.unwrap();
-        let (ran, took) = cancelled(&lab, &plan, begins, after).await;
-        let when = format!("{after:?} of {whole:?}");
+        let after = full_length * part / parts;
+        let environment = TestEnvironment::new().unwrap();
+        environment.make(ClusterCreation::default()).await.unwrap();
+        let before = environment.snapshots().await.unwrap();
+        let (ran, took) = cancelled(&environment, &plan, begins, after).await;
+        let when = format!("{after:?} of {full_length:?}");
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{when}: {:?}", ran.experiments);
         assert!(took < Duration::from_secs(60), "{when}: the shutdown took {took:?}");
-        assert_nothing_left(&lab, &ran, &before, &when).await;
+        assert_nothing_left(&environment, &ran, &before, &when).await;
     }
 }
 
@@ -339,13 +352,13 @@ async fn a_cancel_while_waiting_for_an_unhealthy_cluster_ends_the_run_at_once() 
     let mut plan = plan("scheduler/lease-expiry/stop").unwrap();
     plan.baseline = Span(Duration::from_secs(2));
     for after in [0, 700, 20_000, 70_000] {
-        let mut lab = Lab::new().unwrap();
-        lab.make(ClusterCreation::default()).await.unwrap();
-        let before = lab.snapshots().await.unwrap();
+        let mut environment = TestEnvironment::new().unwrap();
+        environment.make(ClusterCreation::default()).await.unwrap();
+        let before = environment.snapshots().await.unwrap();
         let sick = Arc::new(Unhealthy(AtomicBool::new(false)));
-        lab.provider = Some(FaultyProvider::with(lab.sim.clone(), sick));
+        environment.provider = Some(FaultyProvider::with(environment.sim.clone(), sick));
         let looks = |event: &Event| matches!(event, Event::ProcessesAfterFault { .. });
-        let (ran, took) = cancelled(&lab, &plan, looks, Duration::from_millis(after)).await;
+        let (ran, took) = cancelled(&environment, &plan, looks, Duration::from_millis(after)).await;
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{:?}", ran.experiments);
         assert!(
             took < Duration::from_secs(2),
@@ -354,9 +367,9 @@ async fn a_cancel_while_waiting_for_an_unhealthy_cluster_ends_the_run_at_once() 
         let is_final_health_check =
             |record: &Record| matches!(&record.event, Event::Health { stage: Stage::After, .. });
         assert!(
-            !lab.records().iter().any(is_final_health_check),
+            !environment.records().iter().any(is_final_health_check),
             "the run must not wait for the cluster to become healthy"
         );
-        assert_nothing_left(&lab, &ran, &before, "sick").await;
+        assert_nothing_left(&environment, &ran, &before, "sick").await;
     }
 }

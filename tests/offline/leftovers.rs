@@ -15,7 +15,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interception, Interceptor},
-    offline::{Lab, plan, plans},
+    offline::{TestEnvironment, plan, plans},
 };
 
 const CLUSTER: &str = "recoup-ha";
@@ -24,9 +24,9 @@ fn held() -> Plan {
     plans(&["etcd/quorum-loss"]).unwrap().into_iter().next().unwrap()
 }
 
-fn snapshots(records: &[Record], wanted: Stage) -> usize {
+fn snapshots(records: &[Record], expected: Stage) -> usize {
     let fits =
-        |record: &&Record| matches!(&record.event, Event::SnapshotTaken { stage, .. } if *stage == wanted);
+        |record: &&Record| matches!(&record.event, Event::SnapshotTaken { stage, .. } if *stage == expected);
     records.iter().filter(fits).count()
 }
 
@@ -51,12 +51,12 @@ impl Interceptor for Delayed {
 
 #[tokio::test(start_paused = true)]
 async fn nodes_are_snapshotted_before_and_after_and_another_tools_delay_is_noted() {
-    let mut lab = Lab::new().unwrap();
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(Delayed)));
-    let ran = lab.run(&[held()], 1).await.unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(Delayed)));
+    let ran = environment.run(&[held()], 1).await.unwrap();
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Pass, "the queue is as it was: {:?}", result.reasons);
-    let records = lab.records();
+    let records = environment.records();
     let broken = records.iter().position(|record| matches!(record.event, Event::StepStarted { .. })).unwrap();
     let words = "did not create it: queue of eth0";
     let is_note =
@@ -71,8 +71,8 @@ async fn nodes_are_snapshotted_before_and_after_and_another_tools_delay_is_noted
 /// Neither the undo nor the node's own deadline is carried out: that is a leftover, not the cluster's failure.
 #[tokio::test(start_paused = true)]
 async fn leftovers_are_inconclusive_and_prevent_cluster_reuse() {
-    let mut lab = Lab::new().unwrap();
-    lab.provider = Some(FaultyProvider::new(&lab.sim, |action| match action {
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.provider = Some(FaultyProvider::new(&environment.sim, |action| match action {
         NodeAction::Signal { signal: Signal::Cont, .. } | NodeAction::DeadlineSet { .. } => {
             Interception::Swallow
         }
@@ -80,23 +80,23 @@ async fn leftovers_are_inconclusive_and_prevent_cluster_reuse() {
     }));
     // Another instance takes over the frozen holder's lease, so the cluster is healthy despite the frozen process.
     let plan = plan("scheduler/lease-expiry/stop").unwrap();
-    let mut session = lab.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
+    let mut session = environment.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
     let result = session.experiment(&plan).await.unwrap();
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
     let named = |part: &str| result.reasons.iter().any(|reason| reason.contains(part));
     assert!(named("left behind on") && named("stopped process: kube-scheduler"), "{:?}", result.reasons);
     assert!(named("nothing was left to undo"), "{:?}", result.reasons);
-    let refused = session.experiment(&plan).await.map(|result| result.verdict).unwrap_err();
+    let rejected = session.experiment(&plan).await.map(|result| result.verdict).unwrap_err();
     assert!(
-        matches!(&refused, EngineError::Cluster(error) if error.to_string().contains("still has effects of an earlier experiment")),
-        "{refused}"
+        matches!(&rejected, EngineError::Cluster(error) if error.to_string().contains("still has effects of an earlier experiment")),
+        "{rejected}"
     );
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_fault_that_somebody_else_ends_early_is_inconclusive() {
-    let lab = Lab::new().unwrap();
-    let cluster = Arc::clone(&lab.sim);
+    let environment = TestEnvironment::new().unwrap();
+    let cluster = Arc::clone(&environment.sim);
     let meddle = move |record: &Record| {
         if let Event::Evidence { node, .. } = &record.event {
             let sim = Arc::clone(&cluster);
@@ -107,7 +107,7 @@ async fn a_fault_that_somebody_else_ends_early_is_inconclusive() {
             });
         }
     };
-    let ran = lab.run_with_listener(&[held()], 1, meddle).await.unwrap();
+    let ran = environment.run_with_listener(&[held()], 1, meddle).await.unwrap();
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
     assert!(
@@ -120,11 +120,11 @@ async fn a_fault_that_somebody_else_ends_early_is_inconclusive() {
 #[tokio::test(start_paused = true)]
 async fn a_node_rolls_back_a_killed_runs_fault_by_itself() {
     for id in ["controller-manager/lease-expiry/stop", "etcd/quorum-loss", "kubelet/down"] {
-        let lab = Lab::new().unwrap();
+        let environment = TestEnvironment::new().unwrap();
         let plan = plans(&[id]).unwrap().into_iter().next().unwrap();
         let duration = plan.steps.iter().filter_map(recoup_model::faults::Step::duration).max().unwrap().0;
         let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
-        let mut session = lab
+        let mut session = environment
             .session(std::slice::from_ref(&plan), 1, move |record| {
                 if matches!(record.event, Event::Evidence { .. }) {
                     let _ = sender.send(());
@@ -135,7 +135,7 @@ async fn a_node_rolls_back_a_killed_runs_fault_by_itself() {
         receiver.recv().await.unwrap();
         dying.abort();
         assert!(dying.await.unwrap_err().is_cancelled());
-        let cluster = lab.sim.cluster(CLUSTER).unwrap();
+        let cluster = environment.sim.cluster(CLUSTER).unwrap();
         let left = async || {
             let mut lines = Vec::new();
             for node in &recoup_clusters::Observer::fingerprint(&*cluster).nodes {
@@ -157,7 +157,7 @@ async fn a_node_rolls_back_a_killed_runs_fault_by_itself() {
 
 #[tokio::test(start_paused = true)]
 async fn a_kubelets_back_off_does_not_leak_into_the_next_experiment() {
-    let lab = Lab::new().unwrap();
+    let environment = TestEnvironment::new().unwrap();
     let plan = plan("apiserver/instance-loss/kill").unwrap();
     // Kill the same instance each time: its back-off would be 0, 10 and 20 s.
     let node = format!("{CLUSTER}-control-plane");
@@ -169,8 +169,8 @@ async fn a_kubelets_back_off_does_not_leak_into_the_next_experiment() {
         }
     }
     let trials: Vec<Plan> = (1..=3).map(|trial| Plan { trial, ..plan.clone() }).collect();
-    let ran = lab.run(&trials, 1).await.unwrap();
-    let records = lab.records();
+    let ran = environment.run(&trials, 1).await.unwrap();
+    let records = environment.records();
     let away: Vec<Duration> = records
         .iter()
         .filter_map(|record| match &record.event {

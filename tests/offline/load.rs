@@ -27,7 +27,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
-    offline::{Lab, plan},
+    offline::{TestEnvironment, plan},
 };
 use tokio::time::Instant;
 
@@ -37,7 +37,7 @@ const LIMIT: u32 = 120;
 #[derive(Default)]
 struct Limited {
     /// If set, the first request to remove the load's objects fails with HTTP 403.
-    refuses: AtomicBool,
+    rejects_cleanup: AtomicBool,
 }
 
 struct LimitedTarget {
@@ -71,7 +71,7 @@ impl LoadTarget for LimitedTarget {
 #[async_trait]
 impl Interceptor for Limited {
     async fn request(&self, api: &dyn Objects, action: &ApiAction) -> Result<ApiReport, Failure> {
-        if *action == ApiAction::RemoveLoad && self.refuses.swap(false, Ordering::Relaxed) {
+        if *action == ApiAction::RemoveLoad && self.rejects_cleanup.swap(false, Ordering::Relaxed) {
             return Err(Failure::answered(403, "not now"));
         }
         api.request(action).await
@@ -80,15 +80,15 @@ impl Interceptor for Limited {
     async fn load(
         &self,
         cluster: &Arc<dyn Cluster>,
-        wanted: &LoadSettings,
+        requested: &LoadSettings,
     ) -> Result<Arc<dyn LoadTarget>, ClusterError> {
-        let inner = cluster.load(wanted).await?;
+        let inner = cluster.load(requested).await?;
         Ok(Arc::new(LimitedTarget { inner, second: Mutex::new((Instant::now(), 0)) }))
     }
 }
 
-/// The built-in ramp with other rates and steps of 15 s. `wanted` is the rate that the cluster must sustain.
-fn ramp(from: &str, to: &str, steps: u32, find_limit: bool, wanted: &str) -> Plan {
+/// The built-in ramp with other rates and steps of 15 s. `requested` is the rate that the cluster must sustain.
+fn ramp(from: &str, to: &str, steps: u32, find_limit: bool, requested: &str) -> Plan {
     let mut plan = plan("apiserver/load").unwrap();
     for step in &mut plan.steps {
         if let Step::Load(load) = step {
@@ -101,7 +101,7 @@ fn ramp(from: &str, to: &str, steps: u32, find_limit: bool, wanted: &str) -> Pla
     plan.assertions.retain(|one| matches!(one, Assertion::HoldsUpTo(_)));
     for assertion in &mut plan.assertions {
         if let Assertion::HoldsUpTo(settings) = assertion {
-            settings.rate = wanted.parse().unwrap();
+            settings.rate = requested.parse().unwrap();
         }
     }
     plan
@@ -160,25 +160,25 @@ impl Interceptor for Forgetful {
     async fn load(
         &self,
         cluster: &Arc<dyn Cluster>,
-        wanted: &LoadSettings,
+        requested: &LoadSettings,
     ) -> Result<Arc<dyn LoadTarget>, ClusterError> {
-        Ok(Arc::new(ForgetfulTarget(cluster.load(wanted).await?, Mutex::default())))
+        Ok(Arc::new(ForgetfulTarget(cluster.load(requested).await?, Mutex::default())))
     }
 }
 
-fn lab(between: impl Interceptor + 'static) -> Lab {
-    let mut lab = Lab::new().unwrap();
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(between)));
-    lab
+fn environment(between: impl Interceptor + 'static) -> TestEnvironment {
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(between)));
+    environment
 }
 
-async fn run(lab: &Lab, plan: Plan) -> ExperimentResult {
-    lab.run(&[plan], 1).await.unwrap().run.experiments.remove(0)
+async fn run(environment: &TestEnvironment, plan: Plan) -> ExperimentResult {
+    environment.run(&[plan], 1).await.unwrap().run.experiments.remove(0)
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_limit_is_found_and_the_same_seed_finds_the_same() {
-    let result = run(&lab(Limited::default()), ramp("20/s", "180/s", 5, false, "60/s")).await;
+    let result = run(&environment(Limited::default()), ramp("20/s", "180/s", 5, false, "60/s")).await;
     assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
     let load = &result.loads[0];
     assert_eq!(load.stages[0].state, StageState::Held);
@@ -186,14 +186,14 @@ async fn the_limit_is_found_and_the_same_seed_finds_the_same() {
     let capacity = load.capacity.as_ref().unwrap();
     assert!(capacity.ceases.is_some() && capacity.holds < capacity.ceases, "{capacity:?}");
     assert!(load.stages[4].throttled > 0 && load.stages[0].throttled == 0);
-    let too_much = run(&lab(Limited::default()), ramp("20/s", "180/s", 5, false, "180/s")).await;
+    let too_much = run(&environment(Limited::default()), ramp("20/s", "180/s", 5, false, "180/s")).await;
     assert_eq!(too_much.verdict, Verdict::Fail, "{:#?}", too_much.reasons);
     assert_eq!(too_much.loads[0].stages, load.stages);
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_ramp_that_searches_for_the_limit_grows_exponentially_and_stops_at_overload() {
-    let result = run(&lab(Limited::default()), ramp("20/s", "1280/s", 7, true, "20/s")).await;
+    let result = run(&environment(Limited::default()), ramp("20/s", "1280/s", 7, true, "20/s")).await;
     assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
     let load = &result.loads[0];
     let rates: Vec<String> = load.stages.iter().map(|stage| stage.rate.to_string()).collect();
@@ -207,7 +207,7 @@ async fn a_ramp_that_searches_for_the_limit_grows_exponentially_and_stops_at_ove
 
 #[tokio::test(start_paused = true)]
 async fn a_service_that_stops_responding_is_detected() {
-    let result = run(&lab(Forgetful), plan("kube-proxy/many-services/one-endpoint").unwrap()).await;
+    let result = run(&environment(Forgetful), plan("kube-proxy/many-services/one-endpoint").unwrap()).await;
     assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reasons);
     let found = "worker2: service-3 stopped responding when the cluster had 0 Services";
     assert!(result.assertions.iter().any(|one| one.detail.contains(found)), "{:#?}", result.assertions);
@@ -220,24 +220,24 @@ async fn a_service_that_stops_responding_is_detected() {
 /// A load cleanup that fails because no API server responds is not a harness error.
 #[tokio::test(start_paused = true)]
 async fn a_failed_load_cleanup_does_not_change_the_verdict_and_is_retried() {
-    let lab = lab(Limited { refuses: AtomicBool::new(true) });
-    let result = run(&lab, ramp("20/s", "180/s", 5, false, "180/s")).await;
+    let environment = environment(Limited { rejects_cleanup: AtomicBool::new(true) });
+    let result = run(&environment, ramp("20/s", "180/s", 5, false, "180/s")).await;
     assert_eq!(result.verdict, Verdict::Fail, "{:#?}", result.reasons);
-    let is_refusal =
+    let is_rejection =
         |record: &Record| matches!(&record.event, Event::Note { message } if message.contains("removed yet"));
-    assert!(lab.records().iter().any(is_refusal), "the cleanup did not fail");
-    assert!(find(lab.runs()).unwrap().unhealed.is_empty());
-    let names: Vec<String> = lab.sim.list().await.unwrap().into_iter().map(|one| one.name).collect();
+    assert!(environment.records().iter().any(is_rejection), "the cleanup did not fail");
+    assert!(find(environment.runs()).unwrap().unhealed.is_empty());
+    let names: Vec<String> = environment.sim.list().await.unwrap().into_iter().map(|one| one.name).collect();
     for name in names {
-        assert_eq!(lab.sim.cluster(&name).unwrap().left().await.unwrap(), 0, "{name}");
+        assert_eq!(environment.sim.cluster(&name).unwrap().left().await.unwrap(), 0, "{name}");
     }
 }
 
 /// A cancelled load first stops, then removes its objects.
 #[tokio::test(start_paused = true)]
 async fn a_run_that_is_interrupted_leaves_no_object() {
-    let lab = Lab::new().unwrap();
-    let cancel = lab.cancel.clone();
+    let environment = TestEnvironment::new().unwrap();
+    let cancel = environment.cancel.clone();
     let clusters = Arc::<Mutex<Vec<String>>>::default();
     let names = Arc::clone(&clusters);
     let listener = move |record: &Record| match &record.event {
@@ -246,9 +246,9 @@ async fn a_run_that_is_interrupted_leaves_no_object() {
         _ => {}
     };
     let plans = [plan("controller-manager/under-load").unwrap()];
-    let _ = lab.run_with_listener(&plans, 1, listener).await;
+    let _ = environment.run_with_listener(&plans, 1, listener).await;
     let name = clusters.lock().unwrap().first().cloned().unwrap();
-    let cluster = lab.sim.cluster(&name).unwrap();
+    let cluster = environment.sim.cluster(&name).unwrap();
     assert_eq!(cluster.left().await.unwrap(), 0);
     let target = cluster.load(&LoadSettings::small()).await.unwrap();
     assert_eq!(target.left().await.unwrap(), 32, "the count must include a new load's objects");

@@ -12,7 +12,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interception},
-    offline::{CLUSTER, Lab, plan},
+    offline::{CLUSTER, TestEnvironment, plan},
 };
 
 /// A stale member: its node was removed, but it is still in the member list.
@@ -28,18 +28,22 @@ fn surplus() -> ListedMember {
 }
 
 /// Runs an experiment on a cluster with these extra etcd members. Also returns the node actions.
-async fn run(lab: &mut Lab, id: &str, besides: &[ListedMember]) -> (ExperimentResult, Vec<NodeAction>) {
+async fn run(
+    environment: &mut TestEnvironment,
+    id: &str,
+    besides: &[ListedMember],
+) -> (ExperimentResult, Vec<NodeAction>) {
     let done = Arc::new(Mutex::new(Vec::new()));
     let noting = Arc::clone(&done);
-    lab.provider = Some(FaultyProvider::new(&lab.sim, move |action| {
+    environment.provider = Some(FaultyProvider::new(&environment.sim, move |action| {
         noting.lock().unwrap().push(action.clone());
         Interception::None
     }));
     let plan = plan(id).unwrap();
-    let mut session: Session = lab.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
+    let mut session: Session = environment.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
     session.cluster("ha").await.unwrap();
     for member in besides {
-        lab.sim.cluster("recoup-ha").unwrap().list_member(member.clone());
+        environment.sim.cluster("recoup-ha").unwrap().list_member(member.clone());
     }
     let result = session.experiment(&plan).await.unwrap();
     let done = done.lock().unwrap().clone();
@@ -50,8 +54,8 @@ async fn run(lab: &mut Lab, id: &str, besides: &[ListedMember]) -> (ExperimentRe
 async fn no_etcd_fault_is_injected_if_a_member_has_no_node() {
     // The second experiment would change etcd's flags before its baseline. That must be skipped too.
     for id in ["etcd/leader-loss/kill", "etcd/full-disk"] {
-        let mut lab = Lab::new().unwrap();
-        let (result, done) = run(&mut lab, id, &[surplus()]).await;
+        let mut environment = TestEnvironment::new().unwrap();
+        let (result, done) = run(&mut environment, id, &[surplus()]).await;
         assert_eq!(result.verdict, Verdict::Inconclusive, "{id}: {:?}", result.reasons);
         let [reason] = &result.reasons[..] else { panic!("{:?}", result.reasons) };
         for words in [
@@ -62,7 +66,7 @@ async fn no_etcd_fault_is_injected_if_a_member_has_no_node() {
         ] {
             assert!(reason.contains(words), "{id}: {reason}");
         }
-        let records = lab.records();
+        let records = environment.records();
         assert!(!records.iter().any(|record| matches!(record.event, Event::StepStarted { .. })), "{id}");
         let looks = |action: &NodeAction| matches!(action, NodeAction::Snapshot);
         assert!(done.iter().all(looks), "{id}: {done:?}");
@@ -76,7 +80,7 @@ async fn a_learner_and_a_member_that_never_started_are_named() {
     for (member, words) in
         [(learner, "does not belong to any node"), (unstarted, "was added but never started")]
     {
-        let (result, _) = run(&mut Lab::new().unwrap(), "etcd/member-loss", &[member]).await;
+        let (result, _) = run(&mut TestEnvironment::new().unwrap(), "etcd/member-loss", &[member]).await;
         assert_eq!(result.verdict, Verdict::Inconclusive);
         assert!(result.reasons[0].contains(words), "{:?}", result.reasons);
     }
@@ -84,7 +88,8 @@ async fn a_learner_and_a_member_that_never_started_are_named() {
 
 #[tokio::test(start_paused = true)]
 async fn an_experiment_independent_of_quorum_runs_with_a_note() {
-    let (result, _) = run(&mut Lab::new().unwrap(), "kubelet/crash-patterns/one", &[surplus()]).await;
+    let (result, _) =
+        run(&mut TestEnvironment::new().unwrap(), "kubelet/crash-patterns/one", &[surplus()]).await;
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
     assert!(
         result.notes.iter().any(|note| note.contains("does not belong to any node")),
@@ -95,11 +100,11 @@ async fn an_experiment_independent_of_quorum_runs_with_a_note() {
 
 #[tokio::test(start_paused = true)]
 async fn a_correct_member_list_is_recorded_without_a_note() {
-    let mut lab = Lab::new().unwrap();
-    let (result, _) = run(&mut lab, "etcd/leader-loss/kill", &[]).await;
+    let mut environment = TestEnvironment::new().unwrap();
+    let (result, _) = run(&mut environment, "etcd/leader-loss/kill", &[]).await;
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
     assert!(!result.notes.iter().any(|note| note.contains("member list")), "{:?}", result.notes);
-    let listed = lab.records().into_iter().find_map(|record| match record.event {
+    let listed = environment.records().into_iter().find_map(|record| match record.event {
         Event::MembersListed(listed) => Some(listed.members.len()),
         _ => None,
     });
@@ -110,23 +115,27 @@ async fn a_correct_member_list_is_recorded_without_a_note() {
 #[tokio::test(start_paused = true)]
 async fn enough_members_are_stopped_to_lose_quorum() {
     for (control_planes, stopped) in [(5, 3), (4, 2), (2, 1)] {
-        let lab = Lab::new().unwrap();
-        let mut wanted = ClusterRequest::new("ha", Some(CLUSTER.into())).unwrap();
+        let environment = TestEnvironment::new().unwrap();
+        let mut expected = ClusterRequest::new("ha", Some(CLUSTER.into())).unwrap();
         let mut nodes = vec![ProfileNode { role: NodeRole::ControlPlane, zone: None }; control_planes];
-        nodes.extend(wanted.profile.nodes.into_iter().filter(|node| node.role == NodeRole::Worker));
-        wanted.profile.nodes = nodes;
-        lab.sim.obtain(&wanted, &|_| ()).await.unwrap();
+        nodes.extend(expected.profile.nodes.into_iter().filter(|node| node.role == NodeRole::Worker));
+        expected.profile.nodes = nodes;
+        environment.sim.obtain(&expected, &|_| ()).await.unwrap();
         let mut plan = plan("etcd/quorum-loss").unwrap();
         // Keep only the step that breaks the quorum.
         plan.steps.truncate(1);
         plan.milestones.clear();
         plan.assertions.clear();
-        let mut session = lab.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
+        let mut session = environment.session(std::slice::from_ref(&plan), 1, |_| {}).unwrap();
         let result = session.experiment(&plan).await.unwrap();
-        let hit = result.faults.first().unwrap_or_else(|| panic!("{:?}", result.reasons));
-        assert_eq!(hit.targets.len(), stopped, "{control_planes} control plane nodes");
+        let fault = result.faults.first().unwrap_or_else(|| panic!("{:?}", result.reasons));
+        assert_eq!(fault.targets.len(), stopped, "{control_planes} control plane nodes");
         let is_lost =
             |(check, held, _): &(String, bool, String)| check.starts_with("quorum was lost") && *held;
-        assert!(hit.evidence.iter().any(is_lost), "{control_planes} control plane nodes: {:?}", hit.evidence);
+        assert!(
+            fault.evidence.iter().any(is_lost),
+            "{control_planes} control plane nodes: {:?}",
+            fault.evidence
+        );
     }
 }

@@ -15,7 +15,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
-    offline::Lab,
+    offline::TestEnvironment,
 };
 use serde_json::json;
 
@@ -23,7 +23,7 @@ use serde_json::json;
 struct Api {
     is_patched: Mutex<bool>,
     /// If set, evictions fail with this error.
-    refusal: Option<Failure>,
+    rejection: Option<Failure>,
     /// The changes, in order.
     done: Mutex<Vec<String>>,
 }
@@ -56,7 +56,9 @@ impl Interceptor for Api {
                 let done = self.done.lock().unwrap();
                 report.pods.retain(|pod| !done.contains(&format!("evicting {}", pod.state.name)));
             }
-            ApiAction::Evict { .. } if self.refusal.is_some() => return Err(self.refusal.clone().unwrap()),
+            ApiAction::Evict { .. } if self.rejection.is_some() => {
+                return Err(self.rejection.clone().unwrap());
+            }
             ApiAction::Evict { .. }
             | ApiAction::Create { .. }
             | ApiAction::AwaitReady { .. }
@@ -93,15 +95,15 @@ spec:
     load("f", &suite).unwrap().remove(0)
 }
 
-fn lab(api: Api) -> (Lab, Arc<Api>) {
-    let mut lab = Lab::new().unwrap();
+fn environment(api: Api) -> (TestEnvironment, Arc<Api>) {
+    let mut environment = TestEnvironment::new().unwrap();
     let api = Arc::new(api);
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), api.clone()));
-    (lab, api)
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), api.clone()));
+    (environment, api)
 }
 
-async fn run(lab: &Lab, step: &str) -> ExperimentResult {
-    lab.run(&[plan(step)], 1).await.unwrap().run.experiments.remove(0)
+async fn run(environment: &TestEnvironment, step: &str) -> ExperimentResult {
+    environment.run(&[plan(step)], 1).await.unwrap().run.experiments.remove(0)
 }
 
 const IN_ORDER: [&str; 6] = [
@@ -116,9 +118,10 @@ const IN_ORDER: [&str; 6] = [
 #[tokio::test(start_paused = true)]
 async fn objects_are_restored_and_removed_in_reverse_order_with_or_without_a_duration() {
     for duration in [", for: 10s", ""] {
-        let (lab, api) = lab(Api::default());
+        let (environment, api) = environment(Api::default());
         let result =
-            run(&lab, &format!("patch: {{object: shop/deployment/web, with: {{a: 1}}{duration}}}")).await;
+            run(&environment, &format!("patch: {{object: shop/deployment/web, with: {{a: 1}}{duration}}}"))
+                .await;
         assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
         assert_eq!(*api.done.lock().unwrap(), IN_ORDER);
     }
@@ -126,11 +129,11 @@ async fn objects_are_restored_and_removed_in_reverse_order_with_or_without_a_dur
 
 #[tokio::test(start_paused = true)]
 async fn heal_finds_the_undos_in_the_api_from_another_folder() {
-    let (lab, api) = lab(Api::default());
+    let (environment, api) = environment(Api::default());
     let patch = plan("patch: {object: shop/deployment/web, with: {a: 1}, for: 1m}");
-    lab.killed(&patch, |event| matches!(event, Event::Evidence { .. })).await.unwrap();
+    environment.killed(&patch, |event| matches!(event, Event::Evidence { .. })).await.unwrap();
     let elsewhere = tempfile::tempdir().unwrap();
-    let provider = lab.provider.clone().unwrap();
+    let provider = environment.provider.clone().unwrap();
     let report = heal(elsewhere.path(), &*provider).await.unwrap();
     assert_eq!(*api.done.lock().unwrap(), IN_ORDER, "{report:?}");
     assert!(heal(elsewhere.path(), &*provider).await.unwrap().healed.is_empty(), "a note was left");
@@ -138,11 +141,11 @@ async fn heal_finds_the_undos_in_the_api_from_another_folder() {
 
 #[tokio::test(start_paused = true)]
 async fn the_content_of_a_deleted_object_stays_in_no_file() {
-    let (lab, api) = lab(Api::default());
-    run(&lab, "delete: {object: shop/secret/key, for: 10s}").await;
+    let (environment, api) = environment(Api::default());
+    run(&environment, "delete: {object: shop/secret/key, for: 10s}").await;
     assert!(api.done.lock().unwrap().contains(&"recreating shop/secret/key".to_owned()));
-    assert!(!format!("{:?}", lab.records()).contains("hunter2"));
-    let dir = std::fs::read_dir(lab.runs()).unwrap().next().unwrap().unwrap().path();
+    assert!(!format!("{:?}", environment.records()).contains("hunter2"));
+    let dir = std::fs::read_dir(environment.runs()).unwrap().next().unwrap().unwrap().path();
     let log = std::fs::read_to_string(dir.join(undo_log::FILE)).unwrap();
     assert!(log.contains("shop/secret/key") && !log.contains("hunter2"), "{log}");
     assert_eq!(undo_log::peek(&dir).unwrap(), []);
@@ -154,7 +157,7 @@ async fn a_budget_that_blocks_a_drain_is_named() {
     let blocked = Failure { cause, ..Failure::answered(429, "the budget web needs 2 pods") };
     let of_format_10 = json!({ "class": "throttled", "message": "429 a PodDisruptionBudget blocks it" });
     let forbidden = Failure::answered(403, "forbidden, whatever a PodDisruptionBudget blocks");
-    for (refusal, settings, verdict, detail) in [
+    for (rejection, settings, verdict, detail) in [
         (None, "", Verdict::Pass, "the eviction of 1 pod"),
         (Some(blocked.clone()), "", Verdict::Fail, "the budget web"),
         (Some(blocked), ", mayBlock: true", Verdict::Pass, "the budget web"),
@@ -166,8 +169,8 @@ async fn a_budget_that_blocks_a_drain_is_named() {
         ),
         (Some(forbidden), "", Verdict::Inconclusive, "forbidden"),
     ] {
-        let (lab, api) = lab(Api { refusal, ..Api::default() });
-        let result = run(&lab, &format!("drain: {{on: worker, for: 10s{settings}}}")).await;
+        let (environment, api) = environment(Api { rejection, ..Api::default() });
+        let result = run(&environment, &format!("drain: {{on: worker, for: 10s{settings}}}")).await;
         let drain = result.assertions.last().unwrap();
         assert!(result.verdict == verdict && drain.detail.contains(detail), "{drain:?} {:?}", result.reasons);
         assert!(!*api.is_patched.lock().unwrap(), "the node is still cordoned");

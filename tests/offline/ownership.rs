@@ -17,23 +17,28 @@ use recoup_model::{
     record::event::{Event, Record},
     time::Span,
 };
-use recoup_tests::offline::{CLUSTER, Lab, plan, plans};
+use recoup_tests::offline::{CLUSTER, TestEnvironment, plan, plans};
 use tokio::time::{Instant, sleep};
 
 /// The undo log of a dead run that had begun to create the cluster with this token.
-fn dead_creator_undo_log(lab: &Lab, token: &str, delete: bool, whole: bool) -> std::path::PathBuf {
-    let dir = lab.runs().join("dead");
+fn dead_creator_undo_log(
+    environment: &TestEnvironment,
+    token: &str,
+    delete: bool,
+    recorded_complete: bool,
+) -> std::path::PathBuf {
+    let dir = environment.runs().join("dead");
     std::fs::create_dir(&dir).unwrap();
     let undo_log = UndoLog::open(&dir).unwrap();
     undo_log.begin_creation(ProviderKind::Sim, CLUSTER, token, delete).unwrap();
-    if whole {
+    if recorded_complete {
         undo_log.made(CLUSTER).unwrap();
     }
     dir
 }
 
-async fn reaped(lab: &Lab, dir: &Path) -> usize {
-    let sim = Arc::clone(&lab.sim);
+async fn reaped(environment: &TestEnvironment, dir: &Path) -> usize {
+    let sim = Arc::clone(&environment.sim);
     reap(dir, move |_| Arc::<SimProvider>::clone(&sim), &|line| println!("{line}")).await.unwrap()
 }
 
@@ -52,28 +57,35 @@ async fn only_a_runs_own_unfinished_or_temporary_cluster_is_deleted() {
         (false, true, true, true, true),
         (false, false, false, false, true),
     ];
-    for (ours, complete, delete, whole, stays) in cases {
+    for (ours, complete, delete, recorded_complete, stays) in cases {
         for how in ["reaper", "heal", "next run"] {
-            let lab = Lab::new().unwrap();
-            lab.make(ClusterCreation::new(if ours { "t-1" } else { "t-2" }, |_| async { Ok(()) }))
+            let environment = TestEnvironment::new().unwrap();
+            environment
+                .make(ClusterCreation::new(if ours { "t-1" } else { "t-2" }, |_| async { Ok(()) }))
                 .await
                 .unwrap();
-            let dir = dead_creator_undo_log(&lab, "t-1", delete, whole);
+            let dir = dead_creator_undo_log(&environment, "t-1", delete, recorded_complete);
             if !complete {
-                lab.sim.leave_unfinished(CLUSTER);
+                environment.sim.leave_unfinished(CLUSTER);
             }
             match how {
-                "reaper" => assert_eq!(reaped(&lab, &dir).await, 0),
+                "reaper" => assert_eq!(reaped(&environment, &dir).await, 0),
                 // Inspecting the cluster shows that it is incomplete, regardless of who created it.
                 _ if !ours && !complete => continue,
-                "heal" => drop(heal(lab.runs(), &*lab.sim).await.unwrap()),
-                _ => drop(heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, false, &[]).await.unwrap()),
+                "heal" => drop(heal(environment.runs(), &*environment.sim).await.unwrap()),
+                _ => drop(
+                    heal_cluster(environment.runs(), &*environment.sim, CLUSTER, None, false, &[])
+                        .await
+                        .unwrap(),
+                ),
             }
-            let case = format!("{how}: ours {ours}, complete {complete}, delete {delete}, recorded {whole}");
-            assert_eq!(lab.sim.cluster(CLUSTER).is_some(), stays, "{case}");
+            let case = format!(
+                "{how}: ours {ours}, complete {complete}, delete {delete}, recorded {recorded_complete}"
+            );
+            assert_eq!(environment.sim.cluster(CLUSTER).is_some(), stays, "{case}");
             assert!(
                 !UndoLog::open(&dir).unwrap().has_pending_work()
-                    || how == "reaper" && stays && whole && !delete,
+                    || how == "reaper" && stays && recorded_complete && !delete,
                 "{case}"
             );
         }
@@ -83,15 +95,15 @@ async fn only_a_runs_own_unfinished_or_temporary_cluster_is_deleted() {
 /// The cluster's creator was killed before it could delete it, and another run has now adopted it.
 #[tokio::test(start_paused = true)]
 async fn an_adopted_cluster_is_never_deleted() {
-    for (delete, whole, complete) in [(true, true, true), (false, false, false)] {
-        let lab = Lab::new().unwrap();
-        lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
-        let dir = dead_creator_undo_log(&lab, "t-1", delete, whole);
+    for (delete, recorded_complete, complete) in [(true, true, true), (false, false, false)] {
+        let environment = TestEnvironment::new().unwrap();
+        environment.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
+        let dir = dead_creator_undo_log(&environment, "t-1", delete, recorded_complete);
         if !complete {
-            lab.sim.leave_unfinished(CLUSTER);
+            environment.sim.leave_unfinished(CLUSTER);
         }
-        heal_cluster(lab.runs(), &*lab.sim, CLUSTER, None, true, &[]).await.unwrap();
-        assert!(lab.sim.cluster(CLUSTER).is_some(), "delete {delete}, complete {complete}");
+        heal_cluster(environment.runs(), &*environment.sim, CLUSTER, None, true, &[]).await.unwrap();
+        assert!(environment.sim.cluster(CLUSTER).is_some(), "delete {delete}, complete {complete}");
         // The dead run's pending deletion is cancelled too.
         assert!(!UndoLog::open(&dir).unwrap().has_pending_work(), "delete {delete}, complete {complete}");
     }
@@ -102,10 +114,10 @@ async fn an_adopted_cluster_is_never_deleted() {
 #[tokio::test(start_paused = true)]
 async fn the_reaper_rolls_back_on_a_kept_cluster_but_not_on_its_replacement() {
     for (token, undone) in [("t-1", true), ("t-2", false)] {
-        let lab = Lab::new().unwrap();
-        lab.make(ClusterCreation::new(token, |_| async { Ok(()) })).await.unwrap();
-        let before = lab.snapshots().await.unwrap();
-        let dir = dead_creator_undo_log(&lab, "t-1", false, false);
+        let environment = TestEnvironment::new().unwrap();
+        environment.make(ClusterCreation::new(token, |_| async { Ok(()) })).await.unwrap();
+        let before = environment.snapshots().await.unwrap();
+        let dir = dead_creator_undo_log(&environment, "t-1", false, false);
         let unit = Unit::Kubelet;
         let worker = "recoup-ha-worker";
         let undo_log = UndoLog::open(&dir).unwrap();
@@ -113,27 +125,27 @@ async fn the_reaper_rolls_back_on_a_kept_cluster_but_not_on_its_replacement() {
             .register_undo(ProviderKind::Sim, CLUSTER, worker, 1, NodeAction::UnitStart { unit })
             .unwrap();
         drop(undo_log);
-        lab.sim.cluster(CLUSTER).unwrap().act(worker, &NodeAction::UnitStop { unit }).await.unwrap();
-        assert_eq!(reaped(&lab, &dir).await, 0);
-        assert_eq!(lab.snapshots().await.unwrap() == before, undone, "made under {token}");
+        environment.sim.cluster(CLUSTER).unwrap().act(worker, &NodeAction::UnitStop { unit }).await.unwrap();
+        assert_eq!(reaped(&environment, &dir).await, 0);
+        assert_eq!(environment.snapshots().await.unwrap() == before, undone, "made under {token}");
         assert!(peek(&dir).unwrap().is_empty(), "made under {token}");
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_undo_log_without_tokens_deletes_nothing() {
-    let lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
-    let dir = lab.runs().join("older");
+    let environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
+    let dir = environment.runs().join("older");
     std::fs::create_dir(&dir).unwrap();
     let line = format!(r#"{{"making":{{"provider":"sim","cluster":"{CLUSTER}","delete":true}}}}"#);
     std::fs::write(dir.join(FILE), format!("{line}\n")).unwrap();
-    let report = heal(lab.runs(), &*lab.sim).await.unwrap();
+    let report = heal(environment.runs(), &*environment.sim).await.unwrap();
     assert!(
         report.healed[0].what.contains("kept, because that run did not create the cluster"),
         "{report:?}"
     );
-    assert!(lab.sim.cluster(CLUSTER).is_some());
+    assert!(environment.sim.cluster(CLUSTER).is_some());
 }
 
 /// A cancelled CI job: harness and reaper are dead, and the next checkout has wiped the folder of the run.
@@ -148,29 +160,36 @@ async fn pending_undos_are_found_on_the_cluster_if_the_run_folder_is_gone() {
             "node/loss/paused",
             "controller-manager/lease-tuning/short",
         ] {
-            let lab = Lab::new().unwrap();
-            lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
-            let before = lab.snapshots().await.unwrap();
-            let dir = lab
+            let environment = TestEnvironment::new().unwrap();
+            environment.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
+            let before = environment.snapshots().await.unwrap();
+            let dir = environment
                 .killed(&plans(&[id]).unwrap().remove(0), |event| matches!(event, Event::Evidence { .. }))
                 .await
                 .unwrap();
             let pending = peek(&dir).unwrap().len();
             std::fs::remove_dir_all(&dir).unwrap();
-            assert_ne!(lab.snapshots().await.unwrap(), before, "{id}: nothing was left");
+            assert_ne!(environment.snapshots().await.unwrap(), before, "{id}: nothing was left");
             if by_run {
                 let next = plan("scheduler/lease-expiry/kill").unwrap();
-                let mut session = lab.session(std::slice::from_ref(&next), 1, |_| ()).unwrap();
+                let mut session = environment.session(std::slice::from_ref(&next), 1, |_| ()).unwrap();
                 session.cluster(&next.profile).await.unwrap();
                 let healed = |record: &Record| matches!(&record.event, Event::Note { message } if message.starts_with("left by run "));
-                assert_eq!(lab.records().iter().filter(|record| healed(record)).count(), pending, "{id}");
+                assert_eq!(
+                    environment.records().iter().filter(|record| healed(record)).count(),
+                    pending,
+                    "{id}"
+                );
             } else {
-                let report = heal(lab.runs(), &*lab.sim).await.unwrap();
+                let report = heal(environment.runs(), &*environment.sim).await.unwrap();
                 assert_eq!(report.healed.len(), pending, "{id}: {report:?}");
                 assert!(report.healed.iter().all(|one| matches!(one.outcome, Ok(true))), "{id}: {report:?}");
-                assert!(heal(lab.runs(), &*lab.sim).await.unwrap().healed.is_empty(), "{id}: healed twice");
+                assert!(
+                    heal(environment.runs(), &*environment.sim).await.unwrap().healed.is_empty(),
+                    "{id}: healed twice"
+                );
             }
-            assert_eq!(lab.snapshots().await.unwrap(), before, "{id}");
+            assert_eq!(environment.snapshots().await.unwrap(), before, "{id}");
         }
     }
 }
@@ -178,11 +197,12 @@ async fn pending_undos_are_found_on_the_cluster_if_the_run_folder_is_gone() {
 /// A command was in flight when its run was killed, and arrives after healing has begun.
 #[tokio::test(start_paused = true)]
 async fn an_action_that_arrives_after_a_crash_is_healed() {
-    let lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
-    let before = lab.snapshots().await.unwrap();
-    let held = lab.sim.lock(CLUSTER, &Holder::this_process(Role::Run, lab.runs())).await.unwrap();
-    let late = lab.sim.cluster(CLUSTER).unwrap();
+    let environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
+    let before = environment.snapshots().await.unwrap();
+    let held =
+        environment.sim.lock(CLUSTER, &Holder::this_process(Role::Run, environment.runs())).await.unwrap();
+    let late = environment.sim.cluster(CLUSTER).unwrap();
     let unit = Unit::Kubelet;
     tokio::spawn(async move {
         sleep(Duration::from_secs(1)).await;
@@ -193,34 +213,34 @@ async fn an_action_that_arrives_after_a_crash_is_healed() {
         late.act("recoup-ha-worker", &NodeAction::UnitStop { unit }).await.unwrap();
     });
     drop(held);
-    let report = heal(lab.runs(), &*lab.sim).await.unwrap();
+    let report = heal(environment.runs(), &*environment.sim).await.unwrap();
     assert!(matches!(&report.healed[..], [one] if matches!(one.outcome, Ok(true))), "{report:?}");
-    assert_eq!(lab.snapshots().await.unwrap(), before);
+    assert_eq!(environment.snapshots().await.unwrap(), before);
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_unfinished_cluster_is_found_without_any_undo_log() {
-    let lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
-    lab.sim.leave_unfinished(CLUSTER);
-    let report = heal(lab.runs(), &*lab.sim).await.unwrap();
+    let environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
+    environment.sim.leave_unfinished(CLUSTER);
+    let report = heal(environment.runs(), &*environment.sim).await.unwrap();
     assert!(matches!(&report.healed[..], [one] if one.what.contains("incomplete cluster")), "{report:?}");
-    assert!(lab.sim.cluster(CLUSTER).is_none());
+    assert!(environment.sim.cluster(CLUSTER).is_none());
 }
 
 #[tokio::test(start_paused = true)]
 async fn two_runs_from_two_folders_do_not_break_one_cluster_at_once() {
-    let first = Lab::new().unwrap();
-    let mut second = Lab::new().unwrap();
+    let first = TestEnvironment::new().unwrap();
+    let mut second = TestEnvironment::new().unwrap();
     second.sim = Arc::clone(&first.sim);
     let plan = plan("scheduler/lease-expiry/kill").unwrap();
     let mut one = first.session(std::slice::from_ref(&plan), 1, |_| ()).unwrap();
     one.cluster(&plan.profile).await.unwrap();
     let mut other = second.session(std::slice::from_ref(&plan), 2, |_| ()).unwrap();
-    let refused = other.cluster(&plan.profile).await.map(drop).unwrap_err();
-    assert!(matches!(&refused, EngineError::Cluster(ClusterError::InUse { .. })), "{refused}");
+    let rejected = other.cluster(&plan.profile).await.map(drop).unwrap_err();
+    assert!(matches!(&rejected, EngineError::Cluster(ClusterError::InUse { .. })), "{rejected}");
     let dir = one.dir().canonicalize().unwrap();
-    let text = refused.to_string();
+    let text = rejected.to_string();
     assert!(
         text.contains("is in use by a run since 20") && text.ends_with(&dir.display().to_string()),
         "{text}"
@@ -234,13 +254,13 @@ async fn two_runs_from_two_folders_do_not_break_one_cluster_at_once() {
 
 #[tokio::test(start_paused = true)]
 async fn a_run_waits_for_an_undo_in_progress() {
-    let lab = Lab::new().unwrap();
-    lab.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
+    let environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
     let plan = plan("scheduler/lease-expiry/kill").unwrap();
     for (role, within) in [(Role::Reaper, 31), (Role::Run, 3)] {
-        let holder = Holder::this_process(role, lab.runs());
-        let held = lab.sim.lock(CLUSTER, &holder).await.unwrap();
-        let mut session = lab.session(std::slice::from_ref(&plan), 1, |_| ()).unwrap();
+        let holder = Holder::this_process(role, environment.runs());
+        let held = environment.sim.lock(CLUSTER, &holder).await.unwrap();
+        let mut session = environment.session(std::slice::from_ref(&plan), 1, |_| ()).unwrap();
         let began = Instant::now();
         session.cluster(&plan.profile).await.map(drop).unwrap_err();
         assert!(began.elapsed() < Duration::from_secs(within), "{role}: {:?}", began.elapsed());
@@ -257,26 +277,26 @@ fn plan_of_run() -> String {
 
 #[tokio::test(start_paused = true)]
 async fn an_undo_log_of_another_version_does_not_block_an_unrelated_run() {
-    let lab = Lab::new().unwrap();
+    let environment = TestEnvironment::new().unwrap();
     let plan = plan("scheduler/lease-expiry/kill").unwrap();
     let armed = |cluster: &str| {
         let entry =
             format!(r#"{{"id":1,"provider":"sim","cluster":"{cluster}","undo":{{"do":"unheardOf"}}}}"#);
         format!("{{\"format\":{{\"version\":9,\"recoup\":\"9.1.0\"}}}}\n{{\"armed\":{entry}}}\n")
     };
-    let dir = lab.runs().join("later");
+    let dir = environment.runs().join("later");
     std::fs::create_dir(&dir).unwrap();
     std::fs::write(dir.join(FILE), armed("another")).unwrap();
-    let mut session = lab.session(std::slice::from_ref(&plan), 1, |_| ()).unwrap();
+    let mut session = environment.session(std::slice::from_ref(&plan), 1, |_| ()).unwrap();
     session.cluster(&plan.profile).await.unwrap();
     let passed = |record: &Record| matches!(&record.event, Event::Note { message } if message.contains("ignoring an unreadable undo log") && message.contains("later/ledger.jsonl:1"));
-    assert!(lab.records().iter().any(passed), "{:?}", lab.records());
+    assert!(environment.records().iter().any(passed), "{:?}", environment.records());
     drop(session);
 
     std::fs::write(dir.join(FILE), armed(CLUSTER)).unwrap();
-    let mut session = lab.session(std::slice::from_ref(&plan), 1, |_| ()).unwrap();
-    let refused = session.cluster(&plan.profile).await.map(drop).unwrap_err().to_string();
-    assert!(refused.contains("may list undos for cluster \"recoup-ha\""), "{refused}");
-    let report = heal(lab.runs(), &*lab.sim).await.unwrap();
+    let mut session = environment.session(std::slice::from_ref(&plan), 1, |_| ()).unwrap();
+    let rejected = session.cluster(&plan.profile).await.map(drop).unwrap_err().to_string();
+    assert!(rejected.contains("may list undos for cluster \"recoup-ha\""), "{rejected}");
+    let report = heal(environment.runs(), &*environment.sim).await.unwrap();
     assert_eq!(report.unreadable.len(), 1, "{report:?}");
 }

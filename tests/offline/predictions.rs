@@ -4,7 +4,7 @@ use recoup_model::{
     result::{ExperimentResult, Measure, RunResult},
     suite::Within,
 };
-use recoup_tests::offline::{Lab, plans, thoroughness};
+use recoup_tests::offline::{TestEnvironment, plans, thoroughness};
 
 use crate::experiments::{AREAS, first_run, run};
 
@@ -62,7 +62,7 @@ async fn short_leases_give_short_predictions_and_matching_measurements() {
     for plan in &mut plans {
         plan.profile = "ha-short-lease".into();
     }
-    let ran = Lab::new().unwrap().run(&plans, 1).await.unwrap();
+    let ran = TestEnvironment::new().unwrap().run(&plans, 1).await.unwrap();
     for result in &ran.run.experiments {
         let holder =
             result.milestones.iter().find(|i| i.milestone.name == "new holder").expect("a milestone");

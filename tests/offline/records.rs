@@ -10,14 +10,14 @@ use recoup_engine::{
     reader::{ReadError, Records, read_run},
 };
 use recoup_model::result::Verdict;
-use recoup_tests::offline::{Lab, plan};
+use recoup_tests::offline::{TestEnvironment, plan};
 
 const ID: &str = "etcd/leader-loss/kill";
 
 #[tokio::test(start_paused = true)]
 async fn judging_the_record_gives_the_recorded_result_in_every_measurement() {
     let plans = [plan(ID).unwrap(), plan("kubelet/down").unwrap()];
-    let ran = Lab::new().unwrap();
+    let ran = TestEnvironment::new().unwrap();
     let ran_at = ran.run(&plans, 3).await.unwrap();
     let reading = read_run(&ran_at.dir, true).unwrap();
     assert_eq!(reading.warnings, Vec::<String>::new());
@@ -28,9 +28,9 @@ async fn judging_the_record_gives_the_recorded_result_in_every_measurement() {
 
 #[tokio::test(start_paused = true)]
 async fn a_run_has_the_experiments_of_its_further_jobs() {
-    let lab = Lab::new().unwrap();
-    let first = lab.run(&[plan(ID).unwrap()], 3).await.unwrap();
-    let further = lab.run(&[plan("kubelet/down").unwrap()], 4).await.unwrap();
+    let environment = TestEnvironment::new().unwrap();
+    let first = environment.run(&[plan(ID).unwrap()], 3).await.unwrap();
+    let further = environment.run(&[plan("kubelet/down").unwrap()], 4).await.unwrap();
     fs::create_dir(first.dir.join("jobs")).unwrap();
     fs::rename(&further.dir, first.dir.join("jobs/further")).unwrap();
     let reading = read_run(&first.dir, true).unwrap();
@@ -53,8 +53,8 @@ async fn the_record_is_determined_by_the_seed() {
     let plans = [plan(ID).unwrap()];
     let mut records = Vec::new();
     for seed in [5, 5, 6] {
-        let lab = Lab::new().unwrap();
-        let ran = lab.run(&plans, seed).await.unwrap();
+        let environment = TestEnvironment::new().unwrap();
+        let ran = environment.run(&plans, seed).await.unwrap();
         records.push(events(&ran.dir));
     }
     let first = &records[0];
@@ -69,11 +69,11 @@ async fn the_record_is_determined_by_the_seed() {
 
 #[tokio::test(start_paused = true)]
 async fn a_record_is_readable_wherever_it_is_truncated() {
-    let lab = Lab::new().unwrap();
-    let ran = lab.run(&[plan(ID).unwrap()], 1).await.unwrap();
+    let environment = TestEnvironment::new().unwrap();
+    let ran = environment.run(&[plan(ID).unwrap()], 1).await.unwrap();
     let text = text(&ran.dir);
     let lines: Vec<&str> = text.lines().collect();
-    let dead = lab.runs().join("dead");
+    let dead = environment.runs().join("dead");
     fs::create_dir(&dead).unwrap();
     let write = |text: &str| fs::write(dead.join("events.jsonl"), text).unwrap();
     let began = lines.iter().position(|line| line.contains("\"experimentStarted\"")).unwrap();
@@ -95,23 +95,23 @@ async fn a_record_is_readable_wherever_it_is_truncated() {
     }
     write(&text[..lines[0].len() / 2]);
     assert!(matches!(read_run(&dead, true), Err(ReadError::Empty { .. })));
-    a_compressed_record_can_be_read_up_to_its_last_complete_line(&lab, &ran.dir);
+    a_compressed_record_can_be_read_up_to_its_last_complete_line(&environment, &ran.dir);
 }
 
 /// The complete file contains every record that the listener received.
-fn a_compressed_record_can_be_read_up_to_its_last_complete_line(lab: &Lab, dir: &Path) {
-    let whole = fs::read(dir.join(EVENTS)).unwrap();
-    let records = lab.records();
-    let cut = lab.runs().join("cut.jsonl.zst");
+fn a_compressed_record_can_be_read_up_to_its_last_complete_line(environment: &TestEnvironment, dir: &Path) {
+    let compressed = fs::read(dir.join(EVENTS)).unwrap();
+    let records = environment.records();
+    let cut = environment.runs().join("cut.jsonl.zst");
     let mut before = 0;
-    for length in (0..=whole.len()).step_by(whole.len() / 40).chain([whole.len()]) {
-        fs::write(&cut, &whole[..length]).unwrap();
+    for length in (0..=compressed.len()).step_by(compressed.len() / 40).chain([compressed.len()]) {
+        fs::write(&cut, &compressed[..length]).unwrap();
         let read: Vec<_> = Records::open(&cut).unwrap().map_while(Result::ok).collect();
         assert!(read.len() >= before && read == records[..read.len()], "{length} bytes");
         before = read.len();
     }
     assert_eq!(before, records.len());
-    let (last, others) = whole.split_last().unwrap();
+    let (last, others) = compressed.split_last().unwrap();
     fs::write(&cut, [others, &[!last]].concat()).unwrap();
     let error = read_run(&cut, false).unwrap_err();
     assert!(matches!(error, ReadError::Damaged { .. }), "{error}");

@@ -19,7 +19,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
-    offline::Lab,
+    offline::TestEnvironment,
 };
 use serde_json::json;
 
@@ -31,7 +31,7 @@ const STEP: &str = "signal: {process: kube-proxy, on: workloadNode, signal: STOP
 struct Shop(Arc<Mutex<String>>);
 
 impl Shop {
-    fn story(&self) -> String {
+    fn history(&self) -> String {
         self.0.lock().unwrap().clone()
     }
 
@@ -44,7 +44,7 @@ impl Shop {
 impl Application for Shop {
     async fn state(&self) -> Result<ApplicationState, Failure> {
         let of = "shop/Deployment.apps/web";
-        let is_ready = self.story().ends_with('+');
+        let is_ready = self.history().ends_with('+');
         let pod =
             json!({ "of": of, "name": "web", "uid": "1", "node": NODE, "status": "ready", "restarts": 0 });
         let pods = Vec::from_iter(is_ready.then_some(pod));
@@ -67,11 +67,11 @@ impl Interceptor for Shop {
         let mut report = ApiReport::of_change(true);
         match action {
             ApiAction::Find { .. } | ApiAction::AwaitReady { .. } => report.found.namespaced = Some(true),
-            ApiAction::Create { .. } if self.story().starts_with('!') => {
+            ApiAction::Create { .. } if self.history().starts_with('!') => {
                 return Err(Failure::answered(403, "denied"));
             }
             ApiAction::Create { .. } => self.add('+'),
-            ApiAction::Remove { .. } if self.story().ends_with('-') => report.changed = false,
+            ApiAction::Remove { .. } if self.history().ends_with('-') => report.changed = false,
             ApiAction::Remove { .. } => self.add('-'),
             _ => return api.request(action).await,
         }
@@ -87,20 +87,20 @@ fn experiment(steps: &str) -> Plan {
     load("f", &suite).unwrap().remove(0)
 }
 
-fn shop() -> (Lab, Shop, Plan) {
+fn shop() -> (TestEnvironment, Shop, Plan) {
     let app = "{apiVersion: recoup/v1, kind: Application, metadata: {name: shop}, spec: {setup: [apply: {objects: \
                [{apiVersion: apps/v1, kind: Deployment, metadata: {name: web, namespace: shop}}]}]}}";
-    let mut lab = Lab::new().unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
     let shop = Shop::default();
     let mut plan = experiment(STEP);
-    ApplicationFile::load("shop.yaml", app).unwrap().put_under(&mut plan).unwrap();
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(shop.clone())));
-    (lab, shop, plan)
+    ApplicationFile::load("shop.yaml", app).unwrap().add_to_plan(&mut plan).unwrap();
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(shop.clone())));
+    (environment, shop, plan)
 }
 
-fn targets(lab: &Lab) -> Vec<String> {
+fn targets(environment: &TestEnvironment) -> Vec<String> {
     let of = |event| if let Event::StepStarted { targets, .. } = event { targets } else { Vec::new() };
-    lab.records().into_iter().flat_map(|record| of(record.event)).collect()
+    environment.records().into_iter().flat_map(|record| of(record.event)).collect()
 }
 
 fn is_injection(event: &Event) -> bool {
@@ -109,44 +109,44 @@ fn is_injection(event: &Event) -> bool {
 
 #[tokio::test(start_paused = true)]
 async fn the_application_is_installed_once_and_faults_target_its_node() {
-    let (lab, shop, plan) = shop();
+    let (environment, shop, plan) = shop();
     let plans = Vec::from_iter((1..=6).map(|trial| Plan { trial, ..plan.clone() }));
-    assert_eq!(lab.run(&plans, 1).await.unwrap().run.verdict(), Verdict::Pass);
-    assert_eq!(shop.story(), "+-");
-    assert_eq!(targets(&lab), [NODE; 6]);
+    assert_eq!(environment.run(&plans, 1).await.unwrap().run.verdict(), Verdict::Pass);
+    assert_eq!(shop.history(), "+-");
+    assert_eq!(targets(&environment), [NODE; 6]);
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_application_stays_when_an_inconclusive_experiment_makes_the_session_heal_the_cluster() {
-    let (lab, shop, plan) = shop();
+    let (environment, shop, plan) = shop();
     let aimless = Plan { steps: experiment("pause: {on: {node: nowhere}, for: 1s}").steps, ..plan.clone() };
-    let ran = lab.run(&[aimless, plan], 1).await.unwrap().experiments;
+    let ran = environment.run(&[aimless, plan], 1).await.unwrap().experiments;
     let verdicts = Vec::from_iter(ran.into_iter().map(|one| one.unwrap().verdict));
-    assert_eq!((verdicts, &*shop.story()), (vec![Verdict::Inconclusive, Verdict::Pass], "+-"));
+    assert_eq!((verdicts, &*shop.history()), (vec![Verdict::Inconclusive, Verdict::Pass], "+-"));
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_application_is_reinstalled_if_it_breaks_in_an_experiment_or_after_it() {
     let is_over = |event: &Event| matches!(event, Event::ExperimentFinished { .. });
     for (breaks, first) in [(is_injection as fn(&Event) -> bool, Verdict::Fail), (is_over, Verdict::Pass)] {
-        let (lab, shop, plan) = shop();
+        let (environment, shop, plan) = shop();
         let victim = shop.clone();
         let plans = [plan.clone(), Plan { trial: 2, ..plan }];
-        let running = lab.run_with_listener(&plans, 1, move |record| {
-            if breaks(&record.event) && victim.story() == "+" {
+        let running = environment.run_with_listener(&plans, 1, move |record| {
+            if breaks(&record.event) && victim.history() == "+" {
                 victim.add('!');
             }
         });
         let verdicts = Vec::from_iter(running.await.unwrap().run.experiments.iter().map(|one| one.verdict));
-        assert_eq!((verdicts, &*shop.story()), (vec![first, Verdict::Pass], "+!-+-"));
+        assert_eq!((verdicts, &*shop.history()), (vec![first, Verdict::Pass], "+!-+-"));
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn the_run_stops_after_two_failed_installations() {
-    let (lab, shop, plan) = shop();
+    let (environment, shop, plan) = shop();
     shop.add('!');
-    let ran = lab.run(&[plan.clone(), plan.clone(), plan], 1).await.unwrap().experiments;
+    let ran = environment.run(&[plan.clone(), plan.clone(), plan], 1).await.unwrap().experiments;
     assert!(
         matches!(&ran[..], [Ok(_), Ok(_), Err(error)] if error.to_string().contains("denied")),
         "{ran:?}"
@@ -155,31 +155,42 @@ async fn the_run_stops_after_two_failed_installations() {
 
 #[tokio::test(start_paused = true)]
 async fn sessions_share_the_application_and_heal_removes_it_between_them_or_after_a_kill() {
-    let (mut lab, shop, plan) = shop();
-    lab.shared = Some(SharedSetup::default());
-    let provider = lab.provider.clone().unwrap();
-    for (heals, story) in [(false, "+"), (true, "+-"), (false, "+-+")] {
-        assert_eq!(lab.run(std::slice::from_ref(&plan), 1).await.unwrap().run.verdict(), Verdict::Pass);
+    let (mut environment, shop, plan) = shop();
+    environment.shared = Some(SharedSetup::default());
+    let provider = environment.provider.clone().unwrap();
+    for (heals, history) in [(false, "+"), (true, "+-"), (false, "+-+")] {
+        assert_eq!(
+            environment.run(std::slice::from_ref(&plan), 1).await.unwrap().run.verdict(),
+            Verdict::Pass
+        );
         if heals {
-            heal(lab.runs(), &*provider).await.unwrap();
+            heal(environment.runs(), &*provider).await.unwrap();
         }
-        assert_eq!(shop.story(), story);
+        assert_eq!(shop.history(), history);
     }
-    lab.killed(&plan, is_injection).await.unwrap();
-    heal(lab.runs(), &*provider).await.unwrap();
-    assert_eq!(shop.story(), "+-+-");
+    environment.killed(&plan, is_injection).await.unwrap();
+    heal(environment.runs(), &*provider).await.unwrap();
+    assert_eq!(shop.history(), "+-+-");
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_step_targets_the_same_node_if_it_is_shorter_and_an_earlier_one_is_omitted() {
     let last =
         |lasts| format!("signal: {{process: kube-proxy, on: controlPlane, signal: STOP, for: {lasts}}}");
-    let mut hit = Vec::new();
+    let mut targeted = Vec::new();
     for steps in [format!("{STEP}, {}", last("2s")), last("1s")] {
-        let lab = Lab::new().unwrap();
-        lab.run(&Vec::from_iter((1..=5).map(|trial| Plan { trial, ..experiment(&steps) })), 1).await.unwrap();
-        hit.push(Vec::from_iter(targets(&lab).into_iter().filter(|node| node.contains("control-plane"))));
+        let environment = TestEnvironment::new().unwrap();
+        environment
+            .run(&Vec::from_iter((1..=5).map(|trial| Plan { trial, ..experiment(&steps) })), 1)
+            .await
+            .unwrap();
+        targeted.push(Vec::from_iter(
+            targets(&environment).into_iter().filter(|node| node.contains("control-plane")),
+        ));
     }
-    assert_eq!(hit[0], hit[1]);
-    assert!(hit[0].iter().any(|node| *node != hit[0][0]), "each repetition chooses anew: {hit:?}");
+    assert_eq!(targeted[0], targeted[1]);
+    assert!(
+        targeted[0].iter().any(|node| *node != targeted[0][0]),
+        "each repetition chooses anew: {targeted:?}"
+    );
 }

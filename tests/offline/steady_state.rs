@@ -16,7 +16,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
-    offline::{FinishedRun, Lab, plan},
+    offline::{FinishedRun, TestEnvironment, plan},
 };
 use tokio::{sync::OnceCell, time::Instant};
 
@@ -28,7 +28,7 @@ struct Unstable {
     /// The API servers lose all writes.
     forgets: bool,
     /// The cluster is unhealthy once writes have begun.
-    sickens: bool,
+    becomes_unhealthy: bool,
     /// Writes through the load balancer, one every 250 ms, fail for 2.99 to 3.49 s, long after the fault.
     straddles: bool,
     /// Pods take 6 s to start.
@@ -70,26 +70,26 @@ impl Interceptor for Unstable {
     }
 
     async fn health(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
-        let sick = self.sickens && self.first.initialized();
+        let sick = self.becomes_unhealthy && self.first.initialized();
         if sick { vec!["unhealthy on purpose".into()] } else { cluster.health().await }
     }
 }
 
 /// Runs the experiment up to `tries` times on a cluster that is unstable for `seconds`.
-async fn run_unstable(seconds: u64, tries: u32) -> (Lab, FinishedRun) {
+async fn run_unstable(seconds: u64, tries: u32) -> (TestEnvironment, FinishedRun) {
     on(Unstable { lasts: Duration::from_secs(seconds), ..Unstable::default() }, tries).await
 }
 
-async fn on(interceptor: Unstable, tries: u32) -> (Lab, FinishedRun) {
+async fn on(interceptor: Unstable, tries: u32) -> (TestEnvironment, FinishedRun) {
     run("controller-manager/lease-expiry/kill", interceptor, tries).await
 }
 
-async fn run(id: &str, interceptor: Unstable, tries: u32) -> (Lab, FinishedRun) {
-    let mut lab = Lab::new().unwrap();
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(interceptor)));
-    lab.tries = tries;
-    let ran = lab.run(&[plan(id).unwrap()], 1).await.unwrap();
-    (lab, ran)
+async fn run(id: &str, interceptor: Unstable, tries: u32) -> (TestEnvironment, FinishedRun) {
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(interceptor)));
+    environment.tries = tries;
+    let ran = environment.run(&[plan(id).unwrap()], 1).await.unwrap();
+    (environment, ran)
 }
 
 fn only(ran: &FinishedRun) -> &ExperimentResult {
@@ -99,10 +99,10 @@ fn only(ran: &FinishedRun) -> &ExperimentResult {
 
 #[tokio::test(start_paused = true)]
 async fn the_baseline_restarts_until_the_cluster_is_in_steady_state() {
-    let (lab, ran) = run_unstable(70, 1).await;
+    let (environment, ran) = run_unstable(70, 1).await;
     assert_eq!(only(&ran).verdict, Verdict::Pass, "{:?}", only(&ran).reasons);
     let begun = |event: &Event| matches!(event, Event::ClusterProgress { message } if message.contains("restarting the baseline"));
-    let rounds = lab.records().iter().filter(|record| begun(&record.event)).count();
+    let rounds = environment.records().iter().filter(|record| begun(&record.event)).count();
     assert!((3..=5).contains(&rounds), "{rounds}");
     let notes = only(&ran).notes.join("; ");
     assert!(
@@ -123,12 +123,12 @@ async fn an_experiment_without_a_fault_needs_no_steady_state() {
 
 #[tokio::test(start_paused = true)]
 async fn an_inconclusive_experiment_is_retried_and_both_attempts_are_reported() {
-    let (lab, ran) = run_unstable(240, 2).await;
+    let (environment, ran) = run_unstable(240, 2).await;
     let one = only(&ran);
     assert_eq!((one.verdict, one.earlier.len()), (Verdict::Pass, 1), "{:?}", one.reasons);
     assert!(one.earlier[0].reasons[0].starts_with("no fault was injected"), "{:?}", one.earlier);
     let finished =
-        lab.records().iter().filter(|r| matches!(r.event, Event::ExperimentFinished { .. })).count();
+        environment.records().iter().filter(|r| matches!(r.event, Event::ExperimentFinished { .. })).count();
     assert_eq!(finished, 2, "both are recorded");
     let reading = read_run(&ran.dir, true).unwrap();
     assert_eq!(reading.recorded, ran.run);
@@ -150,20 +150,22 @@ async fn without_steady_state_no_fault_is_injected_and_findings_are_kept() {
     let cases = [
         (Unstable { lasts, forgets: true, ..Unstable::default() }, "acknowledged writes", Verdict::Fail),
         (
-            Unstable { lasts, sickens: true, ..Unstable::default() },
+            Unstable { lasts, becomes_unhealthy: true, ..Unstable::default() },
             "besides, the cluster was not healthy afterwards",
             Verdict::Inconclusive,
         ),
     ];
     for (interceptor, expected_reason, verdict) in cases {
-        let (lab, ran) = on(interceptor, 2).await;
+        let (environment, ran) = on(interceptor, 2).await;
         let one = only(&ran);
         assert_eq!((one.verdict, one.earlier.len()), (verdict, 0));
         // A broken invariant comes first.
         let missing = &one.reasons[usize::from(verdict == Verdict::Fail)..];
         assert!(missing[0].contains("no fault was injected"), "{:?}", one.reasons);
         assert!(missing[1].contains("attempts failed before the fault"), "{:?}", one.reasons);
-        assert!(!lab.records().iter().any(|record| matches!(record.event, Event::StepStarted { .. })));
+        assert!(
+            !environment.records().iter().any(|record| matches!(record.event, Event::StepStarted { .. }))
+        );
         assert!(
             one.reasons.iter().any(|reason| reason.starts_with(expected_reason)),
             "{expected_reason}: {:?}",

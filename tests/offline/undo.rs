@@ -27,7 +27,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interception, Interceptor},
-    offline::{Lab, plan},
+    offline::{TestEnvironment, plan},
 };
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -47,8 +47,8 @@ fn held() -> Plan {
 const CLUSTER: &str = "recoup-ha";
 
 /// No process of the control plane is stopped or missing.
-async fn assert_control_plane_running(lab: &Lab) {
-    let cluster = lab.sim.cluster(CLUSTER).unwrap();
+async fn assert_control_plane_running(environment: &TestEnvironment) {
+    let cluster = environment.sim.cluster(CLUSTER).unwrap();
     let fingerprint = recoup_clusters::Observer::fingerprint(&*cluster).clone();
     // The kubelet checks static pod manifests every 20 s, and a restart may be backed off.
     tokio::time::sleep(std::time::Duration::from_secs(120)).await;
@@ -63,8 +63,8 @@ async fn assert_control_plane_running(lab: &Lab) {
     }
 }
 
-fn undone(lab: &Lab) -> usize {
-    lab.records().iter().filter(|record| matches!(record.event, Event::Undone { .. })).count()
+fn undone(environment: &TestEnvironment) -> usize {
+    environment.records().iter().filter(|record| matches!(record.event, Event::Undone { .. })).count()
 }
 
 #[test]
@@ -99,9 +99,10 @@ impl Interceptor for QuietFilter {
 /// between them, the experiment was inconclusive.
 #[tokio::test(start_paused = true)]
 async fn an_early_end_waits_until_the_rules_have_dropped_another_packet() {
-    let mut lab = Lab::new().unwrap();
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(QuietFilter::default())));
-    let ran = lab.run(&[plan("kubelet/partition").unwrap()], 1).await.unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.provider =
+        Some(FaultyProvider::with(environment.sim.clone(), Arc::new(QuietFilter::default())));
+    let ran = environment.run(&[plan("kubelet/partition").unwrap()], 1).await.unwrap();
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Pass, "{:#?}", result.reasons);
     let lasted = result.faults[0].to.unwrap().since(result.faults[0].from).as_secs();
@@ -111,14 +112,14 @@ async fn an_early_end_waits_until_the_rules_have_dropped_another_packet() {
 #[tokio::test(start_paused = true)]
 async fn a_cancel_during_a_fault_rolls_it_back_and_is_inconclusive() {
     for plan in [frozen(), held()] {
-        let lab = Lab::new().unwrap();
-        let cancel = lab.cancel.clone();
+        let environment = TestEnvironment::new().unwrap();
+        let cancel = environment.cancel.clone();
         let listener = move |record: &recoup_model::record::event::Record| {
             if matches!(record.event, Event::Evidence { .. }) {
                 cancel.cancel();
             }
         };
-        let ran = lab.run_with_listener(std::slice::from_ref(&plan), 1, listener).await.unwrap();
+        let ran = environment.run_with_listener(std::slice::from_ref(&plan), 1, listener).await.unwrap();
         assert!(matches!(ran.experiments[0], Err(EngineError::Interrupted)), "{:?}", ran.experiments[0]);
         assert!(ran.run.incomplete);
         assert_eq!(
@@ -127,19 +128,19 @@ async fn a_cancel_during_a_fault_rolls_it_back_and_is_inconclusive() {
             "{:?}",
             ran.run.experiments[0].reasons
         );
-        assert!(undone(&lab) > 0);
-        assert!(find(lab.runs()).unwrap().unhealed.is_empty());
-        assert_control_plane_running(&lab).await;
+        assert!(undone(&environment) > 0);
+        assert!(find(environment.runs()).unwrap().unhealed.is_empty());
+        assert_control_plane_running(&environment).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_panic_during_a_fault_rolls_it_back_and_is_inconclusive() {
     for plan in [frozen(), held()] {
-        let mut lab = Lab::new().unwrap();
+        let mut environment = TestEnvironment::new().unwrap();
         let broken = AtomicBool::new(false);
         // The first inspection after the first injection panics.
-        lab.provider = Some(FaultyProvider::new(&lab.sim, move |action| match action {
+        environment.provider = Some(FaultyProvider::new(&environment.sim, move |action| match action {
             NodeAction::StaticPodHold { .. } | NodeAction::Signal { .. } => {
                 broken.store(true, Ordering::Relaxed);
                 Interception::None
@@ -151,40 +152,40 @@ async fn a_panic_during_a_fault_rolls_it_back_and_is_inconclusive() {
             }
             _ => Interception::None,
         }));
-        let ran = lab.run(std::slice::from_ref(&plan), 1).await.unwrap();
+        let ran = environment.run(std::slice::from_ref(&plan), 1).await.unwrap();
         let result = &ran.run.experiments[0];
         assert_eq!(result.verdict, Verdict::Inconclusive);
         assert!(result.reasons.iter().any(|reason| reason.contains("panicked")), "{:?}", result.reasons);
-        assert!(undone(&lab) > 0);
-        assert!(find(lab.runs()).unwrap().unhealed.is_empty());
-        assert_control_plane_running(&lab).await;
+        assert!(undone(&environment) > 0);
+        assert!(find(environment.runs()).unwrap().unhealed.is_empty());
+        assert_control_plane_running(&environment).await;
     }
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_fault_without_evidence_is_inconclusive_and_still_rolled_back() {
-    let mut lab = Lab::new().unwrap();
-    lab.provider = Some(FaultyProvider::new(&lab.sim, |action| match action {
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.provider = Some(FaultyProvider::new(&environment.sim, |action| match action {
         NodeAction::StaticPodHold { .. } => Interception::Swallow,
         _ => Interception::None,
     }));
-    let ran = lab.run(&[held()], 1).await.unwrap();
+    let ran = environment.run(&[held()], 1).await.unwrap();
     let result = &ran.run.experiments[0];
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
     assert!(result.reasons.iter().any(|reason| reason.contains("had no effect")), "{:?}", result.reasons);
-    assert!(undone(&lab) > 0);
-    assert_control_plane_running(&lab).await;
+    assert!(undone(&environment) > 0);
+    assert_control_plane_running(&environment).await;
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_failed_node_action_is_a_harness_error() {
-    let mut lab = Lab::new().unwrap();
-    lab.provider = Some(FaultyProvider::new(&lab.sim, |action| match action {
-        NodeAction::Signal { .. } => Interception::Refuse,
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.provider = Some(FaultyProvider::new(&environment.sim, |action| match action {
+        NodeAction::Signal { .. } => Interception::Fail,
         _ => Interception::None,
     }));
     let plan = plan("scheduler/lease-expiry/kill").unwrap();
-    let ran = lab.run(&[plan], 1).await.unwrap();
+    let ran = environment.run(&[plan], 1).await.unwrap();
     assert_eq!(ran.run.experiments[0].verdict, Verdict::Inconclusive);
 }
 
@@ -246,12 +247,12 @@ async fn pods_start_and_applications_serve_during_a_nondisruptive_operation() {
         include_str!("../../suites/acceptance/provider/pods.yaml"),
         include_str!("../../suites/acceptance/provider/applications.yaml"),
     ] {
-        let mut lab = Lab::new().unwrap();
-        let runs = lab.runs().to_owned();
-        let cancel = lab.cancel.clone();
+        let mut environment = TestEnvironment::new().unwrap();
+        let runs = environment.runs().to_owned();
+        let cancel = environment.cancel.clone();
         let operating = OperatingVendor { runs, then: Then::Ends, cancel, done: Mutex::default() };
-        lab.provider = Some(FaultyProvider::with(lab.sim.clone(), Arc::new(operating)));
-        let ran = lab.run(&[with_driver(suite)], 1).await.unwrap();
+        environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(operating)));
+        let ran = environment.run(&[with_driver(suite)], 1).await.unwrap();
         let result = &ran.run.experiments[0];
         assert_eq!(result.verdict, Verdict::Pass, "{}: {:?}", result.id, result.reasons);
     }
@@ -266,12 +267,12 @@ async fn a_failed_or_interrupted_vendor_operation_is_undone_from_the_undo_log() 
         (Then::Fails, [(Inject, 1), (Undo, 1)]),
         (Then::Lasts, [(Inject, 1), (Undo, 1)]),
     ] {
-        let mut lab = Lab::new().unwrap();
-        let runs = lab.runs().to_owned();
-        let cancel = lab.cancel.clone();
+        let mut environment = TestEnvironment::new().unwrap();
+        let runs = environment.runs().to_owned();
+        let cancel = environment.cancel.clone();
         let operating = Arc::new(OperatingVendor { runs, then, cancel, done: Mutex::default() });
-        lab.provider = Some(FaultyProvider::with(lab.sim.clone(), operating.clone()));
-        let ran = lab.run(std::slice::from_ref(&plan), 1).await.unwrap();
+        environment.provider = Some(FaultyProvider::with(environment.sim.clone(), operating.clone()));
+        let ran = environment.run(std::slice::from_ref(&plan), 1).await.unwrap();
         assert_eq!(*operating.done.lock().unwrap(), expected);
         let result = &ran.run.experiments[0];
         let verdict = if then == Then::Ends { Verdict::Pass } else { Verdict::Inconclusive };
@@ -282,10 +283,10 @@ async fn a_failed_or_interrupted_vendor_operation_is_undone_from_the_undo_log() 
 
 #[tokio::test(start_paused = true)]
 async fn another_run_heals_a_killed_runs_faults_from_the_undo_log_alone() {
-    let lab = Lab::new().unwrap();
+    let environment = TestEnvironment::new().unwrap();
     let plan = frozen();
     let (sender, mut receiver) = tokio::sync::mpsc::unbounded_channel();
-    let mut session = lab
+    let mut session = environment
         .session(std::slice::from_ref(&plan), 1, move |record| {
             if matches!(record.event, Event::Evidence { .. }) {
                 let _ = sender.send(());
@@ -295,22 +296,26 @@ async fn another_run_heals_a_killed_runs_faults_from_the_undo_log_alone() {
     // Drop the run during the fault, so that neither the engine's undo nor its guards' cleanup completes.
     let dying = tokio::spawn(async move { session.experiment(&plan).await.map(drop) });
     receiver.recv().await.unwrap();
-    assert!(find(lab.runs()).unwrap().unhealed.is_empty(), "a live run's faults are its own");
+    assert!(find(environment.runs()).unwrap().unhealed.is_empty(), "a live run's faults are its own");
     dying.abort();
     assert!(dying.await.unwrap_err().is_cancelled());
     tokio::task::yield_now().await;
 
-    let unhealed = find(lab.runs()).unwrap().unhealed;
+    let unhealed = find(environment.runs()).unwrap().unhealed;
     let pending: usize = unhealed.iter().map(|(_, undo_log)| undo_log.pending().len()).sum();
     drop(unhealed);
     assert!(pending > 0, "nothing was left to heal");
-    let healed = heal(lab.runs(), &*lab.sim).await.unwrap().healed;
+    let healed = heal(environment.runs(), &*environment.sim).await.unwrap().healed;
     assert_eq!(healed.len(), pending);
     for one in &healed {
         assert!(matches!(one.outcome, Ok(true)), "{one:?}");
     }
-    assert!(find(lab.runs()).unwrap().unhealed.is_empty());
-    assert_eq!(heal(lab.runs(), &*lab.sim).await.unwrap().healed.len(), 0, "healing again does nothing");
-    assert!(!lab.sim.list().await.unwrap().is_empty());
-    assert_control_plane_running(&lab).await;
+    assert!(find(environment.runs()).unwrap().unhealed.is_empty());
+    assert_eq!(
+        heal(environment.runs(), &*environment.sim).await.unwrap().healed.len(),
+        0,
+        "healing again does nothing"
+    );
+    assert!(!environment.sim.list().await.unwrap().is_empty());
+    assert_control_plane_running(&environment).await;
 }

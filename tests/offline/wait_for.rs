@@ -5,7 +5,7 @@ use recoup_model::{
     record::event::Event,
     result::{ExperimentResult, Verdict},
 };
-use recoup_tests::offline::Lab;
+use recoup_tests::offline::TestEnvironment;
 
 /// Kills the leading scheduler, waits for its successor, and kills a pod. Also returns the seconds between
 /// the two kills.
@@ -27,10 +27,10 @@ spec:
         - killPods: {{count: 1}}
 "
     );
-    let lab = Lab::new().unwrap();
-    let mut ran = lab.run(&load("f", &suite).unwrap(), 1).await.unwrap();
+    let environment = TestEnvironment::new().unwrap();
+    let mut ran = environment.run(&load("f", &suite).unwrap(), 1).await.unwrap();
     let began = |number| {
-        lab.records().into_iter().find_map(|record| {
+        environment.records().into_iter().find_map(|record| {
             matches!(record.event, Event::StepStarted { step, .. } if step == number).then_some(record.at)
         })
     };

@@ -17,17 +17,17 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interception},
-    offline::{Lab, plan},
+    offline::{TestEnvironment, plan},
 };
 
 /// Regression: polling ran five `docker exec` calls a second during back-off. That overhead distorted the measurement
 /// and counted as outside CPU contention.
 #[tokio::test(start_paused = true)]
 async fn awaiting_a_restart_takes_few_node_commands_and_gives_correct_bounds() {
-    let mut lab = Lab::new().unwrap();
+    let mut environment = TestEnvironment::new().unwrap();
     let looks = Arc::new(AtomicUsize::new(0));
     let counted = Arc::clone(&looks);
-    lab.provider = Some(FaultyProvider::new(&lab.sim, move |action| {
+    environment.provider = Some(FaultyProvider::new(&environment.sim, move |action| {
         if matches!(action, NodeAction::Inspect { .. } | NodeAction::AwaitProcess(_)) {
             counted.fetch_add(1, Ordering::Relaxed);
         }
@@ -41,8 +41,8 @@ async fn awaiting_a_restart_takes_few_node_commands_and_gives_correct_bounds() {
         fault.times = 3;
         fault.on = Target::Node("recoup-ha-control-plane2".into());
     }
-    let ran = lab.run(&[plan], 1).await.unwrap();
-    let records = lab.records();
+    let ran = environment.run(&[plan], 1).await.unwrap();
+    let records = environment.records();
     let back: Vec<(Offset, Offset)> = records
         .iter()
         .filter_map(|record| match &record.event {
@@ -54,7 +54,7 @@ async fn awaiting_a_restart_takes_few_node_commands_and_gives_correct_bounds() {
     let away = back[2].1.since(back[0].1);
     assert!(away > Duration::from_secs(25), "the kubelet did not back off: {away:?}");
 
-    let started = starts(&lab, &records);
+    let started = starts(&environment, &records);
     for (missing, seen) in &back {
         let within = |at: &&Offset| missing <= at && *at <= seen;
         assert_eq!(started.iter().filter(within).count(), 1, "{missing} to {seen} of {started:?}");
@@ -66,13 +66,13 @@ async fn awaiting_a_restart_takes_few_node_commands_and_gives_correct_bounds() {
 }
 
 /// The true start times of the scheduler on that node, on the run's clock.
-fn starts(lab: &Lab, records: &[Record]) -> Vec<Offset> {
+fn starts(environment: &TestEnvironment, records: &[Record]) -> Vec<Offset> {
     let made = records.iter().find_map(|record| match &record.event {
         Event::ClusterReady { fingerprint, created: true, .. } => Some((record.at, &fingerprint.cluster)),
         _ => None,
     });
     let (at, name) = made.expect("a cluster was made");
-    let truth = lab.sim.cluster(name).expect("the cluster is there").truth();
+    let truth = environment.sim.cluster(name).expect("the cluster is there").truth();
     let ours = |fact: &Truth| matches!(fact, Truth::ProcessStarted(node, Process::KubeScheduler) if node == "recoup-ha-control-plane2");
     truth.into_iter().filter(|(_, fact)| ours(fact)).map(|(when, _)| at.plus(when)).collect()
 }

@@ -32,8 +32,8 @@ impl Hanging {
         Hanging(dir)
     }
 
-    fn kind(&self, limit: Duration) -> Kind {
-        Kind { program: self.0.path().join("kind"), limit }
+    fn kind(&self, limit: Duration) -> KindCli {
+        KindCli { program: self.0.path().join("kind"), limit }
     }
 
     /// The PIDs of kind and its child.

@@ -25,7 +25,7 @@ use crate::{
 };
 
 /// The maximum number of container logs that recoup collects from the application.
-const MOST_LOGS: usize = 24;
+const MAX_LOGS: usize = 24;
 const UNITS: [&str; 2] = ["kubelet", "containerd"];
 
 /// The logs that were read so far, keyed by title, for example `shop/db-0/postgres`.
@@ -69,8 +69,8 @@ impl Archive {
             let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
             let title = format!("{namespace}/{}/{}", name(&pod.metadata), container.name);
             let read = match nodes {
-                _ if self.logs.len() >= MOST_LOGS && !self.logs.contains_key(&title) => {
-                    Err(LogError::TooMany { limit: MOST_LOGS })
+                _ if self.logs.len() >= MAX_LOGS && !self.logs.contains_key(&title) => {
+                    Err(LogError::TooMany { limit: MAX_LOGS })
                 }
                 Some(nodes) => {
                     nodes.container(node, pod.metadata.uid.as_deref(), &container.name, since).await
@@ -99,9 +99,9 @@ impl Archive {
         self.add(format!("{name} on {node}"), read);
     }
 
-    fn hand_over(self, is_application: bool, secrets: &Secrets, to: &mut Collected) {
+    fn drain_into(self, is_application: bool, secrets: &Secrets, to: &mut Collected) {
         let lost = self.missing.iter().filter(|(title, _)| !self.logs.contains_key(*title));
-        to.missing.extend(lost.take(MOST_LOGS).map(|(title, why)| format!("{title}: {why}")));
+        to.missing.extend(lost.take(MAX_LOGS).map(|(title, why)| format!("{title}: {why}")));
         for (of, lines) in self.logs {
             // The size limit also counts the prefix of each line, such as its timestamp.
             if bytes(&lines) + 8 * lines.len() >= LOG_BYTES {
@@ -177,8 +177,8 @@ pub async fn collect(
     for component in components {
         of_cluster.add_component(sources, component, &system).await;
     }
-    let mut hit: Vec<ObjectRef> = system.iter().map(|pod| reference(&json!(pod))).collect();
-    hit.extend(components.iter().map(|one| ObjectRef::global("Node", &one.node)));
+    let mut component_objects: Vec<ObjectRef> = system.iter().map(|pod| reference(&json!(pod))).collect();
+    component_objects.extend(components.iter().map(|one| ObjectRef::global("Node", &one.node)));
     pods.extend(system);
     let mut statuses: BTreeMap<String, Value> =
         pods.iter().map(|pod| (reference(&json!(pod)).to_string(), json!(pod.status))).collect();
@@ -193,10 +193,12 @@ pub async fn collect(
             unread.join(", ")
         ));
     }
-    for (mut archive, objects, is_application) in [(archive, parts, true), (of_cluster, hit, false)] {
+    for (mut archive, objects, is_application) in
+        [(archive, parts, true), (of_cluster, component_objects, false)]
+    {
         let title = if is_application { "events of the application" } else { "events of the components" };
         archive.add(title.to_owned(), events(&reader, &objects, sources.since).await.map_err(LogError::Api));
-        archive.hand_over(is_application, &secrets, &mut collected);
+        archive.drain_into(is_application, &secrets, &mut collected);
     }
     if !statuses.is_empty() {
         collected.statuses = secrets.hide(&format!("{:#}\n", json!(statuses)));

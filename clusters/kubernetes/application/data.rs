@@ -16,7 +16,7 @@ use crate::kubernetes::{
     workload::manifests::NAMESPACE,
 };
 
-const CLAIM: &str = "PersistentVolumeClaim";
+const PVC_KIND: &str = "PersistentVolumeClaim";
 const ALLOW: &str = "to accept the loss of this data, add `mayDestroyData: true` to the step";
 
 /// See [`crate::application::Application::endangered`].
@@ -39,7 +39,7 @@ struct Guard<'a> {
 }
 
 /// Formats names as `a, b, c and 2 more`. Returns `None` if there are no names.
-fn some_of(names: &[String]) -> Option<String> {
+fn summarize_names(names: &[String]) -> Option<String> {
     let more = if names.len() > 3 { format!(" and {} more", names.len() - 3) } else { String::new() };
     (!names.is_empty()).then(|| format!("{}{more}", names[..names.len().min(3)].join(", ")))
 }
@@ -47,15 +47,15 @@ fn some_of(names: &[String]) -> Option<String> {
 /// Returns the pod ordinals of the StatefulSet `set` according to `version`, which is either a version of the
 /// StatefulSet or its `scale` subresource.
 fn ordinals(set: &Value, version: &Value) -> Range<u64> {
-    let whole = if version["kind"] == "Scale" { set } else { version };
-    let start = whole["spec"]["ordinals"]["start"].as_u64().unwrap_or_default();
+    let stateful_set = if version["kind"] == "Scale" { set } else { version };
+    let start = stateful_set["spec"]["ordinals"]["start"].as_u64().unwrap_or_default();
     start..start + version["spec"]["replicas"].as_u64().unwrap_or_default()
 }
 
 /// Returns the ordinal of the pod that a PVC belongs to, or `None` if the PVC is not from a template of
 /// `set`.
-fn ordinal(set: &Value, claim: &Value) -> Option<u64> {
-    let (stem, number) = claim["metadata"]["name"].as_str()?.rsplit_once('-')?;
+fn ordinal(set: &Value, pvc: &Value) -> Option<u64> {
+    let (stem, number) = pvc["metadata"]["name"].as_str()?.rsplit_once('-')?;
     let template = stem.strip_suffix(set["metadata"]["name"].as_str()?)?.strip_suffix('-')?;
     items(&set["spec"]["volumeClaimTemplates"]).find(|one| one["metadata"]["name"] == template)?;
     number.parse().ok()
@@ -92,10 +92,10 @@ impl Guard<'_> {
         }
         let since = self.own_since(object).await?;
         dependents.retain(|one| !self.is_own(one) && (since.is_none() || created(one) < since));
-        Ok(some_of(&dependents.iter().map(|one| reference(one).to_string()).collect::<Vec<_>>()))
+        Ok(summarize_names(&dependents.iter().map(|one| reference(one).to_string()).collect::<Vec<_>>()))
     }
 
-    async fn is_below(&mut self, dependent: &Value, object: &Value) -> Result<bool, Failure> {
+    async fn is_owned_by(&mut self, dependent: &Value, object: &Value) -> Result<bool, Failure> {
         let lineage = self.reader.lineage(dependent.clone()).await?;
         Ok(lineage.iter().any(|one| one["metadata"]["uid"] == object["metadata"]["uid"]))
     }
@@ -104,22 +104,21 @@ impl Guard<'_> {
     /// its pods mount.
     async fn data_of(&mut self, object: &Value) -> Result<Vec<Value>, Failure> {
         let ObjectRef { namespace, kind, .. } = reference(object);
-        let listed = self.reader.api.list_kind(CLAIM, namespace.as_deref()).await;
+        let listed = self.reader.api.list_kind(PVC_KIND, namespace.as_deref()).await;
         let mut candidates =
             if is_custom(&kind) || kind == STATEFUL_SET { listed? } else { unless_forbidden(listed)? };
         // The PVC of an ephemeral volume is meant to be deleted with its pod.
-        candidates
-            .retain(|claim| !items(&claim["metadata"]["ownerReferences"]).any(|one| one["kind"] == "Pod"));
+        candidates.retain(|pvc| !items(&pvc["metadata"]["ownerReferences"]).any(|one| one["kind"] == "Pod"));
         let mut mounted = Vec::new();
         if is_custom(&kind) && !candidates.is_empty() {
             for pod in self.reader.api.list_kind("Pod", namespace.as_deref()).await? {
                 let names = items(&pod["spec"]["volumes"])
                     .filter_map(|one| one["persistentVolumeClaim"]["claimName"].as_str());
                 let there = pod["metadata"]["namespace"].as_str().unwrap_or_default();
-                let claims: Vec<ObjectRef> =
-                    names.map(|name| ObjectRef::namespaced(there, CLAIM, name)).collect();
-                if !claims.is_empty() && self.is_below(&pod, object).await? {
-                    mounted.extend(claims);
+                let pvcs: Vec<ObjectRef> =
+                    names.map(|name| ObjectRef::namespaced(there, PVC_KIND, name)).collect();
+                if !pvcs.is_empty() && self.is_owned_by(&pod, object).await? {
+                    mounted.extend(pvcs);
                 }
             }
         }
@@ -132,7 +131,7 @@ impl Guard<'_> {
             let labels = one["metadata"]["labels"].as_object();
             let is_labelled = is_custom(&kind)
                 && labels.is_some_and(|all| all.values().any(|value| *value == object["metadata"]["name"]));
-            if is_labelled || mounted.contains(&reference(&one)) || self.is_below(&one, object).await? {
+            if is_labelled || mounted.contains(&reference(&one)) || self.is_owned_by(&one, object).await? {
                 data.push(one);
             }
         }
@@ -149,7 +148,7 @@ impl Guard<'_> {
                 foreign.push(format!("{namespace}/{}", state.name));
             }
         }
-        Ok(some_of(&foreign).map(|pods| {
+        Ok(summarize_names(&foreign).map(|pods| {
             format!(
                 "the eviction would delete the emptyDir volumes of {pods}; add `emptyDir: evict` or \
                  `emptyDir: keep` to the step"
@@ -240,9 +239,9 @@ impl Guard<'_> {
             return Ok(None);
         }
         let object = reference(set);
-        let mut claims = self.reader.api.list_kind(CLAIM, object.namespace.as_deref()).await?;
-        claims.retain(|claim| ordinal(set, claim).is_some_and(&loses));
-        let names = self.foreign(&object, claims).await?;
+        let mut pvcs = self.reader.api.list_kind(PVC_KIND, object.namespace.as_deref()).await?;
+        pvcs.retain(|pvc| ordinal(set, pvc).is_some_and(&loses));
+        let names = self.foreign(&object, pvcs).await?;
         Ok(names.map(|names| format!("{object} has `whenScaled: Delete`, and would delete {names}; {ALLOW}")))
     }
 }

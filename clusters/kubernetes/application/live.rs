@@ -24,7 +24,7 @@ use super::{
     logs::{NodeLogs, of_pod_since},
     members::Members,
     owners::Reader,
-    state::{self, Earlier},
+    state::{self, PartHistory},
 };
 use crate::{
     application::{Application, Collected, Component},
@@ -38,7 +38,7 @@ pub struct LiveApplication {
     nodes: Option<NodeLogs>,
     since: Timestamp,
     members: OnceCell<Members>,
-    earlier: Mutex<BTreeMap<ObjectRef, Earlier>>,
+    earlier: Mutex<BTreeMap<ObjectRef, PartHistory>>,
     /// The last known state of every pod that the application had, keyed by UID.
     pods: Mutex<BTreeMap<String, Pod>>,
     archive: Mutex<Archive>,

@@ -76,8 +76,8 @@ pub async fn through_api(
     let mut failed = None;
     for previous in BTreeSet::from([false, has_restarted]) {
         for (since_time, tail_lines) in [(Some(since), None), (None, Some(LAST_LINES))] {
-            let wanted = LogParams { previous, since_time, tail_lines, ..LogParams::default() };
-            match read(api, pod, container, wanted, LOG_BYTES).await {
+            let desired = LogParams { previous, since_time, tail_lines, ..LogParams::default() };
+            match read(api, pod, container, desired, LOG_BYTES).await {
                 Ok(text) => lines.extend(parse(&text, 0)),
                 Err(failure) => failed = Some(failure),
             }
@@ -99,8 +99,8 @@ pub async fn of_pod_since(api: &ObjectApi, pod: &Pod, since: Timestamp) -> Resul
         for previous in BTreeSet::from([false, has_restarted]) {
             // `sinceTime` is rounded to seconds.
             let since_time = Some(since - Duration::from_secs(1));
-            let wanted = LogParams { previous, since_time, ..LogParams::default() };
-            let text = read(api, pod, &container.name, wanted, SEARCHED_BYTES).await?;
+            let desired = LogParams { previous, since_time, ..LogParams::default() };
+            let text = read(api, pod, &container.name, desired, SEARCHED_BYTES).await?;
             if text.len() >= SEARCHED_BYTES {
                 return Err(Failure::answered(
                     400,
@@ -117,17 +117,17 @@ async fn read(
     api: &ObjectApi,
     pod: &Pod,
     container: &str,
-    wanted: LogParams,
+    desired: LogParams,
     bytes: usize,
 ) -> Result<String, Failure> {
     let pods = Api::<Pod>::namespaced(api.client(), pod.metadata.namespace.as_deref().unwrap_or_default());
-    let wanted = LogParams {
+    let desired = LogParams {
         container: Some(container.to_owned()),
         limit_bytes: bytes.try_into().ok(),
         timestamps: true,
-        ..wanted
+        ..desired
     };
-    api.within(REQUEST_TIMEOUT, pods.logs(name(&pod.metadata), &wanted)).await
+    api.within(REQUEST_TIMEOUT, pods.logs(name(&pod.metadata), &desired)).await
 }
 
 /// The log files on the nodes of a kind cluster.
@@ -137,7 +137,7 @@ pub struct NodeLogs {
 }
 
 /// Returns a script that links each log file under its inode number, because the kubelet reuses file names.
-fn linking() -> String {
+fn link_script() -> String {
     format!(
         "find /var/log/pods -name '*.log' -links 1 -printf '%i %P\\n' | while read -r number file; do \
          mkdir -p \"{LINKS}/${{file%/*}}\" && ln \"/var/log/pods/$file\" \"{LINKS}/${{file%/*}}/$number\"; done; true"
@@ -146,8 +146,8 @@ fn linking() -> String {
 
 impl NodeLogs {
     async fn run(&self, node: &str, script: &str) -> Result<String, LogError> {
-        let answer = timeout(NODE_LIMIT, self.hosts.shell(node, script)).await;
-        answer.map_err(|_| LogError::NodeTimeout { node: node.to_owned() })?.map_err(LogError::Node)
+        let response = timeout(NODE_LIMIT, self.hosts.shell(node, script)).await;
+        response.map_err(|_| LogError::NodeTimeout { node: node.to_owned() })?.map_err(LogError::Node)
     }
 
     /// Runs `script` on each of `nodes`. Errors are only logged, because they merely make the collected logs
@@ -164,12 +164,12 @@ impl NodeLogs {
 
     /// Links the log files on all nodes, and removes any links that a killed run left behind.
     pub async fn hold(&self) {
-        self.run_on(&self.nodes, &format!("rm -rf {LINKS}; {}", linking())).await;
+        self.run_on(&self.nodes, &format!("rm -rf {LINKS}; {}", link_script())).await;
     }
 
     /// Links the files that are new on these nodes.
     pub async fn update(&self, nodes: &[String]) {
-        self.run_on(nodes, &linking()).await;
+        self.run_on(nodes, &link_script()).await;
     }
 
     pub async fn release(&self) {

@@ -14,7 +14,7 @@ use recoup_model::{
 };
 
 use super::owners::{
-    Reader, WORKLOADS, is_custom, is_of_release, part_of, reference, settings_of, unless_forbidden,
+    Reader, WORKLOADS, config_sources_of, is_custom, is_of_release, part_of, reference, unless_forbidden,
 };
 use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,
@@ -76,7 +76,9 @@ impl Members {
         for namespace in BTreeSet::from_iter(settings.iter().filter_map(|one| one.namespace.as_ref())) {
             let there = unless_forbidden(reader.pods_in(namespace).await)?;
             pods.extend(
-                there.into_iter().filter(|pod| settings_of(pod).iter().any(|one| settings.contains(one))),
+                there
+                    .into_iter()
+                    .filter(|pod| config_sources_of(pod).iter().any(|one| settings.contains(one))),
             );
         }
         for selector in &scope.pods {

@@ -27,13 +27,13 @@ use crate::kubernetes::{
 pub const WORKLOADS: [&str; 4] = ["Deployment.apps", STATEFUL_SET, "DaemonSet.apps", "ReplicaSet.apps"];
 pub const STATEFUL_SET: &str = "StatefulSet.apps";
 /// The maximum number of owners to follow, because `ownerReferences` may form a cycle.
-const MOST_OWNERS: usize = 16;
+const MAX_OWNERS: usize = 16;
 
 /// Turns a 403 Forbidden error into an empty result.
-pub fn unless_forbidden<T: Default>(answer: Result<T, Failure>) -> Result<T, Failure> {
-    match answer {
+pub fn unless_forbidden<T: Default>(response: Result<T, Failure>) -> Result<T, Failure> {
+    match response {
         Err(failure) if failure.status == Some(403) => Ok(T::default()),
-        answer => answer,
+        response => response,
     }
 }
 
@@ -83,7 +83,7 @@ pub fn part_of(pod: &Pod) -> ObjectRef {
 }
 
 /// The ConfigMaps and Secrets that a pod uses in volumes and environment variables.
-pub fn settings_of(pod: &Pod) -> Vec<ObjectRef> {
+pub fn config_sources_of(pod: &Pod) -> Vec<ObjectRef> {
     let spec = json!(pod.spec);
     let namespace = pod.metadata.namespace.as_deref().unwrap_or_default();
     let mut left = vec![&spec];
@@ -147,7 +147,7 @@ impl Reader<'_> {
         let mut all = vec![object];
         let mut next = 0;
         while let Some(metadata) =
-            all.get(next).filter(|_| next < MOST_OWNERS).map(|one| one["metadata"].clone())
+            all.get(next).filter(|_| next < MAX_OWNERS).map(|one| one["metadata"].clone())
         {
             for named in metadata["ownerReferences"].as_array().map_or(&[][..], Vec::as_slice) {
                 let [version, kind, name] =

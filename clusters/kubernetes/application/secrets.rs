@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{Pod, Secret};
 use recoup_model::credentials::{SHORT, Secrets, is_secret_name};
 use serde_json::json;
 
-use super::owners::{Reader, settings_of};
+use super::owners::{Reader, config_sources_of};
 
 /// The values of a pod's environment variables whose names suggest a secret.
 fn in_variables(pod: &Pod) -> impl Iterator<Item = String> {
@@ -21,7 +21,7 @@ pub async fn secrets_of(reader: &mut Reader<'_>, pods: &[Pod]) -> (Secrets, Vec<
     let mut values = Vec::from_iter(pods.iter().flat_map(in_variables));
     let mut unread = Vec::new();
     for secret in
-        BTreeSet::from_iter(pods.iter().flat_map(settings_of).filter(|object| object.kind == "Secret"))
+        BTreeSet::from_iter(pods.iter().flat_map(config_sources_of).filter(|object| object.kind == "Secret"))
     {
         let Ok(found) = reader.get(&secret).await else {
             unread.push(secret.to_string());

@@ -23,7 +23,7 @@ const GONE: &str = "the object does not exist";
 
 /// The facts about a part of the application that recoup remembers from earlier reads.
 #[derive(Default)]
-pub struct Earlier {
+pub struct PartHistory {
     most_ready: u32,
     /// Whether the part has an owner, which may delete the part on purpose.
     is_owned: bool,
@@ -35,13 +35,14 @@ pub async fn read(
     reader: &mut Reader<'_>,
     members: &Members,
     pods: &[Pod],
-    earlier: &mut BTreeMap<ObjectRef, Earlier>,
+    earlier: &mut BTreeMap<ObjectRef, PartHistory>,
 ) -> Result<ApplicationState, Failure> {
     let mut state = ApplicationState::default();
     for object in &members.with_pods {
         let own: Vec<&Pod> = pods.iter().filter(|pod| part_of(pod) == *object).collect();
-        let ready = own.iter().map(|pod| u32::from(is_lasting(pod) && status(pod) == PodStatus::Ready)).sum();
-        let mut part = ApplicationPart { object: object.clone(), ready, wanted: None, problem: None };
+        let ready =
+            own.iter().map(|pod| u32::from(is_long_running(pod) && status(pod) == PodStatus::Ready)).sum();
+        let mut part = ApplicationPart { object: object.clone(), ready, desired: None, problem: None };
         let is_short = earlier.get(object).map(|known| ready < known.most_ready);
         let mut found = None;
         if is_short != Some(false) {
@@ -56,8 +57,8 @@ pub async fn read(
             }
             // The controller is already deleted, and its pods are waiting for garbage collection.
             (Some(None), None) => known.is_owned = true,
-            (Some(Some(now)), _) => part.wanted = wanted(now),
-            (Some(None), Some(true)) if known.is_owned => part.wanted = Some(0),
+            (Some(Some(now)), _) => part.desired = desired(now),
+            (Some(None), Some(true)) if known.is_owned => part.desired = Some(0),
             (Some(None), Some(true)) => part.problem = Some(GONE.to_owned()),
             _ => {}
         }
@@ -78,20 +79,20 @@ pub async fn read(
         state.parts.push(ApplicationPart {
             object: object.clone(),
             ready: problem.is_none().into(),
-            wanted: None,
+            desired: None,
             problem,
         });
     }
     Ok(state)
 }
 
-fn wanted(controller: &Value) -> Option<u32> {
+fn desired(controller: &Value) -> Option<u32> {
     let places = ["/spec/replicas", "/spec/instances", "/status/desiredNumberScheduled"];
     places.iter().find_map(|place| controller.pointer(place)?.as_u64()?.try_into().ok())
 }
 
 /// Whether the pod is meant to keep running (`restartPolicy: Always`), unlike the pod of a Job.
-fn is_lasting(pod: &Pod) -> bool {
+fn is_long_running(pod: &Pod) -> bool {
     pod.spec.as_ref().and_then(|spec| spec.restart_policy.as_deref()).is_none_or(|policy| policy == "Always")
 }
 
@@ -108,7 +109,7 @@ fn status(pod: &Pod) -> PodStatus {
     let states = || all_containers(pod).filter(|one| !one.ready).filter_map(|one| one.state.as_ref());
     let waiting = states().find_map(|state| state.waiting.as_ref()?.reason.as_deref());
     // A kubelet may show a container in its back-off as terminated.
-    let has_exited = is_lasting(pod) && states().any(|state| state.terminated.is_some());
+    let has_exited = is_long_running(pod) && states().any(|state| state.terminated.is_some());
     match waiting {
         _ if has_ended(pod) => PodStatus::Ended(phase.unwrap_or_default()),
         _ if deleting(&pod.metadata) => PodStatus::Terminating,
@@ -134,7 +135,7 @@ fn describe(pod: &Pod, set: &Value) -> ApplicationPod {
     // A pod that still runs the previous revision may just be waiting for its turn in a rolling update.
     let runs = status == PodStatus::NotReady("NotReady".to_owned()) || status == PodStatus::BackOff;
     let is_former = runs && set["status"]["currentRevision"].as_str() == revision;
-    let is_other = set["status"]["updateRevision"].as_str().is_some_and(|wanted| Some(wanted) != revision);
+    let is_other = set["status"]["updateRevision"].as_str().is_some_and(|desired| Some(desired) != revision);
     ApplicationPod {
         of: part_of(pod),
         name: name(&pod.metadata).to_owned(),

@@ -54,7 +54,7 @@ fn marked(mut object: Value, year: u32) -> Value {
     object
 }
 
-fn claim(name: &str) -> Value {
+fn pvc(name: &str) -> Value {
     object("PersistentVolumeClaim", name, json!({}))
 }
 
@@ -80,7 +80,7 @@ fn pod(name: &str, volume: Value) -> Value {
     object("Pod", name, json!({ "spec": { "nodeName": "w1", "volumes": [volume] }, "status": status }))
 }
 
-fn answer(objects: &[Value], path: &str) -> ResponseTemplate {
+fn respond(objects: &[Value], path: &str) -> ResponseTemplate {
     let plural = |kind: &str| kind.to_lowercase() + "s";
     let groups = KINDS.map(|(group, kinds)| {
         let resources = kinds.iter().map(|kind| {
@@ -116,7 +116,7 @@ async fn shop(objects: &[Value], named: &[&str]) -> Shop {
     let mock = MockServer::start().await;
     let objects = Arc::new(Mutex::new(objects.to_vec()));
     let served = Arc::clone(&objects);
-    let respond = move |request: &Request| answer(&served.lock().unwrap(), request.url.path());
+    let respond = move |request: &Request| respond(&served.lock().unwrap(), request.url.path());
     Mock::given(method("GET")).respond_with(respond).mount(&mock).await;
     let scope = Scope { objects: named.iter().map(|one| one.parse().unwrap()).collect(), ..Scope::default() };
     let application = LiveApplication::new(ObjectApi::new(&server(&mock.uri())), scope, None, Vec::new());
@@ -145,8 +145,7 @@ async fn scaling_endangers_the_claims_of_the_pods_that_it_or_its_undo_removes() 
         // The StatefulSet that recoup created adopted older PVCs.
         (marked(set("Delete"), 2026), 1, &[1]),
     ] {
-        let objects =
-            [set, claim("data-db-0"), claim("data-db-1"), claim("data-db-4"), claim("data-other-db-1")];
+        let objects = [set, pvc("data-db-0"), pvc("data-db-1"), pvc("data-db-4"), pvc("data-other-db-1")];
         let said = loss(&objects, scaling("shop/statefulsets/db", replicas)).await;
         let named: Vec<u32> = (0..5).filter(|n| said.contains(&format!("data-db-{n}"))).collect();
         assert!(
@@ -162,7 +161,7 @@ async fn a_custom_resource_endangers_the_claims_that_it_owns_or_mounts() {
     let set = owned(set("Retain"), &database);
     let pod = owned(pod("db-0", json!({ "persistentVolumeClaim": { "claimName": "mounted" } })), &set);
     let objects =
-        [database.clone(), set.clone(), pod, owned(claim("owned"), &set), claim("mounted"), claim("other")];
+        [database.clone(), set.clone(), pod, owned(pvc("owned"), &set), pvc("mounted"), pvc("other")];
     for hazard in [Hazard::Deletion(database.clone()), scaling("shop/database/main", 1)] {
         let said = loss(&objects, hazard).await;
         assert_eq!(
@@ -173,20 +172,20 @@ async fn a_custom_resource_endangers_the_claims_that_it_owns_or_mounts() {
     }
     let said = loss(&objects, Hazard::Deletion(set)).await;
     assert!(said.contains("/owned") && !said.contains("/mounted"), "{said}");
-    assert_eq!(loss(&[claim("other")], Hazard::Deletion(database)).await, "");
+    assert_eq!(loss(&[pvc("other")], Hazard::Deletion(database)).await, "");
     let finalized = object("Database", "main", json!({ "metadata": { "finalizers": ["example.com/drop"] } }));
     assert!(loss(&[], Hazard::Deletion(finalized)).await.contains("example.com/drop"));
 }
 
 #[tokio::test]
 async fn an_empty_dir_is_endangered_unless_recoup_created_its_pod() {
-    for (set, is_refused) in [(set("Retain"), true), (marked(set("Retain"), 2025), false)] {
+    for (set, is_rejected) in [(set("Retain"), true), (marked(set("Retain"), 2025), false)] {
         let shop = shop(&[owned(pod("db-0", json!({ "emptyDir": {} })), &set), set], &[]).await;
         let listing = ApiAction::PodsOn { node: "w1".into() };
         let pods = ObjectApi::new(&server(&shop.mock.uri())).request(&listing).await.unwrap().pods;
         assert!(pods[0].has_empty_dir);
         let said = shop.application.endangered(&Hazard::Eviction(pods)).await.unwrap();
-        assert_eq!(said.is_some_and(|said| said.contains("shop/db-0")), is_refused);
+        assert_eq!(said.is_some_and(|said| said.contains("shop/db-0")), is_rejected);
     }
 }
 
@@ -204,7 +203,7 @@ async fn the_pods_of_a_custom_resource_are_followed_and_those_of_others_are_not(
         shop.objects.lock().unwrap()[0]["metadata"]["labels"] =
             json!({ "controller-revision-hash": revision });
         let after = shop.application.state().await.unwrap();
-        assert_eq!((after.parts[0].ready, after.parts[0].wanted, after.pods.len()), (0, Some(2), 1));
+        assert_eq!((after.parts[0].ready, after.parts[0].desired, after.pods.len()), (0, Some(2), 1));
         assert_eq!(
             (&after.pods[0].status, after.pods[0].outdated),
             (&PodStatus::NotReady("ErrImageNeverPull".into()), outdated)

@@ -17,8 +17,8 @@ use super::{
     failure::{observer, timed_out},
     h2_connection::H2Connection,
     http::{AGENT, Call, Http1Client, parse, read, successful},
-    resend::once_more,
-    retry_after::{Patience, told_to_wait},
+    resend::resend_if_unprocessed,
+    retry_after::{RetryBudget, retry_delay},
 };
 use crate::{ClusterError, kubernetes::objects::waiting::PERIOD};
 
@@ -29,7 +29,7 @@ pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// The total time that an unmeasured request may wait because of `Retry-After` headers. API Priority and
 /// Fairness sends values of up to 32 s; see `maxRetryAfter` in
 /// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/util/flowcontrol/dropped_requests_tracker.go>.
-const PATIENCE: Duration = Duration::from_secs(40);
+const MAX_RETRY_WAIT: Duration = Duration::from_secs(40);
 /// Time limit of the first request on a new keep-alive connection.
 const RECONNECT_LIMIT: Duration = Duration::from_secs(2);
 /// The number of keep-alive connections to the load balancer. The load balancer forwards each connection to a
@@ -48,7 +48,7 @@ pub trait Requests: Send + Sync {
     async fn send(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure> {
         match conn {
             Conn::New => self.send_once(conn, call).await,
-            Conn::Reused => once_more(|| self.send_once(conn, call.clone())).await,
+            Conn::Reused => resend_if_unprocessed(|| self.send_once(conn, call.clone())).await,
         }
     }
 
@@ -66,57 +66,57 @@ pub trait Requests: Send + Sync {
 }
 
 /// A client that authenticates with a client certificate, for example to a kind cluster.
-struct Certified {
+struct CertificateClient {
     base: Uri,
     tls: ClientConfig,
     /// The keep-alive connections. Each connection is opened by its first request.
-    kept: Vec<H2Connection>,
+    keep_alive: Vec<H2Connection>,
     new: Http1Client,
 }
 
-impl Certified {
-    fn new(base: Uri, tls: &ClientConfig, count: usize) -> Certified {
-        let kept = (0..count).map(|_| H2Connection::new(base.clone(), tls, AGENT)).collect();
-        Certified { base, tls: tls.clone(), kept, new: Http1Client::per_request(tls.clone()) }
+impl CertificateClient {
+    fn new(base: Uri, tls: &ClientConfig, count: usize) -> CertificateClient {
+        let keep_alive = (0..count).map(|_| H2Connection::new(base.clone(), tls, AGENT)).collect();
+        CertificateClient { base, tls: tls.clone(), keep_alive, new: Http1Client::per_request(tls.clone()) }
     }
 
     /// Selects the keep-alive connection for a request. If there are several connections, quorum reads,
     /// cached reads and writes each use their own.
-    fn kept(&self, call: &Call) -> &H2Connection {
+    fn keep_alive(&self, call: &Call) -> &H2Connection {
         let index = match call.method {
             Method::GET if call.path.ends_with("resourceVersion=0") => 1,
             Method::PATCH => 2,
             _ => 0,
         };
-        &self.kept[index % self.kept.len()]
+        &self.keep_alive[index % self.keep_alive.len()]
     }
 }
 
 #[async_trait]
-impl Requests for Certified {
+impl Requests for CertificateClient {
     async fn send_once(&self, conn: Conn, call: Call) -> Result<Response<Incoming>, Failure> {
         match conn {
             Conn::New => self.new.send(call.request(&self.base, AGENT)?).await,
-            Conn::Reused => self.kept(&call).send(call).await,
+            Conn::Reused => self.keep_alive(&call).send(call).await,
         }
     }
 
     /// Reconnects sequentially: after the loss of an API server all connections may go to the other servers, and a
     /// round-robin balancer spreads three consecutive connections over three servers.
     async fn reconnect(&self) {
-        for connection in &self.kept {
-            let answer = async {
+        for connection in &self.keep_alive {
+            let response = async {
                 connection.disconnect().await;
                 // The result is ignored: the probes find out whether the server responds.
                 connection.exchange_and_discard(Call::get("/readyz")).await
             };
-            let answer = timeout(RECONNECT_LIMIT, answer).await;
-            tracing::debug!(base = %self.base, ok = matches!(answer, Ok(Ok(_))), "a keep-alive connection was opened");
+            let response = timeout(RECONNECT_LIMIT, response).await;
+            tracing::debug!(base = %self.base, ok = matches!(response, Ok(Ok(_))), "a keep-alive connection was opened");
         }
     }
 
     fn with_own_connections(&self) -> Arc<dyn Requests> {
-        Arc::new(Certified::new(self.base.clone(), &self.tls, 1))
+        Arc::new(CertificateClient::new(self.base.clone(), &self.tls, 1))
     }
 }
 
@@ -134,7 +134,7 @@ impl Server {
     /// certificate.
     pub fn new(endpoint: Endpoint, base: &str, tls: &ClientConfig) -> Result<Server, ClusterError> {
         let count = if endpoint == Endpoint::Lb { LB_CONNECTIONS } else { 1 };
-        let requests = Arc::new(Certified::new(parse_base(base)?, tls, count));
+        let requests = Arc::new(CertificateClient::new(parse_base(base)?, tls, count));
         Ok(Server { endpoint, requests, period: PERIOD })
     }
 
@@ -143,16 +143,16 @@ impl Server {
     /// If the server sends `Retry-After`, the request is retried with a fresh timeout. A
     /// [`measured`](super::retry_after::measured) request is never retried.
     pub async fn call(&self, conn: Conn, call: Call, limit: Duration) -> Result<Bytes, Failure> {
-        let mut patience = Patience::new(PATIENCE);
+        let mut retry_budget = RetryBudget::new(MAX_RETRY_WAIT);
         loop {
-            let mut told = None;
+            let mut delay = None;
             let exchange = async {
-                let answer = self.requests.send(conn, call.clone()).await?;
-                told = told_to_wait(&call.method, &answer);
-                read(successful(answer).await?).await
+                let response = self.requests.send(conn, call.clone()).await?;
+                delay = retry_delay(&call.method, &response);
+                read(successful(response).await?).await
             };
             let body = timeout(limit, exchange).await.unwrap_or_else(|_| Err(timed_out(limit)));
-            if !patience.wait(told).await {
+            if !retry_budget.wait(delay).await {
                 return body;
             }
         }

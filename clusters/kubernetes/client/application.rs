@@ -29,14 +29,14 @@ use tower::ServiceExt as _;
 use super::{
     failure::{from_chain, from_transport, observer},
     http::authority,
-    tls::{trust, trust_this_machine},
+    tls::{trust, trust_system_roots},
 };
 use crate::ClusterError;
 
 type SharedTls = LazyLock<Result<Arc<ClientConfig>, ClusterError>>;
 
 /// The TLS configuration for a proxy whose URL starts with `https://`.
-static PROXY_TLS: SharedTls = LazyLock::new(|| trust_this_machine().map(Arc::new));
+static PROXY_TLS: SharedTls = LazyLock::new(|| trust_system_roots().map(Arc::new));
 /// A placeholder for all other connections, so that they work on a host without CA certificates.
 static NO_TLS: SharedTls = LazyLock::new(|| trust(Vec::new()).map(Arc::new));
 

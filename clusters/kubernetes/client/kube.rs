@@ -12,14 +12,14 @@ use recoup_model::cluster::observation::{Conn, Failure, FailureCause, FailureCla
 
 use super::{
     api::Requests,
-    failure::{from_answer, observer},
+    failure::{from_response, observer},
     http::{APPLY, Call, JSON, MERGE, METADATA_LIST, METADATA_ONLY},
-    retry_after::{Patience, told_to_wait},
+    retry_after::{RetryBudget, retry_delay},
 };
 
 /// The total time that a read may wait because of `Retry-After` headers. The wait counts towards the caller's
 /// timeout.
-const PATIENCE: Duration = Duration::from_secs(3);
+const MAX_RETRY_WAIT: Duration = Duration::from_secs(3);
 
 /// The media types that the kube crate uses in `Accept` and `Content-Type` headers.
 const MEDIA_TYPES: [&str; 8] = [
@@ -46,12 +46,12 @@ pub fn client(requests: Arc<dyn Requests>) -> kube::Client {
 /// Sends a request, and honours `Retry-After` only for reads. A write may be a fault injection, whose time is
 /// recorded.
 async fn exchange(requests: &dyn Requests, call: Call) -> Result<Response<Incoming>, Failure> {
-    let mut patience = Patience::new(PATIENCE);
+    let mut retry_budget = RetryBudget::new(MAX_RETRY_WAIT);
     loop {
-        let answer = requests.send(Conn::Reused, call.clone()).await?;
-        let told = told_to_wait(&call.method, &answer).filter(|_| call.method == Method::GET);
-        if !patience.wait(told).await {
-            return Ok(answer);
+        let response = requests.send(Conn::Reused, call.clone()).await?;
+        let delay = retry_delay(&call.method, &response).filter(|_| call.method == Method::GET);
+        if !retry_budget.wait(delay).await {
+            return Ok(response);
         }
     }
 }
@@ -85,7 +85,7 @@ pub fn from_kube(error: kube::Error) -> Failure {
                     cause: Some(FailureCause::DisruptionBudget),
                     ..Failure::answered(status.code, &budget.message)
                 },
-                None => from_answer(status.code, &status.message),
+                None => from_response(status.code, &status.message),
             }
         }
         kube::Error::Service(error) => error

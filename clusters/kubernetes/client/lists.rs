@@ -179,8 +179,8 @@ mod tests {
     async fn a_measured_list_is_one_request() {
         let api = large(None).await;
         let attempt = Attempt { number: 0, timeout: REQUEST_TIMEOUT };
-        let answer = cluster(&api.uri(), false).observe(&Observation::Nodes, attempt).await.unwrap();
-        assert!(matches!(answer, Observed::Nodes(nodes) if nodes.len() == COUNT));
+        let response = cluster(&api.uri(), false).observe(&Observation::Nodes, attempt).await.unwrap();
+        assert!(matches!(response, Observed::Nodes(nodes) if nodes.len() == COUNT));
         assert_eq!(queries(&api).await, [""]);
     }
 }

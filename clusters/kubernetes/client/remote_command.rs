@@ -10,7 +10,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use hyper_util::rt::TokioIo;
 use recoup_model::cluster::observation::{Conn, Failure};
-use recoup_node::pod_command::{Ended, OUTPUT, PodCommand, Ran};
+use recoup_node::pod_command::{ExecResult, Finished, OUTPUT, PodCommand};
 use reqwest::Url;
 use serde_json::Value;
 use tokio::{
@@ -46,7 +46,7 @@ const LONGEST_FRAME: usize = 1 << 20;
 pub struct RemoteCommand<S> {
     socket: S,
     /// How long the socket may stay silent despite pings.
-    patience: Duration,
+    stall_timeout: Duration,
     unread: Vec<u8>,
     /// Standard output, standard error and the status.
     channels: [Vec<u8>; 3],
@@ -63,14 +63,14 @@ pub async fn start(
         .extend_pairs(words.iter().map(|word| ("command", word)));
     let path = format!("/api/v1/namespaces/{namespace}/pods/{pod}/exec?{}", url.query().unwrap_or_default());
     let began = Instant::now();
-    let answer =
+    let response =
         server.requests.send(Conn::New, Call { headers: UPGRADE, accept: "*/*", ..Call::get(path) }).await?;
-    if answer.status() != StatusCode::SWITCHING_PROTOCOLS {
-        return successful(answer)
+    if response.status() != StatusCode::SWITCHING_PROTOCOLS {
+        return successful(response)
             .await
             .and(Err(observer("the API server did not upgrade the connection to a WebSocket")));
     }
-    let socket = TokioIo::new(hyper::upgrade::on(answer).await.map_err(from_transport)?);
+    let socket = TokioIo::new(hyper::upgrade::on(response).await.map_err(from_transport)?);
     Ok(RemoteCommand::new(socket, began.elapsed()))
 }
 
@@ -89,15 +89,15 @@ fn take_frame(bytes: &mut Vec<u8>) -> Option<(u8, Vec<u8>)> {
 
 impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
     fn new(socket: S, connecting: Duration) -> RemoteCommand<S> {
-        let patience = QUIET + STALLED + connecting;
-        RemoteCommand { socket, patience, unread: Vec::new(), channels: Default::default() }
+        let stall_timeout = QUIET + STALLED + connecting;
+        RemoteCommand { socket, stall_timeout, unread: Vec::new(), channels: Default::default() }
     }
 
     /// Waits until the command exits or `deadline` passes.
     ///
     /// # Errors
     /// If the connection breaks or stalls, which says nothing about the command.
-    pub async fn wait(&mut self, deadline: Instant) -> Result<Ran, Failure> {
+    pub async fn wait(&mut self, deadline: Instant) -> Result<ExecResult, Failure> {
         let began = Instant::now();
         let mut heard = began;
         let status = loop {
@@ -112,7 +112,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
                 let code = code.and_then(|cause| cause["message"].as_str()?.parse().ok());
                 match code.or((status["status"] == "Success").then_some(0)) {
                     None => {
-                        return Ok(Ran::NotStarted(
+                        return Ok(ExecResult::NotStarted(
                             status["message"].as_str().unwrap_or_default().to_owned(),
                         ));
                     }
@@ -120,7 +120,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
                 }
             }
             let is_over = Instant::now() >= deadline;
-            if heard.elapsed() > self.patience
+            if heard.elapsed() > self.stall_timeout
                 || is_over && heard.elapsed() * 2 > began.elapsed().max(QUIET * 3)
             {
                 return Err(observer("the exec connection stalled"));
@@ -131,11 +131,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
         };
         let [stdout, stderr, _] =
             self.channels.each_ref().map(|bytes| String::from_utf8_lossy(bytes).into_owned());
-        Ok(Ran::Ended(Ended { status, stdout, stderr, took: began.elapsed() }))
+        Ok(ExecResult::Finished(Finished { status, stdout, stderr, took: began.elapsed() }))
     }
 
     /// Waits until the command exits or its connection closes.
-    pub async fn outlast(mut self) {
+    pub async fn wait_for_exit(mut self) {
         while self.status().is_none() && self.receive().await.is_ok() {}
     }
 
@@ -186,13 +186,13 @@ mod tests {
             std::io::Result::Ok(())
         });
         match RemoteCommand::new(client, Duration::ZERO).wait(Instant::now() + Duration::from_secs(5)).await {
-            Ok(Ran::Ended(ended)) => Ok((ended.status, ended.stdout)),
+            Ok(ExecResult::Finished(ended)) => Ok((ended.status, ended.stdout)),
             other => Err(other.unwrap_err().class),
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_command_is_late_only_if_the_way_to_it_still_answers() {
+    async fn a_command_is_late_only_if_the_way_to_it_still_responds() {
         let success = ["\x01", "\x01a", "\x02x", "\x01b", "\x03{\"status\":\"Success\"}"];
         assert_eq!(ended(&success, 0).await, Ok((Some(0), "ab".into())));
         let failure = "\x03{\"details\":{\"causes\":[{\"reason\":\"ExitCode\",\"message\":\"7\"}]}}";

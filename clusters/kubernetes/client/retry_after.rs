@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 /// The maximum number of retries, the same as client-go's default; see `NewRequest` in
 /// <https://github.com/kubernetes/client-go/blob/v0.35.0/rest/request.go>.
-const MOST_RETRIES: u32 = 10;
+const MAX_RETRIES: u32 = 10;
 
 tokio::task_local! {
     static MEASURED: ();
@@ -25,37 +25,37 @@ pub fn measured<F: Future>(requests: F) -> impl Future<Output = F::Output> {
 }
 
 /// The remaining retry budget of one request: the time that it may still wait, and the number of retries.
-pub struct Patience {
+pub struct RetryBudget {
     left: Duration,
     retries: u32,
 }
 
-impl Patience {
+impl RetryBudget {
     /// Allows delays that add up to `total`. Within [`measured`], allows no retries.
-    pub fn new(total: Duration) -> Patience {
+    pub fn new(total: Duration) -> RetryBudget {
         let is_measured = MEASURED.try_with(|()| ()).is_ok();
-        Patience { left: total, retries: if is_measured { 0 } else { MOST_RETRIES } }
+        RetryBudget { left: total, retries: if is_measured { 0 } else { MAX_RETRIES } }
     }
 
-    /// Sleeps for the delay that [`told_to_wait`] returned. Returns false immediately if the request must not
+    /// Sleeps for the delay that [`retry_delay`] returned. Returns false immediately if the request must not
     /// be retried.
-    pub async fn wait(&mut self, told: Option<Duration>) -> bool {
-        let Some(told) = told.filter(|told| self.retries > 0 && *told <= self.left) else { return false };
-        (self.left, self.retries) = (self.left - told, self.retries - 1);
-        tracing::debug!(?told, "waiting because the server sent Retry-After");
-        sleep(told).await;
+    pub async fn wait(&mut self, delay: Option<Duration>) -> bool {
+        let Some(delay) = delay.filter(|delay| self.retries > 0 && *delay <= self.left) else { return false };
+        (self.left, self.retries) = (self.left - delay, self.retries - 1);
+        tracing::debug!(?delay, "waiting because the server sent Retry-After");
+        sleep(delay).await;
         true
     }
 }
 
 /// Returns the `Retry-After` delay of a response if a retry is safe. After HTTP 429, any request may be
 /// retried. After a 5xx status, only reads are retried, because a write may have been applied.
-pub fn told_to_wait<B>(method: &Method, answer: &Response<B>) -> Option<Duration> {
-    let status = answer.status();
+pub fn retry_delay<B>(method: &Method, response: &Response<B>) -> Option<Duration> {
+    let status = response.status();
     let may_repeat =
         status == StatusCode::TOO_MANY_REQUESTS || (status.is_server_error() && *method == Method::GET);
     // Kubernetes sends seconds, never a date.
-    let seconds = answer.headers().get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
+    let seconds = response.headers().get(RETRY_AFTER)?.to_str().ok()?.parse().ok()?;
     may_repeat.then_some(Duration::from_secs(seconds))
 }
 
@@ -80,10 +80,10 @@ mod tests {
 
     /// Starts a mock API server that rejects `times` requests with `status` and `Retry-After`, and then
     /// returns empty lists.
-    async fn refusing(status: u16, seconds: &str, times: u64) -> MockServer {
+    async fn rejecting(status: u16, seconds: &str, times: u64) -> MockServer {
         let api = MockServer::start().await;
-        let refusal = ResponseTemplate::new(status).insert_header("Retry-After", seconds);
-        Mock::given(any()).respond_with(refusal).up_to_n_times(times).mount(&api).await;
+        let rejection = ResponseTemplate::new(status).insert_header("Retry-After", seconds);
+        Mock::given(any()).respond_with(rejection).up_to_n_times(times).mount(&api).await;
         let list = ResponseTemplate::new(200).set_body_json(json!({ "metadata": {}, "items": [] }));
         Mock::given(any()).respond_with(list).mount(&api).await;
         api
@@ -95,7 +95,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_throttled_request_waits_as_told_even_beyond_its_time_limit() {
-        let api = refusing(429, "3", 1).await;
+        let api = rejecting(429, "3", 1).await;
         let began = Instant::now();
         server(&api.uri()).delete("/x", Duration::from_secs(2)).await.unwrap();
         assert!(began.elapsed() >= Duration::from_secs(3), "{:?}", began.elapsed());
@@ -113,7 +113,7 @@ mod tests {
             (Call::get("/x"), 429, "3600", 1),
             (Call::get("/x"), 429, "soon", 1),
         ] {
-            let api = refusing(status, seconds, 20).await;
+            let api = rejecting(status, seconds, 20).await;
             let failure = server(&api.uri()).call(Conn::Reused, call, REQUEST_TIMEOUT).await.unwrap_err();
             assert!(failure.message.starts_with(&status.to_string()), "{failure}");
             assert_eq!(count_requests(&api).await, requests, "{status} {seconds}");
@@ -122,7 +122,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_step_reads_its_targets_from_a_server_that_throttles() {
-        let api = refusing(429, "0", 1).await;
+        let api = rejecting(429, "0", 1).await;
         cluster(&api.uri(), false).request(&ApiAction::Pods { of: None }).await.unwrap();
         assert_eq!(count_requests(&api).await, 2);
     }
@@ -138,20 +138,20 @@ mod tests {
             Observation::Nodes,
             Observation::Pods,
         ] {
-            let api = refusing(429, "0", 1).await;
+            let api = rejecting(429, "0", 1).await;
             let attempt = Attempt { number: 0, timeout: REQUEST_TIMEOUT };
             let failure = cluster(&api.uri(), false).observe(&observation, attempt).await.unwrap_err();
             let seen = (failure.class, count_requests(&api).await);
             assert_eq!(seen, (FailureClass::Throttled, 1), "{observation:?}");
         }
-        let api = refusing(429, "0", 1).await;
+        let api = rejecting(429, "0", 1).await;
         let target = HttpTarget::new("x", &api.uri(), None).unwrap();
         assert!(target.observe(conn, "/", REQUEST_TIMEOUT).await.is_err());
     }
 
     #[tokio::test]
     async fn a_check_of_health_does_not_wait() {
-        let api = refusing(429, "0", 3).await;
+        let api = rejecting(429, "0", 3).await;
         let mut cluster = cluster(&api.uri(), false);
         cluster.configuration.elections.clear();
         let problems = cluster.health().await.join("; ");

@@ -32,18 +32,18 @@ const PING: u8 = 6;
 const GOAWAY: u8 = 7;
 const ACK: u8 = 1;
 /// END_STREAM and END_HEADERS.
-const WHOLE: u8 = 5;
+const END_FLAGS: u8 = 5;
 /// `:status: 200`, from HPACK's static table.
 const OK: &[u8] = &[0x88];
 const REFUSED_STREAM: [u8; 4] = [0, 0, 0, 7];
 
 /// Identifies a request by the zero-based index of its connection and by its HTTP/2 stream ID.
-type Asked = (usize, u32);
+type RequestId = (usize, u32);
 
 /// An HTTP/2 server without TLS.
 struct Http2 {
     base: String,
-    asked: Arc<Mutex<Vec<Asked>>>,
+    asked: Arc<Mutex<Vec<RequestId>>>,
     /// Receives a message when a client acknowledges a ping, which proves that the client has read all
     /// earlier frames.
     pings: UnboundedReceiver<()>,
@@ -60,23 +60,23 @@ fn goaway(last: u32) -> Vec<u8> {
 }
 
 impl Http2 {
-    fn start(answer: fn(Asked) -> Vec<u8>) -> Http2 {
+    fn start(response: fn(RequestId) -> Vec<u8>) -> Http2 {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let base = format!("http://{}", listener.local_addr().unwrap());
-        let asked = Arc::<Mutex<Vec<Asked>>>::default();
+        let asked = Arc::<Mutex<Vec<RequestId>>>::default();
         let (report_ping, pings) = unbounded_channel();
         let noted = Arc::clone(&asked);
         thread::spawn(move || {
             for (number, stream) in listener.incoming().flatten().enumerate() {
                 let noted = Arc::clone(&noted);
                 let report_ping = report_ping.clone();
-                thread::spawn(move || serve(stream, number, &noted, answer, &report_ping));
+                thread::spawn(move || serve(stream, number, &noted, response, &report_ping));
             }
         });
         Http2 { base, asked, pings }
     }
 
-    fn asked(&self) -> Vec<Asked> {
+    fn asked(&self) -> Vec<RequestId> {
         self.asked.lock().unwrap().clone()
     }
 }
@@ -85,8 +85,8 @@ impl Http2 {
 fn serve(
     mut stream: TcpStream,
     number: usize,
-    asked: &Mutex<Vec<Asked>>,
-    answer: fn(Asked) -> Vec<u8>,
+    asked: &Mutex<Vec<RequestId>>,
+    response: fn(RequestId) -> Vec<u8>,
     pings: &UnboundedSender<()>,
 ) -> std::io::Result<()> {
     stream.read_exact(&mut [0; b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n".len()])?;
@@ -104,7 +104,7 @@ fn serve(
             (PING, true) => drop(pings.send(())),
             (HEADERS, _) => {
                 asked.lock().unwrap().push((number, id));
-                stream.write_all(&answer((number, id)))?;
+                stream.write_all(&response((number, id)))?;
             }
             _ => {}
         }
@@ -117,7 +117,7 @@ async fn a_request_after_a_goaway_takes_a_new_connection_and_the_one_in_flight_i
     // graceful shutdown. The third request receives no response, and no further request may follow it.
     let mut leaving = Http2::start(|asked| match asked {
         (0, 5) => [goaway(5), frame(PING, 0, 0, &[0; 8])].concat(),
-        (_, id) => frame(HEADERS, WHOLE, id, OK),
+        (_, id) => frame(HEADERS, END_FLAGS, id, OK),
     });
     let client = Arc::new(server(&leaving.base));
     let ask = || {
@@ -134,15 +134,15 @@ async fn a_request_after_a_goaway_takes_a_new_connection_and_the_one_in_flight_i
 
 #[tokio::test]
 async fn a_request_that_the_server_has_not_processed_is_sent_once_more_and_counted() {
-    let refuses = Http2::start(|asked| match asked {
+    let rejects = Http2::start(|asked| match asked {
         (0, id) => frame(RST_STREAM, 0, id, &REFUSED_STREAM),
-        (_, id) => frame(HEADERS, WHOLE, id, OK),
+        (_, id) => frame(HEADERS, END_FLAGS, id, OK),
     });
     let discards = Http2::start(|asked| match asked {
         (0, _) => goaway(0),
-        (_, id) => frame(HEADERS, WHOLE, id, OK),
+        (_, id) => frame(HEADERS, END_FLAGS, id, OK),
     });
-    for http2 in [refuses, discards] {
+    for http2 in [rejects, discards] {
         let client = server(&http2.base);
         let ask = async || noting_resends(client.call(Conn::Reused, Call::get("/"), SOON)).await;
         assert!(matches!(ask().await, (Ok(_), true)));
@@ -231,8 +231,8 @@ async fn a_request_on_a_kept_http1_connection_that_is_closed_is_not_sent_again()
     let client = Http1Client::persistent(trust(Vec::new()).unwrap(), None);
     let base = parse_base(&format!("http://{}", closing.address)).unwrap();
     let ask = || async {
-        let answer = client.send(Call::get("/").request(&base, "test")?).await?;
-        read(successful(answer).await?).await
+        let response = client.send(Call::get("/").request(&base, "test")?).await?;
+        read(successful(response).await?).await
     };
     assert_eq!(ask().await.unwrap(), "ok");
     closing.close.send(()).unwrap();

@@ -90,7 +90,7 @@ pub fn trust(authorities: Vec<CertificateDer<'static>>) -> Result<ClientConfig, 
 }
 
 /// Builds a TLS configuration that trusts the CA certificates of the local host.
-pub fn trust_this_machine() -> Result<ClientConfig, ClusterError> {
+pub fn trust_system_roots() -> Result<ClientConfig, ClusterError> {
     let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(unusable)?.with_native_roots();
     let builder = builder.map_err(|_| ClusterError::Missing {
@@ -105,7 +105,7 @@ pub fn trust_this_machine() -> Result<ClientConfig, ClusterError> {
 
 /// Builds a TLS configuration that accepts any certificate, for servers that generate a self-signed
 /// certificate at every start.
-pub fn trust_anybody() -> Result<ClientConfig, ClusterError> {
+pub fn trust_any_certificate() -> Result<ClientConfig, ClusterError> {
     let mut tls = trust(Vec::new())?;
     tls.dangerous().set_certificate_verifier(Arc::new(AnyCertificate(Arc::new(ring::default_provider()))));
     Ok(tls)
@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_kubeconfig_that_lacks_something_is_refused() {
+    fn a_kubeconfig_that_lacks_something_is_rejected() {
         let kubeconfig = "clusters:\n- cluster:\n    certificate-authority-data: QUJD\n    server: https://127.0.0.1:1\n\
             users:\n- user:\n    client-certificate-data: QUJD\n    client-key-data: QUJD\n";
         let error = |text: &str| read_kubeconfig(text).map(drop).unwrap_err().to_string();

@@ -32,12 +32,12 @@ impl DeclaredClient {
     {
         let mut grpc = Grpc::new(self.0.clone());
         grpc.ready().await.map_err(from_transport)?;
-        let answer =
+        let response =
             grpc.unary(Request::new(request), PathAndQuery::from_static(method), ProstCodec::default());
-        Ok(answer.await.map_err(from_grpc)?.into_inner())
+        Ok(response.await.map_err(from_grpc)?.into_inner())
     }
 
-    async fn read(&self, keys: Keys) -> Result<Pairs, Failure> {
+    async fn read(&self, keys: RangeRequest) -> Result<RangeResponse, Failure> {
         self.call("/etcdserverpb.KV/Range", keys).await
     }
 }
@@ -55,14 +55,14 @@ impl Client for DeclaredClient {
     }
 
     async fn status(&self) -> Result<Status, Failure> {
-        let State { header, version, leader, term, applied } =
+        let StatusResponse { header, version, leader, term, applied } =
             self.call("/etcdserverpb.Maintenance/Status", ()).await?;
         Ok(Status { member: header.unwrap_or_default().member, leader, term, applied, version })
     }
 
     async fn alarms(&self) -> Result<Vec<String>, Failure> {
         // The default request lists all alarms.
-        let Alarms { alarms } = self.call("/etcdserverpb.Maintenance/Alarm", ()).await?;
+        let AlarmResponse { alarms } = self.call("/etcdserverpb.Maintenance/Alarm", ()).await?;
         let name = |alarm: Alarm| match alarm.kind {
             1 => "NOSPACE",
             2 => "CORRUPT",
@@ -72,16 +72,16 @@ impl Client for DeclaredClient {
     }
 
     async fn members(&self) -> Result<Vec<ListedMember>, Failure> {
-        let Members { members } = self.call("/etcdserverpb.Cluster/MemberList", ()).await?;
-        let listed = members.into_iter().map(|Listed { id, name, peer_urls, client_urls, learner }| {
+        let MemberListResponse { members } = self.call("/etcdserverpb.Cluster/MemberList", ()).await?;
+        let listed = members.into_iter().map(|MemberEntry { id, name, peer_urls, client_urls, learner }| {
             ListedMember { id: format!("{id:x}"), name, peer_urls, client_urls, learner, reachable: None }
         });
         Ok(listed.collect())
     }
 
     async fn hash(&self, revision: i64) -> Result<DataHash, Failure> {
-        let Hashed { header, hash, compacted } =
-            self.call("/etcdserverpb.Maintenance/HashKV", UpTo { revision }).await?;
+        let HashKvResponse { header, hash, compacted } =
+            self.call("/etcdserverpb.Maintenance/HashKV", HashKvRequest { revision }).await?;
         Ok(DataHash {
             compacted,
             revision: hashed_revision(revision, header.map(|header| header.revision)),
@@ -90,28 +90,30 @@ impl Client for DeclaredClient {
     }
 
     async fn put(&self, key: Vec<u8>, value: Vec<u8>) -> Result<Option<i64>, Failure> {
-        let Written { header } = self.call("/etcdserverpb.KV/Put", Put { key, value }).await?;
+        let PutResponse { header } = self.call("/etcdserverpb.KV/Put", PutRequest { key, value }).await?;
         Ok(header.map(|header| header.revision))
     }
 
     async fn revision_of(&self, key: Vec<u8>) -> Result<Option<i64>, Failure> {
-        let answer = self.read(Keys { from: key, without_values: true, ..Keys::default() }).await?;
-        Ok(answer.pairs.first().map(|pair| pair.revision))
+        let response =
+            self.read(RangeRequest { from: key, without_values: true, ..RangeRequest::default() }).await?;
+        Ok(response.pairs.first().map(|pair| pair.revision))
     }
 
     async fn range(&self, from: Vec<u8>, to: Vec<u8>, limit: i64) -> Result<Page, Failure> {
-        let Pairs { pairs, more } = self.read(Keys { from, to, limit, without_values: false }).await?;
+        let RangeResponse { pairs, more } =
+            self.read(RangeRequest { from, to, limit, without_values: false }).await?;
         Ok(Page { pairs: pairs.into_iter().map(|pair| (pair.key, pair.value)).collect(), more })
     }
 
     async fn delete(&self, from: Vec<u8>, to: Vec<u8>) -> Result<(), Failure> {
-        self.call("/etcdserverpb.KV/DeleteRange", Deletion { from, to }).await
+        self.call("/etcdserverpb.KV/DeleteRange", DeleteRangeRequest { from, to }).await
     }
 }
 
 /// etcd's `ResponseHeader`.
 #[derive(Clone, Message)]
-pub(super) struct Header {
+pub(super) struct ResponseHeader {
     #[prost(uint64, tag = 2)]
     pub member: u64,
     #[prost(int64, tag = 3)]
@@ -120,9 +122,9 @@ pub(super) struct Header {
 
 /// `StatusResponse`.
 #[derive(Clone, Message)]
-pub(super) struct State {
+pub(super) struct StatusResponse {
     #[prost(message, optional, tag = 1)]
-    pub header: Option<Header>,
+    pub header: Option<ResponseHeader>,
     #[prost(string, tag = 2)]
     pub version: String,
     #[prost(uint64, tag = 4)]
@@ -135,7 +137,7 @@ pub(super) struct State {
 
 /// `AlarmResponse`.
 #[derive(Clone, Message)]
-pub(super) struct Alarms {
+pub(super) struct AlarmResponse {
     #[prost(message, repeated, tag = 2)]
     pub alarms: Vec<Alarm>,
 }
@@ -149,14 +151,14 @@ pub(super) struct Alarm {
 
 /// `MemberListResponse`.
 #[derive(Clone, Message)]
-pub(super) struct Members {
+pub(super) struct MemberListResponse {
     #[prost(message, repeated, tag = 2)]
-    pub members: Vec<Listed>,
+    pub members: Vec<MemberEntry>,
 }
 
 /// `Member`.
 #[derive(Clone, Message)]
-pub(super) struct Listed {
+pub(super) struct MemberEntry {
     #[prost(uint64, tag = 1)]
     pub id: u64,
     #[prost(string, tag = 2)]
@@ -171,16 +173,16 @@ pub(super) struct Listed {
 
 /// `HashKVRequest`.
 #[derive(Clone, Message)]
-pub(super) struct UpTo {
+pub(super) struct HashKvRequest {
     #[prost(int64, tag = 1)]
     pub revision: i64,
 }
 
 /// `HashKVResponse`.
 #[derive(Clone, Message)]
-pub(super) struct Hashed {
+pub(super) struct HashKvResponse {
     #[prost(message, optional, tag = 1)]
-    pub header: Option<Header>,
+    pub header: Option<ResponseHeader>,
     #[prost(uint32, tag = 2)]
     pub hash: u32,
     #[prost(int64, tag = 3)]
@@ -189,7 +191,7 @@ pub(super) struct Hashed {
 
 /// `PutRequest`.
 #[derive(Clone, Message)]
-pub(super) struct Put {
+pub(super) struct PutRequest {
     #[prost(bytes = "vec", tag = 1)]
     pub key: Vec<u8>,
     #[prost(bytes = "vec", tag = 2)]
@@ -198,14 +200,14 @@ pub(super) struct Put {
 
 /// `PutResponse`.
 #[derive(Clone, Message)]
-pub(super) struct Written {
+pub(super) struct PutResponse {
     #[prost(message, optional, tag = 1)]
-    pub header: Option<Header>,
+    pub header: Option<ResponseHeader>,
 }
 
 /// `RangeRequest`.
 #[derive(Clone, Message)]
-pub(super) struct Keys {
+pub(super) struct RangeRequest {
     #[prost(bytes = "vec", tag = 1)]
     pub from: Vec<u8>,
     #[prost(bytes = "vec", tag = 2)]
@@ -218,7 +220,7 @@ pub(super) struct Keys {
 
 /// `RangeResponse`.
 #[derive(Clone, Message)]
-pub(super) struct Pairs {
+pub(super) struct RangeResponse {
     #[prost(message, repeated, tag = 2)]
     pub pairs: Vec<Pair>,
     #[prost(bool, tag = 3)]
@@ -238,7 +240,7 @@ pub(super) struct Pair {
 
 /// `DeleteRangeRequest`.
 #[derive(Clone, Message)]
-pub(super) struct Deletion {
+pub(super) struct DeleteRangeRequest {
     #[prost(bytes = "vec", tag = 1)]
     pub from: Vec<u8>,
     #[prost(bytes = "vec", tag = 2)]

@@ -27,25 +27,25 @@ impl Client for GeneratedClient {
     }
 
     async fn status(&self) -> Result<Status, Failure> {
-        let answer = self.0.maintenance_client().status().await.map_err(failure)?;
+        let response = self.0.maintenance_client().status().await.map_err(failure)?;
         Ok(Status {
-            member: answer.header().map(ResponseHeader::member_id).unwrap_or_default(),
-            leader: answer.leader(),
-            term: answer.raft_term(),
-            applied: answer.raft_applied_index(),
-            version: answer.version().to_owned(),
+            member: response.header().map(ResponseHeader::member_id).unwrap_or_default(),
+            leader: response.leader(),
+            term: response.raft_term(),
+            applied: response.raft_applied_index(),
+            version: response.version().to_owned(),
         })
     }
 
     async fn alarms(&self) -> Result<Vec<String>, Failure> {
-        let answer = self.0.maintenance_client().alarm(AlarmAction::Get, AlarmType::None, None).await;
-        let answer = answer.map_err(failure)?;
-        Ok(answer.alarms().iter().map(|one| one.alarm().as_str_name().to_owned()).collect())
+        let response = self.0.maintenance_client().alarm(AlarmAction::Get, AlarmType::None, None).await;
+        let response = response.map_err(failure)?;
+        Ok(response.alarms().iter().map(|one| one.alarm().as_str_name().to_owned()).collect())
     }
 
     async fn members(&self) -> Result<Vec<ListedMember>, Failure> {
-        let answer = self.0.cluster_client().member_list().await.map_err(failure)?;
-        let listed = answer.members().iter().map(|member| ListedMember {
+        let response = self.0.cluster_client().member_list().await.map_err(failure)?;
+        let listed = response.members().iter().map(|member| ListedMember {
             id: format!("{:x}", member.id()),
             name: member.name().to_owned(),
             peer_urls: member.peer_urls().to_vec(),
@@ -57,27 +57,27 @@ impl Client for GeneratedClient {
     }
 
     async fn hash(&self, revision: i64) -> Result<DataHash, Failure> {
-        let answer = self.0.maintenance_client().hash_kv(revision).await.map_err(failure)?;
-        let revision = hashed_revision(revision, answer.header().map(ResponseHeader::revision));
-        Ok(DataHash { compacted: answer.compact_version(), revision, hash: answer.hash() })
+        let response = self.0.maintenance_client().hash_kv(revision).await.map_err(failure)?;
+        let revision = hashed_revision(revision, response.header().map(ResponseHeader::revision));
+        Ok(DataHash { compacted: response.compact_version(), revision, hash: response.hash() })
     }
 
     async fn put(&self, key: Vec<u8>, value: Vec<u8>) -> Result<Option<i64>, Failure> {
-        let answer = self.0.kv_client().put(key, value, None).await.map_err(failure)?;
-        Ok(answer.header().map(ResponseHeader::revision))
+        let response = self.0.kv_client().put(key, value, None).await.map_err(failure)?;
+        Ok(response.header().map(ResponseHeader::revision))
     }
 
     async fn revision_of(&self, key: Vec<u8>) -> Result<Option<i64>, Failure> {
         let options = GetOptions::new().with_keys_only();
-        let answer = self.0.kv_client().get(key, Some(options)).await.map_err(failure)?;
-        Ok(answer.kvs().first().map(KeyValue::mod_revision))
+        let response = self.0.kv_client().get(key, Some(options)).await.map_err(failure)?;
+        Ok(response.kvs().first().map(KeyValue::mod_revision))
     }
 
     async fn range(&self, from: Vec<u8>, to: Vec<u8>, limit: i64) -> Result<Page, Failure> {
         let options = GetOptions::new().with_range(to).with_limit(limit);
-        let mut answer = self.0.kv_client().get(from, Some(options)).await.map_err(failure)?;
-        let more = answer.more();
-        Ok(Page { pairs: answer.take_kvs().into_iter().map(KeyValue::into_key_value).collect(), more })
+        let mut response = self.0.kv_client().get(from, Some(options)).await.map_err(failure)?;
+        let more = response.more();
+        Ok(Page { pairs: response.take_kvs().into_iter().map(KeyValue::into_key_value).collect(), more })
     }
 
     async fn delete(&self, from: Vec<u8>, to: Vec<u8>) -> Result<(), Failure> {

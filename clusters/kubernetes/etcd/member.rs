@@ -124,8 +124,8 @@ impl<C: Client> Member<C> {
         limit: Duration,
         call: impl Future<Output = Result<T, Failure>>,
     ) -> Result<T, Failure> {
-        if let Ok(answer) = timeout(limit, call).await {
-            return answer;
+        if let Ok(response) = timeout(limit, call).await {
+            return response;
         }
         let old = self.client.lock().unwrap_or_else(PoisonError::into_inner).1.elapsed() > RECONNECT;
         if old && let Ok(client) = C::new(&self.url, self.grpc_tls.clone()).await {

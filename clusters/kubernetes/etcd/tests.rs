@@ -25,8 +25,8 @@ use super::{
     Member,
     client::Client,
     declared::{
-        Alarm, Alarms, DeclaredClient, Deletion, Header, Keys, Listed, Members, Pair, Pairs, Put, State,
-        Written,
+        Alarm, AlarmResponse, DeclaredClient, DeleteRangeRequest, MemberEntry, MemberListResponse, Pair,
+        PutRequest, PutResponse, RangeRequest, RangeResponse, ResponseHeader, StatusResponse,
     },
     list_members, observed,
 };
@@ -38,39 +38,41 @@ const NODE_LEASE: &[u8] = b"/registry/leases/kube-node-lease/w";
 type Store = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Returns the response to a call, or a gRPC status code. A page has at most two key-value pairs.
-fn answer(store: &mut Store, method: &str, request: &[u8]) -> Result<Vec<u8>, u8> {
-    let header = Some(Header { member: 0xa1, revision: 41 });
+fn respond(store: &mut Store, method: &str, request: &[u8]) -> Result<Vec<u8>, u8> {
+    let header = Some(ResponseHeader { member: 0xa1, revision: 41 });
     Ok(match method {
         "/etcdserverpb.Maintenance/Status" => {
-            State { header, version: "3.6.1".into(), leader: 0xb2, term: 3, applied: 9 }.encode_to_vec()
+            StatusResponse { header, version: "3.6.1".into(), leader: 0xb2, term: 3, applied: 9 }
+                .encode_to_vec()
         }
         "/etcdserverpb.Maintenance/Alarm" if request.is_empty() => {
-            Alarms { alarms: [1, 2, 1].map(|kind| Alarm { kind }).into() }.encode_to_vec()
+            AlarmResponse { alarms: [1, 2, 1].map(|kind| Alarm { kind }).into() }.encode_to_vec()
         }
         "/etcdserverpb.Cluster/MemberList" => {
             let peer_urls = vec!["peer".into()];
             let client_urls = vec!["client".into()];
-            let member = Listed { id: 0xa1, name: "cp".into(), peer_urls, client_urls, learner: true };
-            Members { members: vec![member] }.encode_to_vec()
+            let member = MemberEntry { id: 0xa1, name: "cp".into(), peer_urls, client_urls, learner: true };
+            MemberListResponse { members: vec![member] }.encode_to_vec()
         }
-        "/etcdserverpb.KV/Put" => match Put::decode(request).unwrap() {
-            Put { value, .. } if value == b"8" => return Err(8),
-            Put { value, .. } if value == b"14" => return Err(14),
-            Put { key, value } => {
+        "/etcdserverpb.KV/Put" => match PutRequest::decode(request).unwrap() {
+            PutRequest { value, .. } if value == b"8" => return Err(8),
+            PutRequest { value, .. } if value == b"14" => return Err(14),
+            PutRequest { key, value } => {
                 store.insert(key, value);
-                Written { header }.encode_to_vec()
+                PutResponse { header }.encode_to_vec()
             }
         },
         "/etcdserverpb.KV/Range" => {
-            let Keys { from, to, limit, without_values } = Keys::decode(request).unwrap();
+            let RangeRequest { from, to, limit, without_values } = RangeRequest::decode(request).unwrap();
             assert_eq!((without_values, limit), if to.is_empty() { (true, 0) } else { (false, 5000) });
             let found = store.iter().filter(|(key, _)| **key == from || (&from..&to).contains(key));
             let mut found =
                 found.map(|(key, value)| Pair { key: key.clone(), revision: 7, value: value.clone() });
-            Pairs { pairs: found.by_ref().take(2).collect(), more: found.next().is_some() }.encode_to_vec()
+            RangeResponse { pairs: found.by_ref().take(2).collect(), more: found.next().is_some() }
+                .encode_to_vec()
         }
         "/etcdserverpb.KV/DeleteRange" => {
-            let Deletion { from, to } = Deletion::decode(request).unwrap();
+            let DeleteRangeRequest { from, to } = DeleteRangeRequest::decode(request).unwrap();
             store.retain(|key, _| !(&from..&to).contains(&key));
             Vec::new()
         }
@@ -87,7 +89,7 @@ async fn serve(store: Arc<Mutex<Store>>) -> SocketAddr {
         async move {
             let method = request.uri().path().to_owned();
             let framed = request.collect().await.unwrap().to_bytes();
-            let (body, status) = match answer(&mut store.lock().unwrap(), &method, &framed[5..]) {
+            let (body, status) = match respond(&mut store.lock().unwrap(), &method, &framed[5..]) {
                 Ok(body) => {
                     ([&[0][..], &u32::try_from(body.len()).unwrap().to_be_bytes(), &body].concat(), 0)
                 }

@@ -194,10 +194,10 @@ impl KubernetesCluster {
         match self.api.lb.read::<Deployment>(apps("deployments", WORKLOAD), REQUEST_TIMEOUT).await {
             Ok(deployment) => {
                 let status = deployment.status.unwrap_or_default();
-                let [available, wanted] =
+                let [available, requested] =
                     [status.available_replicas, status.replicas].map(Option::unwrap_or_default);
-                (available < wanted || wanted == 0)
-                    .then(|| format!("{available} of {wanted} canary pods are available"))
+                (available < requested || requested == 0)
+                    .then(|| format!("{available} of {requested} canary pods are available"))
             }
             Err(failure) => Some(format!("the Deployment of the canary pods cannot be read: {failure}")),
         }

@@ -21,7 +21,7 @@ use crate::kubernetes::{
 
 /// The kubelet resets a container's back-off after twice the maximum back-off of 300 s; see `hasExpired` in
 /// <https://github.com/kubernetes/client-go/blob/v0.35.0/util/flowcontrol/backoff.go>.
-const REMEMBERED: Duration = Duration::from_secs(600);
+const BACKOFF_RESET: Duration = Duration::from_secs(600);
 /// If the container of a static pod starts within this time after its kubelet, the start is part of the boot
 /// and not a restart.
 const BOOT: SignedDuration = SignedDuration::from_secs(90);
@@ -97,7 +97,7 @@ fn last_restart(pod: &Pod, now: Timestamp) -> Option<Restart> {
     if has_ended(pod) {
         return None;
     }
-    let remembered = SignedDuration::try_from(REMEMBERED).unwrap_or(SignedDuration::ZERO);
+    let remembered = SignedDuration::try_from(BACKOFF_RESET).unwrap_or(SignedDuration::ZERO);
     let recent = |at: &Timestamp| now.duration_since(*at) < remembered;
     let ended = containers(pod).iter().filter_map(|container| {
         let states = [&container.last_state, &container.state].into_iter().flatten();

@@ -88,8 +88,8 @@ mod tests {
         for (list, item) in
             [("kube-system/pods", pod), ("kube-system/events", event), ("recoup/pods", json!({}))]
         {
-            let answer = ResponseTemplate::new(200).set_body_json(json!({ "items": [item] }));
-            Mock::given(path(format!("/api/v1/namespaces/{list}"))).respond_with(answer).mount(&api).await;
+            let response = ResponseTemplate::new(200).set_body_json(json!({ "items": [item] }));
+            Mock::given(path(format!("/api/v1/namespaces/{list}"))).respond_with(response).mount(&api).await;
         }
         let mut cluster = example::cluster(&api.uri(), true);
         cluster.configuration.elections.clear();

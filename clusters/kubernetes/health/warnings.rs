@@ -24,12 +24,12 @@ const MANY_NODES: usize = 10;
 
 /// The only part of a pod that is deserialized, because a cluster may have 100,000 pods.
 #[derive(Deserialize)]
-struct Placed {
-    metadata: Place,
+struct PartialPod {
+    metadata: PartialMetadata,
 }
 
 #[derive(Deserialize)]
-struct Place {
+struct PartialMetadata {
     namespace: Option<String>,
 }
 
@@ -37,7 +37,7 @@ impl KubernetesCluster {
     /// Returns warnings about the pods that experiments would disrupt, and about signs of a production
     /// cluster.
     pub async fn warnings(&self) -> Vec<String> {
-        let pods = self.api.lb.list_metadata::<Placed>("/api/v1/pods", REQUEST_TIMEOUT).await;
+        let pods = self.api.lb.list_metadata::<PartialPod>("/api/v1/pods", REQUEST_TIMEOUT).await;
         let namespaces = pods.map(|pods| pods.into_iter().filter_map(|pod| pod.metadata.namespace).collect());
         let mut warnings = describe(&self.fingerprint.cluster, self.fingerprint.nodes.len(), namespaces);
         let apis = self.api.lb.list("/apis/apiregistration.k8s.io/v1/apiservices", REQUEST_TIMEOUT).await;

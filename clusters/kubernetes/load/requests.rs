@@ -30,7 +30,7 @@ use crate::{
             api::{Api, REQUEST_TIMEOUT, parse_base},
             h2_connection::H2Connection,
             http::{Call, JSON, MERGE, read, successful},
-            resend::once_more,
+            resend::resend_if_unprocessed,
         },
         objects::namespace,
         state::KubernetesCluster,
@@ -115,25 +115,25 @@ impl ApiLoad {
         cluster: &KubernetesCluster,
         addresses: &[SocketAddr],
         tls: &ClientConfig,
-        wanted: &LoadSettings,
+        requested: &LoadSettings,
     ) -> Result<ApiLoad, ClusterError> {
         let api = &cluster.api;
         let deadline = Instant::now() + LOAD_SETUP_TIMEOUT;
-        namespace::claim(&api.lb, LOAD_NAMESPACE, deadline).await?;
+        namespace::wait_until_available(&api.lb, LOAD_NAMESPACE, deadline).await?;
         namespace::manifest(LOAD_NAMESPACE).apply(&api.lb, deadline).await?;
-        let names: Vec<String> = (0..wanted.objects).map(|number| format!("standing-{number}")).collect();
+        let names: Vec<String> = (0..requested.objects).map(|number| format!("standing-{number}")).collect();
         for some in names.chunks(AT_ONCE) {
             let created = some.iter().map(|name| {
                 let path = format!("{}/{name}", config_maps());
-                let manifest = Manifest { path, object: config_map(name, wanted.size) };
+                let manifest = Manifest { path, object: config_map(name, requested.size) };
                 async move { manifest.apply(&api.lb, deadline).await }
             });
             try_join_all(created).await?;
         }
-        let connections = LoadConnections::open(addresses, tls, wanted.connections).await?;
+        let connections = LoadConnections::open(addresses, tls, requested.connections).await?;
         let api = Arc::clone(api);
         let services = ApiServices::new(cluster);
-        Ok(ApiLoad { api, connections, services, settings: wanted.clone(), created: Mutex::default() })
+        Ok(ApiLoad { api, connections, services, settings: requested.clone(), created: Mutex::default() })
     }
 
     fn as_user(&self, call: Call) -> Call {
@@ -145,7 +145,8 @@ impl ApiLoad {
         while let Some(token) = next {
             let call = self.as_user(Call::get(format!("{}?limit={PAGE}&continue={token}", config_maps())));
             next = find_continue(
-                &read(successful(once_more(|| connection.send(call.clone())).await?).await?).await?,
+                &read(successful(resend_if_unprocessed(|| connection.send(call.clone())).await?).await?)
+                    .await?,
             );
         }
         Ok(())

@@ -220,7 +220,7 @@ impl ApiServices {
     ) -> BTreeMap<String, RouteTime> {
         let host = &host_name(number);
         let timed = self.nodes.iter().map(|node| async move {
-            let time = match self.await_answer(node, address, host, changed, limit).await {
+            let time = match self.await_response(node, address, host, changed, limit).await {
                 Some(low) => RouteTime { low: Span(low), high: Some(Span(sent.elapsed())) },
                 // If the pod is not reachable directly either, the failure says nothing about the route.
                 None => {
@@ -235,7 +235,7 @@ impl ApiServices {
 
     /// Polls a new Service from `node` until the Service responds. Returns the time from `created` to the
     /// last request before the successful request, or `None` if no request succeeded within `limit`.
-    async fn await_answer(
+    async fn await_response(
         &self,
         node: &Node,
         address: SocketAddr,

@@ -19,7 +19,7 @@ use recoup_model::{
 use serde_json::{Value, json};
 
 use super::{
-    api::{ObjectApi, lock, refusal},
+    api::{ObjectApi, lock, rejection},
     waiting::PERIOD,
 };
 use crate::{
@@ -100,7 +100,7 @@ impl Objects for ObjectApi {
             ApiAction::Note(note) => self.note(note).await,
             ApiAction::ClearNote { id } => self.clear_note(id).await,
             ApiAction::ReuseAddress { .. } => {
-                Err(refusal(400, "reusing a pod's IP address requires access to the nodes"))
+                Err(rejection(400, "reusing a pod's IP address requires access to the nodes"))
             }
         };
         changed.map(ApiReport::of_change)
@@ -121,10 +121,10 @@ impl Objects for ObjectApi {
 }
 
 /// Turns a 404 Not Found error into `None`.
-pub fn unless_missing<T>(answer: Result<T, Failure>) -> Result<Option<T>, Failure> {
-    match answer {
+pub fn unless_missing<T>(response: Result<T, Failure>) -> Result<Option<T>, Failure> {
+    match response {
         Err(failure) if failure.status == Some(404) => Ok(None),
-        answer => answer.map(Some),
+        response => response.map(Some),
     }
 }
 
@@ -156,7 +156,7 @@ impl ObjectApi {
             self.within(REQUEST_TIMEOUT, api.list_metadata(&first)).await?.metadata.resource_version;
         revision
             .and_then(|text| text.parse().ok())
-            .ok_or_else(|| refusal(400, "the API server returned a resourceVersion that is not a number"))
+            .ok_or_else(|| rejection(400, "the API server returned a resourceVersion that is not a number"))
     }
 
     /// Reads an object. Returns `None` if the object or its kind does not exist.
@@ -199,11 +199,11 @@ impl ObjectApi {
         object: &ObjectRef,
         part: Part,
     ) -> Result<Option<Value>, Failure> {
-        let answer = match part {
+        let response = match part {
             Part::Whole => self.within(REQUEST_TIMEOUT, api.get(&object.name)).await,
             Part::Scale => self.within(REQUEST_TIMEOUT, api.get_subresource("scale", &object.name)).await,
         };
-        Ok(unless_missing(answer)?.map(|found| json!(found)))
+        Ok(unless_missing(response)?.map(|found| json!(found)))
     }
 
     /// Reads an object, after waiting for any pending deletion to finish. Returns `None` if the object does
@@ -224,7 +224,7 @@ impl ObjectApi {
             };
             self.report(format!("waiting for the deletion of {object}"));
             if !poll.again().await {
-                let failure = refusal(423, format!("{object} was deleted, but {}", what_keeps(&now)));
+                let failure = rejection(423, format!("{object} was deleted, but {}", deletion_blocker(&now)));
                 return Err(Failure { cause: Some(FailureCause::Terminating), ..failure });
             }
         }
@@ -248,7 +248,7 @@ impl ObjectApi {
         let now = self.settled(&api, &object).await?;
         let mut after = None;
         if let (None, Some(namespace)) = (&now, &object.namespace) {
-            self.check_claims(manifest, namespace).await?;
+            self.check_pvc_adoption(manifest, namespace).await?;
         }
         if compare && now.as_ref().is_some_and(|now| !contains(now, manifest)) {
             // Only the server can normalize values, for example `0.5` to `500m`.
@@ -263,12 +263,12 @@ impl ObjectApi {
 /// True if the object has every field of the manifest, with the same value.
 fn contains(object: &Value, manifest: &Value) -> bool {
     match manifest.as_object() {
-        Some(fields) => fields.iter().all(|(key, wanted)| contains(&object[key], wanted)),
+        Some(fields) => fields.iter().all(|(key, desired)| contains(&object[key], desired)),
         None => manifest.is_null() || object == manifest,
     }
 }
 
-pub(super) fn what_keeps(object: &Value) -> String {
+pub(super) fn deletion_blocker(object: &Value) -> String {
     let conditions = object["status"]["conditions"].as_array().into_iter().flatten();
     let raised = conditions.filter(|one| object["kind"] == "Namespace" && one["status"] == "True");
     let why: Vec<&str> = raised.filter_map(|one| one["message"].as_str()).collect();

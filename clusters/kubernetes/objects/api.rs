@@ -45,12 +45,12 @@ pub struct ObjectApi {
 }
 
 /// Creates a failure for a problem that recoup itself detects. The message is not truncated.
-pub fn refusal(status: u16, why: impl std::fmt::Display) -> Failure {
+pub fn rejection(status: u16, why: impl std::fmt::Display) -> Failure {
     Failure { class: FailureClass::Rejected, ..Failure::answered(status, why) }
 }
 
 /// Whether the API server rejected the request, and would also reject a retry.
-pub fn is_refusal(failure: &Failure) -> bool {
+pub fn is_rejection(failure: &Failure) -> bool {
     // An API server that has just started briefly knows no RBAC roles.
     failure.class == FailureClass::Rejected && !failure.is(FailureCause::UnknownRole)
 }
@@ -105,8 +105,8 @@ impl ObjectApi {
         limit: Duration,
         request: impl Future<Output = kube::Result<T>>,
     ) -> Result<T, Failure> {
-        let answer = timeout(limit, request).await.map_err(|_| timed_out(limit));
-        answer.and_then(|answer| answer.map_err(from_kube)).inspect_err(|failure| {
+        let response = timeout(limit, request).await.map_err(|_| timed_out(limit));
+        response.and_then(|response| response.map_err(from_kube)).inspect_err(|failure| {
             if !matches!(failure.class, FailureClass::Rejected | FailureClass::Throttled) {
                 *lock(&self.client) = None;
             }
@@ -125,7 +125,7 @@ impl ObjectApi {
 
     /// Fails if API discovery is still incomplete. An API server that has just started serves requests before
     /// it lists all its kinds. If recoup may not query `/readyz`, discovery counts as complete.
-    async fn require_whole_discovery(&self, limit: Duration) -> Result<(), Failure> {
+    async fn require_complete_discovery(&self, limit: Duration) -> Result<(), Failure> {
         let mut request = hyper::Request::new(Vec::new());
         *request.uri_mut() = hyper::Uri::from_static("/readyz/poststarthook/apiservice-discovery-controller");
         match self.within(limit, self.client().request_text(request)).await {
@@ -152,7 +152,7 @@ impl ObjectApi {
         }
         let mut resources = self.discover(limit).await?;
         if resources.find(kind, version).is_none() {
-            self.require_whole_discovery(limit).await?;
+            self.require_complete_discovery(limit).await?;
             resources = self.discover(limit).await?;
         }
         resources.find(kind, version).cloned().ok_or_else(|| {
@@ -164,7 +164,7 @@ impl ObjectApi {
                 "the cluster has no kind {kind}{version}; run `kubectl api-resources` to list the \
                  available kinds"
             );
-            refusal(404, why)
+            rejection(404, why)
         })
     }
 
@@ -183,7 +183,7 @@ impl ObjectApi {
         let Resource { api, namespaced, .. } = self.resource(&object.kind, version, limit).await?;
         let wrong = |form: &str| {
             let why = format!("{object}: {form}{}/{}", object.kind, object.name);
-            Err(refusal(400, why))
+            Err(rejection(400, why))
         };
         match (&object.namespace, namespaced) {
             (Some(namespace), true) => Ok(Api::namespaced_with(self.client(), namespace, &api)),
@@ -266,7 +266,7 @@ impl ObjectApi {
                      `deployment` to select one pod",
                     pods.len()
                 );
-                return Err(refusal(400, why));
+                return Err(rejection(400, why));
             }
         }
         Ok(pods)

@@ -15,8 +15,8 @@ use recoup_model::{
 use serde_json::Value;
 
 use super::{
-    actions::{GONE_LIMIT, is_deleted, what_keeps},
-    api::{ObjectApi, refusal},
+    actions::{GONE_LIMIT, deletion_blocker, is_deleted},
+    api::{ObjectApi, rejection},
 };
 use crate::{Poll, kubernetes::workload::manifests::MANAGED_BY};
 
@@ -59,7 +59,8 @@ impl ObjectApi {
             let pods = PodSelector { namespace: NAMESPACES[0].to_owned(), ..PodSelector::default() };
             self.delete_pods(&self.list_pods(Some(&pods)).await?, None, false).await?;
             if !poll.again().await {
-                let failure = refusal(423, format!("{name} was deleted, but {}", what_keeps(manifest)));
+                let failure =
+                    rejection(423, format!("{name} was deleted, but {}", deletion_blocker(manifest)));
                 return Err(Failure { cause: Some(FailureCause::Terminating), ..failure });
             }
         }

@@ -15,7 +15,7 @@ use serde_json::Value;
 
 use super::{
     actions::{MANAGER, WRITE_TIMEOUT, created, is_deleted, is_marked, unless_missing, version},
-    api::{ObjectApi, refusal},
+    api::{ObjectApi, rejection},
     waiting::PERIOD,
 };
 use crate::{
@@ -120,7 +120,7 @@ impl ObjectApi {
             PatchKind::Strategic => match send("application/strategic-merge-patch+json").await {
                 // Custom resources do not support strategic merge patches.
                 Err(failure) if failure.status == Some(415) => send(MERGE).await,
-                answer => answer,
+                response => response,
             },
         }
     }
@@ -146,7 +146,7 @@ impl ObjectApi {
                 return Ok(found);
             }
         }
-        Err(refusal(
+        Err(rejection(
             409,
             "other clients update the object too often for recoup to determine how to undo the patch",
         ))
@@ -172,7 +172,7 @@ impl ObjectApi {
             patch["metadata"]["resourceVersion"] = now["metadata"]["resourceVersion"].clone();
             match self.patch(object, part, &patch, PatchKind::Merge, false).await {
                 Err(failure) if failure.status == Some(409) && conflicts < CONFLICTS => conflicts += 1,
-                answer => return answer.map(|_| true),
+                response => return response.map(|_| true),
             }
         }
     }
@@ -195,7 +195,7 @@ impl ObjectApi {
         let request = Request::new(api.resource_url()).delete(&object.name, &settings).map_err(observer)?;
         match self.within(WRITE_TIMEOUT, self.client().request_text(request)).await {
             Err(failure) if matches!(failure.status, Some(404 | 409)) => Ok(false),
-            answer => answer.map(|_| true),
+            response => response.map(|_| true),
         }
     }
 
@@ -217,25 +217,25 @@ impl ObjectApi {
         now: &Value,
         with_dependents: bool,
     ) -> Result<bool, Failure> {
-        let delete_claims = async || match (&object.namespace, created(now)) {
-            (Some(namespace), Some(since)) => self.delete_claims(now, namespace, since).await,
+        let delete_pvcs = async || match (&object.namespace, created(now)) {
+            (Some(namespace), Some(since)) => self.delete_pvcs(now, namespace, since).await,
             _ => Ok(Vec::new()),
         };
         // Delete the PVCs first. If this process died after deleting the StatefulSet, nothing would identify
         // its PVCs.
-        let has_claims = !delete_claims().await?.is_empty();
+        let has_pvcs = !delete_pvcs().await?.is_empty();
         let uid = now["metadata"]["uid"].as_str().unwrap_or_default();
         // Use foreground deletion only for kinds that own pods. It would be slow for a new CRD, which the
         // garbage collector discovers only after 30 s.
         let has_pods = ["apps/v1", "batch/v1"].iter().any(|group| now["apiVersion"] == *group);
         let changed = !is_deleted(now) && self.delete(object, uid, with_dependents && has_pods).await?;
-        if !self.is_claimed_by_own(now).await? {
+        if !self.is_bound_to_own_pvc(now).await? {
             self.await_gone(std::slice::from_ref(object)).await?;
         }
         // The controller may have replaced the PVC of a pending pod.
-        let claims = if has_claims { delete_claims().await? } else { Vec::new() };
+        let pvcs = if has_pvcs { delete_pvcs().await? } else { Vec::new() };
         if with_dependents {
-            self.await_gone(&claims).await?;
+            self.await_gone(&pvcs).await?;
         }
         Ok(changed)
     }

@@ -37,12 +37,12 @@ pub fn manifest(name: &str) -> Manifest {
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
-enum Found {
+enum NamespaceState {
     Nothing,
-    Recoups,
+    Owned,
     /// recoup created the namespace, and it has the label [`KEEP`].
-    Kept,
-    SomebodyElses,
+    Retained,
+    Foreign,
     /// The namespace is terminating. The text says what blocks the deletion.
     Terminating(String),
 }
@@ -51,22 +51,26 @@ fn path(name: &str) -> String {
     format!("/api/v1/namespaces/{name}")
 }
 
-async fn find(lb: &Server, name: &str) -> Result<Found, Failure> {
+async fn find(lb: &Server, name: &str) -> Result<NamespaceState, Failure> {
     match lb.read::<Namespace>(path(name), REQUEST_TIMEOUT).await {
         Ok(namespace) => Ok(match label(&namespace.metadata, MANAGED_BY.0) {
-            _ if deleting(&namespace.metadata) => Found::Terminating(help_to_go(lb, namespace).await?),
-            Some(by) if by == MANAGED_BY.1 && label(&namespace.metadata, KEEP).is_some() => Found::Kept,
-            Some(by) if by == MANAGED_BY.1 => Found::Recoups,
-            _ => Found::SomebodyElses,
+            _ if deleting(&namespace.metadata) => {
+                NamespaceState::Terminating(unblock_deletion(lb, namespace).await?)
+            }
+            Some(by) if by == MANAGED_BY.1 && label(&namespace.metadata, KEEP).is_some() => {
+                NamespaceState::Retained
+            }
+            Some(by) if by == MANAGED_BY.1 => NamespaceState::Owned,
+            _ => NamespaceState::Foreign,
         }),
-        Err(failure) if failure.status == Some(404) => Ok(Found::Nothing),
+        Err(failure) if failure.status == Some(404) => Ok(NamespaceState::Nothing),
         Err(failure) => Err(failure),
     }
 }
 
 /// Returns what blocks the deletion of a terminating namespace. If recoup created the namespace, also tries
 /// to unblock the deletion.
-async fn help_to_go(lb: &Server, namespace: Namespace) -> Result<String, Failure> {
+async fn unblock_deletion(lb: &Server, namespace: Namespace) -> Result<String, Failure> {
     let conditions = namespace.status.iter().flat_map(|status| status.conditions.iter().flatten());
     let raised: Vec<_> = conditions.filter(|condition| condition.status == "True").collect();
     let why: Vec<&str> = raised.iter().filter_map(|condition| condition.message.as_deref()).collect();
@@ -126,19 +130,19 @@ async fn finalize(lb: &Server, mut namespace: Namespace, why: &str) -> Result<()
 ///
 /// # Errors
 /// If recoup did not create the namespace, the API server keeps rejecting the read, or the deadline passes.
-pub async fn claim(lb: &Server, name: &str, deadline: Instant) -> Result<bool, ClusterError> {
+pub async fn wait_until_available(lb: &Server, name: &str, deadline: Instant) -> Result<bool, ClusterError> {
     let mut waiting = Waiting::every(lb.period, format!("the namespace {name} to be available"), deadline);
     let found = loop {
         match find(lb, name).await {
-            Ok(Found::Terminating(why)) => {
+            Ok(NamespaceState::Terminating(why)) => {
                 waiting.pause(format!("an earlier namespace with this name is terminating: {why}")).await?
             }
             Ok(found) => break found,
             Err(failure) => waiting.pause_after(failure, &format!("read the namespace {name}")).await?,
         }
     };
-    if found != Found::SomebodyElses {
-        return Ok(found != Found::Nothing);
+    if found != NamespaceState::Foreign {
+        return Ok(found != NamespaceState::Nothing);
     }
     let (label, value) = MANAGED_BY;
     Err(ClusterError::Missing {
@@ -175,17 +179,17 @@ pub async fn remove(lb: &Server, name: &str, deadline: Instant) -> Result<bool, 
     let mut found_one = false;
     loop {
         let last = match find(lb, name).await {
-            Ok(Found::Nothing | Found::SomebodyElses) => return Ok(found_one),
-            Ok(Found::Kept) => match remove_pods_owners(lb).await {
+            Ok(NamespaceState::Nothing | NamespaceState::Foreign) => return Ok(found_one),
+            Ok(NamespaceState::Retained) => match remove_pods_owners(lb).await {
                 Ok(()) => return Ok(true),
                 Err(failure) => Err(failure),
             },
             // Another run has recreated the namespace.
-            Ok(Found::Recoups) if found_one => return Ok(true),
-            Ok(Found::Recoups) => {
+            Ok(NamespaceState::Owned) if found_one => return Ok(true),
+            Ok(NamespaceState::Owned) => {
                 lb.delete(path(name), REQUEST_TIMEOUT).await.map(|()| "the deletion was requested".to_owned())
             }
-            Ok(Found::Terminating(why)) => Ok(why),
+            Ok(NamespaceState::Terminating(why)) => Ok(why),
             Err(failure) => Err(failure),
         };
         found_one |= last.is_ok();
@@ -222,11 +226,11 @@ mod tests {
     async fn shows(states: Vec<Value>) -> MockServer {
         let mock = MockServer::start().await;
         let shown = AtomicUsize::new(0);
-        let answer = move |_: &Request| {
+        let response = move |_: &Request| {
             let state = &states[shown.fetch_add(1, Ordering::Relaxed).min(states.len() - 1)];
             ResponseTemplate::new(if state.is_null() { 404 } else { 200 }).set_body_json(state)
         };
-        Mock::given(method("GET")).respond_with(answer).mount(&mock).await;
+        Mock::given(method("GET")).respond_with(response).mount(&mock).await;
         Mock::given(method("DELETE")).respond_with(ResponseTemplate::new(200)).mount(&mock).await;
         mock
     }
@@ -240,12 +244,12 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_namespace_that_recoup_did_not_create_is_refused_and_never_deleted() {
+    async fn a_namespace_that_recoup_did_not_create_is_rejected_and_never_deleted() {
         for labels in [json!({}), json!({ (MANAGED_BY.0): "helm" })] {
             let mock = shows(vec![json!({ "metadata": { "name": "recoup", "labels": labels } })]).await;
             let lb = server(&mock.uri());
-            let refused = claim(&lb, "recoup", soon()).await.unwrap_err().to_string();
-            assert!(refused.contains("a namespace \"recoup\" that recoup did not create"), "{refused}");
+            let rejected = wait_until_available(&lb, "recoup", soon()).await.unwrap_err().to_string();
+            assert!(rejected.contains("a namespace \"recoup\" that recoup did not create"), "{rejected}");
             assert!(!remove(&lb, "recoup", soon()).await.unwrap());
             assert_eq!(deletions(&mock).await, 0);
         }
@@ -255,15 +259,15 @@ mod tests {
     async fn without_the_right_to_read_the_namespace_the_reason_comes_within_seconds() {
         let mock = MockServer::start().await;
         let words = "namespaces \"recoup\" is forbidden";
-        let answer = ResponseTemplate::new(403).set_body_json(json!({ "message": words }));
-        Mock::given(method("GET")).respond_with(answer).mount(&mock).await;
+        let response = ResponseTemplate::new(403).set_body_json(json!({ "message": words }));
+        Mock::given(method("GET")).respond_with(response).mount(&mock).await;
         let began = Instant::now();
         let deadline = began + Duration::from_secs(30);
-        for refused in [
-            claim(&server(&mock.uri()), "recoup", deadline).await.unwrap_err(),
+        for rejected in [
+            wait_until_available(&server(&mock.uri()), "recoup", deadline).await.unwrap_err(),
             remove(&server(&mock.uri()), "recoup", deadline).await.unwrap_err(),
         ] {
-            assert!(refused.to_string().contains(words), "{refused}");
+            assert!(rejected.to_string().contains(words), "{rejected}");
         }
         assert!(began.elapsed() < Duration::from_secs(20), "{:?}", began.elapsed());
     }
@@ -285,10 +289,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_namespace_with_the_roles_of_a_watch_loses_its_pods_and_stays() {
-        let mut kept = manifest("recoup").object;
-        kept["metadata"]["labels"][KEEP] = json!("watch");
-        let mock = shows(vec![kept]).await;
-        assert!(claim(&server(&mock.uri()), "recoup", soon()).await.unwrap());
+        let mut retained = manifest("recoup").object;
+        retained["metadata"]["labels"][KEEP] = json!("watch");
+        let mock = shows(vec![retained]).await;
+        assert!(wait_until_available(&server(&mock.uri()), "recoup", soon()).await.unwrap());
         assert!(remove(&server(&mock.uri()), "recoup", soon()).await.unwrap());
         let requests = mock.received_requests().await.unwrap();
         let deleted: Vec<_> =
@@ -302,15 +306,15 @@ mod tests {
     #[tokio::test]
     async fn a_terminating_namespace_is_awaited_before_it_is_created_again() {
         let mock = shows(vec![terminating(), Value::Null]).await;
-        claim(&server(&mock.uri()), "recoup", soon()).await.unwrap();
+        wait_until_available(&server(&mock.uri()), "recoup", soon()).await.unwrap();
         assert_eq!(mock.received_requests().await.unwrap().len(), 2);
         let mock = shows(vec![manifest("recoup").object]).await;
-        claim(&server(&mock.uri()), "recoup", soon()).await.unwrap();
+        wait_until_available(&server(&mock.uri()), "recoup", soon()).await.unwrap();
     }
 
     #[tokio::test]
     async fn an_empty_namespace_that_an_unavailable_api_keeps_is_finalized() {
-        let kept = |conditions: &[&str], by: &str| {
+        let retained = |conditions: &[&str], by: &str| {
             let mut namespace = terminating();
             let raised =
                 |kind: &&str| json!({ "type": kind, "status": "True", "message": format!("{kind} says so") });
@@ -321,26 +325,26 @@ mod tests {
         };
         let finalized = async |namespace: Value| {
             let mock = shows(vec![namespace, Value::Null]).await;
-            claim(&server(&mock.uri()), "recoup", soon()).await.unwrap();
+            wait_until_available(&server(&mock.uri()), "recoup", soon()).await.unwrap();
             let requests = mock.received_requests().await.unwrap();
             let put = requests.iter().find(|request| request.url.path().ends_with("/recoup/finalize"))?;
             Some(put.body_json::<Value>().unwrap()["spec"]["finalizers"].take())
         };
         let discovery = "NamespaceDeletionDiscoveryFailure";
         let content = "NamespaceContentRemaining";
-        assert_eq!(finalized(kept(&[discovery], "recoup")).await, Some(json!(["example.com/other"])));
-        assert_eq!(finalized(kept(&[discovery, content], "recoup")).await, None);
-        assert_eq!(finalized(kept(&[discovery], "helm")).await, None);
-        let mock = shows(vec![kept(&[content], "recoup")]).await;
+        assert_eq!(finalized(retained(&[discovery], "recoup")).await, Some(json!(["example.com/other"])));
+        assert_eq!(finalized(retained(&[discovery, content], "recoup")).await, None);
+        assert_eq!(finalized(retained(&[discovery], "helm")).await, None);
+        let mock = shows(vec![retained(&[content], "recoup")]).await;
         let error = remove(&server(&mock.uri()), "recoup", Instant::now()).await.unwrap_err().to_string();
         assert!(error.ends_with("NamespaceContentRemaining says so"), "{error}");
     }
 
     #[tokio::test]
     async fn pods_that_never_started_do_not_keep_the_namespace() {
-        let mut kept = terminating();
-        kept["status"]["conditions"] = json!([{ "type": "NamespaceContentRemaining", "status": "True" }]);
-        let mock = shows(vec![kept, Value::Null]).await;
+        let mut retained = terminating();
+        retained["status"]["conditions"] = json!([{ "type": "NamespaceContentRemaining", "status": "True" }]);
+        let mock = shows(vec![retained, Value::Null]).await;
         let pod = |name: &str, state: &str| {
             let metadata = json!({ "name": name, "deletionTimestamp": "2025-01-01T00:00:00Z" });
             json!({ "metadata": metadata, "status": { "containerStatuses": [{ "state": { state: {} } }] } })

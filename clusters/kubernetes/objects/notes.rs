@@ -13,7 +13,7 @@ use recoup_model::{actions::ApiNote, cluster::observation::Failure};
 
 use super::{
     actions::{GONE_LIMIT, WRITE_TIMEOUT, unless_missing},
-    api::{ObjectApi, refusal},
+    api::{ObjectApi, rejection},
     namespace,
     states::{deleting, label},
     waiting::PERIOD,
@@ -42,7 +42,7 @@ impl ObjectApi {
 
     /// Creates recoup's namespace if it does not exist. Fails if somebody else created a namespace with that
     /// name.
-    async fn claim_namespace(&self) -> Result<(), Failure> {
+    async fn ensure_namespace(&self) -> Result<(), Failure> {
         let all = Api::<Namespace>::all(self.client());
         let poll = Poll::new(PERIOD, GONE_LIMIT);
         loop {
@@ -50,12 +50,12 @@ impl ObjectApi {
                 Some(found) if deleting(&found.metadata) && poll.again().await => {}
                 Some(found) if label(&found.metadata, MANAGED_BY.0) == Some(MANAGED_BY.1) => return Ok(()),
                 Some(_) => {
-                    return Err(refusal(403, format!("recoup did not create the namespace {NAMESPACE}")));
+                    return Err(rejection(403, format!("recoup did not create the namespace {NAMESPACE}")));
                 }
                 None => {
-                    let wanted =
+                    let desired =
                         serde_json::from_value(namespace::manifest(NAMESPACE).object).map_err(observer)?;
-                    match self.within(WRITE_TIMEOUT, all.create(&PostParams::default(), &wanted)).await {
+                    match self.within(WRITE_TIMEOUT, all.create(&PostParams::default(), &desired)).await {
                         Err(failure) if failure.status != Some(409) => return Err(failure),
                         _ => return Ok(()),
                     }
@@ -65,7 +65,7 @@ impl ObjectApi {
     }
 
     pub(super) async fn note(&self, note: &ApiNote) -> Result<bool, Failure> {
-        self.claim_namespace().await?;
+        self.ensure_namespace().await?;
         let labels = [(LABEL.to_owned(), String::new())].into();
         let secret = Secret {
             metadata: ObjectMeta {
@@ -78,7 +78,7 @@ impl ObjectApi {
         };
         match self.within(WRITE_TIMEOUT, self.secrets().create(&PostParams::default(), &secret)).await {
             Err(failure) if failure.status == Some(409) => Ok(false),
-            answer => answer.map(|_| true),
+            response => response.map(|_| true),
         }
     }
 
@@ -88,7 +88,7 @@ impl ObjectApi {
         match unless_missing(deleted) {
             // A user who may not delete the Secret could not have created it either.
             Err(failure) if failure.status == Some(403) => Ok(false),
-            answer => answer.map(|found| found.is_some()),
+            response => response.map(|found| found.is_some()),
         }
     }
 
@@ -101,7 +101,7 @@ impl ObjectApi {
             listed => listed?,
         };
         if !secrets.is_empty() {
-            self.claim_namespace().await?;
+            self.ensure_namespace().await?;
         }
         let read = |secret: Secret| {
             let note = secret

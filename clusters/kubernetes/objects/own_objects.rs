@@ -5,7 +5,7 @@ use std::{sync::PoisonError, time::Duration};
 use futures::future::join_all;
 use tokio::time::{Instant, timeout_at};
 
-use super::{api::ObjectApi, namespace, waiting::wait_for_answer};
+use super::{api::ObjectApi, namespace, waiting::wait_for_response};
 use crate::{
     cluster::LOAD_NAMESPACE,
     kubernetes::{
@@ -43,16 +43,16 @@ impl KubernetesCluster {
     pub async fn delete_own_objects(&self) -> Vec<String> {
         let api = ObjectApi::new(&self.api.lb);
         let deadline = Instant::now() + LIMIT;
-        let notes = match wait_for_answer("the list of pending undo actions", deadline, || api.notes()).await
-        {
-            Ok(notes) => notes,
-            Err(error) => {
-                return vec![format!(
-                    "the namespace {NAMESPACE} was not deleted, because it may contain pending undo \
+        let notes =
+            match wait_for_response("the list of pending undo actions", deadline, || api.notes()).await {
+                Ok(notes) => notes,
+                Err(error) => {
+                    return vec![format!(
+                        "the namespace {NAMESPACE} was not deleted, because it may contain pending undo \
                      actions: {error}"
-                )];
-            }
-        };
+                    )];
+                }
+            };
         if !notes.is_empty() {
             let count = notes.len();
             let heal = recoup_model::remedy::Remedy::Heal(None);
@@ -134,11 +134,11 @@ mod tests {
     const DENIED: &str = "forbidden: not here";
 
     /// Starts a mock API server that denies the object at the given path, and has only recoup's namespaces.
-    async fn api(refused: String) -> (MockServer, Arc<AtomicBool>) {
+    async fn api(rejected: String) -> (MockServer, Arc<AtomicBool>) {
         let mock = MockServer::start().await;
         let there = Arc::new(AtomicBool::new(false));
         let shown = there.clone();
-        let answer = move |request: &Request| {
+        let response = move |request: &Request| {
             let method = request.method.as_str();
             let path = request.url.path();
             let made = path == format!("/api/v1/namespaces/{NAMESPACE}");
@@ -148,14 +148,14 @@ mod tests {
                 "GET" if made => {
                     ResponseTemplate::new(200).set_body_json(namespace::manifest(NAMESPACE).object)
                 }
-                "GET" if path == refused => ResponseTemplate::new(404),
+                "GET" if path == rejected => ResponseTemplate::new(404),
                 "GET" if path == apps("deployments", WORKLOAD) => {
                     let counts = ["replicas", "updatedReplicas", "readyReplicas", "availableReplicas"];
                     let status: BTreeMap<&str, u32> = counts.map(|count| (count, 2)).into();
                     ResponseTemplate::new(200).set_body_json(json!({ "status": status }))
                 }
                 "GET" => ResponseTemplate::new(200).set_body_json(json!({ "items": [] })),
-                "PATCH" if path == refused => {
+                "PATCH" if path == rejected => {
                     ResponseTemplate::new(403).set_body_json(json!({ "message": DENIED }))
                 }
                 "PATCH" | "DELETE" if made => {
@@ -165,22 +165,22 @@ mod tests {
                 _ => ResponseTemplate::new(200),
             }
         };
-        Mock::given(any()).respond_with(answer).mount(&mock).await;
+        Mock::given(any()).respond_with(response).mount(&mock).await;
         (mock, there)
     }
 
     #[tokio::test]
     async fn a_refused_fixture_ends_at_once_and_its_namespace_goes_at_the_end_of_the_run() {
         for own in [false, true] {
-            let refused = apps("deployments", WORKLOAD);
-            let (api, there) = api(refused.clone()).await;
+            let rejected = apps("deployments", WORKLOAD);
+            let (api, there) = api(rejected.clone()).await;
             let cluster = cluster(&api.uri(), own);
             let error = cluster.fixture(&WorkloadSpec::default()).await.unwrap_err().to_string();
             assert!(error.contains(DENIED), "{error}");
             assert!(there.load(Ordering::Relaxed), "the namespace contains the cluster's lock");
             let requests = api.received_requests().await.unwrap();
             let deleted = requests.iter().filter(|request| request.method == "DELETE");
-            assert_eq!(deleted.filter(|request| request.url.path() == refused).count(), usize::from(!own));
+            assert_eq!(deleted.filter(|request| request.url.path() == rejected).count(), usize::from(!own));
             assert_eq!(cluster.remove_own_objects().await, Vec::<String>::new());
             assert_eq!(
                 there.load(Ordering::Relaxed),

@@ -69,11 +69,11 @@ fn read(pod: &ApiPod) -> Pod {
 }
 
 /// Treats a request as successful if the pod does not exist, or was replaced by a pod with the same name.
-fn unless_gone<T>(answer: Result<T, Failure>) -> Result<(), Failure> {
-    match answer {
+fn unless_gone<T>(response: Result<T, Failure>) -> Result<(), Failure> {
+    match response {
         Err(failure) if failure.status == Some(404) => Ok(()),
         Err(failure) if failure.is(Replaced) => Ok(()),
-        answer => answer.map(drop),
+        response => response.map(drop),
     }
 }
 

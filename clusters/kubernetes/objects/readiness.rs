@@ -13,15 +13,15 @@ use recoup_model::{
         objects::{ObjectRef, PodSelector},
         observation::Failure,
     },
-    figure,
+    humanize,
 };
 use serde_json::Value;
 use tokio::time::{Instant, sleep};
 
 use super::{
-    api::{ObjectApi, refusal},
+    api::{ObjectApi, rejection},
     states::{deleting, name, pod_state, unschedulable},
-    status::{Unready, doubt, judge, judge_condition},
+    status::{Unready, judge, judge_condition, missing_status},
     waiting::PERIOD,
 };
 use crate::{
@@ -31,7 +31,7 @@ use crate::{
 
 /// How long an object may be stuck before the wait fails. The kubelet retries after 10 s, and controllers
 /// retry sooner.
-const PATIENCE: Duration = Duration::from_secs(15);
+const STUCK_TIMEOUT: Duration = Duration::from_secs(15);
 /// The restart count at which a container counts as stuck. A container may exit a few times until its
 /// dependencies have started. The fourth restart happens after 70 s.
 const RESTARTS: i32 = 4;
@@ -93,12 +93,12 @@ pub(super) fn judge_pod(pod: &Pod) -> Option<Unready> {
         if let Some(reason) = waiting.and_then(|one| one.reason.as_deref()).filter(|one| STUCK.contains(one))
         {
             let message = waiting.and_then(|one| one.message.as_deref()).unwrap_or_default();
-            let cure = if reason.contains("Pull") {
+            let suggested_fix = if reason.contains("Pull") {
                 "; a local image needs `loadImage` or --load-image, and `imagePullPolicy: IfNotPresent`"
             } else {
                 ""
             };
-            return Some(about(format!("does not start: {reason}: {message}{cure}"), true));
+            return Some(about(format!("does not start: {reason}: {message}{suggested_fix}"), true));
         }
         if let Some(ended) = container.last_state.as_ref().and_then(|last| last.terminated.as_ref()) {
             let said = ended
@@ -188,9 +188,9 @@ impl ObjectApi {
             let object = &objects[*n];
             let more = if left.len() > 1 { format!(" (and {} more)", left.len() - 1) } else { String::new() };
             self.report(format!("waiting for {object}{more}: {why}"));
-            if stuck_since.is_some_and(|since| since.elapsed() >= PATIENCE) || !poll.again().await {
-                let waited = figure::duration(poll.elapsed());
-                return Err(refusal(408, format!("{object} is not ready after {waited}: {why}")));
+            if stuck_since.is_some_and(|since| since.elapsed() >= STUCK_TIMEOUT) || !poll.again().await {
+                let waited = humanize::duration(poll.elapsed());
+                return Err(rejection(408, format!("{object} is not ready after {waited}: {why}")));
             }
         }
     }
@@ -199,23 +199,23 @@ impl ObjectApi {
         let deadline = Instant::now() + within;
         self.await_all(objects, within, |n| self.unready(&objects[n])).await?;
         // The controllers are running now, and can write the first status of the remaining objects.
-        let silent = Vec::from_iter(objects.iter().filter(|object| may_be_silent(object)).cloned());
+        let silent = Vec::from_iter(objects.iter().filter(|object| may_lack_status(object)).cloned());
         let until = deadline.min(Instant::now() + FIRST_STATUS);
         let within = deadline.saturating_duration_since(Instant::now()) + REQUEST_TIMEOUT;
-        self.await_all(&silent, within, |n| self.unready_or_silent(&silent[n], until)).await
+        self.await_all(&silent, within, |n| self.unready_or_without_status(&silent[n], until)).await
     }
 
     /// Explains why an object is not ready. Before `until`, an object without a status also counts as not
     /// ready.
-    async fn unready_or_silent(
+    async fn unready_or_without_status(
         &self,
         object: &ObjectRef,
         until: Instant,
     ) -> Result<Option<Unready>, Failure> {
         let Some(now) = self.read(object).await? else { return Ok(None) };
         let has_status = self.resource(&object.kind, None, REQUEST_TIMEOUT).await?.has_status;
-        let doubt = doubt(&now, has_status).filter(|_| Instant::now() < until);
-        Ok(judge(&now).or(doubt.map(Unready::waits)))
+        let missing_status = missing_status(&now, has_status).filter(|_| Instant::now() < until);
+        Ok(judge(&now).or(missing_status.map(Unready::waits)))
     }
 
     pub(super) async fn await_conditions(
@@ -233,7 +233,7 @@ impl ObjectApi {
         Ok(match (self.get(&api, object, Part::Whole).await?, awaited.condition()) {
             (None, _) => Some(Unready::waits("the object does not exist")),
             (Some(now), Some((kind, status))) => judge_condition(&now, kind, status),
-            (Some(now), None) => match doubt(&now, true) {
+            (Some(now), None) => match missing_status(&now, true) {
                 Some(why) => Some(Unready::waits(why)),
                 None => self.explain(object, now).await,
             },
@@ -256,7 +256,7 @@ impl ObjectApi {
                     *last_fine = Instant::now();
                 }
                 let Some(Unready { why, .. }) = unready else { continue };
-                if last_fine.elapsed() >= PATIENCE {
+                if last_fine.elapsed() >= STUCK_TIMEOUT {
                     return format!("the Helm hook {hook} is stuck: {why}");
                 }
                 self.report(format!("waiting for the Helm hook {hook}: {why}"));
@@ -265,8 +265,8 @@ impl ObjectApi {
     }
 }
 
-/// Whether the object is a PVC or a custom resource, to which [`doubt`] applies. The API group of a custom
+/// Whether the object is a PVC or a custom resource, to which [`missing_status`] applies. The API group of a custom
 /// resource contains a dot.
-fn may_be_silent(object: &ObjectRef) -> bool {
+fn may_lack_status(object: &ObjectRef) -> bool {
     object.kind == "PersistentVolumeClaim" || object.kind.matches('.').count() > 1
 }

@@ -38,14 +38,14 @@ pub fn condition<'a>(object: &'a Value, kind: &str) -> Option<&'a Value> {
     conditions(object).find(|one| is(&one["type"], kind))
 }
 
-fn said(condition: &Value) -> Option<&str> {
+fn condition_message(condition: &Value) -> Option<&str> {
     ["message", "reason"].iter().filter_map(|field| condition[field].as_str()).find(|text| !text.is_empty())
 }
 
 /// Returns `None` if the object's condition `kind` has `status` for the current generation. Otherwise
 /// explains the mismatch.
 pub(super) fn judge_condition(object: &Value, kind: &str, status: &str) -> Option<Unready> {
-    let wanted =
+    let desired =
         if status.eq_ignore_ascii_case("True") { kind.to_owned() } else { format!("{kind}={status}") };
     let is_old = |one: &Value| {
         one["observedGeneration"]
@@ -57,14 +57,14 @@ pub(super) fn judge_condition(object: &Value, kind: &str, status: &str) -> Optio
             Some("the controller has not observed the latest generation".to_owned())
         }
         Some(found) if is(&found["status"], status) => return None,
-        Some(found) => said(found).map(str::to_owned),
+        Some(found) => condition_message(found).map(str::to_owned),
         None => {
             let others = Vec::from_iter(conditions(object).filter_map(|one| one["type"].as_str()));
             (!others.is_empty()).then(|| format!("the object only has the conditions {}", others.join(", ")))
         }
     };
     let detail = detail.map(|detail| format!(": {detail}")).unwrap_or_default();
-    Some(Unready::waits(format!("the condition {wanted} is not met{detail}")))
+    Some(Unready::waits(format!("the condition {desired} is not met{detail}")))
 }
 
 /// Explains from its status why an object is not ready. Returns `None` if the object is ready.
@@ -83,7 +83,7 @@ pub(super) fn judge(object: &Value) -> Option<Unready> {
     }
     let raised = |(kind, status): (&str, &str)| {
         let found = condition(object, kind).filter(|one| one["status"] == status)?;
-        Some(said(found).map_or_else(|| format!("{kind} is {status}"), str::to_owned))
+        Some(condition_message(found).map_or_else(|| format!("{kind} is {status}"), str::to_owned))
     };
     let failures: &[(&str, &str)] = match kind {
         "Job" => &[("Failed", "True")],
@@ -114,7 +114,7 @@ fn judge_rollout(object: &Value, kind: &str) -> Option<String> {
     let spec = &object["spec"];
     let status = &object["status"];
     let count = |value: &Value| value.as_u64().unwrap_or_default();
-    let (wanted, fields) = match kind {
+    let (desired, fields) = match kind {
         "DaemonSet" => (
             count(&status["desiredNumberScheduled"]),
             ["numberReady", "numberAvailable", "updatedNumberScheduled", "currentNumberScheduled"],
@@ -127,19 +127,19 @@ fn judge_rollout(object: &Value, kind: &str) -> Option<String> {
     let strategy = &spec["updateStrategy"];
     let rolls = !kind.starts_with("Replica") && strategy["type"] != "OnDelete" && spec["paused"] != true;
     let to_update =
-        if rolls { wanted.saturating_sub(count(&strategy["rollingUpdate"]["partition"])) } else { 0 };
+        if rolls { desired.saturating_sub(count(&strategy["rollingUpdate"]["partition"])) } else { 0 };
     let counts =
-        [(ready, wanted, "ready"), (updated, to_update, "updated"), (available, wanted, "available")];
+        [(ready, desired, "ready"), (updated, to_update, "updated"), (available, desired, "available")];
     match counts.into_iter().find(|(has, needs, _)| has < needs) {
         Some((has, needs, state)) => Some(format!("{has} of {needs} pods are {state}")),
-        None => (rolls && all > wanted).then(|| format!("the workload has {all} pods instead of {wanted}")),
+        None => (rolls && all > desired).then(|| format!("the workload has {all} pods instead of {desired}")),
     }
 }
 
 /// Describes a status that is missing and may never appear: a custom resource may have no controller, and a
 /// PVC may have no pod that triggers its binding. `has_status` is whether the kind has the `status`
 /// subresource.
-pub(super) fn doubt(object: &Value, has_status: bool) -> Option<&'static str> {
+pub(super) fn missing_status(object: &Value, has_status: bool) -> Option<&'static str> {
     let status = &object["status"];
     if is_custom(object) {
         return (has_status && status.as_object().is_none_or(Map::is_empty))

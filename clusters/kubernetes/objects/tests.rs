@@ -18,15 +18,15 @@ use wiremock::{
 use super::{
     api::ObjectApi,
     readiness::{judge_gone_job, judge_pod},
-    status::{doubt, judge, judge_condition},
+    status::{judge, judge_condition, missing_status},
 };
 use crate::{Objects, kubernetes::example::server};
 
 const MAPS: &str = "/api/v1/namespaces/shop/configmaps";
 
-async fn answer(mock: &MockServer, verb: &str, at: &str, status: u16, body: Value) {
-    let answer = ResponseTemplate::new(status).set_body_json(body);
-    Mock::given(method(verb)).and(path(at)).respond_with(answer).mount(mock).await;
+async fn respond(mock: &MockServer, verb: &str, at: &str, status: u16, body: Value) {
+    let response = ResponseTemplate::new(status).set_body_json(body);
+    Mock::given(method(verb)).and(path(at)).respond_with(response).mount(mock).await;
 }
 
 fn map(mark: &str) -> Value {
@@ -43,13 +43,13 @@ async fn request(
         "resource": "configmaps", "responseKind": { "kind": "ConfigMap" }, "scope": "Namespaced", "shortNames": ["cm"],
     });
     let core = json!({ "items": [{ "versions": [{ "version": "v1", "resources": [maps] }] }] });
-    answer(&mock, "GET", "/api", 200, core).await;
-    answer(&mock, "GET", "/apis", 200, json!({ "items": [] })).await;
+    respond(&mock, "GET", "/api", 200, core).await;
+    respond(&mock, "GET", "/apis", 200, json!({ "items": [] })).await;
     for verb in ["GET", "PATCH"] {
-        answer(&mock, verb, &format!("{MAPS}/a"), 200, map("theirs")).await;
+        respond(&mock, verb, &format!("{MAPS}/a"), 200, map("theirs")).await;
     }
     let exists = json!({ "kind": "Status", "status": "Failure", "code": 409, "message": "it exists" });
-    answer(&mock, "POST", MAPS, 409, exists).await;
+    respond(&mock, "POST", MAPS, 409, exists).await;
     let done =
         ObjectApi::new(&server(&mock.uri())).request(&action(ObjectRef::namespaced("shop", "cm", "a"))).await;
     let sent = mock.received_requests().await.unwrap().into_iter().filter(|one| one.method != "GET");
@@ -86,9 +86,9 @@ async fn only_the_patched_object_is_restored_and_only_in_the_version_that_was_re
 async fn an_object_is_not_gone_because_a_starting_api_server_lacks_its_kind() {
     let removed_if = async |readiness: u16| {
         let mock = MockServer::start().await;
-        answer(&mock, "GET", "/api", 200, json!({ "items": [] })).await;
-        answer(&mock, "GET", "/apis", 200, json!({ "items": [] })).await;
-        answer(
+        respond(&mock, "GET", "/api", 200, json!({ "items": [] })).await;
+        respond(&mock, "GET", "/apis", 200, json!({ "items": [] })).await;
+        respond(
             &mock,
             "GET",
             "/readyz/poststarthook/apiservice-discovery-controller",
@@ -122,9 +122,10 @@ async fn a_wrong_kind_or_a_missing_namespace_is_explained() {
 async fn the_holder_of_a_lease_is_the_pod_with_the_longest_matching_name() {
     let mock = MockServer::start().await;
     let lease = json!({ "metadata": {}, "spec": { "holderIdentity": "web-10_8f2c" } });
-    answer(&mock, "GET", "/apis/coordination.k8s.io/v1/namespaces/shop/leases/web", 200, lease).await;
+    respond(&mock, "GET", "/apis/coordination.k8s.io/v1/namespaces/shop/leases/web", 200, lease).await;
     let pods = ["web", "web-10", "web-1"].map(|name| json!({ "metadata": { "name": name } }));
-    answer(&mock, "GET", "/api/v1/namespaces/shop/pods", 200, json!({ "metadata": {}, "items": pods })).await;
+    respond(&mock, "GET", "/api/v1/namespaces/shop/pods", 200, json!({ "metadata": {}, "items": pods }))
+        .await;
     let of = Some(PodSelector { holder_of: Some("shop/web".into()), ..PodSelector::default() });
     let listed = ObjectApi::new(&server(&mock.uri())).request(&ApiAction::Pods { of }).await.unwrap();
     assert_eq!(recoup_model::actions::Pod::names(&listed.pods), ["web-10"]);
@@ -171,11 +172,14 @@ fn a_missing_image_ends_the_wait_and_a_first_crash_does_not() {
 }
 
 #[test]
-fn a_custom_resource_is_judged_by_its_conditions_and_doubted_without_a_status() {
+fn a_custom_resource_is_judged_by_its_conditions_and_inconclusive_without_a_status() {
     let widget =
         |status: Value| json!({ "apiVersion": "example.com/v1", "kind": "Widget", "status": status });
     let with = |kind: &str| widget(json!({ "conditions": [{ "type": kind, "status": "True" }] }));
-    assert!(doubt(&widget(Value::Null), true).is_some() && doubt(&widget(Value::Null), false).is_none());
+    assert!(
+        missing_status(&widget(Value::Null), true).is_some()
+            && missing_status(&widget(Value::Null), false).is_none()
+    );
     assert!(judge(&with("Stalled")).unwrap().is_stuck && !judge(&with("Reconciling")).unwrap().is_stuck);
     assert_eq!(judge_condition(&with("Synced"), "synced", "true"), None);
     assert_eq!(
@@ -215,7 +219,7 @@ async fn a_release_with_another_mark_is_not_uninstalled_and_an_option_is_no_rele
     let mock = MockServer::start().await;
     let record =
         json!({ "metadata": { "creationTimestamp": "2026-01-01T00:00:00Z", "labels": { MARK: "theirs" } } });
-    answer(
+    respond(
         &mock,
         "GET",
         "/api/v1/namespaces/shop/secrets",
@@ -238,7 +242,7 @@ async fn only_the_claims_that_a_stateful_set_has_created_are_deleted() {
         { "resource": "persistentvolumeclaims", "responseKind": { "kind": "PersistentVolumeClaim" }, "scope": "Namespaced" },
         { "resource": "persistentvolumes", "responseKind": { "kind": "PersistentVolume" }, "scope": "Cluster" },
     ]);
-    answer(
+    respond(
         &mock,
         "GET",
         "/api",
@@ -246,20 +250,20 @@ async fn only_the_claims_that_a_stateful_set_has_created_are_deleted() {
         json!({ "items": [{ "versions": [{ "version": "v1", "resources": resources }] }] }),
     )
     .await;
-    answer(&mock, "GET", "/apis", 200, json!({ "items": [] })).await;
+    respond(&mock, "GET", "/apis", 200, json!({ "items": [] })).await;
     let old = "2025-01-01T00:00:00Z";
     let new = "2026-01-01T00:00:00Z";
-    let claims = [("data-db-0", old, ""), ("data-db-1", new, "pvc-u"), ("data-db-2", new, "theirs"), ("data-db-x-0", new, "")]
+    let pvcs = [("data-db-0", old, ""), ("data-db-1", new, "pvc-u"), ("data-db-2", new, "theirs"), ("data-db-x-0", new, "")]
         .map(|(name, at, volume)| json!({ "metadata": { "name": name, "uid": "u", "creationTimestamp": at }, "spec": { "volumeName": volume } }));
-    answer(
+    respond(
         &mock,
         "GET",
         "/api/v1/namespaces/shop/persistentvolumeclaims",
         200,
-        json!({ "metadata": {}, "items": claims }),
+        json!({ "metadata": {}, "items": pvcs }),
     )
     .await;
-    answer(
+    respond(
         &mock,
         "GET",
         "/api/v1/persistentvolumes/theirs",
@@ -273,7 +277,7 @@ async fn only_the_claims_that_a_stateful_set_has_created_are_deleted() {
     });
     let set = json!({ "kind": "StatefulSet", "metadata": { "name": "db" }, "spec": spec });
     let api = ObjectApi::new(&server(&mock.uri()));
-    let deleted = api.delete_claims(&set, "shop", new.parse().unwrap()).await.unwrap();
+    let deleted = api.delete_pvcs(&set, "shop", new.parse().unwrap()).await.unwrap();
     assert_eq!(deleted, [ObjectRef::namespaced("shop", "PersistentVolumeClaim", "data-db-1")]);
-    assert!(api.check_claims(&set, "shop").await.unwrap_err().message.contains("data-db-0 exists"));
+    assert!(api.check_pvc_adoption(&set, "shop").await.unwrap_err().message.contains("data-db-0 exists"));
 }

@@ -11,7 +11,7 @@ use crate::{ClusterError, Poll, kubernetes::client::failure::is_final};
 pub const PERIOD: Duration = Duration::from_millis(200);
 /// The number of polling intervals for which a rejected request is retried. A new API server may briefly
 /// reject requests until it has loaded all RBAC roles.
-const REFUSAL_LIMIT: u32 = 20;
+const REJECTION_LIMIT: u32 = 20;
 /// The number of polling intervals for which HTTP 500 is retried. A webhook without endpoints causes this
 /// error permanently, but an etcd leader election causes it only for a few seconds.
 const ERROR_LIMIT: u32 = 50;
@@ -20,7 +20,7 @@ pub struct Waiting {
     what: String,
     pub poll: Poll,
     period: Duration,
-    refused_since: Option<Instant>,
+    rejected_since: Option<Instant>,
 }
 
 impl Waiting {
@@ -31,7 +31,7 @@ impl Waiting {
     /// Like [`Waiting::new`], with a custom polling interval.
     pub fn every(period: Duration, what: impl Into<String>, deadline: Instant) -> Waiting {
         let poll = Poll::new(period, deadline.saturating_duration_since(Instant::now()));
-        Waiting { what: what.into(), poll, period, refused_since: None }
+        Waiting { what: what.into(), poll, period, rejected_since: None }
     }
 
     /// Pauses before the next check.
@@ -56,10 +56,10 @@ impl Waiting {
     /// at the deadline with the last failure.
     pub async fn pause_after(&mut self, failure: Failure, doing: &str) -> Result<(), ClusterError> {
         let is_error = failure.status == Some(500);
-        let limit = self.period * if is_error { ERROR_LIMIT } else { REFUSAL_LIMIT };
+        let limit = self.period * if is_error { ERROR_LIMIT } else { REJECTION_LIMIT };
         if !is_error && !is_final(&failure) {
-            self.refused_since = None;
-        } else if self.refused_since.get_or_insert_with(Instant::now).elapsed() >= limit {
+            self.rejected_since = None;
+        } else if self.rejected_since.get_or_insert_with(Instant::now).elapsed() >= limit {
             return Err(ClusterError::Blocked {
                 what: format!("recoup cannot {doing}"),
                 why: failure.message,
@@ -88,7 +88,7 @@ pub async fn wait_for<T, E: Display, F: Future<Output = Result<T, E>>>(
 ///
 /// # Errors
 /// See [`Waiting::pause_after`].
-pub async fn wait_for_answer<T, F: Future<Output = Result<T, Failure>>>(
+pub async fn wait_for_response<T, F: Future<Output = Result<T, Failure>>>(
     what: &str,
     deadline: Instant,
     request: impl Fn() -> F,
@@ -96,7 +96,7 @@ pub async fn wait_for_answer<T, F: Future<Output = Result<T, Failure>>>(
     let mut waiting = Waiting::new(what, deadline);
     loop {
         match request().await {
-            Ok(answer) => return Ok(answer),
+            Ok(response) => return Ok(response),
             Err(failure) => waiting.pause_after(failure, &format!("wait for {what}")).await?,
         }
     }

@@ -24,11 +24,11 @@ use recoup_model::{
     streams::{Namespaced, Port},
 };
 
-use super::last_known::{LOOK_LIMIT, LastKnown};
+use super::last_known::{LastKnown, REFRESH_TIMEOUT};
 use crate::kubernetes::{
     client::{
         api::{Api, REQUEST_TIMEOUT, Server},
-        failure::{observer, unfit},
+        failure::{observer, unusable},
     },
     objects::{api::ObjectApi, states::pod_state},
     workload::manifests::pods_in,
@@ -43,7 +43,8 @@ fn cluster_ip(service: &Service) -> Option<IpAddr> {
 pub async fn name_server(server: &Server) -> Result<SocketAddr, Failure> {
     let path = "/api/v1/namespaces/kube-system/services?labelSelector=k8s-app%3Dkube-dns";
     let found = server.list::<Service>(path, REQUEST_TIMEOUT).await?.iter().find_map(cluster_ip);
-    let found = found.ok_or_else(|| unfit("kube-system has no Service with the label k8s-app=kube-dns"))?;
+    let found =
+        found.ok_or_else(|| unusable("kube-system has no Service with the label k8s-app=kube-dns"))?;
     Ok(SocketAddr::new(found, 53))
 }
 
@@ -72,8 +73,8 @@ impl Reader {
         send: impl FnOnce(&'a Server) -> F,
     ) -> Result<T, Failure> {
         let turn = self.turn.load(Relaxed);
-        let answer = send(self.api.in_turn(turn)).await;
-        answer.inspect_err(|_| _ = self.turn.fetch_max(turn + 1, Relaxed))
+        let response = send(self.api.in_turn(turn)).await;
+        response.inspect_err(|_| _ = self.turn.fetch_max(turn + 1, Relaxed))
     }
 }
 
@@ -118,7 +119,7 @@ enum Source {
 
 /// The result of an address lookup.
 #[derive(Clone, Default)]
-struct Found {
+struct Resolved {
     addresses: Vec<(String, u16)>,
     /// Whether the addresses depend on which pods are ready.
     follows_pods: bool,
@@ -128,7 +129,7 @@ struct Found {
 pub struct Addresses {
     source: Arc<Source>,
     port: Option<Port>,
-    known: LastKnown<Found>,
+    known: LastKnown<Resolved>,
 }
 
 impl Addresses {
@@ -151,8 +152,8 @@ impl Addresses {
 
     async fn open(source: Source, port: Option<Port>, may_be_missing: bool) -> Result<Addresses, Failure> {
         let source = Arc::new(source);
-        let first = match look(Arc::clone(&source), port.clone(), REQUEST_TIMEOUT).await {
-            Err(failure) if may_be_missing && failure.status == Some(404) => Found::default(),
+        let first = match lookup(Arc::clone(&source), port.clone(), REQUEST_TIMEOUT).await {
+            Err(failure) if may_be_missing && failure.status == Some(404) => Resolved::default(),
             found => found?,
         };
         Ok(Addresses { source, port, known: LastKnown::new(first) })
@@ -160,17 +161,17 @@ impl Addresses {
 
     /// Selects the address for attempt `number`, round-robin.
     pub fn pick(&self, number: u64) -> Result<(String, u16), Failure> {
-        let Found { addresses, follows_pods } = self.known.get();
+        let Resolved { addresses, follows_pods } = self.known.get();
         // The address of a Service changes only if the Service is recreated.
         let period = Duration::from_millis(if follows_pods || addresses.is_empty() { 200 } else { 1000 });
-        self.known.refresh(period, || look(Arc::clone(&self.source), self.port.clone(), LOOK_LIMIT));
+        self.known.refresh(period, || lookup(Arc::clone(&self.source), self.port.clone(), REFRESH_TIMEOUT));
         let picked = addresses.get(number as usize % addresses.len().max(1)).cloned();
         let why = if follows_pods { "no pod is ready" } else { "the Service does not exist" };
         picked.ok_or_else(|| Failure::new(FailureClass::Unavailable, why))
     }
 }
 
-async fn look(source: Arc<Source>, port: Option<Port>, limit: Duration) -> Result<Found, Failure> {
+async fn lookup(source: Arc<Source>, port: Option<Port>, limit: Duration) -> Result<Resolved, Failure> {
     let (reader, Namespaced { namespace, name }, outside) = match &*source {
         Source::Service { reader, service, outside } => (reader, service, outside),
         Source::Pods(pods) => {
@@ -180,7 +181,7 @@ async fn look(source: Arc<Source>, port: Option<Port>, limit: Duration) -> Resul
                 .iter()
                 .map(|pod| of_pod(pod, port.as_ref()))
                 .collect::<Result<_, _>>()?;
-            return Ok(Found { addresses, follows_pods: true });
+            return Ok(Resolved { addresses, follows_pods: true });
         }
     };
     let service: Service =
@@ -191,9 +192,9 @@ async fn look(source: Arc<Source>, port: Option<Port>, limit: Duration) -> Resul
     if host.is_some() || policy.as_deref() != Some("Local") {
         let host = host.or_else(|| Some(nodes.first()?.address.to_string()));
         let host = host.ok_or_else(|| {
-            unfit("recoup found no nodes for the Service's node port: use the Service's address instead")
+            unusable("recoup found no nodes for the Service's node port: use the Service's address instead")
         })?;
-        return Ok(Found { addresses: vec![(host, port)], follows_pods: false });
+        return Ok(Resolved { addresses: vec![(host, port)], follows_pods: false });
     }
     let path = format!(
         "/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices?labelSelector=kubernetes.io/service-name%3D{name}"
@@ -203,9 +204,9 @@ async fn look(source: Arc<Source>, port: Option<Port>, limit: Duration) -> Resul
     let known = nodes.iter().filter(|node| serving.contains(&&node.name));
     let addresses: Vec<_> = known.map(|node| (node.address.to_string(), port)).collect();
     if addresses.is_empty() && !serving.is_empty() {
-        return Err(unfit("the Service's pods run on nodes whose addresses recoup does not know"));
+        return Err(unusable("the Service's pods run on nodes whose addresses recoup does not know"));
     }
-    Ok(Found { addresses, follows_pods: true })
+    Ok(Resolved { addresses, follows_pods: true })
 }
 
 /// The nodes whose node port responds with `externalTrafficPolicy: Local`. These are the nodes with a ready
@@ -224,18 +225,18 @@ fn nodes_that_serve(slices: &[EndpointSlice]) -> Vec<&String> {
 
 /// Returns the index of the requested port in `ports`. If no port is requested, `ports` must have exactly one
 /// entry.
-fn choose(ports: &[(Option<&str>, i32)], wanted: Option<&Port>) -> Result<usize, Failure> {
-    let found = ports.iter().position(|(name, number)| match wanted {
+fn choose(ports: &[(Option<&str>, i32)], requested: Option<&Port>) -> Result<usize, Failure> {
+    let found = ports.iter().position(|(name, number)| match requested {
         None => ports.len() == 1,
-        Some(Port::Number(wanted)) => i32::from(*wanted) == *number,
-        Some(Port::Name(wanted)) => *name == Some(wanted),
+        Some(Port::Number(requested)) => i32::from(*requested) == *number,
+        Some(Port::Name(requested)) => *name == Some(requested),
     });
     found.ok_or_else(|| {
         let describe = |(name, number): &(Option<&str>, i32)| {
             name.map_or(number.to_string(), |name| format!("{number} ({name})"))
         };
         let all: Vec<String> = ports.iter().map(describe).collect();
-        unfit(match all.is_empty() {
+        unusable(match all.is_empty() {
             true => "the target declares no ports: set `port` to a number".to_owned(),
             false => format!("`port` must be one of the target's ports: {}", all.join(", ")),
         })
@@ -249,7 +250,7 @@ fn of_service(
     is_outside: bool,
 ) -> Result<(Option<String>, u16), Failure> {
     let ip = cluster_ip(service).ok_or_else(|| {
-        unfit("the Service has no cluster IP: use `pods`, or its DNS name with `from: workers`")
+        unusable("the Service has no cluster IP: use `pods`, or its DNS name with `from: workers`")
     })?;
     let ports = service.spec.iter().flat_map(|spec| spec.ports.iter().flatten());
     let ports: Vec<_> =
@@ -265,12 +266,12 @@ fn of_service(
         (_, Some(balancer), _) => (Some(balancer), port.port),
         (_, _, Some(port)) => (None, port),
         _ => {
-            return Err(unfit(
+            return Err(unusable(
                 "the Service has neither a load balancer nor a node port: set `from: workers`",
             ));
         }
     };
-    Ok((host, u16::try_from(port).map_err(unfit)?))
+    Ok((host, u16::try_from(port).map_err(unusable)?))
 }
 
 fn of_pod(pod: &Pod, port: Option<&Port>) -> Result<(String, u16), Failure> {
@@ -281,7 +282,7 @@ fn of_pod(pod: &Pod, port: Option<&Port>) -> Result<(String, u16), Failure> {
     }
     let ports = pod.spec.iter().flat_map(|spec| &spec.containers).flat_map(|one| one.ports.iter().flatten());
     let named: Vec<_> = ports.map(|port| (port.name.as_deref(), port.container_port)).collect();
-    Ok((ip, u16::try_from(named[choose(&named, port)?].1).map_err(unfit)?))
+    Ok((ip, u16::try_from(named[choose(&named, port)?].1).map_err(unusable)?))
 }
 
 #[cfg(test)]

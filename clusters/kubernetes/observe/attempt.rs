@@ -67,18 +67,18 @@ mod tests {
     use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
 
     use super::*;
-    use crate::kubernetes::{example::cluster, observe::wait::TRY_LIMIT};
+    use crate::kubernetes::{example::cluster, observe::wait::READ_TIMEOUT};
 
     #[tokio::test]
     async fn a_node_lease_is_read_from_the_api_if_etcd_is_out_of_reach() {
         let api = MockServer::start().await;
-        let answer =
+        let response =
             ResponseTemplate::new(200).set_body_json(json!({ "metadata": { "resourceVersion": "42" } }));
         let lease = path("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/c-worker");
-        Mock::given(lease).respond_with(answer).mount(&api).await;
+        Mock::given(lease).respond_with(response).mount(&api).await;
         let lease = Observation::NodeLease { node: "c-worker".into() };
-        let attempt = Attempt { number: 3, timeout: TRY_LIMIT };
-        let answer = cluster(&api.uri(), false).attempt(&lease, attempt).await;
-        assert_eq!(answer.unwrap(), Observed::Renewed { revision: 42 });
+        let attempt = Attempt { number: 3, timeout: READ_TIMEOUT };
+        let response = cluster(&api.uri(), false).attempt(&lease, attempt).await;
+        assert_eq!(response.unwrap(), Observed::Renewed { revision: 42 });
     }
 }

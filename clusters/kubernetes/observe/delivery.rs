@@ -15,7 +15,7 @@ use tokio::{
 };
 
 use super::{
-    kept_watch::{KeptWatch, State},
+    long_lived_watch::{LongLivedWatch, State},
     watch::watch_collection,
     writes::{guest_call, guest_collection, send},
 };
@@ -49,7 +49,7 @@ impl KubernetesCluster {
         let watch = {
             let mut watches = self.observer.watches.lock().unwrap_or_else(PoisonError::into_inner);
             let start =
-                || Arc::new(keep_watch(server, format!("{}%3D{stream}", guest_collection(namespace))));
+                || Arc::new(spawn_watch(server, format!("{}%3D{stream}", guest_collection(namespace))));
             Arc::clone(watches.entry(via.clone()).or_insert_with(start))
         };
         let (Attempt { number, timeout }, began) = (attempt, Instant::now());
@@ -60,8 +60,8 @@ impl KubernetesCluster {
 }
 
 /// Watches the selected objects on a dedicated connection. `path` must end with a selector.
-fn keep_watch(server: &Server, path: String) -> KeptWatch {
-    KeptWatch::spawn(|state| follow(server.clone(), path, state))
+fn spawn_watch(server: &Server, path: String) -> LongLivedWatch {
+    LongLivedWatch::spawn(|state| follow(server.clone(), path, state))
 }
 
 /// Runs the watch, and reopens it whenever it closes.
@@ -95,17 +95,17 @@ mod tests {
     async fn a_change_counts_once_the_watch_delivers_it_and_a_refusal_fails_at_once() {
         let mock = MockServer::start().await;
         let event = json!({ "type": "MODIFIED", "object": { "metadata": { "resourceVersion": "7" } } });
-        for (namespace, answer) in [
+        for (namespace, response) in [
             ("ours", ResponseTemplate::new(200).set_body_string(format!("{event}\n"))),
             ("theirs", ResponseTemplate::new(403)),
         ] {
             let path = path(format!("/api/v1/namespaces/{namespace}/configmaps"));
-            Mock::given(path).respond_with(answer).mount(&mock).await;
+            Mock::given(path).respond_with(response).mount(&mock).await;
         }
         let server = server(&mock.uri());
         let watch = |namespace| {
             let path = format!("/api/v1/namespaces/{namespace}/configmaps?labelSelector=k");
-            keep_watch(&server, path)
+            spawn_watch(&server, path)
         };
         let ours = watch("ours");
         let limit = Duration::from_secs(10);

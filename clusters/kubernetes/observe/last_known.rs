@@ -12,19 +12,19 @@ use tokio::time::Instant;
 use crate::kubernetes::client::failure::observer;
 
 /// The timeout of a refresh. After a timeout, the next refresh uses another API server.
-pub const LOOK_LIMIT: Duration = Duration::from_secs(1);
+pub const REFRESH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A value that stays in use while the API is down.
 pub struct LastKnown<T> {
     /// The value, and the result of the last refresh.
     known: Arc<Mutex<(T, Result<(), Failure>)>>,
     /// When the last refresh finished. The mutex is locked during a refresh.
-    looked: Arc<tokio::sync::Mutex<Instant>>,
+    last_refresh: Arc<tokio::sync::Mutex<Instant>>,
 }
 
 impl<T: Clone + Send + 'static> LastKnown<T> {
     pub fn new(first: T) -> LastKnown<T> {
-        LastKnown { known: Arc::new((first, Ok(())).into()), looked: Arc::new(Instant::now().into()) }
+        LastKnown { known: Arc::new((first, Ok(())).into()), last_refresh: Arc::new(Instant::now().into()) }
     }
 
     pub fn get(&self) -> T {
@@ -40,19 +40,19 @@ impl<T: Clone + Send + 'static> LastKnown<T> {
     }
 
     /// Starts a refresh in the background if the last refresh finished at least `period` ago.
-    pub fn refresh<F>(&self, period: Duration, look: impl FnOnce() -> F)
+    pub fn refresh<F>(&self, period: Duration, lookup: impl FnOnce() -> F)
     where
         F: Future<Output = Result<T, Failure>> + Send + 'static,
     {
-        let looked = Arc::clone(&self.looked).try_lock_owned().ok();
-        let Some(mut looked) = looked.filter(|at| at.elapsed() >= period) else { return };
+        let last_refresh = Arc::clone(&self.last_refresh).try_lock_owned().ok();
+        let Some(mut last_refresh) = last_refresh.filter(|at| at.elapsed() >= period) else { return };
         let known = Arc::clone(&self.known);
-        let look = look();
+        let lookup = lookup();
         tokio::spawn(async move {
-            let found = look.await;
+            let found = lookup.await;
             let mut known = known.lock().unwrap_or_else(PoisonError::into_inner);
             known.1 = found.map(|found| known.0 = found);
-            *looked = Instant::now();
+            *last_refresh = Instant::now();
         });
     }
 }

@@ -36,7 +36,7 @@ impl KubernetesCluster {
 
     fn watched_nodes(&self) -> Option<Vec<NodeState>> {
         let mut nodes = self.object_watches().cached_states(&Resource::Node.in_cluster())?;
-        nodes.retain(|node| self.observer.guest_of.is_some() || !self.left_out.excludes(node));
+        nodes.retain(|node| self.observer.guest_of.is_some() || !self.skipped_nodes.excludes(node));
         nodes.iter().map(ObjectState::as_node_state).collect()
     }
 
@@ -44,11 +44,14 @@ impl KubernetesCluster {
     /// etcd.
     async fn listed_nodes(&self, attempt: Attempt) -> Result<Vec<NodeState>, Failure> {
         let is_guest = self.observer.guest_of.is_some();
-        let path =
-            if is_guest { "/api/v1/nodes?resourceVersion=0".to_owned() } else { self.left_out.list_path() };
+        let path = if is_guest {
+            "/api/v1/nodes?resourceVersion=0".to_owned()
+        } else {
+            self.skipped_nodes.list_path()
+        };
         let mut nodes = self.reader(attempt.number).list_at_once::<Node>(path, attempt.timeout).await?;
         if !is_guest {
-            self.left_out.remove_from(&mut nodes);
+            self.skipped_nodes.remove_from(&mut nodes);
         }
         Ok(nodes.iter().map(node_state).collect())
     }

@@ -28,7 +28,7 @@ use crate::{
             api::{API_PORT, parse_base},
             failure::{from_transport, observer, timed_out},
             http::{Call, Http1Client, successful},
-            tls::trust_anybody,
+            tls::trust_any_certificate,
         },
         etcd::Member,
     },
@@ -40,30 +40,30 @@ use crate::{
 const LOCAL: [(StaticPod, u16); 2] =
     [(StaticPod::KubeControllerManager, 10257), (StaticPod::KubeScheduler, 10259)];
 /// The timeout of the first scrape, which happens when recoup connects to the cluster.
-const TRIAL_LIMIT: Duration = Duration::from_secs(3);
+const FIRST_SCRAPE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The metrics client for one instance of a component.
-struct Meter {
+struct MetricsClient {
     client: Http1Client,
     base: Uri,
 }
 
 /// The metrics clients for all instances, keyed by component and node.
 #[derive(Default)]
-pub struct Meters {
-    meters: BTreeMap<(StaticPod, String), Meter>,
+pub struct MetricsClients {
+    meters: BTreeMap<(StaticPod, String), MetricsClient>,
     /// Whether kube-controller-manager and kube-scheduler are reachable from outside their nodes.
     pub open: bool,
 }
 
-impl Meters {
+impl MetricsClients {
     /// Creates the clients, and scrapes kube-controller-manager and kube-scheduler once to check that they
     /// are reachable.
     pub async fn connect(
         control_planes: &[&Node],
         members: &[Member],
         tls: &ClientConfig,
-    ) -> Result<Meters, ClusterError> {
+    ) -> Result<MetricsClients, ClusterError> {
         let mut meters = BTreeMap::new();
         for node in control_planes {
             let url = |port| format!("https://{}", SocketAddr::new(node.address, port));
@@ -71,19 +71,20 @@ impl Meters {
             let member = members.iter().find(|member| member.node == node.name);
             found.extend(member.map(|member| (StaticPod::Etcd, member.tls.clone(), member.url.clone())));
             for (component, port) in LOCAL {
-                found.push((component, trust_anybody()?, url(port)));
+                found.push((component, trust_any_certificate()?, url(port)));
             }
             for (component, tls, url) in found {
-                let meter = Meter { client: Http1Client::persistent(tls, None), base: parse_base(&url)? };
+                let meter =
+                    MetricsClient { client: Http1Client::persistent(tls, None), base: parse_base(&url)? };
                 meters.insert((component, node.name.clone()), meter);
             }
         }
         let local = meters.iter().filter(|((component, _), _)| is_local(*component));
-        let readings = local.map(|((component, _), meter)| meter.read(*component, TRIAL_LIMIT));
+        let readings = local.map(|((component, _), meter)| meter.read(*component, FIRST_SCRAPE_TIMEOUT));
         let readings = join_all(readings).await;
         let open = readings.iter().all(Result::is_ok);
         tracing::debug!(open, ?readings, "metrics");
-        Ok(Meters { meters, open })
+        Ok(MetricsClients { meters, open })
     }
 
     pub fn has(&self, component: StaticPod, node: &str) -> bool {
@@ -107,7 +108,7 @@ fn is_local(component: StaticPod) -> bool {
     LOCAL.iter().any(|(local, _)| *local == component)
 }
 
-impl Meter {
+impl MetricsClient {
     async fn read(&self, component: StaticPod, limit: Duration) -> Result<Observed, Failure> {
         let exchange = async {
             let request = Call::get("/metrics").request(&self.base, "recoup")?;
@@ -136,29 +137,29 @@ mod tests {
     use super::*;
 
     async fn read(base: &str) -> Result<Observed, FailureClass> {
-        let client = Http1Client::persistent(trust_anybody().unwrap(), None);
-        let meter = Meter { client, base: parse_base(base).unwrap() };
+        let client = Http1Client::persistent(trust_any_certificate().unwrap(), None);
+        let meter = MetricsClient { client, base: parse_base(base).unwrap() };
         let reading = meter.read(StaticPod::KubeScheduler, Duration::from_secs(2)).await;
         reading.map_err(|failure| failure.class)
     }
 
-    async fn answer(answer: ResponseTemplate) -> Result<Observed, FailureClass> {
+    async fn respond(response: ResponseTemplate) -> Result<Observed, FailureClass> {
         let mock = MockServer::start().await;
-        Mock::given(path("/metrics")).respond_with(answer).mount(&mock).await;
+        Mock::given(path("/metrics")).respond_with(response).mount(&mock).await;
         read(&mock.uri()).await
     }
 
     #[tokio::test]
-    async fn the_wanted_series_are_kept_and_failures_are_classified() {
+    async fn the_selected_series_are_kept_and_failures_are_classified() {
         let filler = "# HELP other\nother{a=\"b\"} 1\n".repeat(20_000);
         let body = format!("{filler}scheduler_pending_pods{{queue=\"active\"}} 2\n{filler}");
         let values = BTreeMap::from([("pendingPods".to_owned(), 2_000_000)]);
-        let read_values = answer(ResponseTemplate::new(200).set_body_string(body)).await;
+        let read_values = respond(ResponseTemplate::new(200).set_body_string(body)).await;
         assert_eq!(read_values, Ok(Observed::Metrics { values }));
-        assert_eq!(answer(ResponseTemplate::new(403)).await, Err(FailureClass::Rejected));
-        assert_eq!(answer(ResponseTemplate::new(503)).await, Err(FailureClass::Unavailable));
+        assert_eq!(respond(ResponseTemplate::new(403)).await, Err(FailureClass::Rejected));
+        assert_eq!(respond(ResponseTemplate::new(503)).await, Err(FailureClass::Unavailable));
         let other = ResponseTemplate::new(200).set_body_string("<html></html>");
-        assert_eq!(answer(other).await, Err(FailureClass::Malformed));
+        assert_eq!(respond(other).await, Err(FailureClass::Malformed));
         let nobody = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
         assert_eq!(read(&format!("http://{nobody}")).await, Err(FailureClass::Refused));
     }

@@ -10,7 +10,7 @@ use recoup_model::{
     cluster::observation::{Conn, Failure, FailureClass},
     time::Span,
 };
-use recoup_node::{Fetched, PROBER_PORT, hash_token, to_hex};
+use recoup_node::{FetchResult, PROBER_PORT, hash_token, to_hex};
 use serde::Deserialize;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -35,7 +35,7 @@ use crate::{
 const LATE: Duration = Duration::from_millis(200);
 /// If the round trip to the prober takes this long, and longer than the request itself, the sample is an observer
 /// failure: the node was starved outside of the route and the pod. A failed request counts however late it is reported.
-const DETOUR: Duration = Duration::from_millis(500);
+const MAX_OVERHEAD: Duration = Duration::from_millis(500);
 
 /// The probers' token on clusters that recoup did not create. Each process generates a new token.
 static TOKEN: LazyLock<String> = LazyLock::new(new_secret);
@@ -97,7 +97,7 @@ impl NodeProber {
         target: SocketAddr,
         path: &str,
         limit: Duration,
-    ) -> Result<Fetched, Failure> {
+    ) -> Result<FetchResult, Failure> {
         self.fetch_host(from, target, &target.to_string(), path, limit).await
     }
 
@@ -110,16 +110,16 @@ impl NodeProber {
         host: &str,
         path: &str,
         limit: Duration,
-    ) -> Result<Fetched, Failure> {
+    ) -> Result<FetchResult, Failure> {
         self.ask(from, &format!("/fetch?addr={target}&path={path}&host={host}"), limit).await
     }
 
-    async fn ask(&self, from: IpAddr, query: &str, limit: Duration) -> Result<Fetched, Failure> {
+    async fn ask(&self, from: IpAddr, query: &str, limit: Duration) -> Result<FetchResult, Failure> {
         let server = SocketAddr::new(from, PROBER_PORT);
         let request = self.with_limit(query, limit);
         let asked = Instant::now();
-        let answer = self.client.get(server, &request, limit + LATE).await;
-        read_report(from, answer.and_then(|body| parse(&body)), asked)
+        let response = self.client.get(server, &request, limit + LATE).await;
+        read_report(from, response.and_then(|body| parse(&body)), asked)
     }
 
     /// Looks up a name at a DNS server, from the node at `from`.
@@ -158,22 +158,22 @@ impl NodeProber {
             stream.write_all(request.as_bytes()).await?;
             // The prober's response is one flat JSON object. Any bytes after it come from the target, and
             // must stay unread.
-            let mut answer = Vec::new();
+            let mut response = Vec::new();
             let mut piece = [0; 512];
-            while !answer.ends_with(b"}")
-                && answer.len() < 4096
+            while !response.ends_with(b"}")
+                && response.len() < 4096
                 && let count @ 1.. = stream.peek(&mut piece).await?
             {
                 let count = piece[..count].iter().position(|byte| *byte == b'}').map_or(count, |at| at + 1);
                 stream.read_exact(&mut piece[..count]).await?;
-                answer.extend(&piece[..count]);
+                response.extend(&piece[..count]);
             }
-            Ok::<_, std::io::Error>((stream, String::from_utf8_lossy(&answer).into_owned()))
+            Ok::<_, std::io::Error>((stream, String::from_utf8_lossy(&response).into_owned()))
         };
         let opened = timeout(limit + LATE, opening).await.map_err(|_| timed_out(limit));
-        let (stream, answer) =
+        let (stream, response) =
             opened.and_then(|opened| opened.map_err(from_transport)).map_err(by_prober(from))?;
-        let (head, body) = answer.split_once("\r\n\r\n").unwrap_or_default();
+        let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
         let report = match head.split(' ').nth(1) {
             Some("200") => parse(body.as_bytes()),
             Some("404") => {
@@ -207,12 +207,12 @@ impl NodeProber {
         pod: SocketAddr,
         target: SocketAddr,
         limit: Duration,
-    ) -> Result<Fetched, Failure> {
+    ) -> Result<FetchResult, Failure> {
         let path = format!("/fetch/{target}/{}", (limit * 8 / 10).as_millis());
         let asked = Instant::now();
-        let answer = self.fetch(from, pod, &path, limit).await;
-        let answer = answer.map_err(|failure| observer(format!("pod {pod}: {}", failure.message)))?;
-        judge(parse(answer.body.as_bytes())?, asked.elapsed())
+        let response = self.fetch(from, pod, &path, limit).await;
+        let response = response.map_err(|failure| observer(format!("pod {pod}: {}", failure.message)))?;
+        judge(parse(response.body.as_bytes())?, asked.elapsed())
     }
 
     /// Returns which canary pod responds at `target`, which is the address of a pod or a Service.
@@ -235,8 +235,8 @@ impl NodeProber {
         conn: Conn,
         limit: Duration,
     ) -> Result<Identity, Failure> {
-        let kept = if conn == Conn::Reused { "&kept=http" } else { "" };
-        let query = format!("/fetch?addr={target}&path=/&host={host}{kept}");
+        let keep_alive = if conn == Conn::Reused { "&kept=http" } else { "" };
+        let query = format!("/fetch?addr={target}&path=/&host={host}{keep_alive}");
         parse(self.ask(from, &query, limit).await?.body.as_bytes())
     }
 
@@ -260,7 +260,11 @@ fn by_prober(from: IpAddr) -> impl Fn(Failure) -> Failure {
 }
 
 /// Classifies a prober's report. A missing report is an observer failure.
-fn read_report(from: IpAddr, report: Result<Fetched, Failure>, asked: Instant) -> Result<Fetched, Failure> {
+fn read_report(
+    from: IpAddr,
+    report: Result<FetchResult, Failure>,
+    asked: Instant,
+) -> Result<FetchResult, Failure> {
     judge(report.map_err(by_prober(from))?, asked.elapsed()).map_err(|failure| match failure.class {
         FailureClass::Observer => by_prober(from)(failure),
         _ => failure,
@@ -268,7 +272,7 @@ fn read_report(from: IpAddr, report: Result<Fetched, Failure>, asked: Instant) -
 }
 
 /// Classifies the result of a request; `took` includes the round trip to the prober.
-fn judge(fetched: Fetched, took: Duration) -> Result<Fetched, Failure> {
+fn judge(fetched: FetchResult, took: Duration) -> Result<FetchResult, Failure> {
     if !fetched.ok {
         let class = match fetched.class.as_str() {
             "refused" => FailureClass::Refused,
@@ -283,9 +287,9 @@ fn judge(fetched: Fetched, took: Duration) -> Result<Fetched, Failure> {
         return Err(from_status(fetched.status, fetched.body.as_bytes()));
     }
     let own = Duration::from_micros(fetched.micros);
-    let detour = took.saturating_sub(own);
-    if detour > DETOUR.max(own) {
-        return Err(observer(format!("the prober delayed the response by {}", Span(detour))));
+    let overhead = took.saturating_sub(own);
+    if overhead > MAX_OVERHEAD.max(own) {
+        return Err(observer(format!("the prober delayed the response by {}", Span(overhead))));
     }
     Ok(fetched)
 }
@@ -294,24 +298,24 @@ fn judge(fetched: Fetched, took: Duration) -> Result<Fetched, Failure> {
 mod tests {
     use super::*;
 
-    fn judged(fetched: Fetched, took: u64) -> Result<String, FailureClass> {
+    fn judged(fetched: FetchResult, took: u64) -> Result<String, FailureClass> {
         let judged = judge(fetched, Duration::from_millis(took));
         judged.map(|fetched| fetched.body).map_err(|failure| failure.class)
     }
 
-    fn answer(status: u16, micros: u64) -> Fetched {
-        Fetched { ok: true, status, body: "b".into(), micros, ..Fetched::default() }
+    fn respond(status: u16, micros: u64) -> FetchResult {
+        FetchResult { ok: true, status, body: "b".into(), micros, ..FetchResult::default() }
     }
 
-    fn failure(class: &str) -> Fetched {
-        Fetched { class: class.into(), message: "m".into(), micros: 900, ..Fetched::default() }
+    fn failure(class: &str) -> FetchResult {
+        FetchResult { class: class.into(), message: "m".into(), micros: 900, ..FetchResult::default() }
     }
 
     #[test]
     fn failures_that_the_prober_reports_count_against_the_cluster() {
-        assert_eq!(judged(answer(200, 1), 2), Ok("b".into()));
-        assert_eq!(judged(answer(503, 1), 2), Err(FailureClass::Unavailable));
-        assert_eq!(judged(answer(404, 1), 2), Err(FailureClass::Rejected));
+        assert_eq!(judged(respond(200, 1), 2), Ok("b".into()));
+        assert_eq!(judged(respond(503, 1), 2), Err(FailureClass::Unavailable));
+        assert_eq!(judged(respond(404, 1), 2), Err(FailureClass::Rejected));
         assert_eq!(judged(failure("refused"), 2), Err(FailureClass::Refused));
         assert_eq!(judged(failure("timeout"), 2), Err(FailureClass::Timeout));
         for local in ["local", "news"] {
@@ -321,9 +325,9 @@ mod tests {
 
     #[test]
     fn a_slow_round_trip_to_the_prober_does_not_count_against_the_cluster() {
-        assert_eq!(judged(answer(200, 1_500_000), 1600), Ok("b".into()));
-        assert_eq!(judged(answer(200, 900_000), 1600), Ok("b".into()));
-        assert_eq!(judged(answer(200, 2_000), 1600), Err(FailureClass::Observer));
+        assert_eq!(judged(respond(200, 1_500_000), 1600), Ok("b".into()));
+        assert_eq!(judged(respond(200, 900_000), 1600), Ok("b".into()));
+        assert_eq!(judged(respond(200, 2_000), 1600), Err(FailureClass::Observer));
         assert_eq!(judged(failure("refused"), 1600), Err(FailureClass::Refused), "however late");
     }
 

@@ -7,7 +7,7 @@ use recoup_model::cluster::observation::{Failure, Observed};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::wait::{TRY_LIMIT, Wait};
+use super::wait::{READ_TIMEOUT, Wait};
 use crate::{
     Attempt,
     kubernetes::{
@@ -67,9 +67,9 @@ impl KubernetesCluster {
 /// Deletes a pod in up to five attempts. The next fixture removes any leftover pod.
 async fn remove_pod(api: Arc<Api>, name: String) {
     for turn in 0..5 {
-        if api.in_turn(turn).delete_pod(&core("pods"), &name, 0, TRY_LIMIT).await.is_ok() {
+        if api.in_turn(turn).delete_pod(&core("pods"), &name, 0, READ_TIMEOUT).await.is_ok() {
             return;
         }
-        sleep(TRY_LIMIT).await;
+        sleep(READ_TIMEOUT).await;
     }
 }

@@ -11,14 +11,14 @@ use crate::kubernetes::{
 };
 
 /// A ConfigMap that Kubernetes puts into every namespace (since 1.20): reading it needs no preparation.
-const EVERYWHERE: &str = "kube-root-ca.crt";
+const ROOT_CA_CONFIG_MAP: &str = "kube-root-ca.crt";
 
 /// Builds the read request. `recoup observe` reads in the user's namespace `guest_of`, and experiments read
 /// in recoup's namespace.
 pub fn read_call(guest_of: Option<&str>, from: Freshness) -> Call {
     let query = if from == Freshness::Cache { "?resourceVersion=0" } else { "" };
     Call::get(match guest_of {
-        Some(namespace) => format!("/api/v1/namespaces/{namespace}/configmaps/{EVERYWHERE}{query}"),
+        Some(namespace) => format!("/api/v1/namespaces/{namespace}/configmaps/{ROOT_CA_CONFIG_MAP}{query}"),
         None => format!("{}/{PROBE}{query}", core("configmaps")),
     })
 }

@@ -1,6 +1,8 @@
 //! The state that streams keep between attempts.
 
-use super::{declared::stream::DeclaredStreams, kept_watch::KeptWatches, substitutes::Substitutes};
+use super::{
+    declared::stream::DeclaredStreams, long_lived_watch::LongLivedWatches, substitutes::Substitutes,
+};
 
 /// The state of a cluster's streams.
 #[derive(Default)]
@@ -14,7 +16,7 @@ pub struct ObserverState {
     /// The substitutes for the probers of removed nodes. Set only if nodes may be replaced while the canary
     /// pods are observed.
     pub substitutes: Option<Substitutes>,
-    pub(super) watches: KeptWatches,
+    pub(super) watches: LongLivedWatches,
     /// The watches of objects, which are created on first use.
     pub object_watches: std::sync::OnceLock<std::sync::Arc<crate::kubernetes::watches::Watches>>,
 }

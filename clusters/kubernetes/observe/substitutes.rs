@@ -99,8 +99,8 @@ mod tests {
         };
         let pods = [pod("a", 1, "True"), pod("b", 2, "True"), pod("x", 8, "True"), pod("y", 9, "False")];
         let api = MockServer::start().await;
-        let answer = ResponseTemplate::new(200).set_body_json(json!({ "items": pods }));
-        Mock::given(path(core("pods"))).respond_with(answer).mount(&api).await;
+        let response = ResponseTemplate::new(200).set_body_json(json!({ "items": pods }));
+        Mock::given(path(core("pods"))).respond_with(response).mount(&api).await;
         let lb = server(&api.uri());
         let first = ["a", "b", "c"].map(str::to_owned);
         let from = async |staying: &[&str]| {

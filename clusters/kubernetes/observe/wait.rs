@@ -18,7 +18,7 @@ use crate::{
 /// The polling interval of waits.
 const PERIOD: Duration = Duration::from_millis(75);
 /// The timeout of one read, after which the next API server is used. A write may take twice as long.
-pub const TRY_LIMIT: Duration = Duration::from_secs(1);
+pub const READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Makes changes and waits within one attempt's time limit. API outages are part of the measured time.
 pub struct Wait<'a> {
@@ -54,10 +54,10 @@ impl<'a> Wait<'a> {
         done: Option<u16>,
     ) -> Result<Option<T>, Failure> {
         loop {
-            let limit = self.left().min(2 * TRY_LIMIT);
-            let answer = self.api.lb.call(Conn::Reused, call.clone(), limit).await;
-            match answer.and_then(|answer| parse(&answer)) {
-                Ok(answer) => return Ok(Some(answer)),
+            let limit = self.left().min(2 * READ_TIMEOUT);
+            let response = self.api.lb.call(Conn::Reused, call.clone(), limit).await;
+            match response.and_then(|response| parse(&response)) {
+                Ok(response) => return Ok(Some(response)),
                 Err(failure) if done.is_some() && failure.status == done => return Ok(None),
                 Err(failure) => self.pause(&failure.to_string()).await?,
             }
@@ -71,7 +71,7 @@ impl<'a> Wait<'a> {
         once: impl Fn(Duration) -> F,
     ) -> Result<R, Failure> {
         loop {
-            match once(self.left().min(2 * TRY_LIMIT)).await {
+            match once(self.left().min(2 * READ_TIMEOUT)).await {
                 Ok(result) => return Ok(result),
                 Err(failure) => self.pause(&failure.message).await?,
             }
@@ -88,7 +88,7 @@ impl<'a> Wait<'a> {
     ) -> Result<R, Failure> {
         let mut turn = self.attempt.number;
         loop {
-            let limit = self.left().min(TRY_LIMIT);
+            let limit = self.left().min(READ_TIMEOUT);
             let last = match self.api.in_turn(turn).read::<T>(path, limit).await {
                 Ok(object) => match find(&object) {
                     Ok(result) => return Ok(result),

@@ -24,7 +24,7 @@ use crate::{
 };
 
 /// The `timeoutSeconds` of a watch, after which the server closes it normally.
-const SERVER_ENDS: u32 = 3600;
+const WATCH_TIMEOUT_SECONDS: u32 = 3600;
 
 #[derive(Deserialize)]
 struct Status {
@@ -72,16 +72,16 @@ pub(super) async fn watch_collection(
         }
     };
     let path = format!(
-        "{collection}&watch=true&allowWatchBookmarks=true&timeoutSeconds={SERVER_ENDS}&resourceVersion={revision}"
+        "{collection}&watch=true&allowWatchBookmarks=true&timeoutSeconds={WATCH_TIMEOUT_SECONDS}&resourceVersion={revision}"
     );
-    let answer = requests.send(Conn::Reused, Call::get(path).accept(METADATA_ONLY));
-    let answer = timeout(opening, answer).await.map_err(|_| timed_out(opening))??;
-    if answer.status() == StatusCode::GONE {
+    let response = requests.send(Conn::Reused, Call::get(path).accept(METADATA_ONLY));
+    let response = timeout(opening, response).await.map_err(|_| timed_out(opening))??;
+    if response.status() == StatusCode::GONE {
         tell(WatchEvent::Expired);
         return Ok(());
     }
     let body =
-        timeout(REQUEST_TIMEOUT, successful(answer)).await.map_err(|_| timed_out(REQUEST_TIMEOUT))??;
+        timeout(REQUEST_TIMEOUT, successful(response)).await.map_err(|_| timed_out(REQUEST_TIMEOUT))??;
     tell(WatchEvent::Opened { after: revision });
     let mut lines = StreamReader::new(body.into_data_stream().map_err(io::Error::other));
     let mut line = Vec::new();
@@ -143,8 +143,8 @@ mod tests {
     /// Returns the events of a watch from revision 4 if the server sends `lines`.
     async fn read(lines: String) -> (Vec<WatchEvent>, Result<(), Failure>) {
         let mock = MockServer::start().await;
-        let answer = ResponseTemplate::new(200).set_body_string(lines);
-        Mock::given(query_param("resourceVersion", "4")).respond_with(answer).mount(&mock).await;
+        let response = ResponseTemplate::new(200).set_body_string(lines);
+        Mock::given(query_param("resourceVersion", "4")).respond_with(response).mount(&mock).await;
         let (mut news, ended) = watched(&mock, Some(4)).await;
         assert_eq!(news.remove(0), WatchEvent::Opened { after: 4 });
         (news, ended)

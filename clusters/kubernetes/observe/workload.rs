@@ -9,7 +9,7 @@ use recoup_model::{
     },
     time::Span,
 };
-use recoup_node::{Fetched, PROBER_PORT};
+use recoup_node::{FetchResult, PROBER_PORT};
 
 use super::node_prober::Identity;
 use crate::{
@@ -21,19 +21,19 @@ use crate::{
     },
 };
 
-fn connected(fetched: Fetched) -> Result<Observed, Failure> {
+fn connected(fetched: FetchResult) -> Result<Observed, Failure> {
     Ok(Observed::Connected { after: Span(Duration::from_micros(fetched.connected)) })
 }
 
 /// Checks that the response came from a canary pod. If a pod name is given, the response must come from that
 /// pod.
-fn served(identity: Identity, target: SocketAddr, wanted: Option<&String>) -> Result<Observed, Failure> {
-    if identity.app == WORKLOAD && wanted.is_none_or(|pod| *pod == identity.pod) {
+fn served(identity: Identity, target: SocketAddr, requested: Option<&String>) -> Result<Observed, Failure> {
+    if identity.app == WORKLOAD && requested.is_none_or(|pod| *pod == identity.pod) {
         return Ok(Observed::Served { pod: identity.pod });
     }
-    let wanted = wanted.map_or(WORKLOAD, String::as_str);
+    let requested = requested.map_or(WORKLOAD, String::as_str);
     let message = format!(
-        "the request to {target} was for {wanted}, but {} ({}) responded",
+        "the request to {target} was for {requested}, but {} ({}) responded",
         identity.pod, identity.app
     );
     Err(Failure::new(FailureClass::Misrouted, message))
@@ -48,12 +48,12 @@ impl KubernetesCluster {
     ) -> Result<Observed, Failure> {
         let placed = self.placed().ok_or_else(|| observer("the canary pods are not deployed"))?;
         let prober = self.prober_of(from)?;
-        let (target, wanted) = match (to, placed.pods.get(from)) {
+        let (target, requested) = match (to, placed.pods.get(from)) {
             (Route::Service, _) => (self.service_address(&placed, from)?, None),
             (Route::Pod, Some((pod, address))) => (*address, Some(pod)),
             (Route::Pod, None) => return Err(observer(format!("no canary pod ran on {from}"))),
         };
-        served(self.prober.identify(prober, target, timeout).await?, target, wanted)
+        served(self.prober.identify(prober, target, timeout).await?, target, requested)
     }
 
     /// The address at which the node `from` reaches the Service of the canary pods.
@@ -126,7 +126,7 @@ mod tests {
     use crate::kubernetes::workload::manifests::SCHEDULE;
 
     #[test]
-    fn an_answer_of_a_pod_of_another_service_is_a_failure() {
+    fn a_response_of_a_pod_of_another_service_is_a_failure() {
         let identity = |app: &str| Identity { pod: "x".into(), app: app.into() };
         let target = SocketAddr::from(([127, 0, 0, 1], 80));
         assert!(served(identity(WORKLOAD), target, None).is_ok());

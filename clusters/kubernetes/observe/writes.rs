@@ -114,8 +114,8 @@ pub(super) async fn send(
     call: Call,
     timeout: Duration,
 ) -> Result<Result<u64, Failure>, Failure> {
-    let answer = server.call(conn, call.accept(METADATA_ONLY), timeout).await?;
-    Ok(parse::<Versioned>(&answer).and_then(|written| written.revision()))
+    let response = server.call(conn, call.accept(METADATA_ONLY), timeout).await?;
+    Ok(parse::<Versioned>(&response).and_then(|written| written.revision()))
 }
 
 /// Deletes the ConfigMaps that `recoup observe` created in a namespace.

@@ -21,7 +21,7 @@ use tokio::{net::TcpStream, time::timeout};
 use tokio_rustls::TlsConnector;
 use x509_parser::{extensions::GeneralName, parse_x509_certificate, pem::Pem};
 
-use crate::kubernetes::client::{api::API_PORT, tls::trust_anybody};
+use crate::kubernetes::client::{api::API_PORT, tls::trust_any_certificate};
 
 /// The TLS ports of a control plane node: the API server, and etcd's client and peer ports. See
 /// <https://kubernetes.io/docs/reference/networking/ports-and-protocols/>.
@@ -89,7 +89,7 @@ pub async fn read_ports(nodes: &[Node], now: Timestamp) -> Vec<Certificate> {
 /// Reads the serving certificate of a server. Returns `None` if the server is unreachable from the local
 /// host.
 pub async fn read_port(node: &str, host: &str, port: u16, now: Timestamp) -> Option<Certificate> {
-    let tls = TlsConnector::from(Arc::new(trust_anybody().ok()?));
+    let tls = TlsConnector::from(Arc::new(trust_any_certificate().ok()?));
     let name = ServerName::try_from(host.to_owned()).ok()?;
     let connect = async {
         let stream = tls.connect(name, TcpStream::connect((host, port)).await?).await?;

@@ -280,7 +280,7 @@ mod tests {
     }
 
     #[test]
-    fn a_real_cluster_of_defaults_has_documented_values_and_no_doubts() {
+    fn a_real_cluster_of_defaults_has_documented_values_and_no_warnings() {
         let config = merge(&[node("a", NODE), node("b", NODE), node("c", NODE)], 20);
         assert_eq!(config.warnings, Vec::<String>::new());
         let documented = Configuration::documented(20, 3);

@@ -33,7 +33,7 @@ use crate::kubernetes::{
         http::{Call, successful},
         kube::{client, from_kube},
     },
-    objects::api::{is_refusal, lock},
+    objects::api::{is_rejection, lock},
 };
 
 /// A parsed page of this many pods takes about 15 MiB.
@@ -72,7 +72,7 @@ impl Reflector {
                     failure.unwrap_or_else(|| Failure::new(FailureClass::Reset, "the connection was replaced"))
                 }
             };
-            let is_final = !has_synced && is_refusal(&failure) && failure.status != Some(410);
+            let is_final = !has_synced && is_rejection(&failure) && failure.status != Some(410);
             let is_removed = failure.status == Some(404) && lock(&self.store).is_only_cache();
             lock(&self.store).interrupt(failure);
             if is_final || is_removed {
@@ -98,11 +98,11 @@ impl Reflector {
             None => Api::all_with(client(Arc::clone(requests)), &self.resource),
         };
         // The list is useless if the user may not watch, or if the watch cache is not ready.
-        let trial = Call::get(format!(
+        let test_watch = Call::get(format!(
             "{}?watch=true&resourceVersion=0&timeoutSeconds=1&{NO_OBJECT}",
             api.resource_url()
         ));
-        let opening = async { successful(requests.send(Conn::Reused, trial).await?).await.map(drop) };
+        let opening = async { successful(requests.send(Conn::Reused, test_watch).await?).await.map(drop) };
         timeout(CHECK_TIMEOUT, opening).await.map_err(|_| timed_out(CHECK_TIMEOUT))??;
 
         let mut events = watcher::watcher(api, watcher::Config::default().page_size(PAGE_SIZE)).boxed();

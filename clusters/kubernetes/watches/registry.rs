@@ -28,7 +28,7 @@ use crate::{
     Poll,
     kubernetes::{
         client::api::{REQUEST_TIMEOUT, Server},
-        objects::api::{ObjectApi, is_refusal, lock},
+        objects::api::{ObjectApi, is_rejection, lock},
     },
 };
 
@@ -138,7 +138,7 @@ impl Watches {
     pub async fn rejected(&self, targets: &[WatchTarget]) -> Vec<WatchTarget> {
         let stores = self.start(targets).await;
         let is_rejected =
-            |store: &Mutex<Store>| matches!(&lock(store).status, Some(Err(failure)) if is_refusal(failure));
+            |store: &Mutex<Store>| matches!(&lock(store).status, Some(Err(failure)) if is_rejection(failure));
         targets
             .iter()
             .zip(stores)

@@ -22,10 +22,10 @@ pub fn foreign(node: &Node) -> Option<&str> {
 /// Explains how to build an image for nodes with a [`foreign`] architecture. The user may already have such
 /// an image, because recoup cannot inspect a registry.
 pub fn advise(foreign: &str) -> String {
-    let machine = agent::machine(foreign);
+    let uname_architecture = agent::uname_architecture(foreign);
     format!(
         "`{}` writes an image for {}. For {foreign}, set {} to the recoup-node binary from the release \
-         archive recoup-{machine}-linux.tar.gz, save the image again, and push it under a new tag \
+         archive recoup-{uname_architecture}-linux.tar.gz, save the image again, and push it under a new tag \
          (docs/reference/clusters.md)",
         Remedy::ImageSave,
         agent::architecture(),

@@ -29,10 +29,10 @@ use crate::{
 
 /// The maximum number of workers that receive a test pod. The remaining workers count as schedulable unless
 /// they are cordoned.
-const TRIED: usize = 10;
+const MAX_TEST_PODS: usize = 10;
 /// The timeout for a test pod, in polling intervals. Kubernetes removes the taints of a recovered node within
 /// 5 s.
-const PATIENCE: u32 = 40;
+const TIMEOUT_PERIODS: u32 = 40;
 
 impl KubernetesCluster {
     /// See [`crate::Fixtures::closed_workers`].
@@ -43,11 +43,11 @@ impl KubernetesCluster {
         let workers = self.fingerprint.with_role(NodeRole::Worker).map(|node| &node.name);
         let (cordoned, others): (Vec<&String>, Vec<&String>) =
             workers.partition(|name| cordoned.contains(*name));
-        let trials = others.into_iter().take(TRIED).map(|node| async move {
+        let checks = others.into_iter().take(MAX_TEST_PODS).map(|node| async move {
             Some((node.clone(), try_pod(&self.api.lb, &pod_for(self.schedule_pod(), node)).await?))
         });
         let cordoned = cordoned.into_iter().map(|node| (node.clone(), "the node is cordoned".to_owned()));
-        cordoned.chain(join_all(trials).await.into_iter().flatten()).collect()
+        cordoned.chain(join_all(checks).await.into_iter().flatten()).collect()
     }
 }
 
@@ -64,11 +64,11 @@ fn pod_for(mut pod: Value, node: &str) -> Value {
 /// Creates `pod`, waits for the scheduler, and deletes the pod. Returns why the pod cannot be scheduled, or
 /// `None` if it was scheduled or the cluster reports no reason.
 async fn try_pod(lb: &Server, pod: &Value) -> Option<String> {
-    let poll = Poll::new(lb.period, lb.period * PATIENCE);
+    let poll = Poll::new(lb.period, lb.period * TIMEOUT_PERIODS);
     // A quota may have room for one test pod at a time.
     let create = || lb.call(Conn::Reused, Call::post(core("pods"), pod), REQUEST_TIMEOUT);
     let created = match poll.retry(create, |_| false).await {
-        Ok(answer) => parse::<Pod>(&answer).ok()?,
+        Ok(response) => parse::<Pod>(&response).ok()?,
         Err(failure) => return is_final(&failure).then_some(failure.message),
     };
     let name = name(&created.metadata);
@@ -76,7 +76,7 @@ async fn try_pod(lb: &Server, pod: &Value) -> Option<String> {
         sleep(lb.period / 2).await;
         match lb.read::<Pod>(format!("{}/{name}", core("pods")), REQUEST_TIMEOUT).await {
             Ok(pod) if node_of(&pod).is_some() => break None,
-            pod if poll.elapsed() >= lb.period * PATIENCE => {
+            pod if poll.elapsed() >= lb.period * TIMEOUT_PERIODS => {
                 break pod.ok().and_then(|pod| unschedulable(&pod).map(about_the_node));
             }
             _ => {}
@@ -109,14 +109,17 @@ mod tests {
     /// state `pod`.
     async fn closed(taints: Value, pod: Value) -> (Vec<String>, usize) {
         let api = MockServer::start().await;
-        let answer = |body: Value| ResponseTemplate::new(200).set_body_json(body);
+        let response = |body: Value| ResponseTemplate::new(200).set_body_json(body);
         let node = json!({ "metadata": { "name": "c-worker" }, "spec": { "taints": taints } });
-        Mock::given(path("/api/v1/nodes")).respond_with(answer(json!({ "items": [node] }))).mount(&api).await;
-        Mock::given(method("POST"))
-            .respond_with(answer(json!({ "metadata": { "name": "t" } })))
+        Mock::given(path("/api/v1/nodes"))
+            .respond_with(response(json!({ "items": [node] })))
             .mount(&api)
             .await;
-        Mock::given(path(format!("{}/t", core("pods")))).respond_with(answer(pod)).mount(&api).await;
+        Mock::given(method("POST"))
+            .respond_with(response(json!({ "metadata": { "name": "t" } })))
+            .mount(&api)
+            .await;
+        Mock::given(path(format!("{}/t", core("pods")))).respond_with(response(pod)).mount(&api).await;
         let closed = example::cluster(&api.uri(), true).closed_workers().await;
         let requests = api.received_requests().await.unwrap();
         let deletions = requests.iter().filter(|request| request.method == "DELETE").count();

@@ -37,7 +37,7 @@ use crate::{
                 common_taints, containers, deleting, idle, is_on_all_nodes, is_settled, label, name,
                 node_state, pod_state,
             },
-            waiting::{PERIOD, Waiting, wait_for, wait_for_answer},
+            waiting::{PERIOD, Waiting, wait_for, wait_for_response},
         },
         observe::writes,
         state::{DeployedWorkload, KubernetesCluster, parse_address},
@@ -73,7 +73,7 @@ impl KubernetesCluster {
         let deadline = Instant::now() + LIMIT;
         let lb = &self.api.lb;
         self.note_objects().await;
-        namespace::claim(lb, NAMESPACE, deadline).await?;
+        namespace::wait_until_available(lb, NAMESPACE, deadline).await?;
         let mut without_probers =
             self.fingerprint.nodes.is_empty().then(|| "recoup found no Node objects".to_owned());
         let mut diagnosis = Diagnosis::new(lb, &self.members, &self.fingerprint.nodes);
@@ -83,7 +83,7 @@ impl KubernetesCluster {
             // Many clusters deny `hostNetwork` pods. Only the probers need them, so recoup continues without
             // probers.
             let why = match diagnosis.during(filling).await {
-                Err(cause) if may_do_without && cause.refused.as_deref() == Some(PROBER) => cause.why,
+                Err(cause) if may_do_without && cause.rejected.as_deref() == Some(PROBER) => cause.why,
                 Ok(Err(ClusterError::Blocked { what, why })) if may_do_without && what.contains(PROBER) => {
                     why
                 }
@@ -97,8 +97,8 @@ impl KubernetesCluster {
             // A controller backs off after its pods are rejected, so the next fixture needs a new DaemonSet
             // and new Deployments. The namespace contains the cluster's lock, and remains until the end of
             // the run.
-            let refused = [("daemonsets", PROBER), ("deployments", WORKLOAD), ("deployments", CONVERGE)];
-            join_all(refused.map(|(collection, name)| lb.delete(apps(collection, name), REQUEST_TIMEOUT)))
+            let rejected = [("daemonsets", PROBER), ("deployments", WORKLOAD), ("deployments", CONVERGE)];
+            join_all(rejected.map(|(collection, name)| lb.delete(apps(collection, name), REQUEST_TIMEOUT)))
                 .await;
         }
         placed
@@ -117,7 +117,7 @@ impl KubernetesCluster {
         namespace::manifest(NAMESPACE).apply(lb, deadline).await?;
         // No pod is admitted without the default ServiceAccount; a controller creates it shortly after the namespace.
         let account = format!("{}/default", core("serviceaccounts"));
-        wait_for_answer("the namespace's default ServiceAccount", deadline, || {
+        wait_for_response("the namespace's default ServiceAccount", deadline, || {
             lb.call(Conn::Reused, Call::get(&account), REQUEST_TIMEOUT)
         })
         .await?;
@@ -129,7 +129,7 @@ impl KubernetesCluster {
         if workload.ingress.is_none() && matches!(self.ingress, Some(IngressController::StandIn(_))) {
             let what = "recoup's stand-in ingress controller to be deleted";
             let path = apps("daemonsets", INGRESS);
-            wait_for_answer(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
+            wait_for_response(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
         }
         let taints = self.read_taints().await;
         let mut manifests = manifests::all(image, &self.prober, workload, self.has_workers(), &taints);
@@ -144,7 +144,7 @@ impl KubernetesCluster {
             if !has_control_plane_nodes {
                 manifests::remove_role_affinity(object);
             }
-            self.left_out.keep_off(object);
+            self.skipped_nodes.keep_off(object);
         };
         manifests.iter_mut().for_each(|manifest| set_affinity(&mut manifest.object));
         let applied: Vec<_> = manifests.iter().map(|manifest| manifest.apply(lb, deadline)).collect();
@@ -236,11 +236,12 @@ impl KubernetesCluster {
         let removals = pods.iter().filter_map(|pod| {
             let app = label(&pod.metadata, "app");
             let phase = pod.status.as_ref().and_then(|status| status.phase.as_deref());
-            let worn = app == Some(WORKLOAD) && containers(pod).iter().any(|one| one.restart_count > 0);
+            let has_restarted =
+                app == Some(WORKLOAD) && containers(pod).iter().any(|one| one.restart_count > 0);
             if app == Some(SCHEDULE) || matches!(phase, Some("Failed" | "Succeeded")) {
                 Some(self.remove_pod(name(&pod.metadata), 0))
             } else {
-                (worn && !deleting(&pod.metadata)).then(|| self.remove_pod(name(&pod.metadata), 1))
+                (has_restarted && !deleting(&pod.metadata)).then(|| self.remove_pod(name(&pod.metadata), 1))
             }
         });
         let removals: Vec<_> = removals.collect();
@@ -249,7 +250,7 @@ impl KubernetesCluster {
 
     /// Deletes the data that the write probes wrote.
     async fn clear_writes(&self, deadline: Instant) -> Result<(), ClusterError> {
-        wait_for_answer("the write probes' objects", deadline, || {
+        wait_for_response("the write probes' objects", deadline, || {
             writes::prepare(&self.api, REQUEST_TIMEOUT)
         })
         .await?;

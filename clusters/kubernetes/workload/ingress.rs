@@ -172,13 +172,13 @@ impl KubernetesCluster {
         // With retries, a request may take several times as long.
         let limit = takes * 3;
         let nodes = self.fingerprint.nodes.iter().cycle().take(count as usize);
-        let answers = nodes.map(|node| async move {
+        let responses = nodes.map(|node| async move {
             let sent = Instant::now();
-            let answer = self.prober.fetch_host(node.address, controller, HOST, path, limit).await;
-            let gave_up = answer.is_err_and(|failure| failure.class == FailureClass::Unavailable);
+            let response = self.prober.fetch_host(node.address, controller, HOST, path, limit).await;
+            let gave_up = response.is_err_and(|failure| failure.class == FailureClass::Unavailable);
             gave_up.then(|| sent.elapsed())
         });
-        let times: Vec<Duration> = join_all(answers).await.into_iter().flatten().collect();
+        let times: Vec<Duration> = join_all(responses).await.into_iter().flatten().collect();
         let after = self.count_slow_requests().await?;
         Ok(SlowRequests {
             sent: count,
@@ -196,8 +196,8 @@ impl KubernetesCluster {
         let running = self.running.read().unwrap_or_else(PoisonError::into_inner).clone();
         let mut all = SlowCount { begun: 0, ended: 0 };
         for (_, pod) in running.into_values() {
-            let answer = self.prober.fetch(from, pod, "/slow", REQUEST_TIMEOUT).await?;
-            let count: SlowCount = parse(answer.body.as_bytes())?;
+            let response = self.prober.fetch(from, pod, "/slow", REQUEST_TIMEOUT).await?;
+            let count: SlowCount = parse(response.body.as_bytes())?;
             all = SlowCount { begun: all.begun + count.begun, ended: all.ended + count.ended };
         }
         Ok(all)
@@ -256,7 +256,7 @@ mod tests {
     use super::*;
     use crate::kubernetes::example::cluster;
 
-    async fn answer(api: &MockServer, path: &str, object: Value) {
+    async fn respond(api: &MockServer, path: &str, object: Value) {
         Mock::given(at(path)).respond_with(ResponseTemplate::new(200).set_body_json(object)).mount(api).await;
     }
 
@@ -264,13 +264,13 @@ mod tests {
     async fn a_controller_is_found_by_its_service_and_by_the_status_of_the_ingress() {
         let api = MockServer::start().await;
         let metadata = json!({ "name": "nginx", "labels": { (APPLICATION): "ingress-nginx" } });
-        answer(&api, &format!("{CLASSES}/nginx"), json!({ "metadata": metadata })).await;
+        respond(&api, &format!("{CLASSES}/nginx"), json!({ "metadata": metadata })).await;
         let service = |ip: &str, port: i32| json!({ "metadata": {}, "spec": { "clusterIP": ip, "ports": [{ "port": port }] } });
         let services = [service("10.96.0.8", 443), service("10.96.0.9", 80), service("None", 80)];
-        answer(&api, "/api/v1/services", json!({ "items": services })).await;
+        respond(&api, "/api/v1/services", json!({ "items": services })).await;
         let status =
             json!({ "loadBalancer": { "ingress": [{ "hostname": "localhost" }, { "ip": "172.18.0.5" }] } });
-        answer(&api, &path(NAMESPACE, WORKLOAD), json!({ "metadata": {}, "status": status })).await;
+        respond(&api, &path(NAMESPACE, WORKLOAD), json!({ "metadata": {}, "status": status })).await;
         let cluster = cluster(&api.uri(), false);
         let expected = [[10, 96, 0, 9], [172, 18, 0, 5]].map(|ip| SocketAddr::from((ip, HTTP)));
         assert_eq!(cluster.find_addresses("nginx").await.unwrap(), expected);
@@ -293,9 +293,9 @@ mod tests {
     async fn a_load_balancer_that_has_only_a_host_name_is_resolved() {
         let find = async |host: &str| {
             let api = MockServer::start().await;
-            answer(&api, &format!("{CLASSES}/alb"), json!({ "metadata": {} })).await;
+            respond(&api, &format!("{CLASSES}/alb"), json!({ "metadata": {} })).await;
             let status = json!({ "loadBalancer": { "ingress": [{ "hostname": host }] } });
-            answer(&api, &path(NAMESPACE, WORKLOAD), json!({ "metadata": {}, "status": status })).await;
+            respond(&api, &path(NAMESPACE, WORKLOAD), json!({ "metadata": {}, "status": status })).await;
             cluster(&api.uri(), false).find_addresses("alb").await
         };
         assert_eq!(find("192.0.2.7").await.unwrap(), [SocketAddr::from(([192, 0, 2, 7], HTTP))]);

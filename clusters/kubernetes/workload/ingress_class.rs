@@ -18,7 +18,7 @@ pub(in crate::kubernetes) const CLASSES: &str = "/apis/networking.k8s.io/v1/ingr
 const DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";
 /// The name prefixes of controllers that create a load balancer or another external resource for each
 /// Ingress. The cluster's owner may be billed for these resources.
-const OF_CLOUDS: [&str; 8] = [
+const CLOUD_CONTROLLERS: [&str; 8] = [
     "ingress.k8s.aws/",
     "eks.amazonaws.com/",
     "azure/application-gateway",
@@ -57,18 +57,18 @@ impl IngressController {
 /// If the requested IngressClass does not exist.
 pub async fn find(
     lb: &Server,
-    wanted: Option<&str>,
+    desired: Option<&str>,
     proxy: Option<&str>,
 ) -> Result<(Option<IngressController>, Vec<String>), ClusterError> {
     let classes = match lb.list::<IngressClass>(CLASSES, REQUEST_TIMEOUT).await {
         Ok(classes) => classes,
         Err(failure) if failure.status == Some(404) => Vec::new(),
         // A 403 is an error if a class was requested, because recoup cannot check that the class exists.
-        Err(failure) if failure.status == Some(403) && wanted.is_none() => Vec::new(),
+        Err(failure) if failure.status == Some(403) && desired.is_none() => Vec::new(),
         Err(failure) => return Err(while_doing("list the IngressClasses")(failure)),
     };
     let (of_clouds, classes): (Vec<IngressClass>, Vec<IngressClass>) =
-        classes.into_iter().partition(|class| wanted.is_none() && is_of_cloud(class));
+        classes.into_iter().partition(|class| desired.is_none() && is_of_cloud(class));
     let unused = of_clouds.iter().map(|class| {
         let class = name(&class.metadata);
         format!(
@@ -81,25 +81,25 @@ pub async fn find(
     };
     let defaults: Vec<&str> = classes.iter().filter(is_default).map(|class| name(&class.metadata)).collect();
     let classes: Vec<&str> = classes.iter().map(|class| name(&class.metadata)).collect();
-    Ok((choose(wanted, &classes, &defaults, proxy)?, unused.collect()))
+    Ok((choose(desired, &classes, &defaults, proxy)?, unused.collect()))
 }
 
 fn is_of_cloud(class: &IngressClass) -> bool {
     let controller = class.spec.as_ref().and_then(|spec| spec.controller.as_deref()).unwrap_or_default();
-    OF_CLOUDS.iter().any(|begin| controller.starts_with(begin))
+    CLOUD_CONTROLLERS.iter().any(|begin| controller.starts_with(begin))
 }
 
 fn choose(
-    wanted: Option<&str>,
+    desired: Option<&str>,
     classes: &[&str],
     defaults: &[&str],
     proxy: Option<&str>,
 ) -> Result<Option<IngressController>, ClusterError> {
     let class = |name: &str| Ok(Some(IngressController::Class(name.to_owned())));
-    match (wanted, classes, defaults) {
-        (Some(wanted), ..) if classes.contains(&wanted) => class(wanted),
-        (Some(wanted), ..) => Err(ClusterError::Missing {
-            missing: format!("there is no IngressClass {wanted:?}"),
+    match (desired, classes, defaults) {
+        (Some(desired), ..) if classes.contains(&desired) => class(desired),
+        (Some(desired), ..) => Err(ClusterError::Missing {
+            missing: format!("there is no IngressClass {desired:?}"),
             remedy: "run `kubectl get ingressclasses` to list the available classes".to_owned(),
         }),
         (None, [only], _) | (None, _, [only]) => class(only),
@@ -116,9 +116,9 @@ mod tests {
     fn the_users_controller_is_used_and_a_stand_in_only_if_there_is_none() {
         let class = |name: &str| Some(IngressController::Class(name.to_owned()));
         let proxy = Some("kindest/haproxy:v1");
-        let choose = |wanted, classes: &[&str]| {
+        let choose = |desired, classes: &[&str]| {
             let defaults: Vec<&str> = classes.iter().copied().filter(|class| class.ends_with('!')).collect();
-            choose(wanted, classes, &defaults, proxy).map_err(|error| error.to_string())
+            choose(desired, classes, &defaults, proxy).map_err(|error| error.to_string())
         };
         assert_eq!(choose(None, &[]), Ok(Some(IngressController::StandIn("kindest/haproxy:v1".to_owned()))));
         assert_eq!(choose(None, &["nginx"]), Ok(class("nginx")));

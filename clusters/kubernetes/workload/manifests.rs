@@ -60,7 +60,7 @@ pub struct Image {
 }
 
 /// The path of the binary in the image. Faults find the process of a canary pod by this name.
-pub fn program_path() -> String {
+pub fn binary_path() -> String {
     format!("/{WORKLOAD_PROGRAM}")
 }
 
@@ -265,14 +265,14 @@ pub fn agents(image: &Image, version: &str) -> Manifest {
 /// The DaemonSet of recoup's stand-in ingress controller, which runs in the image `proxy` on one control
 /// plane node.
 pub fn ingress_controller(image: &Image, proxy: &str, node: &str, mode: IngressMode) -> Manifest {
-    let program = format!("{INGRESS_FOLDER}/recoup-ingress");
+    let binary = format!("{INGRESS_FOLDER}/recoup-ingress");
     let mount = json!([{ "name": "files", "mountPath": INGRESS_FOLDER }]);
     let mut install = container("install", "install", image);
-    install["command"] = json!([program_path(), "install", program]);
+    install["command"] = json!([binary_path(), "install", binary]);
     install["volumeMounts"] = mount.clone();
     let proxy = Image { name: proxy.to_owned(), pulled: false };
     let mut controller = container(INGRESS, INGRESS, &proxy);
-    controller["command"] = json!([program, "ingress", mode]);
+    controller["command"] = json!([binary, "ingress", mode]);
     controller["volumeMounts"] = mount;
     // The controller needs privileges, because it reads the API with the node's kubectl.
     controller["securityContext"] = json!({ "privileged": true, "runAsUser": 0 });
@@ -412,7 +412,7 @@ fn container(mode: &str, app: &str, image: &Image) -> Value {
         "name": app,
         "image": image.name,
         "imagePullPolicy": if image.pulled { "IfNotPresent" } else { "Never" },
-        "command": [program_path(), mode],
+        "command": [binary_path(), mode],
         // The pod's status then contains the last output of a failed container; see
         // `TerminationMessagePolicy` in <https://github.com/kubernetes/api/blob/v0.35.0/core/v1/types.go>.
         "terminationMessagePolicy": "FallbackToLogsOnError",
@@ -512,21 +512,21 @@ mod tests {
         assert_eq!((&owner["uid"], &owner["controller"]), (&json!("uid"), &json!(true)));
     }
 
-    async fn answer(mock: &MockServer, status: u16, message: &str, times: u64) {
-        let answer = ResponseTemplate::new(status).set_body_json(json!({ "message": message }));
-        Mock::given(method("PATCH")).respond_with(answer).up_to_n_times(times).mount(mock).await;
+    async fn respond(mock: &MockServer, status: u16, message: &str, times: u64) {
+        let response = ResponseTemplate::new(status).set_body_json(json!({ "message": message }));
+        Mock::given(method("PATCH")).respond_with(response).up_to_n_times(times).mount(mock).await;
     }
 
     #[tokio::test]
     async fn a_refusal_of_admission_is_reported_word_for_word_within_seconds() {
         let mock = MockServer::start().await;
         let words = "admission webhook \"policy.example\" denied the request: host ports are not allowed";
-        answer(&mock, 400, words, u64::MAX).await;
+        respond(&mock, 400, words, u64::MAX).await;
         let began = Instant::now();
         let deadline = began + Duration::from_secs(120);
-        let refused =
+        let rejected =
             service("x", Routing::Even).apply(&server(&mock.uri()), deadline).await.unwrap_err().to_string();
-        assert!(refused.contains(words), "{refused}");
+        assert!(rejected.contains(words), "{rejected}");
         assert!(began.elapsed() < Duration::from_secs(10), "{:?}", began.elapsed());
     }
 
@@ -534,7 +534,7 @@ mod tests {
     async fn an_internal_error_that_lasts_is_final() {
         let mock = MockServer::start().await;
         let words = "etcdserver: mvcc: database space exceeded";
-        answer(&mock, 500, words, u64::MAX).await;
+        respond(&mock, 500, words, u64::MAX).await;
         let deadline = Instant::now() + Duration::from_secs(20);
         let error = probe().apply(&server(&mock.uri()), deadline).await.unwrap_err();
         assert!(matches!(&error, ClusterError::Blocked { why, .. } if why.contains(words)), "{error}");
@@ -544,9 +544,9 @@ mod tests {
     async fn transient_failures_are_retried() {
         let mock = MockServer::start().await;
         for status in [403, 409, 429, 404, 500, 503] {
-            answer(&mock, status, "no", 1).await;
+            respond(&mock, status, "no", 1).await;
         }
-        answer(&mock, 200, "", 1).await;
+        respond(&mock, 200, "", 1).await;
         let deadline = Instant::now() + Duration::from_secs(20);
         service("x", Routing::Even).apply(&server(&mock.uri()), deadline).await.unwrap();
         assert_eq!(mock.received_requests().await.unwrap().len(), 7);

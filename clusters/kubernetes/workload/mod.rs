@@ -5,7 +5,7 @@ pub mod closed_workers;
 pub mod fixture;
 pub mod ingress;
 pub mod ingress_class;
-pub mod left_out;
 pub mod manifests;
 pub mod reused_address;
 pub mod routes;
+pub mod skipped_nodes;

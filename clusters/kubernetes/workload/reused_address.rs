@@ -64,7 +64,7 @@ fn before(ip: IpAddr) -> IpAddr {
 impl KubernetesCluster {
     /// Starts a pod of another Service with the IP address of the deleted `pod`, and waits until the new pod
     /// responds.
-    pub async fn give_address(&self, pod: &PodState, limit: Duration) -> Result<(), ClusterError> {
+    pub async fn reassign_address(&self, pod: &PodState, limit: Duration) -> Result<(), ClusterError> {
         let deadline = Instant::now() + limit;
         let lb = &self.api.lb;
         let ip = pod.ip.as_ref().and_then(|ip| ip.parse::<IpAddr>().ok());

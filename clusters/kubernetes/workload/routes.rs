@@ -62,12 +62,12 @@ enum RouteError {
 }
 
 /// A problem with the Service routes of one node.
-struct Finding {
+struct RouteProblem {
     finding: String,
     /// How recoup handled the problem.
     remedy: String,
     /// Whether the probes skip the node's route.
-    left_out: bool,
+    is_skipped: bool,
 }
 
 /// Whether kube-proxy runs, either as a DaemonSet (kubeadm) or as static pods (GKE).
@@ -177,13 +177,13 @@ impl KubernetesCluster {
                 .push((finding, "the Service's routes on these workers are not measured".to_owned()));
         }
         for (node, found) in nodes.iter().zip(join_all(checks).await) {
-            let Some(Finding { finding, remedy, left_out }) = found? else { continue };
-            if left_out {
+            let Some(RouteProblem { finding, remedy, is_skipped }) = found? else { continue };
+            if is_skipped {
                 fixture.unrouted.push(node.name.clone());
             }
             fixture.preconditions.push((finding, remedy));
         }
-        self.forget_connections(placed, &mut fixture).await?;
+        self.flush_conntrack(placed, &mut fixture).await?;
         Ok(fixture)
     }
 
@@ -194,7 +194,7 @@ impl KubernetesCluster {
     /// A prober with 50 connections per second cycles through all ports in about that time.
     /// For the default, see
     /// <https://github.com/torvalds/linux/blob/master/Documentation/networking/nf_conntrack-sysctl.rst>.
-    async fn forget_connections(
+    async fn flush_conntrack(
         &self,
         placed: &DeployedWorkload,
         fixture: &mut Fixture,
@@ -268,7 +268,7 @@ impl KubernetesCluster {
         services: &[SocketAddr],
         pods: &BTreeSet<String>,
         deadline: Instant,
-    ) -> Result<Option<Finding>, ClusterError> {
+    ) -> Result<Option<RouteProblem>, ClusterError> {
         let name = &node.name;
         let began = Instant::now();
         let limit = deadline.min(began + if self.own { FOLLOW_LIMIT } else { OTHERS_FOLLOW_LIMIT });
@@ -290,24 +290,24 @@ impl KubernetesCluster {
             // A new kube-proxy would have to write all rules again.
             let remedy =
                 format!("kube-proxy is slow, not stuck: the Service's route on {name} is not measured");
-            return Ok(Some(Finding { finding, remedy, left_out: true }));
+            return Ok(Some(RouteProblem { finding, remedy, is_skipped: true }));
         }
         if !self.own {
             let advice = advise_owner(&self.api.lb, name).await;
             let remedy = format!("the Service's route on {name} is not measured; {advice}");
-            return Ok(Some(Finding { finding, remedy, left_out: true }));
+            return Ok(Some(RouteProblem { finding, remedy, is_skipped: true }));
         }
         self.replace_kube_proxy(name, deadline).await?;
         // The old kube-proxy's rules stay until the new one has written its own.
         sleep(Duration::from_secs(1)).await;
         let limit = deadline.min(Instant::now() + REPAIR_LIMIT);
-        let left_out = self.wait_for_routes(node, services, pods, limit).await.is_err();
-        let remedy = if left_out {
+        let is_skipped = self.wait_for_routes(node, services, pods, limit).await.is_err();
+        let remedy = if is_skipped {
             format!("restarting kube-proxy did not help, so the Service's route on {name} is not measured")
         } else {
             format!("recoup restarted kube-proxy on {name}, and the route works now")
         };
-        Ok(Some(Finding { finding, remedy, left_out }))
+        Ok(Some(RouteProblem { finding, remedy, is_skipped }))
     }
 
     /// The total CPU time of a node's kube-proxy, or `None` if kube-proxy is frozen or the node is
@@ -342,8 +342,8 @@ impl KubernetesCluster {
         let ask = |_| self.prober.identify(node.address, service, Duration::from_secs(1));
         let asked: Vec<_> = (0..REQUESTS * pods.len().max(1)).map(ask).collect();
         let mut seen = BTreeSet::new();
-        for answer in join_all(asked).await {
-            let pod = answer?.pod;
+        for response in join_all(asked).await {
+            let pod = response?.pod;
             if !pods.contains(&pod) {
                 return Err(RouteError::WrongPod(pod));
             }
@@ -410,13 +410,13 @@ mod tests {
     async fn a_daemon_set_without_pods_does_not_count_as_kube_proxy() {
         let found = async |status: Value, static_pods: Value| {
             let api = MockServer::start().await;
-            let answers = [
+            let responses = [
                 ("/apis/apps/v1/namespaces/kube-system/daemonsets/kube-proxy", json!({ "status": status })),
                 ("/api/v1/namespaces/kube-system/pods", json!({ "items": static_pods })),
             ];
-            for (at, body) in answers {
-                let answer = ResponseTemplate::new(200).set_body_json(body);
-                Mock::given(path(at)).respond_with(answer).mount(&api).await;
+            for (at, body) in responses {
+                let response = ResponseTemplate::new(200).set_body_json(body);
+                Mock::given(path(at)).respond_with(response).mount(&api).await;
             }
             has_kube_proxy(&server(&api.uri())).await.unwrap()
         };
@@ -430,7 +430,7 @@ mod tests {
     }
 
     /// Checks a node whose prober never responds; returns the result and the number of deleted pods.
-    async fn check(own: bool) -> (Result<Option<Finding>, ClusterError>, usize) {
+    async fn check(own: bool) -> (Result<Option<RouteProblem>, ClusterError>, usize) {
         let api = MockServer::start().await;
         let pods = json!({ "items": [{ "metadata": { "name": "kube-proxy-abcde" } }] });
         let pods = ResponseTemplate::new(200).set_body_json(pods);
@@ -460,10 +460,10 @@ mod tests {
     async fn a_kube_proxy_is_replaced_only_on_clusters_that_recoup_created() {
         let ((found, deleted), (repaired, deleted_own)) = tokio::join!(check(false), check(true));
         assert_eq!(deleted, 0);
-        let Finding { finding, remedy, left_out } = found.unwrap().unwrap();
+        let RouteProblem { finding, remedy, is_skipped } = found.unwrap().unwrap();
         assert!(finding.starts_with("the Service's route on c-worker was not updated"), "{finding}");
         assert!(
-            left_out && remedy.contains("kube-proxy on c-worker does not apply Service changes"),
+            is_skipped && remedy.contains("kube-proxy on c-worker does not apply Service changes"),
             "{remedy}"
         );
         assert!(remedy.contains("`kubectl -n kube-system delete pod kube-proxy-abcde`"), "{remedy}");
@@ -520,6 +520,6 @@ mod tests {
         let pods = BTreeSet::from(["workload-x".to_owned()]);
         let deadline = began + Duration::from_secs(100);
         let found = cluster.check_route(&cluster.fingerprint.nodes[0], &[service], &pods, deadline).await;
-        assert!(found.unwrap().unwrap().left_out && began.elapsed() > Duration::from_secs(20));
+        assert!(found.unwrap().unwrap().is_skipped && began.elapsed() > Duration::from_secs(20));
     }
 }

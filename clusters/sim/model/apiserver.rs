@@ -71,7 +71,7 @@ impl World {
 
     /// Whether a node's kubelet and kube-proxy can reach a ready API server. Control plane nodes use their
     /// local server (Kubernetes 1.33 and newer), and workers use the load balancer.
-    pub fn api_answers(&self, node: usize) -> bool {
+    pub fn api_responds(&self, node: usize) -> bool {
         let balanced = |backend: &usize| {
             self.backends.get(*backend).is_none_or(|backend| backend.up)
                 && self.reaches(Party::Node(node), Party::Balancer, PORT)
@@ -122,7 +122,7 @@ impl World {
     pub fn start_balancer(&mut self) {
         if self.planes > 1 {
             let backends = (0..self.planes).map(|_| {
-                let check_at = self.dice.between(Duration::ZERO, timing::LB_INTERVAL);
+                let check_at = self.rng.between(Duration::ZERO, timing::LB_INTERVAL);
                 Backend { up: true, streak: 0, check_at }
             });
             self.backends = backends.collect();
@@ -189,15 +189,15 @@ impl World {
                 return failed(class, "connection refused");
             }
         }
-        let answer = match request {
+        let response = match request {
             Request::Cached => Some(Ok(backend)),
             Request::Quorum => self.ask_etcd(backend, asked),
         };
-        if answer.is_some() {
+        if response.is_some() {
             open.heard = now;
         }
         *connection = Some(open);
-        answer
+        response
     }
 
     /// Polls an API server's request to its etcd member.
@@ -210,12 +210,12 @@ impl World {
             Some(run) if run.frozen.is_some_and(|at| self.now >= at + timing::ETCD_KEEPALIVE) => {
                 unavailable("keepalive timeout")
             }
-            Some(_) => self.etcd_answer(node, asked),
+            Some(_) => self.etcd_response(node, asked),
         }
     }
 
     /// Polls a quorum request to a running member. Returns `None` while it is pending.
-    pub fn etcd_answer(&self, member: usize, asked: Duration) -> Option<Result<usize, Failure>> {
+    pub fn etcd_response(&self, member: usize, asked: Duration) -> Option<Result<usize, Failure>> {
         if self.has_quorum(member) {
             return Some(Ok(member));
         }

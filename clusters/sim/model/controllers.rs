@@ -85,19 +85,19 @@ impl World {
     }
 
     fn scale(&mut self, manager: usize) {
-        for (owner, name, wanted) in
+        for (owner, name, requested) in
             [(Owner::Workload, "workload", self.replicas), (Owner::Converge, "converge", self.converged)]
         {
             let own = |world: &World, index: &usize| {
                 world.pods[*index].owner == owner && !world.pods[*index].deleting
             };
             let have = (0..self.pods.len()).filter(|index| own(self, index)).count();
-            for _ in have..wanted {
+            for _ in have..requested {
                 let pod = format!("{name}-{}", self.next_pod);
                 self.log(MANAGER, manager, "create", format!("pods recoup/{pod}"));
                 self.create_pod(pod, owner);
             }
-            for _ in wanted..have {
+            for _ in requested..have {
                 if let Some(last) = (0..self.pods.len()).rfind(|index| own(self, index)) {
                     self.delete_pod(manager, last);
                 }
@@ -143,7 +143,7 @@ impl World {
     /// Whether a node's kube-proxy is running and reaches an API server.
     pub fn proxy_works(&self, node: usize) -> bool {
         let process = Process::KubeProxy;
-        self.works(node, process) && self.api_answers(node) && !self.is_disconnected(node, process)
+        self.works(node, process) && self.api_responds(node) && !self.is_disconnected(node, process)
     }
 
     /// Runs one tick, in which each kube-proxy syncs its rules, at most once per [`timing::PROXY_SYNC`].

@@ -61,7 +61,7 @@ impl World {
             if !busy || !self.works(node, Process::Kubelet) {
                 continue;
             }
-            let api = self.api_answers(node);
+            let api = self.api_responds(node);
             if renews && api {
                 self.renew_node(node);
             } else if renews {
@@ -81,14 +81,14 @@ impl World {
     fn renew_node(&mut self, node: usize) {
         let revision = self.commit();
         let jitter =
-            self.dice.between(timing::NODE_LEASE, timing::NODE_LEASE.mul_f64(timing::NODE_LEASE_JITTER));
+            self.rng.between(timing::NODE_LEASE, timing::NODE_LEASE.mul_f64(timing::NODE_LEASE_JITTER));
         let runtime = &self.nodes[node].slots[&Process::Containerd];
         let lost = runtime.running.as_ref().map_or(runtime.exited, |run| run.frozen);
         let works = lost.is_none_or(|at| self.now < at + timing::RUNTIME_DOWN);
-        let machine = &mut self.nodes[node];
-        machine.renewed = self.now;
-        machine.lease_revision = revision;
-        machine.renew_at = self.now + jitter;
+        let node_state = &mut self.nodes[node];
+        node_state.renewed = self.now;
+        node_state.lease_revision = revision;
+        node_state.renew_at = self.now + jitter;
         self.set_ready(node, if works { Ready::True } else { Ready::False });
     }
 

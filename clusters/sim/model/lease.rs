@@ -34,7 +34,7 @@ impl World {
     pub fn start_elector(&mut self, component: usize, node: usize) {
         let identity = format!("{}_{}", self.nodes[node].name, self.nodes[node].next_pid);
         // Candidates that start together make their first attempts at different times.
-        let next = self.now + self.dice.between(Duration::ZERO, timing::secs(2));
+        let next = self.now + self.rng.between(Duration::ZERO, timing::secs(2));
         self.electors[node][component] = Elector { identity, next, ..Elector::default() };
     }
 
@@ -71,7 +71,7 @@ impl World {
         elector.failing = failing;
         // The leader renews without jitter. Other candidates wait up to 2.2 times as long.
         let most = retry.mul_f64(if elector.leading { 1.0 } else { timing::JITTER });
-        elector.next = now + self.dice.between(retry, most);
+        elector.next = now + self.rng.between(retry, most);
         if success {
             self.commit();
         }

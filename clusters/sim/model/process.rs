@@ -177,12 +177,12 @@ impl World {
 
     pub fn pause(&mut self, node: usize, paused: bool) -> bool {
         let now = self.now;
-        let machine = &mut self.nodes[node];
-        for slot in machine.slots.values_mut() {
+        let node_state = &mut self.nodes[node];
+        for slot in node_state.slots.values_mut() {
             let stopped = slot.running.as_ref().is_some_and(|run| run.stopped);
             slot.freeze(stopped, paused, now);
         }
-        std::mem::replace(&mut machine.paused, paused) != paused
+        std::mem::replace(&mut node_state.paused, paused) != paused
     }
 
     /// Restarts exited processes, and stops those that have no manifest any more or fail their liveness probe.

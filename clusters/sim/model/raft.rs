@@ -69,7 +69,7 @@ impl World {
     }
 
     pub fn join_raft(&mut self, node: usize, ready: Duration) {
-        let timeout = self.dice.between(timing::ELECTION, timing::ELECTION * 2);
+        let timeout = self.rng.between(timing::ELECTION, timing::ELECTION * 2);
         let member = &mut self.raft.members[node];
         *member = Member { leader: None, heard: ready, timeout, ..member.clone() };
         self.raft.leader = self.raft.leader.filter(|leader| *leader != node);
@@ -120,7 +120,7 @@ impl World {
         self.raft.term += 1;
         self.raft.revision += 1;
         for voter in 0..self.planes {
-            self.raft.members[voter].timeout = self.dice.between(timing::ELECTION, timing::ELECTION * 2);
+            self.raft.members[voter].timeout = self.rng.between(timing::ELECTION, timing::ELECTION * 2);
         }
         self.follow(self.leader());
     }

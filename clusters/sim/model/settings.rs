@@ -69,12 +69,12 @@ impl World {
     }
 
     /// Whether a static pod's process is running with these flags.
-    pub fn runs_with(&self, node: usize, process: Process, wanted: &Settings) -> bool {
+    pub fn runs_with(&self, node: usize, process: Process, requested: &Settings) -> bool {
         let flags = self.nodes[node].flags.get(&process);
         let set = |(flag, value): (&String, &String)| flags.is_some_and(|all| all.get(flag) == Some(value));
         let replaced = self.nodes[node].slots.get(&process).is_some_and(|slot| slot.removed_at.is_none());
         replaced
             && self.running(node, process).is_some_and(|run| run.ends.is_none())
-            && wanted.iter().all(set)
+            && requested.iter().all(set)
     }
 }

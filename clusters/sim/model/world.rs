@@ -78,7 +78,7 @@ pub struct World {
     /// The time since the model started, which is [`timing::WARM_UP`] before the cluster was created.
     pub now: Duration,
     pub next_tick: Duration,
-    pub dice: SplitMix64,
+    pub rng: SplitMix64,
     /// The nodes, with control plane nodes first.
     pub nodes: Vec<Node>,
     /// The number of control plane nodes. API servers, etcd members and candidates share the index of their
@@ -91,7 +91,7 @@ pub struct World {
     pub next_backend: usize,
     /// recoup's keep-alive connections, by control plane node (`None` for the load balancer) and connection
     /// ID.
-    pub kept: BTreeMap<(Option<usize>, u8), Connection>,
+    pub keep_alive: BTreeMap<(Option<usize>, u8), Connection>,
     pub leases: [Lease; 2],
     pub electors: Vec<[Elector; 2]>,
     /// The leader election settings by Lease name, without overridden flags.
@@ -135,7 +135,7 @@ impl World {
             Node { name, address, slots, next_pid: 200, ..Node::default() }
         };
         let mut world = World {
-            dice: SplitMix64(seed),
+            rng: SplitMix64(seed),
             nodes: nodes.iter().enumerate().map(node).collect(),
             planes,
             electors: vec![Default::default(); planes],

@@ -151,7 +151,7 @@ impl fmt::Display for Limited {
             write!(f, ", {} reads and {} writes on {} disks", self.reads, self.writes, self.disks)?;
         }
         if let Some(peak) = self.peak_memory {
-            write!(f, ", at most {} resident", crate::figure::bytes(peak))?;
+            write!(f, ", at most {} resident", crate::humanize::bytes(peak))?;
         }
         match self.io_wait {
             Some(wait) => write!(f, ", I/O wait {wait}"),

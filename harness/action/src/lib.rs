@@ -6,7 +6,7 @@
 pub mod action;
 pub mod await_process;
 pub mod canary;
-pub mod figure;
+pub mod humanize;
 pub mod impairment;
 pub mod maintenance;
 mod process;

@@ -10,9 +10,11 @@ use crate::time::Span;
 #[expect(missing_docs, reason = "the variants explain their fields")]
 pub enum Task {
     /// Marks the cluster as dirty, so that recoup does not reuse it. `why` is the reason.
-    Doubt { why: String },
+    #[serde(rename = "doubt")]
+    MarkDirty { why: String },
     /// Removes the dirty mark and the procedure's files.
-    Trust,
+    #[serde(rename = "trust")]
+    MarkClean,
     /// Copies the file that another node shares: a snapshot or a key. The harness does this.
     Receive { from: String },
 
@@ -55,7 +57,8 @@ pub enum Task {
     /// Alters a value in the database file of the node's member, as a faulty disk would.
     Corrupt,
     /// Undoes `Corrupt`.
-    Mend,
+    #[serde(rename = "mend")]
+    Repair,
 
     /// Rejects new connections from other hosts to the API server, so that the load balancer stops routing to
     /// it.
@@ -100,8 +103,8 @@ impl Task {
     /// A human-readable description.
     pub fn name(&self) -> &'static str {
         match self {
-            Task::Doubt { .. } => "marking the cluster as dirty",
-            Task::Trust => "marking the cluster as usable",
+            Task::MarkDirty { .. } => "marking the cluster as dirty",
+            Task::MarkClean => "marking the cluster as usable",
             Task::Receive { .. } => "copying the shared file",
             Task::SaveSnapshot => "saving a snapshot of etcd",
             Task::WriteRevisions { .. } => "advancing etcd's revision",
@@ -118,7 +121,7 @@ impl Task {
             Task::HandOverLeadership => "transferring etcd leadership",
             Task::Defragment => "defragmenting the etcd member",
             Task::Corrupt => "corrupting etcd's database file",
-            Task::Mend => "repairing etcd's database file",
+            Task::Repair => "repairing etcd's database file",
             Task::CloseApi => "taking the API server out of the load balancer",
             Task::OpenApi => "adding the API server back to the load balancer",
             Task::RestartApi { .. } => "restarting the API server",
@@ -141,7 +144,7 @@ impl Task {
     pub fn is_preparation(&self) -> bool {
         matches!(
             self,
-            Task::Doubt { .. }
+            Task::MarkDirty { .. }
                 | Task::Receive { .. }
                 | Task::SaveSnapshot
                 | Task::WriteRevisions { .. }

@@ -119,12 +119,12 @@ quantity!(
 quantity!(
     /// Bits per second, decimal: `10Mbit`.
     Bitrate(u64), "a bandwidth", "512Kbit, 10Mbit or 1Gbit", r"^[0-9]+(\.[0-9]+)? ?([kKmMgGtT]i?[bB]it(/s)?|bit(/s)?|[kKMGT]i?)$",
-    ["Kbit" = 1_000, "Mbit" = 1_000_000, "Gbit" = 1_000_000_000], as_for_tc
+    ["Kbit" = 1_000, "Mbit" = 1_000_000, "Gbit" = 1_000_000_000], parse_tc_rate
 );
 quantity!(
     /// Bytes, as Kubernetes writes them: `64Mi`.
     Bytes(u64), "a size", "512B, 4Ki, 64Mi or 1Gi", r"^[0-9]+(\.[0-9]+)? ?([kKMGT]i?)?B?$",
-    ["B" = 1, "Ki" = 1_024, "Mi" = 1_048_576, "Gi" = 1_073_741_824], as_for_kubernetes
+    ["B" = 1, "Ki" = 1_024, "Mi" = 1_048_576, "Gi" = 1_073_741_824], parse_kubernetes_bytes
 );
 quantity!(
     /// A rate such as `200/s`, stored in thousandths per second.
@@ -132,7 +132,7 @@ quantity!(
 );
 quantity!(
     /// Thousandths of a core, as Kubernetes writes them: `50m`.
-    Millicores(u32), "a CPU quantity", "50m (0.05 cores)", r"^([0-9]+m|[0-9]+(\.[0-9]+)?)$", ["m" = 1], as_cores
+    Millicores(u32), "a CPU quantity", "50m (0.05 cores)", r"^([0-9]+m|[0-9]+(\.[0-9]+)?)$", ["m" = 1], parse_cores
 );
 quantity!(
     /// A ratio such as `1.5x`, stored in hundredths.
@@ -156,7 +156,7 @@ fn prefix(prefix: &str) -> Option<u64> {
 
 /// Parses bits per second in the case-insensitive format of tc(8) (`1mbit`), or in the format of pod
 /// bandwidth annotations (`10M`).
-fn as_for_tc(text: &str) -> Result<Option<u64>, ParseQuantityError> {
+fn parse_tc_rate(text: &str) -> Result<Option<u64>, ParseQuantityError> {
     let (number, unit) = split(text);
     let lower = unit.to_ascii_lowercase();
     if lower.ends_with("bps") {
@@ -170,13 +170,13 @@ fn as_for_tc(text: &str) -> Result<Option<u64>, ParseQuantityError> {
 }
 
 /// Parses bytes in the Kubernetes format (`1024`, `1k`, `1Ti`), with an optional `B` (`1MB`, `1MiB`).
-fn as_for_kubernetes(text: &str) -> Result<Option<u64>, ParseQuantityError> {
+fn parse_kubernetes_bytes(text: &str) -> Result<Option<u64>, ParseQuantityError> {
     let (number, unit) = split(text);
     Ok(prefix(unit.strip_suffix('B').unwrap_or(unit)).and_then(|size| times(number, size)))
 }
 
 /// Parses a number of cores, such as `0.5`, into millicores.
-fn as_cores(text: &str) -> Result<Option<u64>, ParseQuantityError> {
+fn parse_cores(text: &str) -> Result<Option<u64>, ParseQuantityError> {
     let (number, unit) = split(text);
     Ok(times(number, 1_000).filter(|_| unit.is_empty()))
 }
@@ -197,14 +197,14 @@ pub(crate) fn read(text: &str, units: &[(&str, u64)]) -> Option<u64> {
 /// Multiplies a decimal number by `size`. Returns `None` instead of rounding if the product is not an
 /// integer.
 fn times(number: &str, size: u64) -> Option<u64> {
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
+    let (integer_part, fraction) = number.split_once('.').unwrap_or((number, ""));
     if number.ends_with('.') || fraction.len() > 9 {
         return None;
     }
-    let whole = whole.parse::<u64>().ok()?.checked_mul(size)?;
+    let integer_part = integer_part.parse::<u64>().ok()?.checked_mul(size)?;
     let parts = 10_u64.pow(u32::try_from(fraction.len()).ok()?);
     let fraction = if fraction.is_empty() { 0 } else { fraction.parse::<u64>().ok()?.checked_mul(size)? };
-    (fraction % parts == 0).then(|| whole.checked_add(fraction / parts)).flatten()
+    (fraction % parts == 0).then(|| integer_part.checked_add(fraction / parts)).flatten()
 }
 
 /// Writes a number in the largest unit that needs no fraction, otherwise in the smallest unit.
@@ -215,9 +215,9 @@ fn write(f: &mut fmt::Formatter<'_>, number: u64, units: &[(&str, u64)]) -> fmt:
         return write!(f, "{}{suffix}", number / size);
     }
     let Some((suffix, size)) = units.first() else { return Ok(()) };
-    let whole = number / size;
+    let integer_part = number / size;
     let mut rest = number % size;
-    write!(f, "{whole}{}", if rest > 0 { "." } else { "" })?;
+    write!(f, "{integer_part}{}", if rest > 0 { "." } else { "" })?;
     while rest > 0 {
         rest *= 10;
         write!(f, "{}", rest / size)?;
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[test]
-    fn a_quantity_without_a_unit_or_with_excess_precision_is_refused() {
+    fn a_quantity_without_a_unit_or_with_excess_precision_is_rejected() {
         for wrong in ["", "5", "%", "-1%", "1.%", "0.00001%", "99999999999999999999%", "1.5"] {
             assert!(wrong.parse::<Percent>().is_err(), "{wrong:?} was accepted");
         }

@@ -7,7 +7,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
 use crate::{
-    figure,
+    humanize,
     quantity::{self, ParseQuantityError},
 };
 
@@ -43,7 +43,7 @@ impl Offset {
 /// `+37.9 s`
 impl fmt::Display for Offset {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&figure::moment(Duration::from_micros(self.0)))
+        f.write_str(&humanize::moment(Duration::from_micros(self.0)))
     }
 }
 
@@ -126,10 +126,10 @@ fn read(text: &str) -> Option<Duration> {
     nanos.is_multiple_of(1_000).then(|| Duration::from_nanos(nanos))
 }
 
-/// See [`figure::duration`].
+/// See [`humanize::duration`].
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.pad(&figure::duration(self.0))
+        f.pad(&humanize::duration(self.0))
     }
 }
 

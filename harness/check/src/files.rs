@@ -12,7 +12,7 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use crate::Knowledge;
+use crate::AppModel;
 
 const PROPOSED: &str = "  \
 # recoup has not run this exercise. A copy references the same databases and other external resources as
@@ -70,7 +70,7 @@ fn without_expectation(action: &ExerciseAction) -> ExerciseAction {
     ExerciseAction { expect: None, ..action.clone() }
 }
 
-impl Knowledge {
+impl AppModel {
     /// Returns the Application file with the derived settings. It omits learned expectations, which each
     /// check learns again.
     pub(crate) fn application_text(&self, setup: &[SetupStep]) -> String {
@@ -88,7 +88,7 @@ impl Knowledge {
         } else if !self.proposal.is_empty() {
             text += PROPOSED;
             text += &actions_text("  ", "exercise", &self.proposal);
-        } else if self.doubts.is_empty() && !derived.is_empty() {
+        } else if self.inconclusive_reasons.is_empty() && !derived.is_empty() {
             // An inconclusive check writes no derived exercise, so that checking the unedited file is
             // inconclusive too.
             text += &actions_text("  ", "exercise", &derived);

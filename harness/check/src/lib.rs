@@ -4,15 +4,15 @@
 //! - A *trial* runs the exercise under one fault, such as HTTP 500 for `create deployments`.
 //! - A *finding* is a symptom that appears in a trial's first pass, and again in a confirmation run.
 //!
-//! This crate neither runs nor judges experiments: [`Lab`] runs the plans, and `recoup_judge` reports the
+//! This crate neither runs nor judges experiments: [`TestEnvironment`] runs the plans, and `recoup_judge` reports the
 //! symptoms. Every tolerance is therefore part of a plan's assertions, and also applies when a finding is
 //! replayed.
 
 mod advice;
+mod app_model;
 mod catalogue;
+mod environment;
 mod files;
-mod knowledge;
-mod lab;
 mod learn;
 mod manifests;
 mod plans;
@@ -22,6 +22,6 @@ mod search;
 mod services;
 mod trial;
 
-pub use knowledge::{Knowledge, NoPods, Ownership};
-pub use lab::{Lab, LogLine, Progress, Ran};
+pub use app_model::{AppModel, NoPods, Ownership};
+pub use environment::{ExperimentRun, LogLine, Progress, TestEnvironment};
 pub use search::{Check, Limits, misspelled_type};

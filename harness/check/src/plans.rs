@@ -17,11 +17,11 @@ use recoup_model::{
 use serde_json::Value;
 
 use crate::{
-    Knowledge, Ran,
-    knowledge::{NO_PANIC, is_about},
-    learn::{Behaviour, Election, RequestKind},
+    AppModel, ExperimentRun,
+    app_model::{NO_PANIC, is_about},
+    learn::{Behaviour, Election, RequestType},
     manifests::is_resource,
-    trial::{Downtime, FaultKind, Trial},
+    trial::{Downtime, FaultType, Trial},
 };
 
 /// The duration of a leader takeover with the usual 15 s Lease. Every trial's timeout allows for it.
@@ -38,18 +38,18 @@ const RESTORED: Span = Span::seconds(30);
 impl Trial {
     /// Builds the first pass, the cheapest experiment that can show a failure. It runs only the actions that
     /// the fault can affect.
-    pub fn screening(&self, id: String, known: &Knowledge) -> Plan {
+    pub fn first_pass(&self, id: String, known: &AppModel) -> Plan {
         let mut plan = self.narrowed_plan(id, known, &known.exercise_with_content(Value::clone));
 
         if plan.declared.is_empty() && self.downtime == Downtime::None {
             plan.stable = GIVEN_UP;
         }
-        let mut plan = known.screening(plan, self.kind.allows_shortcuts());
-        if let (Some(screening), Some(action)) = (&mut plan.screening, self.action()) {
+        let mut plan = known.first_pass(plan, self.kind.allows_shortcuts());
+        if let (Some(first_pass), Some(action)) = (&mut plan.first_pass, self.action()) {
             let index = action as usize - 1;
-            let delays_owner = self.kind == FaultKind::LateEvents
+            let delays_owner = self.kind == FaultType::LateEvents
                 && self.resource().is_some_and(|resource| known.exercises(resource));
-            screening.awaits_requeue =
+            first_pass.awaits_requeue =
                 (self.kind.fails_request() || delays_owner) && known.generated_in(index).next().is_some();
         }
         plan
@@ -57,11 +57,11 @@ impl Trial {
 
     /// Whether the first pass `ran` failed only because the content of objects differs from the runs without
     /// faults.
-    pub fn differs_only_in_content(&self, ran: &Ran, known: &Knowledge) -> bool {
+    pub fn differs_only_in_content(&self, ran: &ExperimentRun, known: &AppModel) -> bool {
         let exercises = ran.exercises();
         let without_content = self.narrowed_plan(String::new(), known, &known.exercise);
         let is_unmet = |(number, step): (u32, &Step)| matches!(step, Step::Exercise(exercise) if exercises.unmet(number, exercise).is_some());
-        ran.harms.iter().all(|harm| matches!(harm.kind, recoup_judge::HarmKind::Objects { .. }))
+        ran.symptoms.iter().all(|symptom| matches!(symptom.kind, recoup_judge::SymptomKind::Objects { .. }))
             && !(1..).zip(&without_content.steps).any(is_unmet)
     }
 
@@ -77,12 +77,12 @@ impl Trial {
     }
 
     /// Returns the indices of the actions that the fault can affect.
-    pub fn affected_actions(&self, known: &Knowledge) -> Range<usize> {
+    pub fn affected_actions(&self, known: &AppModel) -> Range<usize> {
         let all = 0..known.exercise.len();
 
         let index = match (self.action(), self.resource()) {
             _ if self.has_own_exercise() => 0,
-            (Some(number), _) if self.kind != FaultKind::Pair => number as usize - 1,
+            (Some(number), _) if self.kind != FaultType::Pair => number as usize - 1,
             (None, Some(resource)) if self.downtime == Downtime::None && !self.is_long() => {
                 known.first_action_with(resource).unwrap_or_default()
             }
@@ -91,7 +91,7 @@ impl Trial {
         independent_parts(&known.exercise).into_iter().find(|part| part.contains(&index)).unwrap_or(all)
     }
 
-    fn narrowed_plan(&self, id: String, known: &Knowledge, actions: &[ExerciseAction]) -> Plan {
+    fn narrowed_plan(&self, id: String, known: &AppModel, actions: &[ExerciseAction]) -> Plan {
         let range = self.affected_actions(known);
         let renumber = |number: &mut Option<u32>| *number = number.map(|number| number - range.start as u32);
         let mut trial = self.clone();
@@ -110,7 +110,7 @@ impl Trial {
     }
 
     /// Builds the confirmation run, which also serves as the replay of a finding.
-    pub fn experiment(&self, id: String, known: &Knowledge) -> Plan {
+    pub fn experiment(&self, id: String, known: &AppModel) -> Plan {
         if !self.needs_reference {
             return self.plan(id, known, &known.exercise);
         }
@@ -119,14 +119,14 @@ impl Trial {
         let mut plan = self.plan(id, known, &known.exercise_with_content(|_| Expectation::SAME.into()));
         let reference = Exercise {
             actions: known.exercise.clone(),
-            within: Span(self.patience + known.slowness()),
+            within: Span(self.recovery_timeout + known.slowness()),
             records: Vec::new(),
         };
         plan.steps.insert(0, Step::Exercise(reference));
         plan
     }
 
-    fn plan(&self, id: String, known: &Knowledge, actions: &[ExerciseAction]) -> Plan {
+    fn plan(&self, id: String, known: &AppModel, actions: &[ExerciseAction]) -> Plan {
         // After a fault in the last action, only repeating the exercise shows that the application still
         // reconciles.
         let is_in_last = self.action().is_some_and(|number| number as usize == actions.len());
@@ -136,23 +136,25 @@ impl Trial {
         let exercises_after_restart = self.downtime != Downtime::None
             && actions.len() == known.exercise.len()
             && (is_repeated || self.action().is_none());
-        let patience = Span(self.patience + known.slowness());
-        let mut assertions = self.on_streams(known, patience);
+        let recovery_timeout = Span(self.recovery_timeout + known.slowness());
+        let mut assertions = self.on_streams(known, recovery_timeout);
         let mut streams = known.streams.clone();
         streams.retain(|name, _| assertions.iter().any(|assertion| is_about(assertion, name)));
         assertions.extend(self.assertions.iter().cloned());
-        assertions.extend(known.watches_resume(patience, exercises_after_restart).map(Assertion::Resumes));
-        assertions.extend(self.requests_resume(known, patience).map(Assertion::Resumes));
+        assertions
+            .extend(known.watches_resume(recovery_timeout, exercises_after_restart).map(Assertion::Resumes));
+        assertions.extend(self.requests_resume(known, recovery_timeout).map(Assertion::Resumes));
         assertions.extend(known.untouched_assertion(RESTORED));
         // Faults other than proxy rules remove the pods or the API server, which makes the logs unavailable.
-        if known.seeks_panics && self.rules().next().is_some() {
+        if known.checks_panics && self.rules().next().is_some() {
             assertions.push(NO_PANIC);
         }
-        assertions.retain(|assertion| !known.given_up.contains(assertion));
+        assertions.retain(|assertion| !known.disabled_assertions.contains(assertion));
         let mut plan = known.plan(id, self.steps.clone(), streams);
         plan.hypothesis = format!("{} tolerates {}.", known.name(), self.fault);
-        plan.observe = Span(patience.0 + OVERTIME);
-        let exercise = |actions| Step::Exercise(Exercise { actions, within: patience, records: Vec::new() });
+        plan.observe = Span(recovery_timeout.0 + OVERTIME);
+        let exercise =
+            |actions| Step::Exercise(Exercise { actions, within: recovery_timeout, records: Vec::new() });
         if !actions.is_empty() {
             let mut actions = vec![actions; 1 + usize::from(is_repeated)].concat();
             if let Some(race) = &self.race
@@ -175,9 +177,9 @@ impl Trial {
         Plan { assertions, ..plan }
     }
 
-    fn on_streams(&self, known: &Knowledge, patience: Span) -> Vec<Assertion> {
+    fn on_streams(&self, known: &AppModel, recovery_timeout: Span) -> Vec<Assertion> {
         let usual = known.stream_assertions();
-        let until_ready = Span(self.lasts + patience.0);
+        let until_ready = Span(self.lasts + recovery_timeout.0);
         let mut assertions = if self.downtime == Downtime::None { usual.clone() } else { Vec::new() };
         for (name, stream) in &known.streams {
             let is_served = known.served().any(|served| served == name);
@@ -201,10 +203,10 @@ impl Trial {
     ///
     /// A trial whose fault is tied to an action does not wait for the next Lease renewal. The fault does not
     /// affect leader election, and the rest of the exercise shows that there is a leader.
-    fn requests_resume(&self, known: &Knowledge, patience: Span) -> impl Iterator<Item = Resumes> {
-        let mut all: BTreeMap<&RequestKind, Resumes> = BTreeMap::new();
+    fn requests_resume(&self, known: &AppModel, recovery_timeout: Span) -> impl Iterator<Item = Resumes> {
+        let mut all: BTreeMap<&RequestType, Resumes> = BTreeMap::new();
         for seen in known.behaviours() {
-            for (kind, rhythm) in &seen.regular {
+            for (kind, cadence) in &seen.regular {
                 let spares_resync =
                     !self.is_long() && (self.action().is_some() || !self.kind.fails_request());
                 if (self.action().is_some() && seen.is_of_election(kind))
@@ -214,11 +216,11 @@ impl Trial {
                 }
                 let first = Resumes {
                     matching: kind.matching(),
-                    within: Span(patience.0 + rhythm.pause),
+                    within: Span(recovery_timeout.0 + cadence.pause),
                     count: 0,
                     on_demand: false,
                 };
-                all.entry(kind).or_insert(first).count += rhythm.senders;
+                all.entry(kind).or_insert(first).count += cadence.senders;
             }
         }
         all.into_values()
@@ -242,15 +244,15 @@ fn independent_parts(actions: &[ExerciseAction]) -> Vec<Range<usize>> {
 /// Whether an exercise can run twice: it leaves no new objects, and reverts its changes to existing ones.
 fn is_repeatable(actions: &[ExerciseAction]) -> bool {
     let last = actions.last().and_then(|last| last.expect.as_ref());
-    let is_taken_back = |action: &ExerciseAction| {
+    let is_reverted = |action: &ExerciseAction| {
         let mut others = actions.iter().filter(|other| *other != action && other.object() == action.object());
         others.any(|other| action.created().is_none() || other.delete.is_some())
     };
     last.is_some_and(|expect| expect.created.values().all(|count| *count == 0))
-        && actions.iter().all(is_taken_back)
+        && actions.iter().all(is_reverted)
 }
 
-impl Knowledge {
+impl AppModel {
     /// The extra time that the application is allowed because of a long lease duration or slow reactions.
     pub(crate) fn slowness(&self) -> Duration {
         let takeovers = self.behaviours().flat_map(|seen| &seen.election).map(Election::takeover);

@@ -6,7 +6,7 @@ pub(crate) enum Pruning {
     RepeatedRequest,
     FurtherWatch,
     NoEvents,
-    CrashAtRest,
+    CrashWhileIdle,
     HangingRenewal,
 }
 
@@ -19,7 +19,7 @@ impl Pruning {
                 "the watches of a client share their code, and its main watch gets every status"
             }
             Pruning::NoEvents => "events cannot be late where the exercise causes none",
-            Pruning::CrashAtRest => "a crash after a regular request is like a restart",
+            Pruning::CrashWhileIdle => "a crash after a regular request is like a restart",
             Pruning::HangingRenewal => "a request for the lock that hangs is tried as a loss of the leader",
         }
     }

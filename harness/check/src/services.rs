@@ -10,8 +10,8 @@ use serde_json::{Value, json};
 use crate::manifests::{Manifest, Workload};
 
 /// The maximum number of ports to probe.
-const MOST_PORTS: usize = 8;
-const MOST_ROUTES: usize = 2;
+const MAX_PORTS: usize = 8;
+const MAX_ROUTES: usize = 2;
 /// Four attempts per second detect an outage of a few seconds, and add negligible load.
 const PERIOD: &str = "250ms";
 
@@ -45,7 +45,8 @@ pub(crate) fn candidates(manifests: &[Manifest], workloads: &[Workload]) -> Vec<
     {
         let behind: Vec<&Workload> =
             workloads.iter().filter(|workload| is_behind(workload, service)).collect();
-        let routes = if is_entrance(service, &behind, manifests) { routes(manifests) } else { Vec::new() };
+        let routes =
+            if may_serve_ingress(service, &behind, manifests) { routes(manifests) } else { Vec::new() };
         for port in items(&service.value["spec"]["ports"]) {
             if !["", "TCP"].contains(&text(&port["protocol"])) || text(&port["name"]).contains("metrics") {
                 continue;
@@ -58,7 +59,7 @@ pub(crate) fn candidates(manifests: &[Manifest], workloads: &[Workload]) -> Vec<
             all.push(Candidates { name, ways: ways(service, port, &behind, routes.clone()) });
         }
     }
-    all.truncate(MOST_PORTS);
+    all.truncate(MAX_PORTS);
     all
 }
 
@@ -72,7 +73,7 @@ fn is_behind(workload: &Workload, service: &Manifest) -> bool {
 
 /// Whether `service` may belong to an ingress controller. On kind, such a Service often has only a cluster
 /// IP.
-fn is_entrance(service: &Manifest, behind: &[&Workload], manifests: &[Manifest]) -> bool {
+fn may_serve_ingress(service: &Manifest, behind: &[&Workload], manifests: &[Manifest]) -> bool {
     let may_be_controller = manifests.iter().any(|manifest| manifest.is("IngressClass"))
         && behind.iter().any(|workload| workload.has_account());
     may_be_controller || ["LoadBalancer", "NodePort"].contains(&text(&service.value["spec"]["type"]))
@@ -159,7 +160,7 @@ fn routes(manifests: &[Manifest]) -> Vec<Route> {
             routes.push(Route { host, path: path["path"].as_str().unwrap_or("/").to_owned() });
         }
     }
-    routes.truncate(MOST_ROUTES);
+    routes.truncate(MAX_ROUTES);
     routes
 }
 

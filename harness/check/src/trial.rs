@@ -10,99 +10,99 @@ use recoup_model::{
     time::Span,
 };
 
-use crate::{Knowledge, learn::Race, pruning::Pruning};
+use crate::{AppModel, learn::Race, pruning::Pruning};
 
 /// The longest duration of a quick trial.
 const QUICK: Duration = Duration::from_secs(20);
 
 /// The fault types. Those that are quickest and most likely to find a bug come first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum FaultKind {
+pub(crate) enum FaultType {
     BrokenWatch,
     FailedRequest,
-    LostAnswer,
+    LostResponse,
     CrashAfterWrite,
     WatchError,
     ExpiredWatch,
     LateEvents,
-    LateAnswer,
-    LastingErrors,
+    LateResponse,
+    SustainedErrors,
     MissedChange,
     Restart,
-    OldView,
+    StaleCache,
     LeaderLoss,
     SlowRequest,
     SilentWatch,
     DeadConnections,
-    LastingWatchErrors,
+    SustainedWatchErrors,
     ApiOutage,
     RestartWithoutApi,
     Drain,
     Pair,
 }
 
-impl FaultKind {
-    pub const ALL: [FaultKind; 21] = [
-        FaultKind::BrokenWatch,
-        FaultKind::FailedRequest,
-        FaultKind::LostAnswer,
-        FaultKind::CrashAfterWrite,
-        FaultKind::WatchError,
-        FaultKind::ExpiredWatch,
-        FaultKind::LateEvents,
-        FaultKind::LateAnswer,
-        FaultKind::LastingErrors,
-        FaultKind::MissedChange,
-        FaultKind::Restart,
-        FaultKind::OldView,
-        FaultKind::LeaderLoss,
-        FaultKind::SlowRequest,
-        FaultKind::SilentWatch,
-        FaultKind::DeadConnections,
-        FaultKind::LastingWatchErrors,
-        FaultKind::ApiOutage,
-        FaultKind::RestartWithoutApi,
-        FaultKind::Drain,
-        FaultKind::Pair,
+impl FaultType {
+    pub const ALL: [FaultType; 21] = [
+        FaultType::BrokenWatch,
+        FaultType::FailedRequest,
+        FaultType::LostResponse,
+        FaultType::CrashAfterWrite,
+        FaultType::WatchError,
+        FaultType::ExpiredWatch,
+        FaultType::LateEvents,
+        FaultType::LateResponse,
+        FaultType::SustainedErrors,
+        FaultType::MissedChange,
+        FaultType::Restart,
+        FaultType::StaleCache,
+        FaultType::LeaderLoss,
+        FaultType::SlowRequest,
+        FaultType::SilentWatch,
+        FaultType::DeadConnections,
+        FaultType::SustainedWatchErrors,
+        FaultType::ApiOutage,
+        FaultType::RestartWithoutApi,
+        FaultType::Drain,
+        FaultType::Pair,
     ];
 
     /// Whether the fault leaves the client's informers with a long backoff. client-go resets it after two
     /// minutes: see `NewReflectorWithOptions` in
     /// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/cache/reflector.go>.
     pub fn leaves_backoff(self) -> bool {
-        matches!(self, FaultKind::LastingWatchErrors | FaultKind::ApiOutage)
+        matches!(self, FaultType::SustainedWatchErrors | FaultType::ApiOutage)
     }
 
     /// Whether the client gets an error in response to a request other than a watch.
     pub fn fails_request(self) -> bool {
-        matches!(self, FaultKind::FailedRequest | FaultKind::LastingErrors | FaultKind::LostAnswer)
+        matches!(self, FaultType::FailedRequest | FaultType::SustainedErrors | FaultType::LostResponse)
     }
 
     /// The `group` in `results.json`. It must not change: trial ids and shard assignments are derived from it
     /// too.
     pub fn title(self) -> &'static str {
         match self {
-            FaultKind::BrokenWatch => "broken watches",
-            FaultKind::FailedRequest => "failed requests",
-            FaultKind::LostAnswer => "lost answers",
-            FaultKind::CrashAfterWrite => "crashes after writes",
-            FaultKind::WatchError => "errors on watches",
-            FaultKind::ExpiredWatch => "expired watches",
-            FaultKind::LateEvents => "late events",
-            FaultKind::LastingErrors => "lasting errors",
-            FaultKind::LateAnswer => "late answers",
-            FaultKind::MissedChange => "changes during a crash",
-            FaultKind::Restart => "restarts",
-            FaultKind::OldView => "outdated lists",
-            FaultKind::LeaderLoss => "losses of the leader",
-            FaultKind::SlowRequest => "slow requests",
-            FaultKind::SilentWatch => "silent watches",
-            FaultKind::DeadConnections => "dead connections",
-            FaultKind::LastingWatchErrors => "lasting errors on watches",
-            FaultKind::ApiOutage => "outages of the API",
-            FaultKind::RestartWithoutApi => "restarts without the API",
-            FaultKind::Drain => "drains",
-            FaultKind::Pair => "pairs of faults",
+            FaultType::BrokenWatch => "broken watches",
+            FaultType::FailedRequest => "failed requests",
+            FaultType::LostResponse => "lost answers",
+            FaultType::CrashAfterWrite => "crashes after writes",
+            FaultType::WatchError => "errors on watches",
+            FaultType::ExpiredWatch => "expired watches",
+            FaultType::LateEvents => "late events",
+            FaultType::SustainedErrors => "lasting errors",
+            FaultType::LateResponse => "late answers",
+            FaultType::MissedChange => "changes during a crash",
+            FaultType::Restart => "restarts",
+            FaultType::StaleCache => "outdated lists",
+            FaultType::LeaderLoss => "losses of the leader",
+            FaultType::SlowRequest => "slow requests",
+            FaultType::SilentWatch => "silent watches",
+            FaultType::DeadConnections => "dead connections",
+            FaultType::SustainedWatchErrors => "lasting errors on watches",
+            FaultType::ApiOutage => "outages of the API",
+            FaultType::RestartWithoutApi => "restarts without the API",
+            FaultType::Drain => "drains",
+            FaultType::Pair => "pairs of faults",
         }
     }
 
@@ -111,7 +111,7 @@ impl FaultKind {
     pub fn allows_shortcuts(self) -> bool {
         !matches!(
             self,
-            FaultKind::LeaderLoss | FaultKind::Restart | FaultKind::ApiOutage | FaultKind::RestartWithoutApi
+            FaultType::LeaderLoss | FaultType::Restart | FaultType::ApiOutage | FaultType::RestartWithoutApi
         )
     }
 }
@@ -141,7 +141,7 @@ pub(crate) enum Downtime {
 pub(crate) struct Trial {
     /// A unique slug.
     pub name: String,
-    pub kind: FaultKind,
+    pub kind: FaultType,
     /// The suffix of a finding's name, for example `watch-error`. Trials with the same cause and symptom form
     /// one finding.
     pub cause: String,
@@ -152,7 +152,7 @@ pub(crate) struct Trial {
     /// The estimated duration of the fault and the recovery.
     pub lasts: Duration,
     /// The recovery timeout for an application with typical timing.
-    pub patience: Duration,
+    pub recovery_timeout: Duration,
     pub downtime: Downtime,
     /// Assertions in addition to those that every trial has.
     pub assertions: Vec<Assertion>,
@@ -165,7 +165,7 @@ pub(crate) struct Trial {
     /// A wait at the end, after which the exercise is run again.
     pub aftermath: Option<Span>,
     /// Why the trial must be skipped, if it must.
-    pub refusal: Option<&'static str>,
+    pub skip_reason: Option<&'static str>,
     /// The name of the trial's variation, or `None` for the main exercise.
     pub variation: Option<String>,
     /// The equivalence class, of which one trial is required. `None` if the trial is never required.
@@ -185,7 +185,7 @@ pub(crate) struct Trial {
 
 impl Trial {
     /// Creates a trial with the defaults for a short fault that does not touch the pods.
-    pub fn new(kind: FaultKind, name: String, cause: String, fault: String, steps: Vec<Step>) -> Trial {
+    pub fn new(kind: FaultType, name: String, cause: String, fault: String, steps: Vec<Step>) -> Trial {
         Trial {
             class: Some(name.clone()),
             choices: Vec::new(),
@@ -201,14 +201,14 @@ impl Trial {
             lasts: Duration::from_secs(2),
             // Some controllers retry only a minute after an error, and an informer's backoff grows to a
             // minute.
-            patience: Duration::from_secs(70),
+            recovery_timeout: Duration::from_secs(70),
             downtime: Downtime::None,
             assertions: Vec::new(),
             parts: Vec::new(),
             may_miss: None,
             pruned: None,
             aftermath: None,
-            refusal: None,
+            skip_reason: None,
             variation: None,
         }
     }
@@ -219,13 +219,13 @@ impl Trial {
     }
 
     /// The estimated duration of the trial if it passes.
-    pub fn estimate(&self, known: &Knowledge) -> Duration {
+    pub fn estimate(&self, known: &AppModel) -> Duration {
         self.lasts + known.reaction
     }
 
     /// Whether the trial mostly waits, and so leaves the CPU to other jobs.
     pub fn is_long(&self) -> bool {
-        self.lasts > QUICK && !matches!(self.kind, FaultKind::OldView | FaultKind::LateEvents)
+        self.lasts > QUICK && !matches!(self.kind, FaultType::StaleCache | FaultType::LateEvents)
     }
 
     /// The steps that are proxy rules.

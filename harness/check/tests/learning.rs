@@ -10,32 +10,36 @@ use recoup_model::{
 use serde_json::json;
 
 use crate::{
-    lab::RecordedLab,
-    programs::{CUT_OFF, DUPLICATE, FLAKY, Program, SINGLETON, SLOW_OPERATOR, SOUND_LEADER},
+    apps::{CORRECT_LEADER, CUT_OFF, DUPLICATE, FLAKY, RecordedApp, SINGLETON, SLOW_OPERATOR},
+    environment::RecordedEnvironment,
 };
 
 /// The steps of all trials, as JSON.
-fn steps(lab: &RecordedLab) -> String {
-    let trials = lab.plans.iter().filter(|plan| plan.id.starts_with("check/"));
+fn steps(environment: &RecordedEnvironment) -> String {
+    let trials = environment.plans.iter().filter(|plan| plan.id.starts_with("check/"));
     trials.map(|plan| json!(plan.steps).to_string()).collect()
 }
 
-fn checked(program: Program) -> RecordedLab {
-    let mut lab = RecordedLab::new(program, &[]);
-    lab.check();
-    lab
+fn checked(app: RecordedApp) -> RecordedEnvironment {
+    let mut environment = RecordedEnvironment::new(app, &[]);
+    environment.check();
+    environment
 }
 
 #[test]
 fn on_a_foreign_cluster_the_exercise_is_only_proposed_and_no_empty_dir_is_deleted() {
-    let mut lab = RecordedLab::new(DUPLICATE, &[]);
-    lab.ownership = Ownership::Foreign;
-    lab.copy("learn/requests", "learn/objects");
-    assert_eq!(lab.check().problem, None);
-    assert!(lab.plans.iter().all(|plan| !plan.screening.is_some_and(|screening| screening.shortcuts)));
-    assert!(lab.plans.iter().flat_map(|plan| &plan.steps).all(|step| !matches!(step, Step::Exercise(_))));
-    assert!(steps(&checked(DUPLICATE)).contains("drain") && !steps(&lab).contains("drain"));
-    let file = ApplicationFile::load("app.yaml", &lab.files["e06"]).unwrap();
+    let mut environment = RecordedEnvironment::new(DUPLICATE, &[]);
+    environment.ownership = Ownership::Foreign;
+    environment.copy("learn/requests", "learn/objects");
+    assert_eq!(environment.check().problem, None);
+    assert!(
+        environment.plans.iter().all(|plan| !plan.first_pass.is_some_and(|first_pass| first_pass.shortcuts))
+    );
+    assert!(
+        environment.plans.iter().flat_map(|plan| &plan.steps).all(|step| !matches!(step, Step::Exercise(_)))
+    );
+    assert!(steps(&checked(DUPLICATE)).contains("drain") && !steps(&environment).contains("drain"));
+    let file = ApplicationFile::load("app.yaml", &environment.files["e06"]).unwrap();
     assert_eq!(file.spec.exercise.unwrap()[0].title(), "the creation of e06/widgets.e06.example.com/a-copy");
 }
 
@@ -59,29 +63,31 @@ fn a_transient_state_is_not_expected() {
 
 #[test]
 fn runs_without_faults_that_disagree_prevent_a_pass() {
-    let result = RecordedLab::new(FLAKY, &[]).check();
+    let result = RecordedEnvironment::new(FLAKY, &[]).check();
     assert_eq!(result.verdict(), Verdict::Inconclusive);
     assert!(result.problem.unwrap().contains("behaves inconsistently without faults"));
 }
 
 #[test]
 fn a_request_that_hangs_gets_504_after_34_seconds() {
-    let lab = checked(DUPLICATE);
-    let mut rules = lab.plans.iter().flat_map(|plan| &plan.steps).map(|step| json!(step)["requests"].clone());
+    let environment = checked(DUPLICATE);
+    let mut rules =
+        environment.plans.iter().flat_map(|plan| &plan.steps).map(|step| json!(step)["requests"].clone());
     assert!(rules.any(|rule| rule["delay"] == "34s" && rule["answer"] == 504));
-    assert!(!steps(&lab).contains("never"));
+    assert!(!steps(&environment).contains("never"));
 }
 
 #[test]
 fn the_time_for_a_takeover_follows_from_the_lease() {
     let allowed = |lease_seconds: u32| {
-        let mut lab = RecordedLab::new(SOUND_LEADER, &["restart"]);
-        lab.lease_seconds = lease_seconds;
-        lab.check();
-        let limits = lab.plan("check/restart").assertions.iter().filter_map(|assertion| match assertion {
-            Assertion::Resumes(resumes) => Some(resumes.within),
-            _ => None,
-        });
+        let mut environment = RecordedEnvironment::new(CORRECT_LEADER, &["restart"]);
+        environment.lease_seconds = lease_seconds;
+        environment.check();
+        let limits =
+            environment.plan("check/restart").assertions.iter().filter_map(|assertion| match assertion {
+                Assertion::Resumes(resumes) => Some(resumes.within),
+                _ => None,
+            });
         limits.min().unwrap()
     };
     assert!(allowed(137).0 > allowed(15).0 + Span::seconds(115).0);
@@ -89,15 +95,15 @@ fn the_time_for_a_takeover_follows_from_the_lease() {
 
 #[test]
 fn a_renewal_that_hangs_is_checked_for_two_leaders() {
-    let lab = checked(SOUND_LEADER);
-    let wanted = Assertion::NoWritesWithoutLease("kube-system/lock".to_owned());
-    assert!(lab.plan("check/leader-hanging").assertions.contains(&wanted));
+    let environment = checked(CORRECT_LEADER);
+    let expected = Assertion::NoWritesWithoutLease("kube-system/lock".to_owned());
+    assert!(environment.plan("check/leader-hanging").assertions.contains(&expected));
 }
 
 /// Prepares the check of an operator that sends no requests, with a Role that grants `verb` to `account`.
-fn cut_off(account: &str, verb: &str) -> RecordedLab {
-    let mut lab = RecordedLab::new(CUT_OFF, &["restart"]);
-    let SetupStep::Apply(apply) = &mut lab.file.spec.setup[0] else { panic!("no manifests") };
+fn cut_off(account: &str, verb: &str) -> RecordedEnvironment {
+    let mut environment = RecordedEnvironment::new(CUT_OFF, &["restart"]);
+    let SetupStep::Apply(apply) = &mut environment.file.spec.setup[0] else { panic!("no manifests") };
     let version = "rbac.authorization.k8s.io/v1";
     let metadata = json!({"name": "gadgets", "namespace": "gadgets"});
     apply.objects[0]["spec"]["template"]["spec"]["serviceAccountName"] = json!("operator");
@@ -110,14 +116,14 @@ fn cut_off(account: &str, verb: &str) -> RecordedLab {
         "roleRef": {"kind": "Role", "name": "gadgets"},
         "subjects": [{"kind": "ServiceAccount", "name": account}],
     }));
-    lab
+    environment
 }
 
 #[test]
 fn a_controller_that_never_reaches_the_api_does_not_pass() {
     let result = cut_off("operator", "watch").check();
     assert_eq!(result.verdict(), Verdict::Inconclusive);
-    assert!(result.doubts[0].contains("watches nothing"), "{result:?}");
+    assert!(result.inconclusive_reasons[0].contains("watches nothing"), "{result:?}");
 }
 
 #[test]

@@ -2,10 +2,10 @@
 //! that the current code plans.
 #![expect(clippy::unwrap_used, reason = "tests")]
 
+mod apps;
+mod environment;
 mod jobs;
-mod lab;
 mod learning;
-mod programs;
 mod required;
 mod variations;
 mod verdicts;

@@ -9,8 +9,8 @@ use recoup_model::{
 };
 
 use crate::{
-    lab::RecordedLab,
-    programs::{DEAD_CONTROLLER, DUPLICATE, SLOW_OPERATOR, WRONG_DEFAULT},
+    apps::{DEAD_CONTROLLER, DUPLICATE, SLOW_OPERATOR, WRONG_DEFAULT},
+    environment::RecordedEnvironment,
     verdicts::{BROKEN, LOST, names},
 };
 
@@ -20,13 +20,13 @@ fn required(result: &CheckResult) -> impl Iterator<Item = &CheckTrial> {
 
 #[test]
 fn the_required_set_finds_each_bug_and_nothing_else_runs_by_default() {
-    for (program, finding) in BROKEN {
-        let mut lab = RecordedLab::new(program, &[]);
-        lab.limits.time = None;
-        let result = lab.check();
+    for (app, finding) in BROKEN {
+        let mut environment = RecordedEnvironment::new(app, &[]);
+        environment.limits.time = None;
+        let result = environment.check();
         assert_eq!(names(&result), [finding]);
         let ran: BTreeSet<_> =
-            lab.plans.iter().map(|plan| &plan.id).filter(|id| id.starts_with("check/")).collect();
+            environment.plans.iter().map(|plan| &plan.id).filter(|id| id.starts_with("check/")).collect();
         assert_eq!(ran, required(&result).map(|trial| &trial.id).collect());
         assert!(ran.len() < result.trials.len());
     }
@@ -34,7 +34,7 @@ fn the_required_set_finds_each_bug_and_nothing_else_runs_by_default() {
 
 #[test]
 fn each_write_gets_each_type_of_fault_and_the_statuses_rotate() {
-    let result = RecordedLab::new(DUPLICATE, &[]).check();
+    let result = RecordedEnvironment::new(DUPLICATE, &[]).check();
     for request in ["create configmaps", "patch widgets/status"] {
         for group in ["failed requests", "lost answers", "crashes after writes", "lasting errors"] {
             assert!(
@@ -59,10 +59,10 @@ fn each_write_gets_each_type_of_fault_and_the_statuses_rotate() {
 #[test]
 fn a_required_set_that_needs_more_than_an_hour_is_inconclusive() {
     let checked = |has_limit: bool| {
-        let mut lab = RecordedLab::new(SLOW_OPERATOR, &[]);
-        lab.limits.time.take_if(|_| !has_limit);
-        lab.seconds_per_run = 300;
-        lab.check()
+        let mut environment = RecordedEnvironment::new(SLOW_OPERATOR, &[]);
+        environment.limits.time.take_if(|_| !has_limit);
+        environment.seconds_per_run = 300;
+        environment.check()
     };
     assert!(checked(false).problem.unwrap().contains("did not finish within an hour"));
     let partial = checked(true);
@@ -72,9 +72,9 @@ fn a_required_set_that_needs_more_than_an_hour_is_inconclusive() {
 #[test]
 fn merged_shards_have_the_entire_required_set() {
     let checked = |shard| {
-        let mut lab = RecordedLab::new(SLOW_OPERATOR, &[]);
-        lab.limits.shard = shard;
-        lab.check()
+        let mut environment = RecordedEnvironment::new(SLOW_OPERATOR, &[]);
+        environment.limits.shard = shard;
+        environment.check()
     };
     let mut merged = checked(Some(Shard { number: 1, of: 2 }));
     merged.merge(checked(Some(Shard { number: 2, of: 2 })));
@@ -83,9 +83,9 @@ fn merged_shards_have_the_entire_required_set() {
 
 #[test]
 fn the_same_duplicate_after_another_fault_is_the_same_finding() {
-    let mut lab = RecordedLab::new(DUPLICATE, &[]);
-    lab.copy(&format!("check/{LOST}"), "check/writes-failing");
-    let [finding] = &lab.check().findings[..] else { panic!("not one finding") };
+    let mut environment = RecordedEnvironment::new(DUPLICATE, &[]);
+    environment.copy(&format!("check/{LOST}"), "check/writes-failing");
+    let [finding] = &environment.check().findings[..] else { panic!("not one finding") };
     assert_eq!(finding.other_names, ["duplicate-configmaps-after-lasting-write-errors"]);
     assert_eq!(
         finding.steps[..3],
@@ -100,20 +100,20 @@ fn the_same_duplicate_after_another_fault_is_the_same_finding() {
 #[test]
 fn a_typo_is_recognized_and_no_real_name_is_taken_for_one() {
     assert_eq!(misspelled_type("lost-anwsers").unwrap(), "lost-responses");
-    for trial in BROKEN.iter().flat_map(|(program, _)| RecordedLab::new(*program, &[]).check().trials) {
+    for trial in BROKEN.iter().flat_map(|(app, _)| RecordedEnvironment::new(*app, &[]).check().trials) {
         assert_eq!([trial.id.trim_start_matches("check/"), &trial.group].map(misspelled_type), [None, None]);
     }
 }
 
 #[test]
 fn wrong_content_is_a_finding_whose_replay_has_no_texts() {
-    let mut lab = RecordedLab::new(WRONG_DEFAULT, &["get-configmaps-settings-1-1-401"]);
-    let result = lab.check();
+    let mut environment = RecordedEnvironment::new(WRONG_DEFAULT, &["get-configmaps-settings-1-1-401"]);
+    let result = environment.check();
     assert_eq!(names(&result), ["stale-configmaps-after-failed-get-configmaps"]);
-    let text = &lab.files[names(&result)[0]];
+    let text = &environment.files[names(&result)[0]];
     assert!(text.contains("(same)") && !text.contains("hidden:"), "{text}");
     let replay = load("replay.yaml", text).unwrap().remove(0);
-    let reasons = lab.judged(&result.findings[0].experiment, &replay).unwrap().0.reasons;
+    let reasons = environment.judged(&result.findings[0].experiment, &replay).unwrap().0.reasons;
     assert!(
         reasons[0].ends_with(".data.app.conf of e19/configmaps/a-copy is now a different value (redacted)"),
         "{reasons:?}"
@@ -122,10 +122,10 @@ fn wrong_content_is_a_finding_whose_replay_has_no_texts() {
 
 #[test]
 fn a_dead_controller_beside_a_working_one_prevents_a_pass() {
-    let result = RecordedLab::new(DEAD_CONTROLLER, &["broken-watches"]).check();
+    let result = RecordedEnvironment::new(DEAD_CONTROLLER, &["broken-watches"]).check();
     assert_eq!((result.verdict(), result.measured()), (Verdict::Inconclusive, 2));
     assert!(
-        result.doubts[0].starts_with("the application watches gadgets, but changed no object"),
+        result.inconclusive_reasons[0].starts_with("the application watches gadgets, but changed no object"),
         "{result:?}"
     );
 }

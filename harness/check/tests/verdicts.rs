@@ -13,14 +13,14 @@ use recoup_model::{
 };
 
 use crate::{
-    lab::RecordedLab,
-    programs::{
-        DEAD_POLLER, DEAD_WATCH, DUPLICATE, NEW_PASSWORD, Program, SINGLETON, SLOW_OPERATOR, SOUND_LEADER,
-        TWO_LEADERS,
+    apps::{
+        CORRECT_LEADER, DEAD_POLLER, DEAD_WATCH, DUPLICATE, NEW_PASSWORD, RecordedApp, SINGLETON,
+        SLOW_OPERATOR, TWO_LEADERS,
     },
+    environment::RecordedEnvironment,
 };
 
-pub const BROKEN: [(Program, &str); 5] = [
+pub const BROKEN: [(RecordedApp, &str); 5] = [
     (DEAD_WATCH, "lost-watch-after-watch-error"),
     (TWO_LEADERS, "two-leaders-after-leader-cut-off"),
     (DEAD_POLLER, "stopped-requests-after-failed-patch-configmaps"),
@@ -39,25 +39,25 @@ pub fn outcome(result: &CheckResult, name: &str) -> TrialOutcome {
 }
 
 /// Records that the relay exited during experiment `id`, so requests bypassed the proxy.
-pub fn lose_relay(lab: &mut RecordedLab, id: &str) {
-    let records = lab.experiments.get_mut(id).unwrap();
+pub fn lose_relay(environment: &mut RecordedEnvironment, id: &str) {
+    let records = environment.experiments.get_mut(id).unwrap();
     records.insert(1, Record { at: records[0].at, event: Event::RelayLost { node: "worker".into() } });
 }
 
 #[test]
 fn each_buggy_application_has_its_one_finding() {
-    for (program, finding) in BROKEN {
-        let result = RecordedLab::new(program, &[]).check();
+    for (app, finding) in BROKEN {
+        let result = RecordedEnvironment::new(app, &[]).check();
         assert_eq!((result.verdict(), names(&result)), (Verdict::Fail, vec![finding]), "{result:?}");
     }
 }
 
 #[test]
 fn correct_applications_pass_every_recorded_trial() {
-    for (program, trials) in [(SLOW_OPERATOR, 9), (SINGLETON, 9), (SOUND_LEADER, 3)] {
-        let result = RecordedLab::new(program, &[]).check();
+    for (app, trials) in [(SLOW_OPERATOR, 9), (SINGLETON, 9), (CORRECT_LEADER, 3)] {
+        let result = RecordedEnvironment::new(app, &[]).check();
         assert_eq!(
-            (result.verdict(), result.with(TrialOutcome::Harmless).count()),
+            (result.verdict(), result.with(TrialOutcome::Passed).count()),
             (Verdict::Pass, trials),
             "{result:?}"
         );
@@ -66,17 +66,20 @@ fn correct_applications_pass_every_recorded_trial() {
 
 #[test]
 fn a_trial_its_replay_and_the_check_of_the_written_file_agree() {
-    for (program, name) in BROKEN {
-        let mut lab = RecordedLab::new(program, &[]);
-        let result = lab.check();
+    for (app, name) in BROKEN {
+        let mut environment = RecordedEnvironment::new(app, &[]);
+        let result = environment.check();
         let confirmation = &result.findings[0].experiment;
-        let trial = lab.plan(confirmation.replace("repeat/", "check/").strip_suffix("-1").unwrap());
-        let replay = load("replay.yaml", &lab.files[name]).unwrap().remove(0);
-        assert_eq!((&replay.steps, &replay.assertions), (&lab.plan(confirmation).steps, &trial.assertions));
-        assert_eq!(lab.judged(confirmation, &replay).unwrap().0.verdict, Verdict::Fail);
+        let trial = environment.plan(confirmation.replace("repeat/", "check/").strip_suffix("-1").unwrap());
+        let replay = load("replay.yaml", &environment.files[name]).unwrap().remove(0);
+        assert_eq!(
+            (&replay.steps, &replay.assertions),
+            (&environment.plan(confirmation).steps, &trial.assertions)
+        );
+        assert_eq!(environment.judged(confirmation, &replay).unwrap().0.verdict, Verdict::Fail);
 
-        let mut second = RecordedLab::new(program, &[]);
-        second.file = ApplicationFile::load("app.yaml", &lab.files[program.namespace]).unwrap();
+        let mut second = RecordedEnvironment::new(app, &[]);
+        second.file = ApplicationFile::load("app.yaml", &environment.files[app.namespace]).unwrap();
         if second.file.spec.exercise.is_some() {
             second.copy("learn/widgets-a-1", "learn/exercise");
         }
@@ -87,25 +90,28 @@ fn a_trial_its_replay_and_the_check_of_the_written_file_agree() {
 
 #[test]
 fn a_trial_without_a_result_is_retried_and_then_prevents_a_pass() {
-    let checked = |spoiled: &[&str]| {
-        let mut lab = RecordedLab::new(SINGLETON, &[]);
-        lab.copy("check/watch-widgets-cut", "again/watch-widgets-cut");
-        spoiled.iter().for_each(|area| lose_relay(&mut lab, &format!("{area}/watch-widgets-cut")));
-        let result = lab.check();
+    let checked = |invalid_areas: &[&str]| {
+        let mut environment = RecordedEnvironment::new(SINGLETON, &[]);
+        environment.copy("check/watch-widgets-cut", "again/watch-widgets-cut");
+        invalid_areas
+            .iter()
+            .for_each(|area| lose_relay(&mut environment, &format!("{area}/watch-widgets-cut")));
+        let result = environment.check();
         (outcome(&result, "watch-widgets-cut"), result.verdict())
     };
-    assert_eq!(checked(&["check"]), (TrialOutcome::Harmless, Verdict::Pass));
+    assert_eq!(checked(&["check"]), (TrialOutcome::Passed, Verdict::Pass));
     assert_eq!(checked(&["check", "again"]), (TrialOutcome::Unmeasured, Verdict::Inconclusive));
 }
 
 #[test]
 fn a_failure_that_is_not_reproduced_is_flaky_and_no_pass() {
     let checked = |passes: u32| {
-        let mut lab = RecordedLab::new(DUPLICATE, &[]);
-        lab.experiments.remove(&format!("repeat/{LOST}-1"));
-        (1..=passes)
-            .for_each(|round| lab.copy("check/create-configmaps-1-1-403", &format!("repeat/{LOST}-{round}")));
-        let result = lab.check();
+        let mut environment = RecordedEnvironment::new(DUPLICATE, &[]);
+        environment.experiments.remove(&format!("repeat/{LOST}-1"));
+        (1..=passes).for_each(|round| {
+            environment.copy("check/create-configmaps-1-1-403", &format!("repeat/{LOST}-{round}"))
+        });
+        let result = environment.check();
         (outcome(&result, LOST), result.verdict())
     };
     assert_eq!([0, 1].map(checked), [(TrialOutcome::Undecided, Verdict::Inconclusive); 2]);
@@ -114,36 +120,37 @@ fn a_failure_that_is_not_reproduced_is_flaky_and_no_pass() {
 
 #[test]
 fn cpu_contention_explains_neither_wrong_work_nor_twice_the_limit() {
-    for (program, finding) in [BROKEN[0], BROKEN[1], BROKEN[3], BROKEN[4]] {
-        let mut lab = RecordedLab::new(program, &[]);
-        for record in lab.experiments.values_mut().flatten() {
+    for (app, finding) in [BROKEN[0], BROKEN[1], BROKEN[3], BROKEN[4]] {
+        let mut environment = RecordedEnvironment::new(app, &[]);
+        for record in environment.experiments.values_mut().flatten() {
             if let Event::Processors(used) = &mut record.event {
                 *used = Processors { count: 2, busy_ms: record.at.0 / 500, ..Processors::default() };
             }
         }
-        assert_eq!(names(&lab.check()), [finding]);
+        assert_eq!(names(&environment.check()), [finding]);
     }
 }
 
 #[test]
 fn an_accepted_finding_fails_nothing_and_hides_no_other_symptom_of_its_trial() {
-    let (program, accepted) = BROKEN[3];
+    let (app, accepted) = BROKEN[3];
     let checked = |loses_objects: bool| {
-        let mut lab = RecordedLab::new(program, &[LOST]);
-        lab.file.spec.accepted.push(accepted.to_owned());
-        lab.copy("learn/control-1", &format!("control/{LOST}-deleted-widgets-1"));
+        let mut environment = RecordedEnvironment::new(app, &[LOST]);
+        environment.file.spec.accepted.push(accepted.to_owned());
+        environment.copy("learn/control-1", &format!("control/{LOST}-deleted-widgets-1"));
         for id in [format!("check/{LOST}"), format!("repeat/{LOST}-1")] {
-            let listings = lab.experiments.get_mut(&id).unwrap().iter_mut().filter_map(|record| {
-                match &mut record.event {
-                    Event::ObjectsListed { objects, .. } => Some(objects),
-                    _ => None,
-                }
-            });
+            let listings =
+                environment.experiments.get_mut(&id).unwrap().iter_mut().filter_map(
+                    |record| match &mut record.event {
+                        Event::ObjectsListed { objects, .. } => Some(objects),
+                        _ => None,
+                    },
+                );
             listings
                 .skip(1)
                 .for_each(|objects| objects.retain(|object, _| !loses_objects || object.name != "a"));
         }
-        lab.check()
+        environment.check()
     };
     let alone = checked(false);
     assert_eq!((alone.verdict(), names(&alone)), (Verdict::Pass, vec![accepted]));
@@ -156,16 +163,16 @@ fn an_accepted_finding_fails_nothing_and_hides_no_other_symptom_of_its_trial() {
 
 #[test]
 fn a_check_without_time_for_a_trial_is_no_pass() {
-    let mut lab = RecordedLab::new(SINGLETON, &[]);
-    lab.limits.time = Some(Duration::from_secs(1));
-    let result = lab.check();
+    let mut environment = RecordedEnvironment::new(SINGLETON, &[]);
+    environment.limits.time = Some(Duration::from_secs(1));
+    let result = environment.check();
     assert_eq!((result.verdict(), result.measured()), (Verdict::Inconclusive, 0));
     assert!(result.with(TrialOutcome::NotTried).count() > 30);
 }
 
 #[test]
 fn a_word_that_selects_no_trial_stops_the_check() {
-    let result = RecordedLab::new(SINGLETON, &["restarts", "restrat"]).check();
+    let result = RecordedEnvironment::new(SINGLETON, &["restarts", "restrat"]).check();
     assert!(result.problem.unwrap().starts_with("--only restrat selects no trial"));
 }
 
@@ -174,9 +181,9 @@ fn shards_have_each_trial_once() {
     let ids = |shards: &[Option<Shard>]| {
         let mut ids = Vec::new();
         for shard in shards {
-            let mut lab = RecordedLab::new(SINGLETON, &[]);
-            lab.limits.shard = *shard;
-            ids.extend(lab.check().trials.into_iter().map(|trial| trial.id));
+            let mut environment = RecordedEnvironment::new(SINGLETON, &[]);
+            environment.limits.shard = *shard;
+            ids.extend(environment.check().trials.into_iter().map(|trial| trial.id));
         }
         ids.sort();
         ids
@@ -187,8 +194,8 @@ fn shards_have_each_trial_once() {
 #[test]
 fn a_control_waits_as_the_confirmation_does_and_a_duplicate_in_it_prevents_a_pass() {
     let control = format!("control/{LOST}-duplicate-configmaps-1");
-    let mut lab = RecordedLab::new(DUPLICATE, &[]);
-    for record in lab.experiments.get_mut(&control).unwrap() {
+    let mut environment = RecordedEnvironment::new(DUPLICATE, &[]);
+    for record in environment.experiments.get_mut(&control).unwrap() {
         if let Event::Exercised { changed, .. } = &mut record.event
             && let Some((object, digest)) =
                 changed.iter().find(|(object, _)| object.name.starts_with("a-copy-"))
@@ -198,18 +205,18 @@ fn a_control_waits_as_the_confirmation_does_and_a_duplicate_in_it_prevents_a_pas
             changed.insert(twin, digest.clone());
         }
     }
-    let result = lab.check();
-    assert_eq!((result.verdict(), result.doubts.len()), (Verdict::Inconclusive, 1));
-    assert_eq!(lab.plan(&control).baseline, lab.plan(&format!("repeat/{LOST}-1")).baseline);
+    let result = environment.check();
+    assert_eq!((result.verdict(), result.inconclusive_reasons.len()), (Verdict::Inconclusive, 1));
+    assert_eq!(environment.plan(&control).baseline, environment.plan(&format!("repeat/{LOST}-1")).baseline);
 }
 
 #[test]
 fn other_jobs_count_as_contention_only_if_they_saturate_the_host() {
     let is_contended = |is_check: bool, idle_percent: u64| {
-        let mut lab = RecordedLab::new(DUPLICATE, &[LOST]);
-        lab.check();
+        let mut environment = RecordedEnvironment::new(DUPLICATE, &[LOST]);
+        environment.check();
         let id = format!("repeat/{LOST}-1");
-        for record in lab.experiments.get_mut(&id).unwrap() {
+        for record in environment.experiments.get_mut(&id).unwrap() {
             if let Event::Processors(used) = &mut record.event {
                 let all_ms = record.at.0 / 500;
                 let idle_ms = all_ms * idle_percent / 100;
@@ -222,7 +229,7 @@ fn other_jobs_count_as_contention_only_if_they_saturate_the_host() {
                 };
             }
         }
-        !lab.judged(&id, lab.plan(&id)).unwrap().0.machine.unwrap().contended.0.is_zero()
+        !environment.judged(&id, environment.plan(&id)).unwrap().0.machine.unwrap().contended.0.is_zero()
     };
     assert!(is_contended(false, 30));
     assert!(!is_contended(true, 30));

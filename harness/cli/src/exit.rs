@@ -105,7 +105,7 @@ fn find_code(cause: &(dyn Error + 'static)) -> Option<Exit> {
     if let Some(error) = cause.downcast_ref::<CliError>() {
         Some(error.exit)
     } else if let Some(error) = cause.downcast_ref() {
-        advice_on_refusal(error).map(|_| Exit::Usage)
+        advice_on_rejection(error).map(|_| Exit::Usage)
     } else if let Some(error) = cause.downcast_ref::<EngineError>() {
         match error {
             EngineError::Interrupted => Some(Exit::Interrupted),
@@ -170,7 +170,7 @@ pub fn explain(error: &anyhow::Error) -> String {
 
 /// The suggested fix if the runner rejected its input. `None` for other errors, whose sources have their own
 /// advice.
-fn advice_on_refusal(error: &RunnerError) -> Option<String> {
+fn advice_on_rejection(error: &RunnerError) -> Option<String> {
     let help = match error {
         RunnerError::RealAndSimulated(_) => {
             "remove --disrupt to use the simulation, or pass --cluster auto to use the real cluster; \
@@ -184,7 +184,7 @@ fn advice_on_refusal(error: &RunnerError) -> Option<String> {
         RunnerError::Operations(_) => {
             "a driver must print the names of its operations if it is called with `describe`"
         }
-        RunnerError::Manifest(_) | RunnerError::Unfit(_) => "nothing was run",
+        RunnerError::Manifest(_) | RunnerError::Incompatible(_) => "nothing was run",
         _ => return None,
     };
     Some(help.to_owned())
@@ -195,7 +195,7 @@ fn find_help(cause: &(dyn Error + 'static)) -> Option<String> {
         return Some(error.help.clone());
     }
     if let Some(error) = cause.downcast_ref() {
-        return advice_on_refusal(error);
+        return advice_on_rejection(error);
     }
     if cause.is::<SuiteError>() {
         return Some("docs/reference/fields.md lists every field; nothing was run".to_owned());

@@ -43,6 +43,6 @@ pub mod faults {
 pub mod internal {
     #[cfg(feature = "command")]
     pub use crate::commands::main;
-    pub use crate::library::{Defaults, Ended, Live, explain, reap_if_asked, test_plans};
+    pub use crate::library::{Defaults, TestSession, TestStatus, explain, reap_if_asked, test_plans};
     pub use recoup_runner::assign_release;
 }

@@ -14,7 +14,7 @@ use crate::context::Context;
 
 /// The result of waiting for a process to start or exit.
 #[derive(Default)]
-pub struct Awaited {
+pub struct ProcessWaitResult {
     /// The component's processes when the wait finished.
     pub report: ActionReport,
     /// The change happened after this time; `None` if it happened before the first poll.
@@ -31,10 +31,10 @@ impl Context {
         process: Process,
         change: ProcessChange,
         limit: Duration,
-    ) -> Result<Awaited, ClusterError> {
+    ) -> Result<ProcessWaitResult, ClusterError> {
         let clock = self.recorder.clock();
         let deadline = Instant::now() + limit;
-        let mut awaited = Awaited::default();
+        let mut awaited = ProcessWaitResult::default();
         loop {
             let within = Span(deadline.saturating_duration_since(Instant::now()).min(LONGEST_WAIT.0));
             let wait = ProcessWait { process, change: change.clone(), within };

@@ -46,7 +46,7 @@ pub enum ExperimentError {
     #[error("recoup did not inject the fault, because it could not write the undo log: {0}")]
     UndoLog(#[from] UndoLogError),
     #[error("recoup did not inject the fault, because it could not store the undo on the cluster: {0}")]
-    UndoNotNoted(ClusterError),
+    UndoNotStored(ClusterError),
     #[error("flags: {0}")]
     Flags(String),
     #[error("setup: {0}")]
@@ -61,7 +61,7 @@ pub enum ExperimentError {
     NoTarget(String),
     /// The step with this number would destroy the user's data.
     #[error("recoup did not run step {0}: {1}")]
-    Refused(u32, String),
+    WouldDestroyData(u32, String),
     #[error("recoup panicked: {0}")]
     Panicked(String),
 }

@@ -10,6 +10,7 @@ mod canaries;
 mod context;
 mod error;
 mod experiment;
+mod first_pass;
 mod go_panic;
 mod interception;
 mod pace;
@@ -17,7 +18,6 @@ mod perform;
 mod probing;
 mod record;
 mod remote;
-mod screening;
 mod session;
 mod setup;
 mod steps;
@@ -34,10 +34,10 @@ pub use record::{
 };
 pub use remote::RemoteControl;
 pub use session::{
-    settings::{Job, Settings, TRIES, profile_of_file},
+    settings::{Settings, TRIES, WorkerRole, profile_of_file},
     state::Session,
     teardown::Teardown,
-    tries::Conducted,
+    tries::Execution,
 };
 pub use setup::{
     flags::{FLAGS_LIFE, describe_flags},

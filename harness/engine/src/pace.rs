@@ -43,14 +43,14 @@ impl Pace {
     }
 
     pub fn of(plan: &Plan) -> Pace {
-        match plan.screening {
-            Some(screening) => Pace {
+        match plan.first_pass {
+            Some(first_pass) => Pace {
                 recovery_period: Duration::from_millis(100),
-                hastens_restart: screening.shortcuts,
+                hastens_restart: first_pass.shortcuts,
                 max_timeouts: 5,
                 period: Duration::from_millis(120),
-                quiet: screening.quiet.0,
-                quiet_as_expected: if screening.lingers { PAUSE } else { Duration::from_millis(250) },
+                quiet: first_pass.quiet.0,
+                quiet_as_expected: if first_pass.lingers { PAUSE } else { Duration::from_millis(250) },
             },
             None => Pace {
                 recovery_period: Duration::from_millis(500),

@@ -2,18 +2,18 @@
 
 use std::{sync::Arc, time::Duration};
 
-use recoup_clusters::{Cluster, ClusterError, Objects, Poll, kubernetes::is_refusal};
+use recoup_clusters::{Cluster, ClusterError, Objects, Poll, kubernetes::is_rejection};
 use recoup_model::{
-    actions::{Action, ApiAction, ApiReport, Outcome},
+    actions::{Action, ActionOutput, ApiAction, ApiReport},
     cluster::observation::Failure,
 };
 use tokio::time::Instant;
 
 /// How long to retry a read before an injection, or the write that stores an undo in the API.
-pub(crate) const BRIEFLY: Duration = Duration::from_secs(10);
+pub(crate) const SHORT_RETRY_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to retry an undo. The API may be down until the undos on the nodes have run, and the kubelet may
 /// delay etcd's restart with a back-off.
-pub(crate) const PATIENTLY: Duration = Duration::from_secs(90);
+pub(crate) const UNDO_RETRY_TIMEOUT: Duration = Duration::from_secs(90);
 const PERIOD: Duration = Duration::from_millis(500);
 /// How long HTTP 403 is retried after an outage. An API server that has just started denies requests until it
 /// has loaded the RBAC bindings.
@@ -24,13 +24,13 @@ pub(crate) async fn perform(
     cluster: &Arc<dyn Cluster>,
     node: &str,
     action: &Action,
-) -> Result<Outcome, ClusterError> {
+) -> Result<ActionOutput, ClusterError> {
     match action {
-        Action::Node(action) => cluster.act(node, action).await.map(Outcome::from),
+        Action::Node(action) => cluster.act(node, action).await.map(ActionOutput::from),
         Action::Api(action) => {
-            request_with_retries(&**cluster, action, Duration::ZERO).await.map(Outcome::from)
+            request_with_retries(&**cluster, action, Duration::ZERO).await.map(ActionOutput::from)
         }
-        Action::Driver(action) => cluster.operate(action).await.map(Outcome::from),
+        Action::Driver(action) => cluster.operate(action).await.map(ActionOutput::from),
     }
 }
 
@@ -58,23 +58,23 @@ async fn retry_since(
     api: &dyn Objects,
     action: &ApiAction,
     limit: Duration,
-    mut last_away: Option<Instant>,
+    mut last_unavailable: Option<Instant>,
 ) -> Result<ApiReport, ClusterError> {
     let is_final = |failure: &Failure| {
-        if !is_refusal(failure) {
-            last_away = Some(Instant::now());
+        if !is_rejection(failure) {
+            last_unavailable = Some(Instant::now());
             return false;
         }
-        failure.status != Some(403) || last_away.is_none_or(|at| at.elapsed() > STARTING)
+        failure.status != Some(403) || last_unavailable.is_none_or(|at| at.elapsed() > STARTING)
     };
-    let answer = Poll::new(PERIOD, limit).retry(|| api.request(action), is_final).await;
-    answer.map_err(|failure| ClusterError::Api { doing: action.name(), failure })
+    let response = Poll::new(PERIOD, limit).retry(|| api.request(action), is_final).await;
+    response.map_err(|failure| ClusterError::Api { doing: action.name(), failure })
 }
 
 /// Returns true if an API request failed without a final rejection, so the next request would probably time
 /// out too.
-pub(crate) fn is_unanswered(error: &ClusterError) -> bool {
-    matches!(error, ClusterError::Api { failure, .. } if !is_refusal(failure))
+pub(crate) fn lacks_response(error: &ClusterError) -> bool {
+    matches!(error, ClusterError::Api { failure, .. } if !is_rejection(failure))
 }
 
 #[cfg(test)]
@@ -105,8 +105,8 @@ mod tests {
     async fn a_403_is_final_unless_the_api_has_just_come_back() {
         for (down, forbidden, expected) in [(30, 33, (true, 33)), (30, 99, (false, 45)), (0, 3, (false, 0))] {
             let api = Starting { began: Instant::now(), down, forbidden };
-            let answer = request_with_retries(&api, &ApiAction::Notes, PATIENTLY).await;
-            assert_eq!((answer.is_ok(), api.began.elapsed().as_secs()), expected);
+            let response = request_with_retries(&api, &ApiAction::Notes, UNDO_RETRY_TIMEOUT).await;
+            assert_eq!((response.is_ok(), api.began.elapsed().as_secs()), expected);
         }
     }
 
@@ -114,8 +114,8 @@ mod tests {
     async fn after_an_outage_even_the_first_403_is_not_final() {
         for (forbidden, succeeds) in [(2, true), (100, false)] {
             let api = Starting { began: Instant::now(), down: 0, forbidden };
-            let answer = retry_after_outage(&api, &ApiAction::Revision, Duration::from_secs(180)).await;
-            assert_eq!(answer.is_ok(), succeeds);
+            let response = retry_after_outage(&api, &ApiAction::Revision, Duration::from_secs(180)).await;
+            assert_eq!(response.is_ok(), succeeds);
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use recoup_model::{
     cluster::json::text,
-    result::{Cause, Diagnostics, ExperimentResult, Kind, Verdict, Violation},
+    result::{Cause, Diagnostics, ExperimentResult, ReasonKind, Verdict, Violation},
     state::canaries::{self, Operation},
     suite::yaml::slug,
     time::Offset,
@@ -51,10 +51,11 @@ impl Failure {
         // finding.
         let mut problems =
             result.grounds.iter().map(|one| one.topic.kind).filter(|kind| kind.is_doubt()).peekable();
-        let only_lacks_effect = problems.peek().is_some() && problems.all(|kind| kind == Kind::NoEffect);
+        let only_lacks_effect =
+            problems.peek().is_some() && problems.all(|kind| kind == ReasonKind::NoEffect);
         for reason in result.typed_reasons() {
             let is_finding = only_lacks_effect && reason.ground.cause == Some(Cause::Finding);
-            if (reason.ground.verdict == Verdict::Fail || is_finding) && reason.kind() != Kind::State {
+            if (reason.ground.verdict == Verdict::Fail || is_finding) && reason.kind() != ReasonKind::State {
                 // In `coredns on worker2`, the node differs from run to run.
                 let subject = reason.ground.topic.subject.split(" on ").next().unwrap_or_default();
                 all.push(failure(

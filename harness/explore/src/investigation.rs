@@ -82,8 +82,8 @@ impl Investigation {
         (self.failure.known_issue().is_some(), self.runs.len() > 1)
     }
 
-    fn count(&self, scenario: &Scenario, outcome: Option<bool>) -> u32 {
-        self.runs.iter().filter(|(other, own)| other == scenario && *own == outcome).count() as u32
+    fn count(&self, scenario: &Scenario, occurred: Option<bool>) -> u32 {
+        self.runs.iter().filter(|(other, own)| other == scenario && *own == occurred).count() as u32
     }
 
     fn attempts(&self, scenario: &Scenario) -> u32 {
@@ -93,7 +93,7 @@ impl Investigation {
     fn is_flaky(&self) -> bool {
         self.runs
             .iter()
-            .any(|(scenario, outcome)| *outcome == Some(true) && self.count(scenario, Some(false)) > 0)
+            .any(|(scenario, occurred)| *occurred == Some(true) && self.count(scenario, Some(false)) > 0)
     }
 
     /// Whether a scenario should run (again) before it counts as free of the failure.
@@ -135,7 +135,7 @@ impl Investigation {
     }
 
     fn is_reproduced(&self) -> bool {
-        self.runs.iter().filter(|(_, outcome)| *outcome == Some(true)).count() > 1
+        self.runs.iter().filter(|(_, occurred)| *occurred == Some(true)).count() > 1
     }
 
     /// The next scenario to run, or `None` if the investigation is complete or out of time.

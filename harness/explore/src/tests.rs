@@ -5,7 +5,7 @@ use std::{collections::BTreeSet, process::Command, time::Duration};
 use recoup_model::{
     plan::{from_suite, shard::Shard},
     result::{
-        Cause, ControlRun, ExperimentResult, ExplorationFinding, ExplorationResult, Kind, StateResult,
+        Cause, ControlRun, ExperimentResult, ExplorationFinding, ExplorationResult, ReasonKind, StateResult,
         Verdict, Violation,
     },
     state::{Level, RuleName, canaries},
@@ -158,7 +158,7 @@ fn a_failure_that_needs_no_fault_says_so() {
 #[test]
 fn an_inconclusive_control_run_proves_nothing() {
     let finding = only_finding(|task| match task.scenario.components().is_empty() {
-        true => ExperimentResult::because(Kind::Aborted.of("").spoiled("Docker stopped")),
+        true => ExperimentResult::because(ReasonKind::Aborted.of("").spoiled("Docker stopped")),
         false => violated("Pod recoup-canaries/udp-1", task.scenario.components().contains("kube-proxy")),
     });
     assert_eq!(finding.control, ControlRun::Missing);
@@ -186,7 +186,7 @@ fn one_symptom_of_two_components_is_two_findings_which_shards_share() {
 #[test]
 fn a_failed_assertion_of_the_application_is_a_finding() {
     let finding = only_finding(|task| match task.scenario.components().contains("node") {
-        true => ExperimentResult::because(Kind::Gap.of("shop").failed("shop was down for 9 s")),
+        true => ExperimentResult::because(ReasonKind::Gap.of("shop").failed("shop was down for 9 s")),
         false => violated("", false),
     });
     assert_eq!((&*finding.name, finding.steps.len()), ("gap-shop", 1));
@@ -203,16 +203,16 @@ fn two_jobs_do_not_work_on_the_same_finding() {
 
 #[test]
 fn a_failure_beside_a_fault_without_effect_is_a_finding() {
-    let run = |problem: Kind| {
+    let run = |problem: ReasonKind| {
         let mut result = ExperimentResult::because(problem.of("").spoiled("no verdict"));
-        result.add(Kind::Health.of("").reason(
+        result.add(ReasonKind::Health.of("").reason(
             Verdict::Inconclusive,
             Some(Cause::Finding),
             "a node is not ready",
         ));
         crate::Failure::all_in(&result).len()
     };
-    assert_eq!([run(Kind::NoEffect), run(Kind::Aborted)], [1, 0]);
+    assert_eq!([run(ReasonKind::NoEffect), run(ReasonKind::Aborted)], [1, 0]);
 }
 
 #[test]
@@ -261,7 +261,7 @@ fn a_tolerated_violation_takes_no_time() {
 #[test]
 fn a_search_without_verdicts_does_not_pass_and_covers_nothing() {
     let result =
-        explore(settings(), |_| ExperimentResult::because(Kind::NoEffect.of("").spoiled("no effect")));
+        explore(settings(), |_| ExperimentResult::because(ReasonKind::NoEffect.of("").spoiled("no effect")));
     assert_eq!((result.verdict(), result.covered.len()), (Verdict::Inconclusive, 0));
     assert_eq!(ExplorationResult::default().verdict(), Verdict::Inconclusive);
     let mut merged = ExplorationResult { scenarios: 1000, ..ExplorationResult::default() };
@@ -271,7 +271,8 @@ fn a_search_without_verdicts_does_not_pass_and_covers_nothing() {
 
 #[test]
 fn many_findings_stop_neither_the_search_nor_its_end() {
-    let result = explore(settings(), |task| ExperimentResult::because(Kind::Gap.of(&task.id).failed("down")));
+    let result =
+        explore(settings(), |task| ExperimentResult::because(ReasonKind::Gap.of(&task.id).failed("down")));
     assert!(result.scenarios >= 240, "{}", result.scenarios);
     assert_eq!(result.search_time.0 + result.investigation_time.0, Duration::from_mins(190));
 }

@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use crate::{
     Untranslated,
-    source::{Field, Read},
+    source::{Field, FieldResult},
 };
 
 /// A step that changes the cluster.
@@ -28,7 +28,7 @@ pub struct Fault {
     pub within: Option<Duration>,
     /// Whether side effects are expected, because the fault may affect the control plane or restart a node's
     /// containers.
-    pub has_bystanders: bool,
+    pub has_side_effects: bool,
 }
 
 #[derive(Clone)]
@@ -55,7 +55,7 @@ pub struct Check {
     /// How long the original retries the check.
     pub retries: Duration,
     /// The namespace and the name of the Service, or the namespace of the pods.
-    pub asks_for: (String, Option<String>),
+    pub target: (String, Option<String>),
 }
 
 #[derive(Clone)]
@@ -119,8 +119,8 @@ impl Draft {
 
     /// Adds the translation of `field` if it succeeded and read every nested field. Otherwise, lists the
     /// field as untranslated and returns `false`.
-    pub fn add(&mut self, field: &Field<'_>, is_fault: bool, translated: Read<Vec<Item>>) -> bool {
-        let unread = translated.as_ref().map_or_else(|refusal| vec![refusal.clone()], |_| field.unread());
+    pub fn add(&mut self, field: &Field<'_>, is_fault: bool, translated: FieldResult<Vec<Item>>) -> bool {
+        let unread = translated.as_ref().map_or_else(|rejection| vec![rejection.clone()], |_| field.unread());
         field.take();
         if unread.is_empty() {
             self.items.extend(translated.into_iter().flatten());

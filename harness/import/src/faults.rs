@@ -4,7 +4,7 @@ use recoup_model::cluster::objects::is_name;
 
 use crate::{
     draft::{Check, Fault, Item, Recovery},
-    source::{Field, Read},
+    source::{Field, FieldResult},
     text::{mapping, scalar},
 };
 
@@ -17,9 +17,9 @@ pub struct Pods {
 }
 
 /// Accepts the name of a single namespace, and rejects patterns and lists.
-pub fn one_namespace(field: &Field<'_>, name: Option<String>) -> Read<String> {
+pub fn one_namespace(field: &Field<'_>, name: Option<String>) -> FieldResult<String> {
     name.filter(|name| is_name(name))
-        .ok_or_else(|| field.refuse("recoup needs the exact name of a single namespace"))
+        .ok_or_else(|| field.reject("recoup needs the exact name of a single namespace"))
 }
 
 impl Pods {
@@ -39,7 +39,7 @@ impl Pods {
             key: "killPods",
             fields: [("of", mapping(&self.fields())), amount].into_iter().chain(how).collect(),
             recovery: Some(Recovery::Replaced),
-            has_bystanders: self.namespace == "kube-system",
+            has_side_effects: self.namespace == "kube-system",
             ..Fault::default()
         }
     }
@@ -51,7 +51,7 @@ impl Pods {
             name: name.to_owned(),
             kind: "pods",
             settings,
-            asks_for: (self.namespace.clone(), None),
+            target: (self.namespace.clone(), None),
             ..Check::default()
         }
     }
@@ -63,7 +63,7 @@ pub fn on_node(key: &'static str, target: String) -> Fault {
         key,
         fields: vec![("on", target)],
         recovery: Some(Recovery::NodeReady),
-        has_bystanders: true,
+        has_side_effects: true,
         ..Fault::default()
     }
 }
@@ -73,10 +73,10 @@ pub fn node_named(name: &str) -> String {
 }
 
 /// Translates a label selector into a target for one matching node.
-pub fn node_labelled(labels: &Field<'_>, selector: &str) -> Read<String> {
+pub fn node_labelled(labels: &Field<'_>, selector: &str) -> FieldResult<String> {
     match selector.split_once('=').unwrap_or((selector, "")) {
         (_, value) if value.contains([',', '=', '*']) => {
-            Err(labels.refuse("recoup can select a node by only one label"))
+            Err(labels.reject("recoup can select a node by only one label"))
         }
         ("kubernetes.io/hostname", name) => Ok(node_named(name)),
         ("topology.kubernetes.io/zone", zone) => Ok(mapping(&[("zone", scalar(zone))])),
@@ -84,7 +84,7 @@ pub fn node_labelled(labels: &Field<'_>, selector: &str) -> Read<String> {
         ("node-role.kubernetes.io/control-plane" | "node-role.kubernetes.io/master", _) => {
             Ok("controlPlane".to_owned())
         }
-        _ => Err(labels.refuse("recoup can select a node only by name, role or zone")),
+        _ => Err(labels.reject("recoup can select a node only by name, role or zone")),
     }
 }
 
@@ -107,12 +107,12 @@ pub fn header(name: &str, value: &str, differences: &mut Vec<String>) -> (String
 }
 
 /// Formats a URL as YAML. Rejects URLs that have no scheme or contain credentials.
-pub fn url(field: &Field<'_>, url: &str) -> Read<String> {
+pub fn url(field: &Field<'_>, url: &str) -> FieldResult<String> {
     let host = url.split("://").nth(1).and_then(|rest| rest.split('/').next());
     match host {
-        None => Err(field.refuse("the URL must start with http:// or https://")),
+        None => Err(field.reject("the URL must start with http:// or https://")),
         Some(host) if host.contains('@') => {
-            Err(field.refuse("the URL contains credentials, which recoup does not copy"))
+            Err(field.reject("the URL contains credentials, which recoup does not copy"))
         }
         Some(_) => Ok(scalar(url)),
     }

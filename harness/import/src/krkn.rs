@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::{
     draft::{Draft, Fault, Item},
     faults::{Pods, node_labelled, node_named, on_node, one_namespace, own_grace},
-    source::{Field, Read},
+    source::{Field, FieldResult},
     text::{literal, time},
 };
 
@@ -21,7 +21,7 @@ pub fn recognizes(root: &Field<'_>) -> bool {
 }
 
 pub fn translate(root: &Field<'_>) -> Vec<Draft> {
-    let draft = |title: &str, field: &Field<'_>, item: Read<Item>| {
+    let draft = |title: &str, field: &Field<'_>, item: FieldResult<Item>| {
         let mut draft = Draft::new(Some(title.to_owned()), field);
         draft.add(field, true, item.map(|item| vec![item]));
         draft
@@ -38,7 +38,8 @@ pub fn translate(root: &Field<'_>) -> Vec<Draft> {
         let actions: Vec<String> =
             scenario.at("actions").items().iter().map(|one| one.required().unwrap_or_default()).collect();
         // Translate all actions before adding any, because adding one marks the entire scenario as read.
-        let mut items: Vec<Read<Item>> = actions.iter().map(|action| node(&scenario, action)).collect();
+        let mut items: Vec<FieldResult<Item>> =
+            actions.iter().map(|action| node(&scenario, action)).collect();
         if let Some(unread) = scenario.unread().into_iter().next() {
             items.iter_mut().filter(|item| item.is_ok()).for_each(|item| *item = Err(unread.clone()));
         }
@@ -51,19 +52,19 @@ pub fn translate(root: &Field<'_>) -> Vec<Draft> {
             "node_network_filter" => filter(&scenario),
             "pod_network_filter" => Err(scenario
                 .at("id")
-                .refuse("recoup can filter traffic for a node, but not for a single pod")),
-            _ => Err(scenario.at("id").refuse("recoup does not translate this type of scenario")),
+                .reject("recoup can filter traffic for a node, but not for a single pod")),
+            _ => Err(scenario.at("id").reject("recoup does not translate this type of scenario")),
         };
         drafts.push(draft(id, &scenario, item));
     }
     drafts
 }
 
-fn selected(scenario: &Field<'_>, namespace: String) -> Read<Pods> {
+fn selected(scenario: &Field<'_>, namespace: String) -> FieldResult<Pods> {
     let excluded = scenario.at("exclude_label");
     let others = match excluded.text()? {
         Some(label) if label.contains([',', '!', ' ']) => {
-            return Err(excluded.refuse("recoup can exclude pods by only one label"));
+            return Err(excluded.reject("recoup can exclude pods by only one label"));
         }
         Some(label) => Some(label.split_once('=').map_or(format!("!{label}"), |(name, value)| {
             format!("{name}!={}", value.trim_start_matches('='))
@@ -74,14 +75,14 @@ fn selected(scenario: &Field<'_>, namespace: String) -> Read<Pods> {
     Ok(Pods { namespace, selector: (!terms.is_empty()).then(|| terms.join(",")), deployment: None })
 }
 
-fn pods(config: &Field<'_>) -> Read<Item> {
+fn pods(config: &Field<'_>) -> FieldResult<Item> {
     let pattern = config.at("namespace_pattern");
     let written = pattern.required()?;
     let pods = selected(config, one_namespace(&pattern, literal(&written))?)?;
     if config.at("label_selector").text()?.is_none_or(|selector| selector.is_empty()) {
         return Err(match config.at("name_pattern") {
-            names if names.is_given() => names.refuse("recoup selects pods by label, not by name"),
-            _ => config.refuse("without `label_selector`, krkn kills nothing"),
+            names if names.is_given() => names.reject("recoup selects pods by label, not by name"),
+            _ => config.reject("without `label_selector`, krkn kills nothing"),
         });
     }
     let count = config.at("kill").count()?.unwrap_or(1);
@@ -105,14 +106,14 @@ fn pods(config: &Field<'_>) -> Read<Item> {
         .differs(pods.selector.as_ref().is_some_and(is_static), mirror))
 }
 
-fn containers(scenario: &Field<'_>) -> Read<Item> {
+fn containers(scenario: &Field<'_>) -> FieldResult<Item> {
     let namespace = scenario.at("namespace");
     let pods = selected(scenario, one_namespace(&namespace, namespace.text()?)?)?;
     let signal = match scenario.at("action").text()?.as_deref() {
         None | Some("1" | "15" | "kill 1") => "TERM",
         Some("9") => "KILL",
         Some(_) => {
-            return Err(scenario.at("action").refuse("recoup supports only TERM (1 or 15) and KILL (9)"));
+            return Err(scenario.at("action").reject("recoup supports only TERM (1 or 15) and KILL (9)"));
         }
     };
     let count = scenario.at("count").count()?.unwrap_or(1);
@@ -131,16 +132,16 @@ fn containers(scenario: &Field<'_>) -> Read<Item> {
 }
 
 /// Translates a scenario's target node, which is given by `label_selector` or by the field called `name`.
-fn target(scenario: &Field<'_>, name: &str) -> Read<String> {
+fn target(scenario: &Field<'_>, name: &str) -> FieldResult<String> {
     let labels = scenario.at("label_selector");
     let count = scenario.at("instance_count");
     if count.count()?.is_some_and(|count| count != 1) {
-        return Err(count.refuse("a step can target only one node"));
+        return Err(count.reject("a step can target only one node"));
     }
     let Some(selector) = labels.text()? else {
         let named = scenario.at(name).required()?;
         return if named.contains(',') {
-            Err(scenario.at(name).refuse("a step can target only one node"))
+            Err(scenario.at(name).reject("a step can target only one node"))
         } else {
             Ok(node_named(&named))
         };
@@ -152,7 +153,7 @@ fn target(scenario: &Field<'_>, name: &str) -> Read<String> {
     node_labelled(&labels, &selector)
 }
 
-fn node(scenario: &Field<'_>, action: &str) -> Read<Item> {
+fn node(scenario: &Field<'_>, action: &str) -> FieldResult<Item> {
     let on = target(scenario, "node_name")?;
     let duration = scenario.at("duration").seconds()?;
     let runs = scenario.at("runs").count()?.unwrap_or(1);
@@ -175,7 +176,7 @@ fn node(scenario: &Field<'_>, action: &str) -> Read<Item> {
             ("unit", STOPPED, "recoup starts the kubelet again, and does not reboot the node.")
         }
         "restart_kubelet_scenario" => ("unit", RESTART, "recoup keeps the kubelet stopped briefly."),
-        _ => return Err(scenario.at("actions").refuse(format!("recoup does not translate {action}"))),
+        _ => return Err(scenario.at("actions").reject(format!("recoup does not translate {action}"))),
     };
     let mut fault = Fault { within, ..on_node(key, on) };
     fault.fields.extend(
@@ -193,25 +194,26 @@ fn node(scenario: &Field<'_>, action: &str) -> Read<Item> {
         ))
 }
 
-fn filter(scenario: &Field<'_>) -> Read<Item> {
+fn filter(scenario: &Field<'_>) -> FieldResult<Item> {
     let mut fault = Fault { recovery: None, ..on_node("drop", target(scenario, "target")?) };
     let ports = scenario
         .at("ports")
         .items()
         .iter()
         .map(|port| port.count().map(Option::unwrap_or_default))
-        .collect::<Read<Vec<_>>>()?;
-    let protocols = scenario.at("protocols").items().iter().map(Field::required).collect::<Read<Vec<_>>>()?;
+        .collect::<FieldResult<Vec<_>>>()?;
+    let protocols =
+        scenario.at("protocols").items().iter().map(Field::required).collect::<FieldResult<Vec<_>>>()?;
     if ports.is_empty() {
-        return Err(scenario.at("ports").refuse("at least one port is required"));
+        return Err(scenario.at("ports").reject("at least one port is required"));
     }
     if protocols.iter().any(|protocol| protocol != "tcp") {
-        return Err(scenario.at("protocols").refuse("recoup can filter only TCP ports"));
+        return Err(scenario.at("protocols").reject("recoup can filter only TCP ports"));
     }
     let lasts = scenario
         .at("test_duration")
         .seconds()?
-        .ok_or_else(|| scenario.at("test_duration").refuse("this field is required"))?;
+        .ok_or_else(|| scenario.at("test_duration").reject("this field is required"))?;
     fault.fields.extend([("ports", format!("{ports:?}")), ("for", time(lasts))]);
     let is_both = [scenario.at("ingress").flag()?, scenario.at("egress").flag()?] == [Some(true); 2];
     // These fields configure krkn's helper pod and the pause before the next scenario.

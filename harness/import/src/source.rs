@@ -32,7 +32,7 @@ pub struct Field<'a> {
 }
 
 /// A translated value, or the reason why the field cannot be translated.
-pub type Read<T> = Result<T, Untranslated>;
+pub type FieldResult<T> = Result<T, Untranslated>;
 
 impl<'a> Field<'a> {
     pub fn at(&self, key: &str) -> Field<'a> {
@@ -54,12 +54,12 @@ impl<'a> Field<'a> {
     }
 
     /// The entry of a mapping that must have exactly one.
-    pub fn only_entry(&self) -> Read<(&'a str, Field<'a>)> {
+    pub fn only_entry(&self) -> FieldResult<(&'a str, Field<'a>)> {
         let mut entries = self.entries();
         entries
             .pop()
             .filter(|_| entries.is_empty())
-            .ok_or_else(|| self.refuse("expected a mapping with exactly one key"))
+            .ok_or_else(|| self.reject("expected a mapping with exactly one key"))
     }
 
     /// Whether the field is present and not empty.
@@ -86,48 +86,48 @@ impl<'a> Field<'a> {
         }
     }
 
-    fn read<T>(&self, expected: &str, convert: impl Fn(&'a Value) -> Option<T>) -> Read<Option<T>> {
+    fn read<T>(&self, expected: &str, convert: impl Fn(&'a Value) -> Option<T>) -> FieldResult<Option<T>> {
         if !self.is_given() {
             return Ok(None);
         }
-        convert(self.take()).map(Some).ok_or_else(|| self.refuse(format!("expected {expected}")))
+        convert(self.take()).map(Some).ok_or_else(|| self.reject(format!("expected {expected}")))
     }
 
-    pub fn text(&self) -> Read<Option<String>> {
+    pub fn text(&self) -> FieldResult<Option<String>> {
         let is_single = |value: &&Value| value.is_number() || value.is_boolean();
         self.read("a string", |value| {
             value.as_str().map(str::to_owned).or_else(|| Some(value).filter(is_single).map(Value::to_string))
         })
     }
 
-    pub fn required(&self) -> Read<String> {
-        self.text()?.ok_or_else(|| self.refuse("this field is required"))
+    pub fn required(&self) -> FieldResult<String> {
+        self.text()?.ok_or_else(|| self.reject("this field is required"))
     }
 
     /// Reads a non-negative number. The upper limit keeps sums of durations from overflowing.
-    pub fn number(&self) -> Read<Option<f64>> {
+    pub fn number(&self) -> FieldResult<Option<f64>> {
         let number = |value: &Value| value.as_f64().or_else(|| value.as_str()?.parse().ok());
         self.read("a number from 0 to 1000000", |value| {
             number(value).filter(|number| (0.0..=1e6).contains(number))
         })
     }
 
-    pub fn count(&self) -> Read<Option<u32>> {
+    pub fn count(&self) -> FieldResult<Option<u32>> {
         match self.number()? {
-            Some(number) if number.fract() != 0.0 => Err(self.refuse("expected an integer")),
+            Some(number) if number.fract() != 0.0 => Err(self.reject("expected an integer")),
             number => Ok(number.map(|number| number as u32)),
         }
     }
 
-    pub fn seconds(&self) -> Read<Option<Duration>> {
+    pub fn seconds(&self) -> FieldResult<Option<Duration>> {
         Ok(self.number()?.map(|seconds| Duration::from_millis((seconds * 1000.0).round() as u64)))
     }
 
-    pub fn millis(&self) -> Read<Option<Duration>> {
+    pub fn millis(&self) -> FieldResult<Option<Duration>> {
         Ok(self.number()?.map(|millis| Duration::from_millis(millis.round() as u64)))
     }
 
-    pub fn flag(&self) -> Read<Option<bool>> {
+    pub fn flag(&self) -> FieldResult<Option<bool>> {
         self.read("true or false", Value::as_bool)
     }
 
@@ -138,7 +138,7 @@ impl<'a> Field<'a> {
         paths.find_map(|path| self.source.document.lines.get(path)).copied().unwrap_or(1)
     }
 
-    pub fn refuse(&self, why: impl Into<String>) -> Untranslated {
+    pub fn reject(&self, why: impl Into<String>) -> Untranslated {
         Untranslated { line: self.line(), field: self.path.clone(), why: why.into() }
     }
 
@@ -157,7 +157,7 @@ impl<'a> Field<'a> {
             .take_while(|path| path.starts_with(&self.path))
             .any(|path| is_inside(&path))
         {
-            return vec![self.refuse("recoup has no equivalent")];
+            return vec![self.reject("recoup has no equivalent")];
         }
         let inner = self.items().into_iter().chain(self.entries().into_iter().map(|(_, field)| field));
         inner.flat_map(|field| field.unread()).collect()

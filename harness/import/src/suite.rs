@@ -64,7 +64,7 @@ fn apply(indent: usize, objects: &[Value], more: &str) -> String {
 
 impl Check {
     /// Returns the longest time that the original check can take, including retries.
-    fn patience(&self) -> Duration {
+    fn max_duration(&self) -> Duration {
         (self.retries + self.timeout.unwrap_or_default()).max(SHORTEST_BUDGET)
     }
 }
@@ -107,7 +107,7 @@ impl Suite {
         if fault.lasts_to_the_end {
             let each = later.iter().map(|item| match &item.action {
                 Action::Wait(wait) => *wait,
-                Action::Check(check) => check.patience(),
+                Action::Check(check) => check.max_duration(),
                 Action::Fault(_) => Duration::ZERO,
             });
             let rest: Duration = each.sum();
@@ -167,13 +167,13 @@ impl Suite {
     }
 
     fn check(&mut self, check: &Check, differences: &[String], has_faults: bool) {
-        let (namespace, service) = &check.asks_for;
+        let (namespace, service) = &check.target;
         let is_created = self.created.iter().any(|object| {
-            let is_it = service.as_ref().map_or(
+            let is_target = service.as_ref().map_or(
                 check.kind == "pods" && object["kind"] != "Service" && object["spec"].is_object(),
                 |name| object["kind"] == "Service" && object["metadata"]["name"] == **name,
             );
-            is_it && object["metadata"]["namespace"].as_str().unwrap_or("default") == namespace
+            is_target && object["metadata"]["namespace"].as_str().unwrap_or("default") == namespace
         });
         let mut fields = vec![(check.kind, mapping(&check.settings))];
         // Set `slow` too. Otherwise, a response that takes more than 1 s would count as an outage despite the
@@ -221,7 +221,7 @@ impl Suite {
                     &label,
                     &format!("{{stable: {name}}}"),
                     &format!("{{step: {step}}}"),
-                    self.ending + waited + check.patience(),
+                    self.ending + waited + check.max_duration(),
                 );
             }
             None if has_faults => {}
@@ -297,7 +297,7 @@ fn text(draft: &Draft, name: &str, suite: &Suite) -> String {
     for (key, length, usual) in [("stable", suite.stable, STABLE), ("observe", suite.observe, OBSERVE)] {
         text.extend((length > usual).then(|| format!("  {key}: {}\n", time(length))));
     }
-    if draft.items.iter().filter_map(fault_of).any(|fault| fault.has_bystanders) {
+    if draft.items.iter().filter_map(fault_of).any(|fault| fault.has_side_effects) {
         text += &comment(
             2,
             "The original ignores these side effects. Remove any that should fail the experiment.",

@@ -35,9 +35,9 @@ pub fn comment(indent: usize, text: &str) -> String {
 
 /// A name of lower-case letters, digits and dashes: the first words of a title.
 pub fn slug(title: &str, or: &str) -> String {
-    let whole = yaml::slug(title);
-    let first: Vec<&str> = whole.split('-').take(8).collect();
-    if whole.is_empty() { or.to_owned() } else { first.join("-") }
+    let full_slug = yaml::slug(title);
+    let first: Vec<&str> = full_slug.split('-').take(8).collect();
+    if full_slug.is_empty() { or.to_owned() } else { first.join("-") }
 }
 
 /// Converts a regular expression to a literal string. Returns `None` if it has special characters other than

@@ -36,7 +36,7 @@ fn each_action_on_a_node_is_an_experiment_and_an_unknown_field_leaves_all_of_the
 }
 
 #[test]
-fn a_filter_of_a_node_drops_its_ports_and_that_of_a_pod_is_refused() {
+fn a_filter_of_a_node_drops_its_ports_and_that_of_a_pod_is_rejected() {
     let text = "- {id: node_network_filter, target: w1, test_duration: 15, ports: [2049], protocols: [tcp], egress: true}\n";
     let drop = &steps(text)[0]["drop"];
     assert_eq!(

@@ -32,7 +32,7 @@ fn lines(translation: &Translation) -> Vec<usize> {
 }
 
 #[test]
-fn a_file_of_no_known_tool_is_refused() {
+fn a_file_of_no_known_tool_is_rejected() {
     for text in ["", "kind: Pod", "[1, 2]", "a: ["] {
         assert!(translate("f", text, &Options::default()).is_err(), "{text}");
     }

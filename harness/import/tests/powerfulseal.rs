@@ -44,7 +44,7 @@ fn a_policy_without_a_check_gets_one_and_says_so() {
 }
 
 #[test]
-fn a_fault_with_a_filter_that_recoup_lacks_is_left_out_and_not_widened() {
+fn a_fault_with_a_filter_that_recoup_lacks_is_skipped_and_not_widened() {
     let narrow = KILL.replace("randomSample: {ratio: 0.25}", "property: {name: name, value: canary}");
     for fault in [narrow, KILL.replace("force: true", "spare: all")] {
         let translation = import(&policy(&[&fault, PROBE]));
@@ -53,7 +53,7 @@ fn a_fault_with_a_filter_that_recoup_lacks_is_left_out_and_not_widened() {
 }
 
 #[test]
-fn a_check_that_is_left_out_is_listed_with_its_line_also_in_the_suite() {
+fn a_check_that_is_skipped_is_listed_with_its_line_also_in_the_suite() {
     let translation = import(&policy(&[
         KILL,
         "podAction: {matches: [namespace: shop], actions: [checkPodState: {state: Pending}]}",
@@ -65,7 +65,7 @@ fn a_check_that_is_left_out_is_listed_with_its_line_also_in_the_suite() {
 }
 
 #[test]
-fn objects_are_the_set_up_of_a_later_fault_and_otherwise_the_step_that_is_timed() {
+fn objects_are_the_setup_of_a_later_fault_and_otherwise_the_step_that_is_timed() {
     let apply = r#"kubectl: {action: apply, payload: "{apiVersion: v1, kind: Service, metadata: {name: web, namespace: shop}}"}"#;
     let timed = plans(&policy(&[apply, "wait: {seconds: 9}", PROBE])).remove(0);
     assert!(timed.setup.is_empty() && timed.declared["web"].fails_at_first);

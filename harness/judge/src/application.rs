@@ -7,8 +7,8 @@ use recoup_model::{
         application::{ApplicationPod, PodStatus},
         objects::ObjectRef,
     },
-    figure::count,
-    result::{ApplicationResult, Kind, PodResult, Verdict},
+    humanize::count,
+    result::{ApplicationResult, PodResult, ReasonKind, Verdict},
     time::{Offset, Span},
 };
 
@@ -46,7 +46,7 @@ pub(crate) fn application(timeline: &Timeline, contention: Option<&Contention>) 
     let mut seen = history.states.iter().filter_map(|(at, state)| Some((*at, state.as_ref()?)));
     let harmed = seen.find(|(at, state)| *at >= timeline.started() && !history.shortfalls(state).is_empty());
     Some(ApplicationResult {
-        whole: whole.named(Kind::Application.of("")),
+        whole: whole.named(ReasonKind::Application.of("")),
         harmed: harmed.map(|(at, _)| at),
         pods,
     })
@@ -56,7 +56,7 @@ fn broken(missing: &[Shortfall<'_>], contention: Option<&Contention>) -> Asserti
     let detail = missing.iter().map(describe).collect::<Vec<_>>().join("; ");
     // CPU contention can delay a pod's start, but it explains neither a crash loop nor an outdated pod.
     let is_stuck = |pod: &ApplicationPod| pod.outdated || pod.status == PodStatus::BackOff;
-    match contention.filter(|one| one.lasting && !missing.iter().filter_map(|one| one.pod).any(is_stuck)) {
+    match contention.filter(|one| one.sustained && !missing.iter().filter_map(|one| one.pod).any(is_stuck)) {
         Some(contention) => {
             AssertionOutcome::new(Verdict::Inconclusive, format!("{detail}; {}", contention.description))
         }

@@ -4,7 +4,7 @@ use std::{cmp::Ordering, time::Duration};
 
 use recoup_model::{
     cluster::observation::{Conn, Endpoint, FailureClass, Observation, Observed, Route},
-    result::{AssertionResult, Cause, Kind, Measure, Outage, Topic, Verdict},
+    result::{AssertionResult, Cause, Measure, Outage, ReasonKind, Topic, Verdict},
     suite::{Assertion, Gap, Share},
     time::{Offset, Span},
 };
@@ -20,9 +20,9 @@ use super::{
 };
 use crate::{
     analysis::{
-        attempt::{Attempt, MIN_ATTEMPTS, Outcome, during},
+        attempt::{Attempt, AttemptStatus, MIN_ATTEMPTS, during},
         node_stall::stalled_node,
-        outage::{outages_beyond, outages_unanswered, resolution, unseen},
+        outage::{outages_beyond, outages_without_response, resolution, unseen},
         states,
         timeline::{BoundedTime, Series, Timeline},
     },
@@ -30,11 +30,11 @@ use crate::{
 };
 
 /// Periods without attempts are ignored up to this duration.
-const MOMENT: Duration = Duration::from_secs(1);
+const MAX_IGNORED_GAP: Duration = Duration::from_secs(1);
 
 /// If no attempt may fail, the result is still valid if recoup loses one in this many. On an idle host,
 /// recoup loses almost none.
-const FEW: usize = 50;
+const ATTEMPTS_PER_TOLERATED_LOSS: usize = 50;
 
 /// The shortest `gap` that leaves time for a restart or failover. With a shorter limit, an application's
 /// errors count as incorrect behaviour, which CPU contention cannot explain.
@@ -80,10 +80,11 @@ pub(crate) fn check(
     // Contention explains nothing if too many attempts also failed while the host had free CPU.
     let contention = contention.filter(|contention| {
         let Assertion::Succeeds(settings) = assertion else { return true };
-        let is_excused = |one: &Attempt| one.good() || contention.touches(one.sent, one.known_at());
-        share(timeline, settings, is_excused, "").is_ok_and(|at_best| at_best.verdict == Verdict::Pass)
+        let is_good_or_contended = |one: &Attempt| one.good() || contention.touches(one.sent, one.known_at());
+        share(timeline, settings, is_good_or_contended, "")
+            .is_ok_and(|at_best| at_best.verdict == Verdict::Pass)
     });
-    contention::excuse(outcome, assertion, contention).named(topic(assertion))
+    contention::attribute_to_contention(outcome, assertion, contention).named(topic(assertion))
 }
 
 /// Makes a failed `fails` assertion inconclusive. Requests that succeed despite a fault show that the fault
@@ -97,33 +98,33 @@ fn as_evidence(outcome: AssertionOutcome) -> AssertionOutcome {
 
 fn topic(assertion: &Assertion) -> Topic {
     match assertion {
-        Assertion::Gap(settings) => Kind::Gap.of(&settings.of.0),
-        Assertion::Fails(settings) => Kind::Fails.of(&settings.of.0),
-        Assertion::Succeeds(settings) => Kind::Succeeds.of(&settings.of.0),
-        Assertion::Slowdown(settings) => Kind::Slowdown.of(&settings.of.0),
-        Assertion::Drained(settings) => Kind::Drained.of(&settings.of.0),
-        Assertion::Balance(streams) => Kind::Balance.of(&streams.0),
-        Assertion::OldHolderStaysOut(lease) => Kind::OldHolderStaysOut.of(lease),
-        Assertion::SameHolder(lease) => Kind::SameHolder.of(lease),
+        Assertion::Gap(settings) => ReasonKind::Gap.of(&settings.of.0),
+        Assertion::Fails(settings) => ReasonKind::Fails.of(&settings.of.0),
+        Assertion::Succeeds(settings) => ReasonKind::Succeeds.of(&settings.of.0),
+        Assertion::Slowdown(settings) => ReasonKind::Slowdown.of(&settings.of.0),
+        Assertion::Drained(settings) => ReasonKind::Drained.of(&settings.of.0),
+        Assertion::Balance(streams) => ReasonKind::Balance.of(&streams.0),
+        Assertion::OldHolderStaysOut(lease) => ReasonKind::OldHolderStaysOut.of(lease),
+        Assertion::SameHolder(lease) => ReasonKind::SameHolder.of(lease),
         Assertion::MetricMoves(settings) => {
-            Kind::MetricMoves.of(format!("{}: {}", settings.component.process(), settings.metric))
+            ReasonKind::MetricMoves.of(format!("{}: {}", settings.component.process(), settings.metric))
         }
-        Assertion::SameLeader(_) => Kind::SameLeader.of(""),
-        Assertion::NoLostWrites(_) => Kind::NoLostWrites.of(""),
-        Assertion::OldProcessGone(_) => Kind::OldProcessGone.of(""),
-        Assertion::NoReplacementDuringFault(_) => Kind::NoReplacementDuringFault.of(""),
-        Assertion::HoldsUpTo(_) => Kind::HoldsUpTo.of(""),
-        Assertion::ComesBack(_) => Kind::ComesBack.of(""),
-        Assertion::Mesh(_) => Kind::Mesh.of(""),
-        Assertion::Growth(_) => Kind::Growth.of(""),
-        Assertion::NoRetries(_) => Kind::NoRetries.of(""),
-        Assertion::WatchesReturn(_) => Kind::WatchesReturn.of(""),
-        Assertion::Resumes(settings) => Kind::Resumes.of(settings.title()),
-        Assertion::Unchanged(_) => Kind::Unchanged.of(""),
-        Assertion::AtMost(settings) => Kind::AtMost.of(settings.matching.title()),
-        Assertion::NoPanic(_) => Kind::NoPanic.of(""),
-        Assertion::NoRetryStorm(_) => Kind::NoRetryStorm.of(""),
-        Assertion::NoWritesWithoutLease(lease) => Kind::NoWritesWithoutLease.of(lease),
+        Assertion::SameLeader(_) => ReasonKind::SameLeader.of(""),
+        Assertion::NoLostWrites(_) => ReasonKind::NoLostWrites.of(""),
+        Assertion::OldProcessGone(_) => ReasonKind::OldProcessGone.of(""),
+        Assertion::NoReplacementDuringFault(_) => ReasonKind::NoReplacementDuringFault.of(""),
+        Assertion::HoldsUpTo(_) => ReasonKind::HoldsUpTo.of(""),
+        Assertion::ComesBack(_) => ReasonKind::ComesBack.of(""),
+        Assertion::Mesh(_) => ReasonKind::Mesh.of(""),
+        Assertion::Growth(_) => ReasonKind::Growth.of(""),
+        Assertion::NoRetries(_) => ReasonKind::NoRetries.of(""),
+        Assertion::WatchesReturn(_) => ReasonKind::WatchesReturn.of(""),
+        Assertion::Resumes(settings) => ReasonKind::Resumes.of(settings.title()),
+        Assertion::Unchanged(_) => ReasonKind::Unchanged.of(""),
+        Assertion::AtMost(settings) => ReasonKind::AtMost.of(settings.matching.title()),
+        Assertion::NoPanic(_) => ReasonKind::NoPanic.of(""),
+        Assertion::NoRetryStorm(_) => ReasonKind::NoRetryStorm.of(""),
+        Assertion::NoWritesWithoutLease(lease) => ReasonKind::NoWritesWithoutLease.of(lease),
     }
 }
 
@@ -139,7 +140,7 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
     for series in &matching {
         // With `max: 0s`, slow responses do not count as failures.
         let mut outages = if max.0.is_zero() {
-            outages_unanswered(&series.attempts, series.last_awaited(end))
+            outages_without_response(&series.attempts, series.last_awaited(end))
         } else {
             outages_beyond(&series.attempts, max.0)
         };
@@ -286,16 +287,17 @@ fn lost<'t>(matching: &[&'t Series], fault: BoundedTime, end: Offset) -> Vec<(us
     let each = matching.iter().map(|series| {
         let since = || series.attempts.iter().filter(|attempt| attempt.sent >= fault.low);
         let last = series.last_awaited(end);
-        let lost = since().filter(|one| one.outcome == Outcome::Lost || one.cut_off(last)).count();
+        let lost = since().filter(|one| one.outcome == AttemptStatus::Lost || one.cut_off(last)).count();
         (lost, since().count(), series.stream.name.as_str())
     });
     each.collect()
 }
 
-/// Describes the stream in which recoup lost more than one attempt in [`FEW`], because lost attempts could
+/// Describes the stream in which recoup lost more than one attempt in [`ATTEMPTS_PER_TOLERATED_LOSS`], because lost attempts could
 /// hide failures.
 fn too_many(lost: &[(usize, usize, &str)]) -> Option<String> {
-    let (lost, all, stream) = lost.iter().filter(|(lost, all, _)| lost * FEW > *all).max()?;
+    let (lost, all, stream) =
+        lost.iter().filter(|(lost, all, _)| lost * ATTEMPTS_PER_TOLERATED_LOSS > *all).max()?;
     Some(format!(
         "{stream}: recoup could not measure {lost} of {all} attempts since the fault, so it is unknown \
          whether any failed"
@@ -308,9 +310,9 @@ fn unseen_longer(matching: &[&Series], max: Span, fault: BoundedTime, end: Offse
     let longest = matching.iter().filter_map(|series| {
         let rate = &series.stream.rate;
         // Some attempts are still in flight when observation stops.
-        let end = end.minus(rate.patience().max(rate.period.0));
+        let end = end.minus(rate.outage_threshold().max(rate.period.0));
         let unseen = unseen(&series.attempts, fault.low, end);
-        let allowed = max.0.max(rate.period.0 * 3).max(MOMENT);
+        let allowed = max.0.max(rate.period.0 * 3).max(MAX_IGNORED_GAP);
         (unseen > allowed).then_some((unseen, &series.stream.name))
     });
     let (unseen, stream) = longest.max()?;
@@ -324,7 +326,7 @@ fn unseen_longer(matching: &[&Series], max: Span, fault: BoundedTime, end: Offse
 /// verdict.
 fn share(timeline: &Timeline, settings: &Share, counts: impl Fn(&Attempt) -> bool, word: &str) -> Judged {
     let matching = timeline.require(&settings.of)?;
-    let (undo, when) = match timeline.has_lasting_fault() {
+    let (undo, when) = match timeline.has_sustained_fault() {
         true => (timeline.first_undo()?, "during the fault"),
         false => (timeline.ended(), "after the fault"),
     };
@@ -358,7 +360,8 @@ fn same_leader(timeline: &Timeline, fault: BoundedTime) -> Judged {
     let (count, statuses) = states::member_statuses(timeline);
     let before = states::leader_before(count, &statuses, fault)?;
     let since = statuses.iter().filter(|status| status.done > fault.low);
-    let since = since.filter_map(|one| one.answer.and_then(|(leader, term)| Some((one.done, leader?, term))));
+    let since =
+        since.filter_map(|one| one.response.and_then(|(leader, term)| Some((one.done, leader?, term))));
     let since: Vec<_> = since.collect();
     if let Some((at, other, term)) = since.iter().find(|(_, leader, _)| *leader != before) {
         let after = Span(at.since(fault.at));
@@ -417,7 +420,7 @@ fn no_replacement(timeline: &Timeline, fault: BoundedTime) -> Judged {
     }
     let mut served = 0;
     for attempt in timeline.series.iter().flat_map(|series| during(&series.attempts, fault.low, undo)) {
-        if let Some(Observed::Served { pod }) = attempt.answer().filter(|_| attempt.done <= undo) {
+        if let Some(Observed::Served { pod }) = attempt.response().filter(|_| attempt.done <= undo) {
             served += 1;
             if !known(pod) {
                 return fail(format!("the new pod {pod} served a request during the fault"));

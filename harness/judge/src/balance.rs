@@ -2,9 +2,9 @@
 //! allow, and spreads them evenly over these pods.
 //!
 //! A chi-squared test compares the connections of each worker node, and of all worker nodes together, with
-//! equal shares. The verdict is Fail if the corrected p-value of any test is below [`LEVEL`].
+//! equal shares. The verdict is Fail if the corrected p-value of any test is below [`SIGNIFICANCE_LEVEL`].
 //!
-//! A verdict needs [`EACH`] × (pods - 1) connections, which usually suffice to detect a pod that receives
+//! A verdict needs [`CONNECTIONS_PER_POD`] × (pods - 1) connections, which usually suffice to detect a pod that receives
 //! half of its share. With fewer connections, the verdict is Inconclusive.
 
 use std::collections::BTreeMap;
@@ -31,12 +31,12 @@ use crate::{
 };
 
 /// The significance level: the probability that a balanced Service fails the assertion.
-const LEVEL: f64 = 0.001;
+const SIGNIFICANCE_LEVEL: f64 = 0.001;
 /// The required number of connections per degree of freedom.
 ///
 /// If one pod loses half of its share to the others, the noncentrality is connections / (4 (pods - 1)),
 /// here 25. With two worker nodes, the power is then 82 % with four pods and 59 % with ten.
-const EACH: u64 = 100;
+const CONNECTIONS_PER_POD: u64 = 100;
 
 pub(crate) fn balance(timeline: &Timeline, streams: &Pattern, from: Offset) -> Judged {
     let matching = timeline.require(streams)?;
@@ -74,7 +74,7 @@ fn check(
     let mut served: BTreeMap<&str, u64> = BTreeMap::new();
     let attempts = streams.iter().flat_map(|series| &series.attempts);
     for attempt in attempts.filter(|attempt| attempt.sent >= from) {
-        if let Some(Observed::Served { pod }) = attempt.answer() {
+        if let Some(Observed::Served { pod }) = attempt.response() {
             *served.entry(pod).or_default() += 1;
         }
     }
@@ -88,11 +88,11 @@ fn check(
             let next = || next_worker(&timeline.topology, own?).map(|node| node.name.as_str());
             let node = if workload.routing == Routing::Local { own } else { next() };
             let here = || listed.iter().filter(|pod| pod.node.as_deref() == node);
-            let kept: u64 = here().filter_map(|pod| served.get(pod.name.as_str())).sum();
-            (here().count() as u64, all - kept)
+            let eligible: u64 = here().filter_map(|pod| served.get(pod.name.as_str())).sum();
+            (here().count() as u64, all - eligible)
         }
     };
-    let needed = EACH * pods.saturating_sub(1).max(1);
+    let needed = CONNECTIONS_PER_POD * pods.saturating_sub(1).max(1);
     if all < needed || (strays == 0 && served.len() as u64 > pods) {
         let why = format!(
             "{name}: recoup observed {all} connections to {} pods, but a verdict needs {needed} \
@@ -118,7 +118,7 @@ fn check(
     let chance = chi_squared_tail(distance, u32::try_from(pods - 1).unwrap_or(u32::MAX));
     // Bonferroni's correction: with hundreds of workers, one of them often differs by chance.
     let chance = (chance * tests as f64).min(1.0);
-    let verdict = if chance < LEVEL { Verdict::Fail } else { Verdict::Pass };
+    let verdict = if chance < SIGNIFICANCE_LEVEL { Verdict::Fail } else { Verdict::Pass };
     let percent = |count: Option<u64>| 100.0 * count.unwrap_or_default() as f64 / all as f64;
     let detail = format!(
         "{name}: each of the {pods} pods received {:.1} % to {:.1} % of {all} connections; an equal share \
@@ -126,7 +126,11 @@ fn check(
         percent(counts().min()),
         percent(counts().max()),
         100.0 / pods as f64,
-        if chance < LEVEL { format!("< {LEVEL}") } else { format!("= {chance:.2}") },
+        if chance < SIGNIFICANCE_LEVEL {
+            format!("< {SIGNIFICANCE_LEVEL}")
+        } else {
+            format!("= {chance:.2}")
+        },
     );
     (AssertionOutcome::new(verdict, detail), chance)
 }

@@ -13,7 +13,7 @@ use recoup_model::{
     time::Offset,
 };
 
-use super::evidence::{hit::hits, quorum::losses};
+use super::evidence::{node_fault::node_faults, quorum::losses};
 use crate::analysis::{
     outage::outages,
     timeline::{Series, Timeline},
@@ -77,12 +77,14 @@ pub(crate) fn missed_heartbeats(timeline: &Timeline, at: Offset) -> Option<&'sta
 /// The periods in which faults stopped so many etcd members that quorum was lost.
 fn without_quorum(timeline: &Timeline) -> Vec<(Offset, Offset)> {
     let planes = &timeline.control_planes;
-    let ended: Vec<_> = hits(timeline)
-        .filter(|hit| hit.step.has(|effect| matches!(effect, Effect::Ends { process: Process::Etcd, .. })))
+    let ended: Vec<_> = node_faults(timeline)
+        .filter(|node_fault| {
+            node_fault.step.has(|effect| matches!(effect, Effect::Ends { process: Process::Etcd, .. }))
+        })
         .collect();
     let at_once = ended.chunk_by(|a, b| a.number == b.number).filter(|step| step.len() * 2 >= planes.len());
-    let lasting = losses(timeline).into_iter().map(|loss| (loss.from, loss.to));
-    lasting.chain(at_once.map(|step| (step[0].began, step[0].since))).collect()
+    let sustained = losses(timeline).into_iter().map(|loss| (loss.from, loss.to));
+    sustained.chain(at_once.map(|step| (step[0].began, step[0].since))).collect()
 }
 
 /// Whether a fault on one of `components` prevented writes through the API server of `node` for `least` or
@@ -94,12 +96,14 @@ fn was_out(
     least: Duration,
     at: Option<Offset>,
 ) -> bool {
-    let own = hits(timeline).filter(|hit| {
+    let own = node_faults(timeline).filter(|node_fault| {
         let takes = |effect: &Effect| components.iter().any(|one| effect.hits(one.program()));
-        hit.step.has(|effect| *effect == Effect::EtcdFull || (hit.node == node && takes(effect)))
+        node_fault
+            .step
+            .has(|effect| *effect == Effect::EtcdFull || (node_fault.node == node && takes(effect)))
     });
     let mut faults: Vec<(Offset, Offset)> =
-        own.map(|hit| (hit.began, hit.until.unwrap_or(hit.since))).collect();
+        own.map(|node_fault| (node_fault.began, node_fault.until.unwrap_or(node_fault.since))).collect();
     faults.extend(without_quorum(timeline));
     let writes = |through: Endpoint| {
         let is_it = |series: &&Series| matches!(&series.stream.observation, Observation::ApiWrite { via, .. } if *via == through);

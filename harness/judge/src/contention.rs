@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use recoup_model::{
     record::processors::Processors,
-    result::{Cause, MachineUse, Measure, MilestoneResult, Verdict},
+    result::{Cause, HostCpuUsage, Measure, MilestoneResult, Verdict},
     streams::is_declared,
     suite::{Assertion, MeshChange},
     time::{Offset, Span},
@@ -28,7 +28,7 @@ fn usage(
 
 /// The host's CPU usage and contention since the fault, or since the start of the baseline if there was no
 /// fault. Both are `None` if there are too few readings.
-pub(crate) fn machine_use(timeline: &Timeline) -> (Option<MachineUse>, Option<Contention>) {
+pub(crate) fn host_use(timeline: &Timeline) -> (Option<HostCpuUsage>, Option<Contention>) {
     let mut sum = Processors::default();
     let mut under_contention = Processors::default();
     let mut contended = Span::default();
@@ -41,7 +41,7 @@ pub(crate) fn machine_use(timeline: &Timeline) -> (Option<MachineUse>, Option<Co
             contended.0 += ended.since(began);
         }
     }
-    let used = (sum.all_ms() > 0).then(|| MachineUse {
+    let used = (sum.all_ms() > 0).then(|| HostCpuUsage {
         processors: sum.count,
         cluster_permille: sum.permille(sum.cluster_ms),
         harness_permille: sum.permille(sum.harness_ms),
@@ -69,7 +69,7 @@ pub(crate) struct Contention {
     spans: Vec<(Offset, Offset)>,
     /// Whether contention covered at least half of the time since the fault. Shorter contention does not
     /// explain a cluster that is still unhealthy after minutes.
-    pub(crate) lasting: bool,
+    pub(crate) sustained: bool,
     pub(crate) description: String,
 }
 
@@ -86,7 +86,7 @@ const LONGEST_STALL: Duration = Duration::from_secs(5);
 
 /// The contention since the fault, or throughout an observation, if there was any.
 fn contention(
-    used: Option<&MachineUse>,
+    used: Option<&HostCpuUsage>,
     under_contention: &Processors,
     timeline: &Timeline,
 ) -> Option<Contention> {
@@ -116,13 +116,13 @@ fn contention(
     };
     let readings = usage(timeline, fault, ended).filter(|(one, ..)| one.delays_cluster(used.too_small));
     let spans = readings.map(|(_, began, ended)| (began, ended)).collect();
-    Some(Contention { spans, lasting: used.contended.0 * 2 >= observed, description })
+    Some(Contention { spans, sustained: used.contended.0 * 2 >= observed, description })
 }
 
 /// Describes what competed for CPU time. Mentions steal time if it dominates, because a process list does not
 /// show it.
 fn contenders(used: &Processors) -> String {
-    let percent = |ms| MachineUse::percent(used.permille(ms));
+    let percent = |ms| HostCpuUsage::percent(used.permille(ms));
     let stolen = used.stolen_ms;
     let processes = used.others_ms().saturating_sub(used.stolen_ms);
     if stolen <= processes {
@@ -179,7 +179,7 @@ impl Contention {
 }
 
 /// Makes a late milestone inconclusive if it might have been in time without contention.
-pub(crate) fn excuse_milestone(
+pub(crate) fn attribute_milestone_to_contention(
     mut result: MilestoneResult,
     contention: Option<&Contention>,
 ) -> MilestoneResult {
@@ -199,7 +199,7 @@ pub(crate) fn excuse_milestone(
 
 /// Makes the result of an assertion inconclusive if contention may have caused it. Incorrect behaviour, such
 /// as lost writes or writes by a former leader, is a failure on any host.
-pub(crate) fn excuse(
+pub(crate) fn attribute_to_contention(
     mut outcome: AssertionOutcome,
     assertion: &Assertion,
     contention: Option<&Contention>,

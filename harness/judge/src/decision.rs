@@ -4,7 +4,10 @@
 use recoup_model::{
     faults::Effect,
     plan::Plan,
-    result::{AssertionResult, Bystander, Cause, ExperimentResult, Kind, MachineUse, Party, Reason, Verdict},
+    result::{
+        AssertionResult, Cause, ExperimentResult, HostCpuUsage, Party, Reason, ReasonKind, SideEffect,
+        Verdict,
+    },
     time::Span,
 };
 
@@ -39,12 +42,12 @@ impl Conditions {
             own: milestones.chain(assertions.by_ref().take(plan.assertions.len())).chain(state).collect(),
             steps: assertions
                 .map(|one| match one.kind() {
-                    Kind::Exercise => one.against(parties::application(plan)),
+                    ReasonKind::Exercise => one.against(parties::application(plan)),
                     _ => one,
                 })
                 .collect(),
             invariants: result.invariants.iter().map(AssertionResult::reason).map(of_cluster).collect(),
-            others: whole.chain(result.bystanders.iter().map(Bystander::reason).map(of_cluster)).collect(),
+            others: whole.chain(result.bystanders.iter().map(SideEffect::reason).map(of_cluster)).collect(),
         }
     }
 }
@@ -53,41 +56,44 @@ fn has_failed(reason: &&Reason) -> bool {
     reason.ground.verdict == Verdict::Fail
 }
 
-/// Sets the reasons of `result`, which determine its verdict. `doubts` are the unmet preconditions.
+/// Sets the reasons of `result`, which determine its verdict. `unmet_preconditions` are the unmet preconditions.
 pub(crate) fn decide(
     result: &mut ExperimentResult,
     timeline: &Timeline,
     state: Vec<Reason>,
-    mut doubts: Vec<Reason>,
+    mut unmet_preconditions: Vec<Reason>,
     contention: Option<&Contention>,
 ) {
     let plan = &timeline.plan;
     let conditions = Conditions::of(result, plan, state);
-    let starved = contention.filter(|contention| contention.lasting);
+    let starved = contention.filter(|contention| contention.sustained);
     // If an unsteady application prevented the injection, the cluster was not tested either.
-    for doubt in doubts.iter_mut().filter(|_| timeline.fault().is_some()) {
-        doubt.ground.party = parties::of_doubt(plan, &doubt.ground.topic);
+    for unmet in unmet_preconditions.iter_mut().filter(|_| timeline.fault().is_some()) {
+        unmet.ground.party = parties::of_precondition(plan, &unmet.ground.topic);
     }
-    if doubts.is_empty() {
-        return result.conclude(without_doubt(&conditions, timeline, starved));
+    if unmet_preconditions.is_empty() {
+        return result.conclude(reasons_if_valid(&conditions, timeline, starved));
     }
     let is_application = |one: &Reason| one.ground.party == Some(Party::Application);
-    let only_application = doubts.iter().all(is_application);
+    let only_application = unmet_preconditions.iter().all(is_application);
     if only_application {
         let of_cluster =
-            without_doubt(&conditions, timeline, starved).into_iter().filter(|one| !is_application(one));
-        let findings = findings(&conditions, timeline).filter(is_application).map(besides);
-        result.conclude(of_cluster.chain(doubts).chain(findings));
+            reasons_if_valid(&conditions, timeline, starved).into_iter().filter(|one| !is_application(one));
+        let findings = findings(&conditions, timeline).filter(is_application).map(as_secondary_finding);
+        result.conclude(of_cluster.chain(unmet_preconditions).chain(findings));
     } else {
         // CPU contention can prevent a steady state, but it does not explain why recoup rejected a step.
         if timeline.fault().is_none()
-            && doubts.iter().any(|one| matches!(one.kind(), Kind::Unsteady | Kind::LostAttempts))
-            && let Some(machine) = result.machine.filter(MachineUse::was_contended)
+            && unmet_preconditions
+                .iter()
+                .any(|one| matches!(one.kind(), ReasonKind::Unsteady | ReasonKind::LostAttempts))
+            && let Some(machine) = result.machine.filter(HostCpuUsage::was_contended)
         {
-            doubts
-                .push(Kind::BusyMachine.of("").spoiled(format!("the host had no free CPU time: {machine}")));
+            unmet_preconditions.push(
+                ReasonKind::BusyMachine.of("").spoiled(format!("the host had no free CPU time: {machine}")),
+            );
         }
-        result.conclude(in_doubt(&conditions, timeline, doubts, starved));
+        result.conclude(reasons_if_invalid(&conditions, timeline, unmet_preconditions, starved));
     }
     if result.verdict == Verdict::Fail {
         leave_undecided(result, plan, |party| !only_application || party == Some(Party::Application));
@@ -95,12 +101,16 @@ pub(crate) fn decide(
 }
 
 /// The reasons if all preconditions are met: every condition that did not hold.
-fn without_doubt(conditions: &Conditions, timeline: &Timeline, starved: Option<&Contention>) -> Vec<Reason> {
+fn reasons_if_valid(
+    conditions: &Conditions,
+    timeline: &Timeline,
+    starved: Option<&Contention>,
+) -> Vec<Reason> {
     let Conditions { own, steps, invariants, others } = conditions;
     // A `noLostWrites` assertion in the suite replaces the equivalent invariant.
     let stated =
-        own.iter().any(|one| one.kind() == Kind::NoLostWrites && one.ground.concerns(Party::Cluster));
-    let invariants = invariants.iter().filter(|one| !stated || one.kind() != Kind::AcknowledgedWrites);
+        own.iter().any(|one| one.kind() == ReasonKind::NoLostWrites && one.ground.concerns(Party::Cluster));
+    let invariants = invariants.iter().filter(|one| !stated || one.kind() != ReasonKind::AcknowledgedWrites);
     let all = own.iter().chain(steps).chain(invariants).chain(others);
     let mut reasons: Vec<Reason> =
         all.filter(|one| one.ground.verdict >= Verdict::Inconclusive).cloned().collect();
@@ -125,25 +135,27 @@ fn without_doubt(conditions: &Conditions, timeline: &Timeline, starved: Option<&
 
 /// The reasons if a precondition is unmet. Only a violated invariant or a failed maintenance procedure can
 /// then fail the experiment. Other findings are reported as inconclusive.
-fn in_doubt(
+fn reasons_if_invalid(
     conditions: &Conditions,
     timeline: &Timeline,
-    mut doubts: Vec<Reason>,
+    mut unmet_preconditions: Vec<Reason>,
     starved: Option<&Contention>,
 ) -> Vec<Reason> {
     let failed = conditions.invariants.iter().filter(has_failed).cloned();
     let (mut broken, uncertain): (Vec<_>, Vec<_>) =
-        failed.partition(|one| one.kind() != Kind::Leadership || are_thaws_known(timeline));
+        failed.partition(|one| one.kind() != ReasonKind::Leadership || are_thaws_known(timeline));
     if let Some(failure) = failed_procedure(timeline).filter(|_| starved.is_none()) {
         // The unmet preconditions are consequences of the failed procedure.
-        doubts.clear();
+        unmet_preconditions.clear();
         broken.push(failure);
     }
     if !broken.is_empty() {
-        doubts.iter_mut().for_each(|one| one.text.insert_str(0, "everything else is inconclusive: "));
+        unmet_preconditions
+            .iter_mut()
+            .for_each(|one| one.text.insert_str(0, "everything else is inconclusive: "));
     }
-    let findings = uncertain.into_iter().chain(findings(conditions, timeline)).map(besides);
-    broken.into_iter().chain(doubts).chain(findings).collect()
+    let findings = uncertain.into_iter().chain(findings(conditions, timeline)).map(as_secondary_finding);
+    broken.into_iter().chain(unmet_preconditions).chain(findings).collect()
 }
 
 /// The failures that a retry must not hide, even if the result is otherwise invalid. An outage counts only if
@@ -155,12 +167,12 @@ fn findings(conditions: &Conditions, timeline: &Timeline) -> impl Iterator<Item 
     let outages = conditions
         .own
         .iter()
-        .filter(move |one| one.kind() == Kind::State || (is_real && one.kind() == Kind::Gap));
+        .filter(move |one| one.kind() == ReasonKind::State || (is_real && one.kind() == ReasonKind::Gap));
     conditions.others.iter().chain(outages).filter(has_failed).cloned().chain(unhealthy(timeline))
 }
 
 /// Downgrades a finding to inconclusive. Other crates match the prefix that this adds.
-fn besides(mut finding: Reason) -> Reason {
+fn as_secondary_finding(mut finding: Reason) -> Reason {
     finding.ground.verdict = Verdict::Inconclusive;
     finding.text.insert_str(0, "besides, ");
     finding
@@ -178,7 +190,7 @@ fn unrecovered(timeline: &Timeline) -> Option<Reason> {
             "the stream {name} had been failing for {length} when observation ended; add a `gap` assertion \
              to set the longest acceptable outage"
         );
-        let reason = Kind::Gap.of(name).reason(Verdict::Inconclusive, Some(Cause::Finding), text);
+        let reason = ReasonKind::Gap.of(name).reason(Verdict::Inconclusive, Some(Cause::Finding), text);
         (length > timeline.plan.stable).then(|| reason.against(Some(Party::Application)))
     })
 }
@@ -186,7 +198,7 @@ fn unrecovered(timeline: &Timeline) -> Option<Reason> {
 fn unhealthy(timeline: &Timeline) -> Option<Reason> {
     let problems = timeline.after.as_ref().filter(|problems| !problems.is_empty())?;
     let text = format!("the cluster was not healthy afterwards: {}", problems.join("; "));
-    Some(Kind::Health.of("").failed(text).against(parties::cluster(&timeline.plan)))
+    Some(ReasonKind::Health.of("").failed(text).against(parties::cluster(&timeline.plan)))
 }
 
 /// Reports a maintenance procedure that recoup executed, but that left the cluster in an unexpected state.
@@ -199,7 +211,7 @@ fn failed_procedure(timeline: &Timeline) -> Option<Reason> {
     (is_procedure && trace.missed_outcomes.contains(check)).then(|| {
         let text =
             format!("step {number} ({}) failed on {node}; expected: {check}; found: {seen}", step.key());
-        Kind::Procedure.of(step.key()).failed(text).against(parties::cluster(&timeline.plan))
+        ReasonKind::Procedure.of(step.key()).failed(text).against(parties::cluster(&timeline.plan))
     })
 }
 
@@ -216,17 +228,16 @@ fn are_thaws_known(timeline: &Timeline) -> bool {
 
 /// If an experiment fails despite an unmet precondition, downgrades the failed conditions that depend on the
 /// precondition to inconclusive.
-fn leave_undecided(result: &mut ExperimentResult, plan: &Plan, is_in_doubt: impl Fn(Option<Party>) -> bool) {
+fn leave_undecided(result: &mut ExperimentResult, plan: &Plan, is_invalid: impl Fn(Option<Party>) -> bool) {
     let assertions =
-        result.assertions.iter_mut().enumerate().filter(|(_, one)| one.kind() != Kind::NoLostWrites);
+        result.assertions.iter_mut().enumerate().filter(|(_, one)| one.kind() != ReasonKind::NoLostWrites);
     let assertions = assertions.map(|(n, one)| (parties::of_assertion(plan, n), &mut one.verdict));
     let milestones = result
         .milestones
         .iter_mut()
         .map(|one| (parties::of_milestone(plan, &one.milestone), &mut one.verdict));
     let bystanders = result.bystanders.iter_mut().map(|one| (parties::cluster(plan), &mut one.verdict));
-    for (_, verdict) in
-        assertions.chain(milestones).chain(bystanders).filter(|(party, _)| is_in_doubt(*party))
+    for (_, verdict) in assertions.chain(milestones).chain(bystanders).filter(|(party, _)| is_invalid(*party))
     {
         *verdict = Verdict::Inconclusive.min(*verdict);
     }

@@ -37,7 +37,7 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
                 let stream = &series.stream.name;
                 let mut failed = 0;
                 for attempt in series.attempts.iter().filter(|one| one.sent >= from && one.sent <= until) {
-                    match attempt.answer() {
+                    match attempt.response() {
                         Some(Observed::Served { pod }) if pod == name => {
                             let after = Span(attempt.sent.since(since));
                             return fail(format!(

@@ -3,7 +3,7 @@
 use recoup_model::{
     cluster::digest::Digest,
     faults::{Difference, Exercise},
-    figure::count,
+    humanize::count,
     result::{Measure, Verdict},
     time::{Offset, Span},
 };
@@ -12,13 +12,13 @@ use super::{contention::Contention, outcome::AssertionOutcome};
 use crate::analysis::timeline::Timeline;
 
 /// The maximum number of differences that a message lists.
-const NAMED: usize = 3;
+const MAX_LISTED: usize = 3;
 
 /// Formats the first few differences for a message.
 pub(crate) fn describe(differences: &[Difference]) -> String {
-    let mut named: Vec<String> = differences.iter().take(NAMED).map(ToString::to_string).collect();
-    if differences.len() > NAMED {
-        named.push(format!("and {} more", differences.len() - NAMED));
+    let mut named: Vec<String> = differences.iter().take(MAX_LISTED).map(ToString::to_string).collect();
+    if differences.len() > MAX_LISTED {
+        named.push(format!("and {} more", differences.len() - MAX_LISTED));
     }
     named.join("; ")
 }
@@ -35,8 +35,9 @@ pub(crate) fn outcome(
         let waited = Span(stage.ended.since(stage.began));
         let detail =
             format!("{waited} after {}, {}", exercise.actions[index].title(), describe(&differences));
-        let excuse = if differences.iter().all(Difference::may_be_lateness) { contention } else { None };
-        return Some(failure(detail, exercise.within, (stage.began, stage.ended), excuse));
+        let relevant_contention =
+            if differences.iter().all(Difference::may_be_lateness) { contention } else { None };
+        return Some(failure(detail, exercise.within, (stage.began, stage.ended), relevant_contention));
     }
     let done = timeline.exercises.actions(step).count();
     let Some(next) = exercise.actions.get(done) else { return Some(completed(timeline, step, exercise)) };
@@ -90,7 +91,7 @@ fn completed(timeline: &Timeline, step: u32, exercise: &Exercise) -> AssertionOu
         0 => {
             // A check runs an exercise without expectations to learn the expected state.
             let is_only_condition =
-                plan.assertions.is_empty() && plan.milestones.is_empty() && plan.screening.is_none();
+                plan.assertions.is_empty() && plan.milestones.is_empty() && plan.first_pass.is_none();
             let verdict = if is_only_condition { Verdict::Inconclusive } else { Verdict::Skipped };
             AssertionOutcome::new(
                 verdict,

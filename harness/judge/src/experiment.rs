@@ -9,7 +9,7 @@ use recoup_model::{
     plan::{ResolvedPlan, regression::Layout},
     record::event::{Event, Record},
     result::{
-        AssertionResult, ExperimentResult, FaultWindow, Kind, LoadResult, StreamResult, Topic, Verdict,
+        AssertionResult, ExperimentResult, FaultWindow, LoadResult, ReasonKind, StreamResult, Topic, Verdict,
         WindowSpan,
     },
     suite::{Assertion, Milestone, Since, When, Window},
@@ -18,11 +18,9 @@ use recoup_model::{
 
 use super::{
     assertion,
-    bystanders::bystanders,
-    contention::{excuse_milestone, machine_use},
-    cures::cures,
+    contention::{attribute_milestone_to_contention, host_use},
     decision::decide,
-    evidence::{gather, hit::Evidence},
+    evidence::{gather, node_fault::Evidence},
     growth::service_growth,
     invariants::{leadership, members, reads, watch, writes},
     load::load_results,
@@ -31,6 +29,8 @@ use super::{
     parties,
     precondition::{decisive, membership, missing, unsteady},
     requests::{awaits_resumption, awaits_watches},
+    side_effects::side_effects,
+    suggested_fixes::suggested_fixes,
 };
 use crate::{
     analysis::{
@@ -120,13 +120,14 @@ impl LiveJudge {
         // again.
         let is_exercised = matches!(plan.steps.last(), Some(Step::Exercise(_))) && plan.declared.is_empty();
         let application = &timeline.application;
-        if !(application.is_at_rest(now) || (is_exercised && application.has_pods_at_rest(now))) {
+        if !(application.is_settled(now) || (is_exercised && application.has_settled_pods(now))) {
             return false;
         }
         // A hanging attempt is recorded at its timeout, which may be later than its `slow` threshold. Allow
         // for the difference.
         let scheduled = timeline.series.iter().filter(|series| !series.stream.observation.is_sequential());
-        let waits = scheduled.map(|Series { stream, .. }| stream.rate.timeout.0 - stream.rate.patience());
+        let waits =
+            scheduled.map(|Series { stream, .. }| stream.rate.timeout.0 - stream.rate.outage_threshold());
         let now = now.minus(waits.max().unwrap_or_default());
         let Some(undo) = timeline.undo() else { return false };
         let mut steps = (1..).zip(&plan.steps).filter(|(_, step)| !matches!(step, Step::Wait(_)));
@@ -237,10 +238,10 @@ impl LiveJudge {
                 simulated: self.simulated,
                 started: timeline.started(),
                 ended: timeline.ended(),
-                ..ExperimentResult::because(Kind::Unmet.of("").reason(Verdict::Skipped, None, reason))
+                ..ExperimentResult::because(ReasonKind::Unmet.of("").reason(Verdict::Skipped, None, reason))
             };
         }
-        let (machine, contention) = machine_use(timeline);
+        let (machine, contention) = host_use(timeline);
         let contention = contention.as_ref();
         // The team may repair a game day's fault at any time, so its effect need not persist for the planned
         // duration.
@@ -268,11 +269,11 @@ impl LiveJudge {
             started: timeline.started(),
             ended: timeline.ended(),
             faults: fault_windows(timeline, &evidence),
-            milestones: milestones.map(|one| excuse_milestone(one, contention)).collect(),
+            milestones: milestones.map(|one| attribute_milestone_to_contention(one, contention)).collect(),
             assertions: assertions.chain(super::steps::conditions(timeline, contention)).collect(),
             invariants: invariants(timeline),
             state: state.result,
-            bystanders: bystanders(timeline, contention),
+            bystanders: side_effects(timeline, contention),
             application: super::application::application(timeline, contention),
             diagnostics: None,
             streams: timeline.series.iter().map(|one| stream_result(timeline, one, &windows)).collect(),
@@ -284,7 +285,7 @@ impl LiveJudge {
             windows,
             decisive: decisive(timeline).into_iter().map(|series| series.stream.name.clone()).collect(),
             flags: plan.flags.clone(),
-            cures: cures(timeline),
+            cures: suggested_fixes(timeline),
             debrief: None,
             suspect: None,
             machine,
@@ -300,7 +301,7 @@ impl LiveJudge {
         plan.gameday.iter().for_each(|scenario| super::gameday::conclude(&mut result, timeline, scenario));
         let unmeasured = unmeasured(&result, timeline).filter(|_| result.verdict == Verdict::Pass);
         for reason in self.shortfall.iter().cloned().chain(unmeasured) {
-            result.add(Kind::Unmeasured.of("").spoiled(reason));
+            result.add(ReasonKind::Unmeasured.of("").spoiled(reason));
         }
         if let Some(check) = &plan.regression {
             super::regression::compare(&mut result, check, self.layout, contention, parties::cluster(plan));
@@ -329,7 +330,8 @@ fn recovered(series: &Series, now: Offset, stable: Span) -> bool {
 
 /// Checks all invariants. An invariant that cannot be checked has the verdict Skipped.
 fn invariants(timeline: &Timeline) -> Vec<AssertionResult> {
-    let mut all: Vec<(Topic, Judged)> = vec![(Kind::AcknowledgedWrites.of(""), writes::invariant(timeline))];
+    let mut all: Vec<(Topic, Judged)> =
+        vec![(ReasonKind::AcknowledgedWrites.of(""), writes::invariant(timeline))];
     all.extend(watch::invariants(timeline));
     all.extend(leadership::invariants(timeline));
     all.extend(members::invariant(timeline));
@@ -344,7 +346,7 @@ fn invariants(timeline: &Timeline) -> Vec<AssertionResult> {
 /// would report them.
 fn unmeasured(result: &ExperimentResult, timeline: &Timeline) -> Option<String> {
     timeline.observation()?;
-    if timeline.plan.screening.is_some() {
+    if timeline.plan.first_pass.is_some() {
         return None;
     }
     let silent = result.streams.iter().filter(|stream| stream.attempts == 0).map(|stream| &stream.name);
@@ -395,13 +397,14 @@ fn stream_result(timeline: &Timeline, series: &Series, windows: &[WindowSpan]) -
     let from = timeline.started();
     let to = timeline.baseline_end();
     // Counted from when the attempt was due: a busy prober must not make the cluster look faster.
-    let baseline = series.attempts.iter().filter(|a| a.sent >= from && a.done <= to && a.answer().is_some());
+    let baseline =
+        series.attempts.iter().filter(|a| a.sent >= from && a.done <= to && a.response().is_some());
     let mut times: Vec<Span> = baseline.map(|attempt| Span(attempt.done.since(attempt.due))).collect();
     times.sort();
     let quantile =
         |percent: usize| times.get((times.len() * percent / 100).min(times.len().saturating_sub(1))).copied();
     let count =
-        |wanted: fn(&Attempt) -> bool| series.attempts.iter().filter(|one| wanted(one)).count() as u64;
+        |expected: fn(&Attempt) -> bool| series.attempts.iter().filter(|one| expected(one)).count() as u64;
     let good = count(Attempt::good);
     let failed = count(Attempt::bad);
     let mut outages = outages(&series.attempts);

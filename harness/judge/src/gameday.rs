@@ -4,7 +4,9 @@
 use std::time::Duration;
 
 use recoup_model::{
-    result::{AssertionResult, Debrief, ExperimentResult, Kind, Outage, Reason, Remark, RemarkKind, Verdict},
+    result::{
+        AssertionResult, Debrief, ExperimentResult, Outage, Reason, ReasonKind, Remark, RemarkKind, Verdict,
+    },
     suite::GameDay,
     time::{Offset, Span},
 };
@@ -20,7 +22,7 @@ const SYMPTOM_LIMIT: Duration = Duration::from_secs(120);
 
 /// The impact of a game day's fault on the cluster's users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Users {
+pub enum UserImpact {
     /// Users have an outage, or may soon have one.
     Affected,
     /// Users had an outage, but their requests have succeeded for the stability window since.
@@ -36,11 +38,15 @@ fn users(timeline: &Timeline, fault: Offset) -> Vec<(&Series, Vec<Outage>)> {
 
 impl LiveJudge {
     /// The current impact on users, according to the streams of the milestones.
-    pub fn users(&self, now: Offset) -> Users {
-        let Some(fault) = self.timeline.fault() else { return Users::Affected };
+    pub fn users(&self, now: Offset) -> UserImpact {
+        let Some(fault) = self.timeline.fault() else { return UserImpact::Affected };
         let all = users(&self.timeline, fault.low);
         if all.iter().all(|(_, outages)| outages.is_empty()) {
-            return if now.since(fault.at) < SYMPTOM_LIMIT { Users::Affected } else { Users::Unaffected };
+            return if now.since(fault.at) < SYMPTOM_LIMIT {
+                UserImpact::Affected
+            } else {
+                UserImpact::Unaffected
+            };
         }
         let is_served = |(series, outages): &(&Series, Vec<Outage>)| {
             let served =
@@ -48,7 +54,7 @@ impl LiveJudge {
             let stable = |end: Offset| served >= Some(end.plus(self.timeline.plan.stable.0));
             outages.last().is_none_or(|last| last.to.is_some_and(stable))
         };
-        if all.iter().all(is_served) { Users::Served } else { Users::Affected }
+        if all.iter().all(is_served) { UserImpact::Served } else { UserImpact::Affected }
     }
 }
 
@@ -61,20 +67,23 @@ pub(crate) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scena
     // The team is told only when all faults are in effect.
     let began = timeline.last_injection().unwrap_or(fault.at);
     let after = |moment: Offset| Span(moment.since(began));
-    let said = |wanted| {
-        timeline.remarks.iter().filter(move |(_, kind, _)| *kind == wanted).map(|(at, ..)| after(*at))
+    let said = |expected| {
+        timeline.remarks.iter().filter(move |(_, kind, _)| *kind == expected).map(|(at, ..)| after(*at))
     };
     let ended = timeline.ended();
     let totals = all.iter().map(|(_, outages)| outages.iter().map(|one| one.length(ended)).sum::<Duration>());
     let undos = timeline.steps.values().flat_map(|trace| &trace.undone).map(|(_, began, _)| *began);
     let undone = undos.clone().min();
     let all_undone = undos.max();
-    let mended = timeline.remarks.iter().find(|(_, kind, _)| *kind == RemarkKind::Mended).map(|(at, ..)| *at);
+    let reported_repair =
+        timeline.remarks.iter().find(|(_, kind, _)| *kind == RemarkKind::Mended).map(|(at, ..)| *at);
     // A recovery after recoup's own undo is not the team's repair.
-    let mended = mended.filter(|at| all_undone.is_none_or(|undo| *at <= undo));
+    let reported_repair = reported_repair.filter(|at| all_undone.is_none_or(|undo| *at <= undo));
     let ends = all.iter().flat_map(|(_, outages)| outages).filter_map(Outage::end);
-    let repaired =
-        ends.filter(|end| Some(*end) <= mended).max().filter(|end| undone.is_none_or(|undo| *end < undo));
+    let repaired = ends
+        .filter(|end| Some(*end) <= reported_repair)
+        .max()
+        .filter(|end| undone.is_none_or(|undo| *end < undo));
     let remarks = timeline.remarks.iter().map(|(at, kind, text)| Remark {
         after: after(*at),
         kind: *kind,
@@ -105,11 +114,13 @@ pub(crate) fn conclude(result: &mut ExperimentResult, timeline: &Timeline, scena
         } else {
             "the time was up"
         };
-        reasons.push(Kind::Repair.of("").failed(format!("the cluster was still not repaired when {until}")));
+        reasons.push(
+            ReasonKind::Repair.of("").failed(format!("the cluster was still not repaired when {until}")),
+        );
     }
     if !is_felt {
         reasons.push(
-            Kind::Unmeasured
+            ReasonKind::Unmeasured
                 .of("")
                 .spoiled("the fault caused no outage for users, so there was nothing to repair"),
         );

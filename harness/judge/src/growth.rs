@@ -56,14 +56,14 @@ fn growth_on(timeline: &Timeline, node: &str) -> ServiceGrowth {
         let (low, high) = slope_interval(&part.copied().collect::<Vec<_>>())?;
         Some((low * 1000.0, high * 1000.0))
     };
-    let whole = interval(0..=u32::MAX);
+    let overall = interval(0..=u32::MAX);
     let halves = interval(0..=middle).zip(interval(middle..=u32::MAX));
     ServiceGrowth {
         node: node.to_owned(),
         stages: stages.filter_map(|times| stage(timeline, node, times)).collect(),
         per_thousand: trend(&values).and_then(|trend| trend.slope).map(|slope| slope * 1000.0),
-        per_thousand_low: whole.map(|(low, _)| low),
-        per_thousand_high: whole.map(|(_, high)| high),
+        per_thousand_low: overall.map(|(low, _)| low),
+        per_thousand_high: overall.map(|(_, high)| high),
         accelerates: halves.map(|((_, first), (second, _))| second > first),
         unanswered: times.iter().rev().take_while(|(.., time)| time.high.is_none()).count() as u32,
         synced: last.and_then(|work| work.synced),

@@ -23,19 +23,19 @@ use recoup_model::{
 use super::outcome::{AssertionOutcome, Judged};
 use crate::{
     analysis::{
-        attempt::{Attempt, Outcome},
+        attempt::{Attempt, AttemptStatus},
         states::{leases, renewals},
-        timeline::{Series, Timeline, answers},
+        timeline::{Series, Timeline, responses},
     },
     error::MissingData,
 };
 
 /// The minimum share of requests that must be sent on time. Below it, the load generator failed, which says
 /// nothing about the cluster.
-pub(crate) const KEPT: f64 = 0.99;
+pub(crate) const MIN_ON_TIME_SHARE: f64 = 0.99;
 
 /// The maximum share of throttled or failed requests at a rate that the cluster sustains.
-const ERRORS: f64 = 0.01;
+const MAX_ERROR_SHARE: f64 = 0.01;
 
 /// How long a Lease may go without renewal if the record has no setting. See the default `LeaseDuration` in
 /// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>.
@@ -132,11 +132,11 @@ pub(crate) fn holds_up_to(timeline: &Timeline, settings: &HoldsUpTo) -> Judged {
     let load = loads.first().ok_or(MissingData::NoLoad)?;
     let capacity = load.capacity.as_ref();
     let capacity = capacity.ok_or(MissingData::LoadNotIsolated)?;
-    let wanted = settings.rate;
-    let detail = format!("{}; required: {wanted}", capacity.words);
+    let expected = settings.rate;
+    let detail = format!("{}; required: {expected}", capacity.words);
     let verdict = match (capacity.holds, capacity.ceases) {
-        (_, Some(ceases)) if ceases <= wanted => Verdict::Fail,
-        (Some(holds), _) if holds >= wanted => Verdict::Pass,
+        (_, Some(ceases)) if ceases <= expected => Verdict::Fail,
+        (Some(holds), _) if holds >= expected => Verdict::Pass,
         _ => Verdict::Inconclusive,
     };
     let gave_out = load.stages.iter().any(|stage| stage.state == StageState::GaveOut);
@@ -167,10 +167,10 @@ fn judge_stages(timeline: &Timeline, stages: &mut [LoadStage]) -> Option<Capacit
     for stage in stages.iter_mut() {
         let attempts = converge.into_iter().flat_map(|series| &series.attempts);
         let begun = attempts
-            .filter(|a| a.due >= stage.from && a.due < stage.to && a.outcome != Outcome::Lost)
+            .filter(|a| a.due >= stage.from && a.due < stage.to && a.outcome != AttemptStatus::Lost)
             .collect::<Vec<_>>();
         stage.converged = begun.len() as u64;
-        let ended = begun.iter().filter(|attempt| attempt.answer().is_some());
+        let ended = begun.iter().filter(|attempt| attempt.response().is_some());
         stage.slowest = ended.map(|attempt| Span(attempt.done.since(attempt.due))).max();
     }
     let mut breaches = Vec::new();
@@ -196,13 +196,13 @@ pub(crate) fn share(count: u64, of: u64) -> f64 {
 /// Reports a stage in which too many requests were throttled or failed. The breach is dated to the end of the
 /// first second that exceeds the threshold.
 fn errors(timeline: &Timeline, stage: &LoadStage) -> Option<Breach> {
-    if share(stage.throttled + stage.failures(), stage.sent) <= ERRORS {
+    if share(stage.throttled + stage.failures(), stage.sent) <= MAX_ERROR_SHARE {
         return None;
     }
     let within = |slice: &&Slice| slice.from >= stage.from && slice.to <= stage.to;
     let erring = |slice: &&Slice| {
         let failed = slice.verbs.values().map(|verb| verb.throttled + verb.failures()).sum();
-        share(failed, slice.sent) > ERRORS
+        share(failed, slice.sent) > MAX_ERROR_SHARE
     };
     let first = timeline.loads.values().flatten().filter(within).find(erring);
     let mut parts = vec![format!("{} of {} requests were throttled (HTTP 429)", stage.throttled, stage.sent)];
@@ -216,7 +216,7 @@ fn errors(timeline: &Timeline, stage: &LoadStage) -> Option<Breach> {
 
 fn judge_stage(stages: &[LoadStage], n: usize, converges: bool, breaches: &[Breach]) -> (StageState, String) {
     let stage = &stages[n];
-    if share(stage.on_time, stage.due) < KEPT {
+    if share(stage.on_time, stage.due) < MIN_ON_TIME_SHARE {
         let why = format!(
             "only {} of {} requests were sent within {} of their scheduled time",
             stage.on_time,
@@ -248,10 +248,12 @@ fn late(attempt: &Attempt, budget: Span) -> Option<Breach> {
     let from = attempt.due;
     let took = Span(attempt.done.since(attempt.due));
     let why = match &attempt.outcome {
-        Outcome::Lost => return None,
-        Outcome::Good(_) | Outcome::Slow(_) if took <= budget => return None,
-        Outcome::Good(_) | Outcome::Slow(_) => format!("a changed Deployment took {took} to converge"),
-        Outcome::Bad(class) => format!("a changed Deployment had not converged after {took} ({class})"),
+        AttemptStatus::Lost => return None,
+        AttemptStatus::Good(_) | AttemptStatus::Slow(_) if took <= budget => return None,
+        AttemptStatus::Good(_) | AttemptStatus::Slow(_) => {
+            format!("a changed Deployment took {took} to converge")
+        }
+        AttemptStatus::Bad(class) => format!("a changed Deployment had not converged after {took} ({class})"),
     };
     let sure = attempt.done.min(from.plus(budget.0));
     Some(Breach { from, sure, why: format!("{why}, and at most {budget} is allowed") })
@@ -259,7 +261,7 @@ fn late(attempt: &Attempt, budget: Span) -> Option<Breach> {
 
 /// Changes of a Lease's holder, and times without renewal.
 fn lease_breaches(series: &Series, name: &str, limit: Span, found: &mut Vec<Breach>) {
-    let all = renewals(answers(series));
+    let all = renewals(responses(series));
     for (n, now) in all.iter().enumerate() {
         if now.age() > limit.0 {
             let why = format!("the Lease {name} was not renewed for more than {limit}");

@@ -14,7 +14,7 @@ use super::{
 };
 use crate::{
     analysis::{
-        attempt::{Outcome, during},
+        attempt::{AttemptStatus, during},
         timeline::Timeline,
         windows::{response_times, windows},
     },
@@ -38,7 +38,7 @@ pub(crate) fn mesh(timeline: &Timeline, expect: MeshChange) -> Judged {
 /// Compares each connection with the baseline, except those of nodes that may change.
 fn others_are_unchanged(timeline: &Timeline, may_change: &[String]) -> Judged {
     let windows = windows(timeline);
-    let span = |wanted: Window| windows.iter().find(|span| span.part == wanted);
+    let span = |expected: Window| windows.iter().find(|span| span.part == expected);
     let (before, later) = span(Window::Before)
         .zip(span(Window::During))
         .ok_or(MissingData::EmptyWindow { window: "during" })?;
@@ -107,9 +107,10 @@ fn zones_are_cut(timeline: &Timeline) -> Judged {
     let mut lost = Vec::new();
     for series in timeline.require(&Pattern("mesh/*/*".into()))? {
         let Observation::Mesh { from: one, to: other } = &series.stream.observation else { continue };
-        let asked = during(&series.attempts, from, undo).filter(|attempt| attempt.outcome != Outcome::Lost);
+        let asked =
+            during(&series.attempts, from, undo).filter(|attempt| attempt.outcome != AttemptStatus::Lost);
         let (all, answered) = asked.fold((0, 0), |(all, answered), attempt| {
-            (all + 1, answered + u64::from(attempt.answer().is_some()))
+            (all + 1, answered + u64::from(attempt.response().is_some()))
         });
         if all < FAILURES {
             return undecided(format!("{one} sent only {all} requests to {other} during the fault"));

@@ -22,9 +22,9 @@ use crate::{
 
 pub(crate) fn moves(timeline: &Timeline, settings: &MetricMoves) -> Judged {
     let process = settings.component.process();
-    let wanted = settings.metric.as_str();
-    let metric = find(settings.component, wanted)
-        .ok_or_else(|| MissingData::UnknownMetric { process, metric: wanted.to_owned() })?;
+    let expected = settings.metric.as_str();
+    let metric = find(settings.component, expected)
+        .ok_or_else(|| MissingData::UnknownMetric { process, metric: expected.to_owned() })?;
     let targets = timeline.targets();
     let meant = |node: &str| {
         let side = if targets.iter().any(|target| target == node) { Side::Target } else { Side::Others };
@@ -38,7 +38,7 @@ pub(crate) fn moves(timeline: &Timeline, settings: &MetricMoves) -> Judged {
             continue;
         }
         let all = instance_moves(component, node, series, &windows).into_iter().map(|(_, one)| one);
-        let all = all.filter(|one| one.metric == wanted && one.before.is_some() && one.during.is_some());
+        let all = all.filter(|one| one.metric == expected && one.before.is_some() && one.during.is_some());
         let known = found.len();
         found.extend(all);
         if found.len() == known {

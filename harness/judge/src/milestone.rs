@@ -104,8 +104,8 @@ fn compare(
     // A missing or imprecise measurement invalidates the result. A time whose bounds straddle the budget is
     // still valid.
     let imprecise = matches!(measure, Measure::Unknown | Measure::NotSeen { .. });
-    let spoiled = imprecise && verdict == Verdict::Inconclusive;
-    (verdict, reason, if spoiled { Cause::Spoiled } else { Cause::Finding })
+    let is_invalid = imprecise && verdict == Verdict::Inconclusive;
+    (verdict, reason, if is_invalid { Cause::Spoiled } else { Cause::Finding })
 }
 
 /// Whether even the upper bound of the measurement is below `least`.

@@ -3,7 +3,7 @@
 
 use recoup_model::{
     plan::{App, Plan},
-    result::{AppVerdicts, ExperimentResult, Kind, Party, Topic, Verdict},
+    result::{AppVerdicts, ExperimentResult, Party, ReasonKind, Topic, Verdict},
     suite::Milestone,
 };
 
@@ -28,8 +28,8 @@ pub(crate) fn of_milestone(plan: &Plan, milestone: &Milestone) -> Option<Party> 
 }
 
 /// A missing precondition concerns both parties, unless it is about one of the application's streams.
-pub(crate) fn of_doubt(plan: &Plan, topic: &Topic) -> Option<Party> {
-    let is_stream = matches!(topic.kind, Kind::Unsteady | Kind::LostAttempts);
+pub(crate) fn of_precondition(plan: &Plan, topic: &Topic) -> Option<Party> {
+    let is_stream = matches!(topic.kind, ReasonKind::Unsteady | ReasonKind::LostAttempts);
     (is_stream && plan.app.as_ref()?.declares(&topic.subject)).then_some(Party::Application)
 }
 

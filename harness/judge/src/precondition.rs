@@ -11,18 +11,18 @@ use recoup_model::{
     faults::Effect,
     plan::majority,
     record::event::Phase,
-    result::{Kind, Reason},
+    result::{Reason, ReasonKind},
     suite::{Assertion, Pattern, When},
     time::Offset,
 };
 
-use super::evidence::hit::Evidence;
+use super::evidence::node_fault::Evidence;
 use crate::analysis::{
-    attempt::{Attempt, Outcome},
+    attempt::{Attempt, AttemptStatus},
     leftovers::find_leftovers,
     observer_stall::prober_node,
     states::{declared_leases, lease_holders, leases, members, node_lists},
-    timeline::{Series, Timeline, answers},
+    timeline::{Series, Timeline, responses},
 };
 
 /// Returns a reason for each unmet precondition.
@@ -30,15 +30,15 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     // If the experiment was aborted or never started, other reasons are only consequences.
     let leftovers = || {
         let found = find_leftovers(&timeline.snapshots, timeline.after.as_ref().is_some_and(Vec::is_empty));
-        found.into_iter().map(|text| Kind::Leftover.of("").spoiled(text))
+        found.into_iter().map(|text| ReasonKind::Leftover.of("").spoiled(text))
     };
     if let Some(reason) = &timeline.aborted {
-        let reason = Kind::Aborted.of("").spoiled(format!("recoup stopped the experiment: {reason}"));
+        let reason = ReasonKind::Aborted.of("").spoiled(format!("recoup stopped the experiment: {reason}"));
         return std::iter::once(reason).chain(leftovers()).collect();
     }
     if let Some(problems) = timeline.before.as_ref().filter(|problems| !problems.is_empty()) {
         return vec![
-            Kind::Unsteady.of("").spoiled(format!(
+            ReasonKind::Unsteady.of("").spoiled(format!(
                 "the cluster was not healthy before the experiment: {}",
                 problems.join("; ")
             )),
@@ -50,13 +50,13 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
             return too_many_lost(timeline).collect();
         }
         // This occurs only in older records.
-        let reason = Kind::Unsteady
+        let reason = ReasonKind::Unsteady
             .of("")
             .spoiled("nothing was measured, because the cluster was never in a steady state");
         return std::iter::once(reason).chain(unsteady(timeline)).collect();
     }
     if let Some((members, true)) = membership(timeline) {
-        return vec![Kind::Membership.of("").spoiled(format!(
+        return vec![ReasonKind::Membership.of("").spoiled(format!(
             "no fault was injected, because the experiment depends on etcd's quorum, and etcd's member \
              list does not match the control plane nodes: {members}"
         ))];
@@ -64,23 +64,23 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     if timeline.steps.is_empty() && !timeline.plan.steps.is_empty() {
         let reasons = unsteady(timeline);
         if !reasons.is_empty() {
-            let reason = Kind::Unsteady
+            let reason = ReasonKind::Unsteady
                 .of("")
                 .spoiled("no fault was injected, because the cluster was never in a steady state");
             return std::iter::once(reason).chain(reasons).chain(leftovers()).collect();
         }
     }
     let mut reasons = Vec::new();
-    if timeline.before.is_none() && timeline.plan.screening.is_none() {
+    if timeline.before.is_none() && timeline.plan.first_pass.is_none() {
         reasons.push(
-            Kind::Unrecorded
+            ReasonKind::Unrecorded
                 .of("")
                 .spoiled("the record has no health check of the cluster from before the fault"),
         );
     }
-    if timeline.after.is_none() && timeline.plan.screening.is_none() {
+    if timeline.after.is_none() && timeline.plan.first_pass.is_none() {
         reasons.push(
-            Kind::Unrecorded
+            ReasonKind::Unrecorded
                 .of("")
                 .spoiled("the record has no health check of the cluster from after the fault"),
         );
@@ -89,7 +89,7 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     for Evidence { step, check, seen, .. } in evidence.iter().filter(|evidence| !evidence.held) {
         let key = timeline.plan.steps.get(*step as usize - 1).map_or("", |step| step.key());
         reasons.push(
-            Kind::NoEffect
+            ReasonKind::NoEffect
                 .of(key)
                 .spoiled(format!("step {step} ({key}): the record does not show that {check}: {seen}")),
         );
@@ -117,10 +117,10 @@ fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = Reason> {
         });
         let counted: Vec<&Attempt> = counted.collect();
         let all = counted.len();
-        let lost = counted.iter().filter(|one| one.outcome == Outcome::Lost).count();
+        let lost = counted.iter().filter(|one| one.outcome == AttemptStatus::Lost).count();
         let name = &series.stream.name;
         (lost * 10 > all).then(|| {
-            Kind::LostAttempts
+            ReasonKind::LostAttempts
                 .of(name)
                 .spoiled(format!("{name}: recoup could not measure {lost} of {all} attempts"))
         })
@@ -136,7 +136,7 @@ fn is_only_awaited(timeline: &Timeline, series: &Series) -> bool {
     let mut others =
         others.filter_map(|one| one.pattern()).chain(plan.assertions.iter().flat_map(Assertion::patterns));
     plan.declared.get(name).is_some_and(|stream| stream.object.is_some())
-        && series.attempts.last().is_some_and(|last| last.outcome != Outcome::Lost)
+        && series.attempts.last().is_some_and(|last| last.outcome != AttemptStatus::Lost)
         && !others.any(|pattern| pattern.fits(name, &[], &[]))
 }
 
@@ -216,7 +216,7 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         if holders.len() > 1 {
             let all = holders.into_iter().collect::<Vec<_>>().join(", ");
             reasons.push(
-                Kind::Unsteady
+                ReasonKind::Unsteady
                     .of(&series.stream.name)
                     .spoiled(format!("the Lease {name} changed its holder before the fault: {all}")),
             );
@@ -225,8 +225,8 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     let mut leaders = BTreeSet::new();
     let mut without = BTreeSet::new();
     for (member, series) in members(timeline) {
-        for (.., answer) in answers(series).filter(|(sent, done, _)| inside(*sent, *done)) {
-            match answer {
+        for (.., response) in responses(series).filter(|(sent, done, _)| inside(*sent, *done)) {
+            match response {
                 Observed::Member { leader: Some(leader), .. } => drop(leaders.insert(leader)),
                 Observed::Member { leader: None, .. } => drop(without.insert(member)),
                 _ => {}
@@ -234,12 +234,12 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         }
     }
     if leaders.len() > 1 {
-        reasons.push(Kind::Unsteady.of("").spoiled("the raft leader changed before the fault"));
+        reasons.push(ReasonKind::Unsteady.of("").spoiled("the raft leader changed before the fault"));
     }
     if !without.is_empty() {
         let members = without.into_iter().collect::<Vec<_>>().join(", ");
         reasons.push(
-            Kind::Unsteady
+            ReasonKind::Unsteady
                 .of("")
                 .spoiled(format!("etcd on {members} reported no raft leader before the fault")),
         );
@@ -272,7 +272,7 @@ pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         found.extend(joined.chain(left).chain(cordoned.map(|node| (&*node.name, "was cordoned"))));
     }
     reasons.extend(found.into_iter().map(|(node, how)| {
-        Kind::NodeChanged.of(node).spoiled(format!("node {node} {how} during the experiment"))
+        ReasonKind::NodeChanged.of(node).spoiled(format!("node {node} {how} during the experiment"))
     }));
 }
 
@@ -291,7 +291,7 @@ fn unrouted(timeline: &Timeline, reasons: &mut Vec<Reason>) {
             |pattern: &&Pattern| !pattern.0.ends_with("/*") && pattern.fits(&name, &targets, &timeline.nodes);
         if let Some(pattern) = decisive_patterns(timeline).iter().find(needs) {
             let pattern = &pattern.0;
-            reasons.push(Kind::Unsteady.of(&name).spoiled(format!(
+            reasons.push(ReasonKind::Unsteady.of(&name).spoiled(format!(
                 "{node} did not route to the canary Service before the fault, so {pattern} cannot be judged"
             )));
         }
@@ -305,13 +305,13 @@ fn effect(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         // If a rule matched no request, its evidence explains why.
         let has_missed = timeline.requests.over.contains(&n);
         let Some(trace) = trace.filter(|trace| has_missed || !trace.injected.is_empty()) else {
-            reasons.push(Kind::NoEffect.of(key).spoiled(format!("step {n} ({key}) was not executed")));
+            reasons.push(ReasonKind::NoEffect.of(key).spoiled(format!("step {n} ({key}) was not executed")));
             continue;
         };
         for (node, check, effective, seen) in &trace.evidence {
             if !effective {
                 let on = if node.is_empty() { String::new() } else { format!(" on {node}") };
-                reasons.push(Kind::NoEffect.of(key).spoiled(format!(
+                reasons.push(ReasonKind::NoEffect.of(key).spoiled(format!(
                     "step {n} ({key}) had no effect{on}; expected: {check}; found: {seen}"
                 )));
             }
@@ -319,13 +319,13 @@ fn effect(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         let shown = |node: &&String| trace.evidence.iter().any(|(other, ..)| other == *node);
         let unshown = trace.targets.iter().filter(|node| !shown(node));
         reasons.extend(unshown.map(|node| {
-            Kind::NoEffect.of(key).spoiled(format!(
+            ReasonKind::NoEffect.of(key).spoiled(format!(
                 "step {n} ({key}): there is no evidence that the fault took effect on {node}"
             ))
         }));
         if trace.evidence.is_empty() && trace.targets.is_empty() {
             reasons.push(
-                Kind::NoEffect
+                ReasonKind::NoEffect
                     .of(key)
                     .spoiled(format!("step {n} ({key}): there is no evidence that the fault took effect")),
             );
@@ -346,7 +346,7 @@ fn may_lose_nothing(timeline: &Timeline, series: &Series) -> bool {
 }
 
 /// The minimum number of attempts in a baseline, however short it is.
-const FEWEST: u128 = 10;
+const MIN_BASELINE_ATTEMPTS: u128 = 10;
 
 fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<Reason>) {
     let from = timeline.started();
@@ -354,18 +354,18 @@ fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<Reason>) {
     let inside: Vec<_> =
         series.attempts.iter().filter(|a| a.sent >= from && a.sent < to && a.known_at() < to).collect();
     let bad = inside.iter().filter(|attempt| attempt.bad()).count();
-    let failed = inside.iter().filter(|attempt| matches!(attempt.outcome, Outcome::Bad(_))).count();
+    let failed = inside.iter().filter(|attempt| matches!(attempt.outcome, AttemptStatus::Bad(_))).count();
     let counted = inside.iter().filter(|attempt| attempt.good()).count() + bad;
     let expected = to.since(from).as_micros() / series.stream.rate.period.0.as_micros().max(1);
     // At one attempt per second, a baseline of 10 s has ten attempts, but the first and the last may fall
     // outside it.
-    let wanted = if series.stream.observation.is_sequential() {
+    let requested = if series.stream.observation.is_sequential() {
         1
     } else {
-        (expected * 8 / 10).max(FEWEST.min(expected.saturating_sub(2)))
+        (expected * 8 / 10).max(MIN_BASELINE_ATTEMPTS.min(expected.saturating_sub(2)))
     };
     let name = &series.stream.name;
-    let mut unsteady = |text: String| reasons.push(Kind::Unsteady.of(name).spoiled(text));
+    let mut unsteady = |text: String| reasons.push(ReasonKind::Unsteady.of(name).spoiled(text));
     if timeline.plan.fails_at_first(&series.stream.observation) {
         // The stream must fail at first, or its success cannot be attributed to a step.
         if counted > bad {
@@ -373,8 +373,10 @@ fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<Reason>) {
                 "{name}: an attempt succeeded before the first step, although the stream sets `failsAtFirst`"
             ));
         }
-    } else if (counted as u128) < wanted.max(1) {
-        unsteady(format!("{name}: only {counted} attempts before the fault, at least {wanted} are needed"));
+    } else if (counted as u128) < requested.max(1) {
+        unsteady(format!(
+            "{name}: only {counted} attempts before the fault, at least {requested} are needed"
+        ));
     } else if failed > 0 && may_lose_nothing(timeline, series) {
         unsteady(format!(
             "{name}: {failed} of {counted} attempts failed before the fault, so a `gap` of 0s cannot be \

@@ -8,7 +8,7 @@ use recoup_model::{
 
 use super::outcome::{AssertionOutcome, Judged, fail, pass};
 use crate::{
-    analysis::timeline::{Timeline, Trace},
+    analysis::timeline::{StepTrace, Timeline},
     error::MissingData,
 };
 
@@ -36,7 +36,7 @@ pub(crate) fn old_process_gone(timeline: &Timeline) -> Judged {
 
 /// The node, start and end of each terminating signal that a step sent. Excludes processes that stay stopped
 /// until the undo.
-fn signals<'t>(step: &Step, trace: &'t Trace) -> Vec<(&'t str, Offset, Offset)> {
+fn signals<'t>(step: &Step, trace: &'t StepTrace) -> Vec<(&'t str, Offset, Offset)> {
     let ends = step.has(|effect| matches!(effect, Effect::Ends { .. }));
     let injected = trace.injected.iter().filter(|_| ends);
     injected.map(|one| (one.node.as_str(), one.began, one.ended)).collect()

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 
 use recoup_model::{
-    plan::regression::{CONFIRMING_TRIES, Layout, Limit, RegressionCheck, Suspect},
-    result::{ExperimentResult, Kind, Measure, MilestoneResult, Party, Topic, Verdict},
+    plan::regression::{CONFIRMATION_ATTEMPTS, Layout, Limit, RegressionCheck, UnconfirmedRegression},
+    result::{ExperimentResult, Measure, MilestoneResult, Party, ReasonKind, Topic, Verdict},
     stats::median,
     time::Span,
 };
@@ -13,7 +13,7 @@ use super::{contention::Contention, outcome::AssertionOutcome};
 
 /// The host counts as slower than the baseline's host if writes before the fault take this many times as
 /// long. The limits already allow for smaller differences.
-const SLOWER_MACHINE: f64 = 1.5;
+const SLOWER_HOST: f64 = 1.5;
 
 /// Adds the comparison to `result` if the cluster passed. Any other result is left unchanged.
 pub(crate) fn compare(
@@ -26,32 +26,41 @@ pub(crate) fn compare(
     if result.verdict_on(Party::Cluster) != Verdict::Pass {
         return;
     }
-    let wanted = check.limits.cluster;
-    if cluster != wanted {
+    let expected = check.limits.cluster;
+    if cluster != expected {
         let why =
-            format!("not comparable: the baseline was measured on {wanted}, but this cluster is {cluster}");
-        return add(result, Kind::Baseline.of(""), AssertionOutcome::new(Verdict::Inconclusive, why), party);
+            format!("not comparable: the baseline was measured on {expected}, but this cluster is {cluster}");
+        return add(
+            result,
+            ReasonKind::Baseline.of(""),
+            AssertionOutcome::new(Verdict::Inconclusive, why),
+            party,
+        );
     }
     let write = result.write_time();
     let mut outcomes = Vec::new();
-    let mut suspects = BTreeMap::new();
+    let mut unconfirmed_regressions = BTreeMap::new();
     for one in &result.milestones {
         let name = &one.milestone.name;
         let Some(limit) = check.limits.milestones.get(name) else { continue };
         let outcome = match (Comparison { milestone: one, limit, check, write }).outcome(contention) {
             Compared::Decided(outcome) => outcome,
-            Compared::Suspect(time, why) => {
-                suspects.insert(name.clone(), time);
+            Compared::UnconfirmedRegression(time, why) => {
+                unconfirmed_regressions.insert(name.clone(), time);
                 AssertionOutcome::unknown(why)
             }
         };
-        outcomes.push((Kind::Baseline.of(name), AssertionOutcome { measure: Some(one.measure), ..outcome }));
+        outcomes.push((
+            ReasonKind::Baseline.of(name),
+            AssertionOutcome { measure: Some(one.measure), ..outcome },
+        ));
     }
     // If any milestone could not be compared, this execution does not count towards confirming a regression.
     let is_open = |one: &AssertionOutcome| matches!(one.verdict, Verdict::Inconclusive | Verdict::Fail);
-    let only_suspects = outcomes.iter().filter(|(_, one)| is_open(one)).count() == suspects.len();
-    result.suspect =
-        (only_suspects && !suspects.is_empty()).then_some(Suspect { milestones: suspects, write });
+    let only_unconfirmed =
+        outcomes.iter().filter(|(_, one)| is_open(one)).count() == unconfirmed_regressions.len();
+    result.suspect = (only_unconfirmed && !unconfirmed_regressions.is_empty())
+        .then_some(UnconfirmedRegression { milestones: unconfirmed_regressions, write });
     outcomes.into_iter().for_each(|(topic, outcome)| add(result, topic, outcome, party));
 }
 
@@ -66,7 +75,7 @@ fn add(result: &mut ExperimentResult, topic: Topic, outcome: AssertionOutcome, p
 enum Compared {
     Decided(AssertionOutcome),
     /// An unconfirmed regression: the measured time, and the reason to repeat the experiment.
-    Suspect(Span, String),
+    UnconfirmedRegression(Span, String),
 }
 
 /// One milestone in one execution of an experiment.
@@ -103,7 +112,7 @@ impl Comparison<'_> {
             _ => return unknown(format!("{name} cannot be compared with {baseline}: {}", milestone.detail)),
         };
         let earlier: Option<Vec<Span>> =
-            check.suspects.iter().map(|one| one.milestones.get(name).copied()).collect();
+            check.unconfirmed_regressions.iter().map(|one| one.milestones.get(name).copied()).collect();
         let Some(mut times) = earlier else {
             return decided(Verdict::Pass, format!("{time}, but an earlier execution was within {baseline}"));
         };
@@ -112,16 +121,16 @@ impl Comparison<'_> {
             return unknown(format!("{time} is above {baseline}; {}", contention.description));
         }
         times.push(time);
-        if times.len() < CONFIRMING_TRIES {
+        if times.len() < CONFIRMATION_ATTEMPTS {
             let why = format!(
-                "{time} is above {baseline}; the experiment fails if this happens {CONFIRMING_TRIES} times \
+                "{time} is above {baseline}; the experiment fails if this happens {CONFIRMATION_ATTEMPTS} times \
                  in a row"
             );
-            return Compared::Suspect(time, why);
+            return Compared::UnconfirmedRegression(time, why);
         }
         let listed: Vec<String> = times.iter().map(Span::to_string).collect();
         let slow = format!("{} in {} executions, each above {baseline}", listed.join(", "), times.len());
-        match self.slower_machine(times) {
+        match self.slower_host(times) {
             Some(why) => decided(Verdict::Inconclusive, format!("not comparable: {why}; {slow}")),
             None => decided(Verdict::Fail, slow),
         }
@@ -129,13 +138,13 @@ impl Comparison<'_> {
 
     /// Returns an explanation if this host is so much slower than the baseline's host that it accounts for
     /// `times`.
-    fn slower_machine(&self, times: Vec<Span>) -> Option<String> {
-        let writes = self.check.suspects.iter().filter_map(|one| one.write).chain(self.write);
+    fn slower_host(&self, times: Vec<Span>) -> Option<String> {
+        let writes = self.check.unconfirmed_regressions.iter().filter_map(|one| one.write).chain(self.write);
         let now = median(writes)?;
         let then = self.check.limits.write?;
         let factor = now.0.div_duration_f64(then.0);
         let explains = median(times)?.0.div_duration_f64(self.limit.limit.0) <= factor;
-        (factor >= SLOWER_MACHINE && explains).then(|| {
+        (factor >= SLOWER_HOST && explains).then(|| {
             format!(
                 "this host may be slower than the baseline's host, because writes before the fault took \
                  {now} instead of {then}"
@@ -179,7 +188,7 @@ mod tests {
         let milestones = [(milestone.name.clone(), limit)].into();
         let limits =
             Limits { kubernetes: String::new(), cluster: LAYOUT, write: Some(Span::millis(10)), milestones };
-        let mut check = RegressionCheck { limits, suspects: Vec::new() };
+        let mut check = RegressionCheck { limits, unconfirmed_regressions: Vec::new() };
         let mut all = Vec::new();
         for value in seconds.iter().copied().map(Span::seconds) {
             let measured = MilestoneResult {
@@ -206,7 +215,7 @@ mod tests {
             let suspect = result.suspect.clone();
             all.push(result);
             let Some(suspect) = suspect else { break };
-            check.suspects.push(suspect);
+            check.unconfirmed_regressions.push(suspect);
         }
         all
     }
@@ -216,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn five_slow_tries_fail_and_one_in_time_clears_the_suspect() {
+    fn five_slow_tries_fail_and_one_in_time_clears_the_regression() {
         use Verdict::{Fail, Inconclusive as Open, Pass};
         let slow = tries(&[4; 9], 10, LAYOUT);
         assert_eq!(verdicts(&slow), [Open, Open, Open, Open, Fail]);
@@ -225,10 +234,10 @@ mod tests {
     }
 
     #[test]
-    fn a_slower_machine_excuses_only_what_it_explains_and_another_size_everything() {
+    fn a_slower_host_explains_only_a_proportional_slowdown_and_another_size_everything() {
         let last = |seconds, write, cluster| tries(&[seconds; 9], write, cluster).pop().unwrap();
-        let excused = last(4, 20, LAYOUT);
-        assert!(excused.verdict == Verdict::Inconclusive && !excused.spoiled(), "{excused:?}");
+        let explained = last(4, 20, LAYOUT);
+        assert!(explained.verdict == Verdict::Inconclusive && !explained.spoiled(), "{explained:?}");
         assert_eq!(last(7, 20, LAYOUT).verdict, Verdict::Fail);
         assert_eq!(last(4, 14, LAYOUT).verdict, Verdict::Fail);
         let larger = last(1, 10, Layout { processors: Some(8), ..LAYOUT });

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use recoup_model::{
     cluster::topology::Fingerprint,
     record::event::{Event, FORMAT, Phase, Record},
-    result::{ExperimentResult, Kind, Overhead, RunResult, former_reasons},
+    result::{ExperimentResult, Overhead, ReasonKind, RunResult, former_reasons},
     time::Offset,
     trials::repetition::repetitions,
 };
@@ -252,7 +252,7 @@ fn not_run(planned: &[String], ran: &[ExperimentResult], why: &str, at: Offset) 
             trial: trials.current,
             started: at,
             ended: at,
-            ..ExperimentResult::because(Kind::NotRun.of("").spoiled(format!("not run{others}: {why}")))
+            ..ExperimentResult::because(ReasonKind::NotRun.of("").spoiled(format!("not run{others}: {why}")))
         })
     });
     missing.collect()
@@ -265,10 +265,10 @@ fn next(experiments: &[ExperimentResult], id: &str) -> u32 {
 
 /// The resources that recoup used from the first baseline to the end of the last recovery.
 fn overhead(records: &[Record]) -> Option<Overhead> {
-    let phase = |wanted: Phase| {
+    let phase = |expected: Phase| {
         let started = records
             .iter()
-            .filter(move |r| matches!(r.event, Event::PhaseStarted { phase } if phase == wanted));
+            .filter(move |r| matches!(r.event, Event::PhaseStarted { phase } if phase == expected));
         started.map(|r| r.at)
     };
     let from = phase(Phase::Baseline).next()?;

@@ -40,7 +40,7 @@ const SHORTEST: Duration = Duration::from_millis(5);
 pub(crate) fn slowdown(timeline: &Timeline, settings: &Slowdown) -> Judged {
     let matching = timeline.require(&settings.of)?;
     let windows = windows(timeline);
-    let span = |wanted: Window| windows.iter().find(|span| span.part == wanted);
+    let span = |expected: Window| windows.iter().find(|span| span.part == expected);
     let (Some(before), Some(later)) = (span(Window::Before), span(settings.during)) else {
         return Err(MissingData::EmptyWindow { window: name(settings.during) });
     };

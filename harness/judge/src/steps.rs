@@ -4,11 +4,11 @@
 use recoup_model::{
     cluster::observation::FailureCause,
     faults::{Drain, Step},
-    result::{AssertionResult, Kind, Verdict},
+    result::{AssertionResult, ReasonKind, Verdict},
 };
 
 use super::{contention::Contention, exercise, outcome::AssertionOutcome};
-use crate::analysis::timeline::{MilestoneOutcome, Timeline, Trace};
+use crate::analysis::timeline::{MilestoneOutcome, StepTrace, Timeline};
 
 /// Returns a result for each `drain` that requested evictions, each `exercise`, each `waitFor` that timed
 /// out, and each step whose pods did not terminate.
@@ -17,11 +17,13 @@ pub(crate) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -
     for (number, step) in (1..).zip(&timeline.plan.steps) {
         match (step, timeline.steps.get(&number)) {
             (Step::Drain(drain), Some(trace)) if !trace.deletions.is_empty() => {
-                all.push(drained(drain, trace).named(Kind::Drain.of(trace.targets.join(", "))));
+                all.push(drained(drain, trace).named(ReasonKind::Drain.of(trace.targets.join(", "))));
             }
             (Step::Exercise(settings), _) => {
                 let outcome = exercise::outcome(timeline, number, settings, contention);
-                all.extend(outcome.map(|one| one.named(Kind::Exercise.of(format!("in step {number}")))));
+                all.extend(
+                    outcome.map(|one| one.named(ReasonKind::Exercise.of(format!("in step {number}")))),
+                );
             }
             (Step::WaitFor(wait), _) if timeline.expired_wait == Some(number) => {
                 let detail = format!(
@@ -30,7 +32,7 @@ pub(crate) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -
                 );
                 all.push(
                     AssertionOutcome::new(Verdict::Inconclusive, detail)
-                        .named(Kind::Step.of(format!("{number} (waitFor)"))),
+                        .named(ReasonKind::Step.of(format!("{number} (waitFor)"))),
                 );
             }
             _ => {}
@@ -40,21 +42,21 @@ pub(crate) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -
                           have missed a later outage";
             all.push(
                 AssertionOutcome::new(Verdict::Inconclusive, detail)
-                    .named(Kind::Step.of(format!("{number} ({})", step.key()))),
+                    .named(ReasonKind::Step.of(format!("{number} ({})", step.key()))),
             );
         }
     }
     all
 }
 
-fn drained(drain: &Drain, trace: &Trace) -> AssertionOutcome {
-    let refusals = trace.deletions.values().filter_map(|answers| answers.last()?.refused.as_ref());
+fn drained(drain: &Drain, trace: &StepTrace) -> AssertionOutcome {
+    let rejections = trace.deletions.values().filter_map(|responses| responses.last()?.refused.as_ref());
     let mut blocked = Vec::new();
     let mut others = Vec::new();
-    for refusal in refusals {
-        match refusal.is(FailureCause::DisruptionBudget) {
-            true => blocked.push(refusal.text()),
-            false => others.push(refusal.to_string()),
+    for rejection in rejections {
+        match rejection.is(FailureCause::DisruptionBudget) {
+            true => blocked.push(rejection.text()),
+            false => others.push(rejection.to_string()),
         }
     }
     let after = format!("after {}", drain.limit());
@@ -67,7 +69,7 @@ fn drained(drain: &Drain, trace: &Trace) -> AssertionOutcome {
             format!("{after}, evictions still failed: {}", others.join("; ")),
         )
     } else {
-        let pods = recoup_model::figure::count(trace.deletions.keys().map(Vec::len).sum(), "pod");
+        let pods = recoup_model::humanize::count(trace.deletions.keys().map(Vec::len).sum(), "pod");
         AssertionOutcome::new(Verdict::Pass, format!("the API accepted the eviction of {pods}"))
     }
 }

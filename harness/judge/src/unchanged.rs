@@ -1,6 +1,6 @@
 //! `unchanged`: objects are the same at the end as before the first step.
 
-use recoup_model::{faults::Difference, figure::count, suite::Unchanged};
+use recoup_model::{faults::Difference, humanize::count, suite::Unchanged};
 
 use super::{
     exercise::describe,

@@ -6,10 +6,10 @@ use serde::{Deserialize, Serialize};
 use crate::{
     defaults::number,
     limits,
-    result::{ExperimentResult, Kind, Verdict},
+    result::{ExperimentResult, ReasonKind, Verdict},
     suite::{
         Metadata,
-        yaml::{self, Findings, SuiteError},
+        yaml::{self, ProblemCollector, SuiteError},
     },
 };
 
@@ -113,19 +113,23 @@ pub fn load(file: &str, text: &str) -> Result<AcceptanceFile, SuiteError> {
     let document = yaml::only_document(file, text)?;
     document.expect_kind("Acceptance")?;
     let read: AcceptanceFile = document.read()?;
-    let mut found = Findings::new(&document);
+    let mut found = ProblemCollector::new(&document);
     found.check_header(&read.api_version, &read.kind, "Acceptance");
     let Product { description, contact, .. } = &read.spec.product;
     let is_blank = description.as_ref().is_some_and(|text| text.trim().is_empty());
-    found.refuse(is_blank, "spec.product.description", "describe the product in one sentence");
+    found.reject_if(is_blank, "spec.product.description", "describe the product in one sentence");
     let is_wrong = contact.as_deref().is_some_and(|text| !is_email_address(text));
-    found.refuse(is_wrong, "spec.product.contact", "must be an e-mail address, for example team@example.com");
+    found.reject_if(
+        is_wrong,
+        "spec.product.contact",
+        "must be an e-mail address, for example team@example.com",
+    );
     let message = format!("must be from 1 to {}", limits::REPEATS);
-    found.refuse(!(1..=limits::REPEATS).contains(&read.spec.repeats), "spec.repeats", message);
-    found.refuse(read.spec.questions.is_empty(), "spec.questions", "at least one question is required");
+    found.reject_if(!(1..=limits::REPEATS).contains(&read.spec.repeats), "spec.repeats", message);
+    found.reject_if(read.spec.questions.is_empty(), "spec.questions", "at least one question is required");
     for (n, question) in read.spec.questions.iter().enumerate() {
         let at = format!("spec.questions[{n}].experiments");
-        found.refuse(question.experiments.is_empty(), at, "at least one experiment is required");
+        found.reject_if(question.experiments.is_empty(), at, "at least one experiment is required");
     }
     SuiteError::check(found.into_problems())?;
     Ok(read)
@@ -136,13 +140,14 @@ fn is_email_address(text: &str) -> bool {
     has_parts && !text.contains(|c: char| c.is_whitespace() || c == ':')
 }
 
-/// Whether `wanted` is `id` or a prefix of complete segments. For example, `etcd` selects `etcd/leader-loss`,
+/// Whether `expected` is `id` or a prefix of complete segments. For example, `etcd` selects `etcd/leader-loss`,
 /// but `etc` does not.
-pub fn selects(wanted: &str, id: &str) -> bool {
-    id.strip_prefix(wanted.trim_end_matches('/')).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+pub fn selects(expected: &str, id: &str) -> bool {
+    id.strip_prefix(expected.trim_end_matches('/'))
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-pub use crate::result::former_reasons::LEFT_OUT;
+pub use crate::result::former_reasons::FAIL_FAST_PREFIX;
 
 /// The answer to a question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -184,14 +189,15 @@ impl AcceptanceSpec {
     pub fn answer<'a>(&'a self, results: &'a [ExperimentResult]) -> Vec<Answered<'a>> {
         let answer = |question: &'a Question| {
             let selected = |result: &&ExperimentResult| {
-                question.experiments.iter().any(|wanted| selects(wanted, &result.id))
+                question.experiments.iter().any(|expected| selects(expected, &result.id))
             };
             let results: Vec<&ExperimentResult> = results.iter().filter(selected).collect();
             let any = |verdict| results.iter().any(|result| result.verdict == verdict);
             let mut reasons = results.iter().flat_map(|result| result.typed_reasons());
             let answer = if any(Verdict::Fail) {
                 Answer::No
-            } else if any(Verdict::Inconclusive) || reasons.any(|reason| reason.kind() == Kind::LeftOut) {
+            } else if any(Verdict::Inconclusive) || reasons.any(|reason| reason.kind() == ReasonKind::LeftOut)
+            {
                 Answer::Unclear
             } else if any(Verdict::Pass) {
                 Answer::Yes
@@ -211,7 +217,8 @@ impl AcceptanceSpec {
 /// - Pass if any is `yes`.
 /// - Skipped if none could be tested.
 pub fn verdict(answers: &[Answered<'_>]) -> Verdict {
-    let any = |wanted| answers.iter().any(|one| one.question.level == Level::Must && one.answer == wanted);
+    let any =
+        |expected| answers.iter().any(|one| one.question.level == Level::Must && one.answer == expected);
     match () {
         () if any(Answer::No) => Verdict::Fail,
         () if any(Answer::Unclear) => Verdict::Inconclusive,

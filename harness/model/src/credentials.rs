@@ -5,7 +5,7 @@ use std::{borrow::Cow, collections::BTreeSet, ops::Range};
 /// The placeholder for a redacted secret.
 pub const HIDDEN: &str = "***";
 /// The error message for running a file whose secrets recoup redacted.
-pub(crate) const NOT_KEPT: &str = "contains redacted values, because run directories do not store \
+pub(crate) const REDACTED_VALUES_MESSAGE: &str = "contains redacted values, because run directories do not store \
     secrets: restore the values, or run the check again with --out";
 /// A secret shorter than this is redacted only where it is a separate word.
 pub const SHORT: usize = 4;
@@ -45,7 +45,7 @@ impl Secrets {
     pub fn hide(&self, text: &str) -> String {
         let text = hide_in_urls(text);
         let mut is_secret = vec![false; text.len()];
-        for place in self.places(&text).into_iter().chain(announced(&text)) {
+        for place in self.places(&text).into_iter().chain(marked_secrets(&text)) {
             is_secret[place].fill(true);
         }
         let mut hidden = String::new();
@@ -74,7 +74,7 @@ impl Secrets {
 }
 
 /// The byte ranges of JSON web tokens, and of values that follow a marker such as `password=`.
-fn announced(text: &str) -> Vec<Range<usize>> {
+fn marked_secrets(text: &str) -> Vec<Range<usize>> {
     let lower = text.to_ascii_lowercase();
     let after = |name: &'static str| lower.match_indices(name).map(move |(at, _)| at + name.len());
     let assigned = NAMES.into_iter().flat_map(after).filter_map(|at| {

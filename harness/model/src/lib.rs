@@ -23,5 +23,5 @@ pub mod suite;
 pub mod trials;
 
 pub use recoup_action::{
-    action, await_process, canary, figure, impairment, maintenance, quantity, random, relay, snapshot, time,
+    action, await_process, canary, humanize, impairment, maintenance, quantity, random, relay, snapshot, time,
 };

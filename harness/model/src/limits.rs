@@ -2,7 +2,7 @@
 //! [`all`].
 
 use crate::{
-    figure,
+    humanize,
     quantity::{Bytes, Frequency},
     time::Span,
 };
@@ -54,18 +54,18 @@ pub const PROBLEMS: usize = 100;
 /// The description and the formatted value of every limit.
 pub fn all() -> Vec<(&'static str, String)> {
     vec![
-        ("size of a suite, acceptance or budgets file", figure::bytes(FILE_BYTES)),
-        ("size of a manifest file", figure::bytes(MANIFEST_BYTES)),
+        ("size of a suite, acceptance or budgets file", humanize::bytes(FILE_BYTES)),
+        ("size of a manifest file", humanize::bytes(MANIFEST_BYTES)),
         ("nesting depth of lists and mappings", NESTING.to_string()),
         ("keys and values of a file or of one manifest, with aliases expanded", VALUES.to_string()),
-        ("total size of those keys and values, with aliases expanded", figure::bytes(EXPANDED_BYTES)),
+        ("total size of those keys and values, with aliases expanded", humanize::bytes(EXPANDED_BYTES)),
         (
             "documents in a file (except manifest files); variants across all experiments in a file",
             EXPERIMENTS.to_string(),
         ),
         ("steps of a variant", STEPS.to_string()),
         ("entries of any other list in a suite", ENTRIES.to_string()),
-        ("size of a string in a suite", figure::bytes(TEXT_BYTES)),
+        ("size of a string in a suite", humanize::bytes(TEXT_BYTES)),
         ("any duration; the sum of a variant's pauses (`wait`, `every`)", days(DURATION)),
         ("minimum `period` of a probe", PERIOD.to_string()),
         ("`replicas`", REPLICAS.to_string()),
@@ -73,8 +73,8 @@ pub fn all() -> Vec<(&'static str, String)> {
         ("request rate", RATE.to_string()),
         ("`size` of a load's objects", OBJECT.to_string()),
         ("`repeats` of an acceptance file", REPEATS.to_string()),
-        ("size of a line in a record", figure::bytes(RECORD_LINE_BYTES)),
-        ("size of a record after decompression, checked while reading", figure::bytes(RECORD_BYTES)),
+        ("size of a line in a record", humanize::bytes(RECORD_LINE_BYTES)),
+        ("size of a record after decompression, checked while reading", humanize::bytes(RECORD_BYTES)),
         ("requests of a load in one second of a record", RECORD_REQUESTS.to_string()),
         ("problems reported for one file", PROBLEMS.to_string()),
     ]
@@ -82,5 +82,5 @@ pub fn all() -> Vec<(&'static str, String)> {
 
 /// Formats a limit in days, for example `7 days`.
 pub(crate) fn days(limit: Span) -> String {
-    figure::count(usize::try_from(limit.0.as_secs() / (24 * 3600)).unwrap_or(usize::MAX), "day")
+    humanize::count(usize::try_from(limit.0.as_secs() / (24 * 3600)).unwrap_or(usize::MAX), "day")
 }

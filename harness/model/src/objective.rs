@@ -9,19 +9,19 @@ use crate::{
     acceptance::selects,
     plan::Plan,
     quantity::Percent,
-    result::{ExperimentResult, Kind, Measure, Verdict},
+    result::{ExperimentResult, Measure, ReasonKind, Verdict},
     suite::Assertion,
     time::Span,
 };
 
 /// The number of time buckets in a window. Buckets keep the stored size independent of the number of rounds.
-const PARTS: u64 = 240;
+const BUCKETS: u64 = 240;
 /// 100 % as a [`Percent`].
 const ALL: u32 = 1_000_000;
 
 /// The outcome of a round.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Ending {
+pub enum RoundOutcome {
     /// The experiment passed.
     Pass,
     /// The experiment failed.
@@ -39,20 +39,25 @@ pub enum Ending {
     Unstarted,
 }
 
-impl Ending {
+impl RoundOutcome {
     /// The outcomes that count as rounds, one per metric label.
-    pub const COUNTED: [Ending; 5] =
-        [Ending::Pass, Ending::Fail, Ending::Inconclusive, Ending::Skipped, Ending::Stopped];
+    pub const COUNTED: [RoundOutcome; 5] = [
+        RoundOutcome::Pass,
+        RoundOutcome::Fail,
+        RoundOutcome::Inconclusive,
+        RoundOutcome::Skipped,
+        RoundOutcome::Stopped,
+    ];
 
     /// The label used in metrics and messages.
     pub fn label(self) -> &'static str {
         match self {
-            Ending::Pass => "pass",
-            Ending::Fail => "fail",
-            Ending::Inconclusive => "inconclusive",
-            Ending::Skipped => "skipped",
-            Ending::Stopped | Ending::Tripped => "stopped",
-            Ending::Unstarted => "unstarted",
+            RoundOutcome::Pass => "pass",
+            RoundOutcome::Fail => "fail",
+            RoundOutcome::Inconclusive => "inconclusive",
+            RoundOutcome::Skipped => "skipped",
+            RoundOutcome::Stopped | RoundOutcome::Tripped => "stopped",
+            RoundOutcome::Unstarted => "unstarted",
         }
     }
 }
@@ -171,8 +176,10 @@ impl fmt::Display for Objective {
 /// The times of a round, by name: its milestones, and the longest outage of each `gap`.
 pub fn times(result: &ExperimentResult) -> impl Iterator<Item = (&str, Measure)> {
     let milestones = result.milestones.iter().map(|one| (&*one.milestone.name, one.measure));
-    let gaps =
-        result.assertions.iter().filter(|one| one.kind() == Kind::Gap && one.verdict != Verdict::Skipped);
+    let gaps = result
+        .assertions
+        .iter()
+        .filter(|one| one.kind() == ReasonKind::Gap && one.verdict != Verdict::Skipped);
     milestones.chain(gaps.filter_map(|one| Some((&*one.name, one.measure?))))
 }
 
@@ -199,7 +206,7 @@ impl Objective {
 
     /// Whether the objective applies to the experiment `id`.
     fn covers(&self, id: &str) -> bool {
-        self.experiment.as_ref().is_none_or(|wanted| selects(wanted, id))
+        self.experiment.as_ref().is_none_or(|expected| selects(expected, id))
     }
 
     /// Checks that rounds of at least one of `plans` can count towards the objective.
@@ -220,8 +227,8 @@ impl Objective {
 
     /// Whether a round was good. Returns `None` if the objective does not cover the round, or the round is
     /// inconclusive.
-    pub fn is_met_by(&self, ending: Ending, result: &ExperimentResult) -> Option<bool> {
-        if ending == Ending::Tripped || breaks_invariant(result) {
+    pub fn is_met_by(&self, ending: RoundOutcome, result: &ExperimentResult) -> Option<bool> {
+        if ending == RoundOutcome::Tripped || breaks_invariant(result) {
             return self.covers(&result.id).then_some(false);
         }
         if !self.covers(&result.id) || !matches!(result.verdict, Verdict::Pass | Verdict::Fail) {
@@ -229,7 +236,7 @@ impl Objective {
         }
         let Some(within) = self.within else { return Some(result.verdict == Verdict::Pass) };
         let named =
-            times(result).filter(|(name, _)| self.milestone.as_ref().is_none_or(|wanted| wanted == name));
+            times(result).filter(|(name, _)| self.milestone.as_ref().is_none_or(|expected| expected == name));
         let each: Vec<Option<bool>> = named
             .map(|(_, measure)| match measure {
                 Measure::Measured { value, .. } => Some(value <= within),
@@ -253,7 +260,7 @@ impl Objective {
 
     /// The length of one bucket of the window, in seconds.
     fn part(&self) -> u64 {
-        self.window.0.as_secs().div_ceil(PARTS)
+        self.window.0.as_secs().div_ceil(BUCKETS)
     }
 }
 
@@ -269,18 +276,18 @@ impl Window {
     }
 
     /// The status of the objective at the Unix time `now`.
-    pub fn standing(&self, objective: &Objective, now: u64) -> Standing {
+    pub fn standing(&self, objective: &Objective, now: u64) -> ObjectiveStatus {
         let inside = self.0.iter().filter(|(begin, _)| *begin + objective.window.0.as_secs() > now);
         let oldest_bad = inside.clone().find(|(_, [_, bad])| *bad > 0);
         let forgets = oldest_bad.map(|(begin, _)| begin + objective.window.0.as_secs());
         let [good, bad] = inside.fold([0, 0], |sum, (_, part)| [sum[0] + part[0], sum[1] + part[1]]);
-        Standing { good, bad, target: objective.target, forgets }
+        ObjectiveStatus { good, bad, target: objective.target, forgets }
     }
 }
 
 /// The status of an objective.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Standing {
+pub struct ObjectiveStatus {
     /// The number of good rounds in the window.
     pub good: u32,
     /// The number of bad rounds in the window.
@@ -290,10 +297,10 @@ pub struct Standing {
     forgets: Option<u64>,
 }
 
-impl Standing {
+impl ObjectiveStatus {
     /// Whether the objective is missed and a bad round has left the window by `now`, so that later rounds
     /// cannot compensate for it.
-    pub fn is_missed_for_good(self, now: u64) -> bool {
+    pub fn is_permanently_missed(self, now: u64) -> bool {
         self.is_missed() && self.forgets.is_some_and(|at| at <= now)
     }
 
@@ -319,7 +326,7 @@ impl Standing {
     }
 }
 
-impl fmt::Display for Standing {
+impl fmt::Display for ObjectiveStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let counts = format!("{} of {} rounds good", self.good, self.rounds());
         match self.rounds() {
@@ -339,8 +346,8 @@ mod tests {
     fn an_objective_is_read_as_people_write_it_and_as_it_is_shown() {
         let read = |text: &str| text.parse::<Objective>().map(|one| one.to_string());
         assert_eq!(read("99 % within 30 s over 24 h").unwrap(), "99% within 30s over 24h");
-        let whole = "slo/pod-heal:takes over=99.95% within 1m over 90m";
-        assert_eq!(read(whole).unwrap(), whole);
+        let complete = "slo/pod-heal:takes over=99.95% within 1m over 90m";
+        assert_eq!(read(complete).unwrap(), complete);
         for wrong in ["99%", "101% over 1h", "0% over 1h", "99% over 1s", "a:b=99% over 1h", "99 over 1h"] {
             assert!(read(wrong).is_err(), "{wrong}");
         }
@@ -373,7 +380,7 @@ mod tests {
                 measure: Some(measure),
             };
             objective.is_met_by(
-                Ending::Inconclusive,
+                RoundOutcome::Inconclusive,
                 &ExperimentResult {
                     id: id.into(),
                     verdict,

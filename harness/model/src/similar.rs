@@ -1,7 +1,7 @@
 //! "Did you mean" suggestions for unknown names.
 
 /// The maximum number of suggestions.
-const MOST: usize = 3;
+const MAX_SUGGESTIONS: usize = 3;
 /// If no name is similar, all valid names are listed, provided that there are at most this many.
 const LISTED: usize = 10;
 /// The maximum number of characters to compare. Longer input is not a typo, and is slow to compare.
@@ -20,12 +20,12 @@ pub fn similar<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Vec
     if found.is_empty() && given.len() >= 3 {
         found = ranked.iter().filter(|(_, name)| name.to_lowercase().contains(&lower)).collect();
     }
-    found.into_iter().take(MOST).map(|(_, name)| *name).collect()
+    found.into_iter().take(MAX_SUGGESTIONS).map(|(_, name)| *name).collect()
 }
 
 /// The three known names with the smallest edit distance from `given`, however large that distance is.
 pub fn nearest<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<&'a str> {
-    ranked(given, known).into_iter().take(MOST).map(|(_, name)| name).collect()
+    ranked(given, known).into_iter().take(MAX_SUGGESTIONS).map(|(_, name)| name).collect()
 }
 
 fn ranked<'a>(given: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<(usize, &'a str)> {

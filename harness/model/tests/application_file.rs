@@ -38,7 +38,7 @@ fn an_application_fits_every_experiment_and_no_client_on_a_lost_node_judges_it()
     .unwrap();
     let mut without_target = Vec::new();
     for mut plan in builtin().unwrap() {
-        app.put_under(&mut plan).unwrap();
+        app.add_to_plan(&mut plan).unwrap();
         assert_eq!(
             Vec::from_iter(plan.shared_setup().iter().map(|one| one.describe())),
             ["./apps/deploy applied"]
@@ -46,7 +46,9 @@ fn an_application_fits_every_experiment_and_no_client_on_a_lost_node_judges_it()
         assert!(plan.observe > Span::seconds(1200), "an outage can outlast its limit");
         let own = &plan.assertions[plan.app.clone().unwrap().assertions];
         without_target.extend((own[0].patterns()[0].0 == "shop/@others").then(|| plan.id.clone()));
-        assert!(app.put_under(&mut plan).unwrap_err().to_string().contains("has a stream of this name too"));
+        assert!(
+            app.add_to_plan(&mut plan).unwrap_err().to_string().contains("has a stream of this name too")
+        );
     }
     assert!(without_target.iter().any(|id| id == "cni/node-restart"));
     assert!(!without_target.iter().any(|id| id.starts_with("kube-proxy/")), "{without_target:?}");

@@ -3,7 +3,7 @@
 use recoup_model::{plan::from_suite::load, suite::yaml};
 
 /// A valid suite, which each test case modifies.
-pub const SOUND: &str = "\
+pub const VALID_SUITE: &str = "\
 apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: etcd/example}
@@ -20,9 +20,9 @@ spec:
         - signal: {process: etcd, on: raftLeader, signal: KILL}
 ";
 
-/// Applies text replacements to [`SOUND`], and returns the reported problems or an empty string.
+/// Applies text replacements to [`VALID_SUITE`], and returns the reported problems or an empty string.
 pub fn problems(changes: &[(&str, &str)]) -> String {
-    let mut text = SOUND.to_owned();
+    let mut text = VALID_SUITE.to_owned();
     for (from, to) in changes {
         assert!(text.contains(from), "{from:?} is not in the file");
         text = text.replace(from, to);
@@ -155,7 +155,7 @@ fn a_problem_above_two_variants_is_reported_once() {
 
 #[test]
 fn an_error_names_the_file_the_line_and_the_column() {
-    let error = load("a/b.yaml", &SOUND.replace("raftLeader", "raftleader")).expect_err("a bad target");
+    let error = load("a/b.yaml", &VALID_SUITE.replace("raftLeader", "raftleader")).expect_err("a bad target");
     let [problem] = error.0.as_slice() else { panic!("one problem: {error}") };
     assert_eq!((problem.file.as_str(), problem.line, problem.column), ("a/b.yaml", 14, 39));
     assert!(problem.field.starts_with("spec.variants[0].steps[0].signal"), "{}", problem.field);

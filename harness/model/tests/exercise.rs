@@ -87,10 +87,10 @@ fn an_exercise_deletes_only_what_it_has_caused_or_brings_back() {
 
 #[test]
 fn slowness_explains_an_object_that_is_missing_or_still_there_but_no_duplicate() {
-    let count = |found: usize, wanted| recoup_model::faults::Difference::Count {
+    let count = |found: usize, expected| recoup_model::faults::Difference::Count {
         of: serde_json::from_value(serde_json::json!("a/configmaps")).unwrap(),
         found: vec!["b".to_owned(); found],
-        wanted,
+        wanted: expected,
     };
     assert_eq!([count(0, 1), count(1, 0), count(2, 1)].map(|one| one.may_be_lateness()), [true, true, false]);
 }

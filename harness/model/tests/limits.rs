@@ -2,7 +2,7 @@
 
 use recoup_model::{limits, plan::from_suite::load, suite::yaml};
 
-use crate::bad_suites::{SOUND, problems};
+use crate::bad_suites::{VALID_SUITE, problems};
 
 const STEP: &str = "signal: {process: etcd, on: raftLeader, signal: KILL}";
 
@@ -36,7 +36,7 @@ fn durations_counts_and_rates_have_limits() {
 #[test]
 fn a_file_beyond_a_limit_is_rejected() {
     let steps = |count: usize| {
-        SOUND
+        VALID_SUITE
             .replace(STEP, &format!("&s {STEP}"))
             .replace("&s signal: {", "&s {signal: {")
             .replace("KILL}", "KILL}}")
@@ -55,8 +55,8 @@ fn a_file_beyond_a_limit_is_rejected() {
         ("[".repeat(100_000), "nested deeper than the limit of 64"),
         ("- ".repeat(100_000), "nested deeper than the limit of 64"),
         ("a\n---\n".repeat(100_000), "the limit of 1000 documents"),
-        (SOUND.replace("Writes", &"w".repeat(20_000)), "hypothesis: is above the limit of 16 KiB"),
-        (SOUND.to_owned() + &"        - x: 1\n".repeat(20_000), "there are more problems"),
+        (VALID_SUITE.replace("Writes", &"w".repeat(20_000)), "hypothesis: is above the limit of 16 KiB"),
+        (VALID_SUITE.to_owned() + &"        - x: 1\n".repeat(20_000), "there are more problems"),
         ("#".repeat(1 << 20) + "\n", "larger than the limit of 1 MiB"),
     ] {
         let read = yaml::decode("f", text.as_bytes()).and_then(|text| load("f", &text));

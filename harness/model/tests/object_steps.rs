@@ -9,7 +9,7 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use crate::bad_suites::{SOUND, problems};
+use crate::bad_suites::{VALID_SUITE, problems};
 
 fn inject(step: &str, found: impl IntoIterator<Item = Found>) -> Result<Injection, InjectionError> {
     let found: Vec<ApiReport> =
@@ -70,22 +70,22 @@ fn a_custom_resource_follows_its_definition_and_gets_its_scope_from_it() {
 #[test]
 fn nothing_is_deleted_that_cannot_be_restored() {
     for kind in ["Namespace", "PersistentVolumeClaim", "CustomResourceDefinition"] {
-        let refused = inject("delete: {object: x/a}", [found(Some(json!({ "kind": kind })), None)])
+        let rejected = inject("delete: {object: x/a}", [found(Some(json!({ "kind": kind })), None)])
             .err()
             .unwrap()
             .full_message();
-        assert!(refused.contains("cannot be restored"), "{refused}");
+        assert!(rejected.contains("cannot be restored"), "{rejected}");
     }
 }
 
 #[test]
 fn a_step_that_would_change_nothing_is_no_fault() {
     let two = Some(json!({ "spec": { "replicas": 2 } }));
-    let refused = inject("scale: {object: s/deploy/web, replicas: 2}", [found(two.clone(), two)])
+    let rejected = inject("scale: {object: s/deploy/web, replicas: 2}", [found(two.clone(), two)])
         .err()
         .unwrap()
         .full_message();
-    assert!(refused.contains("already scaled to 2"), "{refused}");
+    assert!(rejected.contains("already scaled to 2"), "{rejected}");
 }
 
 #[test]
@@ -126,7 +126,8 @@ fn a_lease_of_the_user_needs_no_second_control_plane() {
 
 #[test]
 fn paths_are_relative_to_the_suite() {
-    let text = SOUND.replace("  profile:", "  setup: [apply: {files: [deploy/, /etc/a.yaml]}]\n  profile:");
+    let text =
+        VALID_SUITE.replace("  profile:", "  setup: [apply: {files: [deploy/, /etc/a.yaml]}]\n  profile:");
     let mut plan = load("tests/chaos/a.yaml", &text).unwrap().remove(0);
     assert_eq!(plan.applies_mut().next().unwrap().files, ["./tests/chaos/deploy", "/etc/a.yaml"]);
 }
@@ -149,7 +150,7 @@ fn wrong_steps_are_rejected_with_their_field() {
 
 #[test]
 fn the_holder_of_a_stream_is_that_of_its_lease() {
-    let text = SOUND.replace("  profile:", "  streams: {operator: {lease: shop/lock}}\n  profile:");
+    let text = VALID_SUITE.replace("  profile:", "  streams: {operator: {lease: shop/lock}}\n  profile:");
     let text = text
         .replace("- signal:", "- pause: {on: {nodeOf: {holderOf: operator}}, for: 5s}\n        - signal:");
     let target = load("f", &text).unwrap()[0].steps[0].on().unwrap().to_string();
@@ -221,7 +222,7 @@ fn manifests_are_read_as_kubectl_reads_them() {
 #[test]
 fn a_section_with_only_comments_is_like_none() {
     for section in ["probes", "workload", "streams", "flags", "setup", "expects", "probes:\n    api"] {
-        let text = SOUND.replace("  profile:", &format!("  {section}:\n    # nothing\n  profile:"));
-        assert_eq!(load("f", &text).unwrap(), load("f", SOUND).unwrap(), "{section}");
+        let text = VALID_SUITE.replace("  profile:", &format!("  {section}:\n    # nothing\n  profile:"));
+        assert_eq!(load("f", &text).unwrap(), load("f", VALID_SUITE).unwrap(), "{section}");
     }
 }

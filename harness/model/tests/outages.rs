@@ -18,14 +18,14 @@ const TIMEOUT: u64 = 1_000_000;
 
 /// A true outage, in microseconds: requests fail at once, or hang until it is over.
 #[derive(Clone, Copy, Debug)]
-struct Truth {
+struct TrueOutage {
     from: u64,
     to: u64,
     hangs: bool,
 }
 
 /// One attempt on a service with these outages.
-fn attempt(sent: u64, latency: u64, truths: &[Truth]) -> (u64, Option<FailureClass>) {
+fn attempt(sent: u64, latency: u64, truths: &[TrueOutage]) -> (u64, Option<FailureClass>) {
     match truths.iter().find(|truth| truth.to > sent) {
         Some(t) if t.from <= sent && !t.hangs => (sent + 2_000, Some(FailureClass::Refused)),
         Some(t) if t.from <= sent && t.to + latency <= sent + TIMEOUT => (t.to + latency, None),
@@ -55,14 +55,14 @@ fn sample(sent: u64, done: u64, failure: Option<FailureClass>) -> Sample {
     }
 }
 
-fn truths() -> impl Strategy<Value = Vec<Truth>> {
+fn truths() -> impl Strategy<Value = Vec<TrueOutage>> {
     proptest::collection::vec((300_000_u64..3_000_000, 20_000_u64..4_000_000, any::<bool>()), 0..5).prop_map(
         |gaps| {
             let mut at = 1_000_000;
             let mut truths = Vec::new();
             for (up, down, hangs) in gaps {
                 let from = at + up;
-                truths.push(Truth { from, to: from + down, hangs });
+                truths.push(TrueOutage { from, to: from + down, hangs });
                 at = from + down;
             }
             truths
@@ -169,14 +169,14 @@ fn a_sample_without_a_response_repeats_the_previous_response() {
     let mut same = sample(100, 105, None);
     same.observed = None;
     let series = series(vec![news, sample(50, 55, Some(FailureClass::Reset)), same], None);
-    assert_eq!(series.attempts[2].answer(), Some(&Observed::Served { pod: "a".into() }));
+    assert_eq!(series.attempts[2].response(), Some(&Observed::Served { pod: "a".into() }));
 }
 
 /// Attempts every 10 ms for 300 ms. They normally take 1 ms, and count as slow after 10 ms.
-fn probed(mut answer: impl FnMut(u64) -> (u64, Option<FailureClass>)) -> Series {
+fn probed(mut response: impl FnMut(u64) -> (u64, Option<FailureClass>)) -> Series {
     let samples = (0..30).map(|n| {
         let sent = n * 10_000;
-        let (done, failure) = answer(sent);
+        let (done, failure) = response(sent);
         sample(sent, done, failure)
     });
     series(samples.collect(), Some(Span::millis(10)))

@@ -53,7 +53,7 @@ fn set(config: &mut Configuration, name: &str, seconds: u64) {
 }
 
 /// True if the addends of a bound add up to it. Each is rounded to three digits.
-fn adds_up(prediction: &Prediction, bound: &str, wanted: f64) -> bool {
+fn adds_up(prediction: &Prediction, bound: &str, expected: f64) -> bool {
     let lines = prediction.arithmetic.iter().filter_map(|line| line.strip_prefix(bound));
     let addends = lines.map(|line| {
         let (value, _) = line.trim_start().split_once(':').unwrap_or_else(|| panic!("{line}"));
@@ -63,7 +63,7 @@ fn adds_up(prediction: &Prediction, bound: &str, wanted: f64) -> bool {
     });
     let addends: Vec<f64> = addends.collect();
     let rounding: f64 = addends.iter().map(|addend| addend.abs() * 0.005).sum();
-    (addends.iter().sum::<f64>() - wanted).abs() < rounding + 1e-6
+    (addends.iter().sum::<f64>() - expected).abs() < rounding + 1e-6
 }
 
 #[test]

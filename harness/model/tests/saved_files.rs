@@ -6,7 +6,7 @@ use recoup_model::{
     suite::{ExperimentFile, Gap, yaml},
 };
 
-use crate::bad_suites::{SOUND, problems};
+use crate::bad_suites::{VALID_SUITE, problems};
 
 const ACCEPTANCE: &str = "\
 apiVersion: recoup/v1
@@ -61,7 +61,7 @@ fn every_kind_of_file_means_the_same_however_it_is_saved() {
             assert_eq!(yaml::decode("f", &bytes).and_then(|text| read(&text)), read(text), "{name}");
         }
     }
-    same(SOUND, |text| load("f", text));
+    same(VALID_SUITE, |text| load("f", text));
     same(ACCEPTANCE, |text| acceptance::load("f", text));
     same(BUDGETS, |text| yaml::parse::<Vec<Gap>>("f", text));
 }
@@ -74,13 +74,15 @@ fn a_code_page_is_rejected_at_its_first_byte() {
 
 #[test]
 fn a_file_may_have_several_experiments_whose_problems_have_their_lines() {
-    let second = SOUND.replace("etcd/example", "etcd/second");
-    let ids: Vec<String> = plans(&format!("{SOUND}---\n{second}")).into_iter().map(|plan| plan.id).collect();
+    let second = VALID_SUITE.replace("etcd/example", "etcd/second");
+    let ids: Vec<String> =
+        plans(&format!("{VALID_SUITE}---\n{second}")).into_iter().map(|plan| plan.id).collect();
     assert_eq!(ids, ["etcd/example/kill", "etcd/second/kill"]);
-    let wrong = format!("{}---\n{}", SOUND.replace("ha\n", "hha\n"), second.replace("max: 3s", "max: 3"));
+    let wrong =
+        format!("{}---\n{}", VALID_SUITE.replace("ha\n", "hha\n"), second.replace("max: 3s", "max: 3"));
     let found = load("f", &wrong).expect_err("two problems").0;
     assert_eq!(found.iter().map(|one| (one.line, one.column)).collect::<Vec<_>>(), [(6, 3), (25, 43)]);
-    let twice = load("f", &format!("{SOUND}---\n{SOUND}")).expect_err("one id").to_string();
+    let twice = load("f", &format!("{VALID_SUITE}---\n{VALID_SUITE}")).expect_err("one id").to_string();
     assert!(
         twice.starts_with("f:18:12: metadata.name: an earlier document already defines the experiment"),
         "{twice}"
@@ -96,13 +98,13 @@ fn the_kind_is_checked_first() {
     let says = "this is an Acceptance, not an Experiment: run it with `recoup accept f.yaml --out bundle`";
     assert_eq!(of(ACCEPTANCE), (1, says.into()));
     let says = "this is an Experiment, not an Acceptance: run it with `recoup run f.yaml`";
-    assert_eq!(first_line(acceptance::load("f.yaml", SOUND).expect_err("a suite")), (1, says.into()));
+    assert_eq!(first_line(acceptance::load("f.yaml", VALID_SUITE).expect_err("a suite")), (1, says.into()));
 }
 
 #[test]
 fn other_spellings_give_the_same_plan() {
     let gap = "\n    - gap: {of: api/write/lb/reused, max: 3s}";
-    let with = |list: &str| SOUND.replace(gap, list);
+    let with = |list: &str| VALID_SUITE.replace(gap, list);
     let usual = with(" [{noLostWrites: {}}, {sameLeader: {}}]");
     for list in [
         " [noLostWrites, 'sameLeader']",
@@ -112,10 +114,10 @@ fn other_spellings_give_the_same_plan() {
         assert_eq!(plans(&with(list)), plans(&usual), "{list}");
     }
     for signal in ["SIGKILL", "sigkill", "kill", "9", "-9"] {
-        assert_eq!(plans(&SOUND.replace("KILL", signal)), plans(SOUND), "{signal}");
+        assert_eq!(plans(&VALID_SUITE.replace("KILL", signal)), plans(VALID_SUITE), "{signal}");
     }
-    let labelled = SOUND.replace("example}", "example, labels: {team: a}, annotations: {a.io/b: c}}");
-    assert_eq!(plans(&labelled), plans(SOUND));
+    let labelled = VALID_SUITE.replace("example}", "example, labels: {team: a}, annotations: {a.io/b: c}}");
+    assert_eq!(plans(&labelled), plans(VALID_SUITE));
     assert_eq!(yaml::parse::<ExperimentFile>("f", &labelled).expect("a suite").metadata.labels["team"], "a");
 }
 

@@ -2,12 +2,12 @@
 
 use recoup_model::{plan::from_suite::load, suite::Within};
 
-use crate::bad_suites::{SOUND, problems};
+use crate::bad_suites::{VALID_SUITE, problems};
 
 #[test]
 fn only_a_milestone_that_counts_from_the_first_fault_has_a_predicted_budget() {
     let budget = |step_before: &str| {
-        let text = SOUND.replace("within: 5s", "since: {step: 2}");
+        let text = VALID_SUITE.replace("within: 5s", "since: {step: 2}");
         let text = text.replace("- signal:", &format!("- {step_before}\n        - signal:"));
         load("f", &text).unwrap_or_else(|error| panic!("{error}"))[0].milestones[0].within
     };

@@ -13,9 +13,9 @@ use recoup_model::{
 };
 
 /// A random generator that gives the same numbers on every host.
-struct Dice(SplitMix64);
+struct SeededRng(SplitMix64);
 
-impl Dice {
+impl SeededRng {
     fn next(&mut self) -> f64 {
         (self.0.draw() >> 11) as f64 / (1_u64 << 53) as f64
     }
@@ -29,12 +29,12 @@ impl Dice {
 const ROUNDS: usize = 2000;
 
 /// The share of rounds in which the interval contained the true quantile.
-fn covered(n: usize, p: f64, seed: u64, seen: impl Fn(f64, &mut Dice) -> Value) -> f64 {
-    let mut dice = Dice(SplitMix64(seed));
+fn covered(n: usize, p: f64, seed: u64, seen: impl Fn(f64, &mut SeededRng) -> Value) -> f64 {
+    let mut rng = SeededRng(SplitMix64(seed));
     let truth = -(1.0_f64 - p).ln();
     let mut held = 0;
     for _ in 0..ROUNDS {
-        let values: Vec<Value> = dice.waits(n).into_iter().map(|x| seen(x, &mut dice)).collect();
+        let values: Vec<Value> = rng.waits(n).into_iter().map(|x| seen(x, &mut rng)).collect();
         let found = percentile(&values, p, 0.05).expect("there are values");
         let below = found.low.is_none_or(|low| low.least() <= truth);
         let above = found.high.is_none_or(|high| truth <= high.most());
@@ -55,7 +55,7 @@ fn intervals_of_measured_values_have_their_nominal_coverage() {
 
 #[test]
 fn intervals_keep_their_coverage_with_left_and_right_censoring() {
-    let cut = |x: f64, _: &mut Dice| match x {
+    let cut = |x: f64, _: &mut SeededRng| match x {
         x if x < 0.3 => Value::LessThan(0.3),
         x if x > 2.0 => Value::MoreThan(2.0),
         x => Value::Exactly(x),
@@ -69,8 +69,8 @@ fn intervals_keep_their_coverage_with_left_and_right_censoring() {
 #[test]
 fn intervals_keep_their_coverage_with_random_censoring_times() {
     // Censored after 0.5 to 3 times the mean. Kaplan–Meier with Greenwood's variance is approximate for few values.
-    let watched = |x: f64, dice: &mut Dice| {
-        let until = 0.5 + 2.5 * dice.next();
+    let watched = |x: f64, rng: &mut SeededRng| {
+        let until = 0.5 + 2.5 * rng.next();
         if x > until { Value::MoreThan(until) } else { Value::Exactly(x) }
     };
     for (n, p) in [(20, 0.5), (50, 0.5), (50, 0.75)] {
@@ -104,16 +104,16 @@ fn a_percentile_among_censored_values_is_only_a_bound() {
 
 #[test]
 fn the_rank_sum_test_has_five_percent_false_positives() {
-    let mut dice = Dice(SplitMix64(4));
+    let mut rng = SeededRng(SplitMix64(4));
     let mut called = 0;
     let mut outside = 0;
     for _ in 0..ROUNDS {
-        let sample = |dice: &mut Dice| -> Vec<Value> {
+        let sample = |rng: &mut SeededRng| -> Vec<Value> {
             let cut = |x: f64| if x > 1.5 { Value::MoreThan(1.5) } else { Value::Exactly(x) };
-            dice.waits(20).into_iter().map(cut).collect()
+            rng.waits(20).into_iter().map(cut).collect()
         };
-        let a = sample(&mut dice);
-        let b = sample(&mut dice);
+        let a = sample(&mut rng);
+        let b = sample(&mut rng);
         called += usize::from(rank_sum(&a, &b).expect("two samples").p < 0.05);
         let (low, high) = shift(&a, &b, 0.05).expect("two samples").interval.expect("twenty each");
         outside += usize::from(low > 0.0 || high < 0.0);
@@ -126,14 +126,14 @@ fn the_rank_sum_test_has_five_percent_false_positives() {
 
 #[test]
 fn slope_intervals_keep_their_coverage_with_repeated_x_values() {
-    let mut dice = Dice(SplitMix64(6));
+    let mut rng = SeededRng(SplitMix64(6));
     let mut held = 0;
     for _ in 0..ROUNDS {
-        let stage = |dice: &mut Dice, number: u32| {
-            let values = dice.waits(9).into_iter();
+        let stage = |rng: &mut SeededRng, number: u32| {
+            let values = rng.waits(9).into_iter();
             values.map(|wait| (number, Value::Exactly(wait + f64::from(number)))).collect::<Vec<_>>()
         };
-        let series: Vec<(u32, Value)> = (0..5).flat_map(|number| stage(&mut dice, number)).collect();
+        let series: Vec<(u32, Value)> = (0..5).flat_map(|number| stage(&mut rng, number)).collect();
         let (low, high) = slope_interval(&series).expect("45 values");
         held += usize::from((low..=high).contains(&1.0));
     }
@@ -143,12 +143,12 @@ fn slope_intervals_keep_their_coverage_with_repeated_x_values() {
 
 #[test]
 fn the_drift_test_has_one_percent_false_positives() {
-    let mut dice = Dice(SplitMix64(5));
+    let mut rng = SeededRng(SplitMix64(5));
     let mut called = 0;
     for round in 0..ROUNDS {
         let n = 6 + round % 20;
         let cut = |x: f64| if x > 1.5 { Value::MoreThan(1.5) } else { Value::Exactly(x) };
-        let series: Vec<(u32, Value)> = (1..).zip(dice.waits(n).into_iter().map(cut)).collect();
+        let series: Vec<(u32, Value)> = (1..).zip(rng.waits(n).into_iter().map(cut)).collect();
         called += usize::from(trend(&series).expect("a series").p < 0.01);
     }
     let called = called as f64 / ROUNDS as f64;

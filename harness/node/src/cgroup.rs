@@ -18,7 +18,7 @@ use crate::{
 
 /// A cgroup in the hierarchy of one controller.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Group {
+pub struct Cgroup {
     /// The cgroup version: 1 or 2.
     pub version: u8,
     pub path: PathBuf,
@@ -49,7 +49,7 @@ fn throttle_file(limit: &str) -> String {
     format!("blkio.throttle.{}_{unit}_device", if direction == "r" { "read" } else { "write" })
 }
 
-impl Group {
+impl Cgroup {
     fn read_file(&self, name: &str) -> io::Result<String> {
         fs::read_to_string(self.path.join(name)).map(|text| text.trim_end().to_owned())
     }
@@ -96,7 +96,7 @@ impl Group {
         }
     }
 
-    /// Changes a setting to a value in the form that [`Group::get`] returns.
+    /// Changes a setting to a value in the form that [`Cgroup::get`] returns.
     pub fn set(&self, setting: &Setting, value: &str) -> io::Result<()> {
         match (setting, self.version) {
             (Setting::Quota, 1) => {
@@ -191,7 +191,7 @@ impl Group {
 ///
 /// `controller` is the v1 name. A controller without a v1 hierarchy belongs to v2. If the node sees only a
 /// subtree of the host's hierarchy, the root of the mount is stripped from the path.
-fn find(controller: &str, cgroup: &str, mounts: &str) -> Option<Group> {
+fn find(controller: &str, cgroup: &str, mounts: &str) -> Option<Cgroup> {
     let has_controller = |list: &str| list.split(',').any(|name| name == controller);
     let mut first = None;
     let mut unified = None;
@@ -219,13 +219,13 @@ fn find(controller: &str, cgroup: &str, mounts: &str) -> Option<Group> {
         let point = mount.next()?;
         let below = if root == "/" { path } else { path.strip_prefix(root)? };
         (matches && (below.is_empty() || below.starts_with('/')))
-            .then(|| Group { version, path: format!("{point}{}", below.trim_end_matches('/')).into() })
+            .then(|| Cgroup { version, path: format!("{point}{}", below.trim_end_matches('/')).into() })
     })
 }
 
 /// Returns the nearest ancestor of a process's cgroup that belongs to a pod or a systemd unit. A limit on the
 /// pod's cgroup also applies to restarted containers.
-fn find_bearer(own: &Path) -> Option<&Path> {
+fn find_limit_target(own: &Path) -> Option<&Path> {
     own.ancestors().find(|path| {
         let name = path.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         name.strip_prefix("pod").is_some_and(|id| !id.is_empty())
@@ -236,29 +236,29 @@ fn find_bearer(own: &Path) -> Option<&Path> {
 
 impl Node {
     /// Returns the cgroup that directly contains a process.
-    pub fn own_group(&self, pid: u32, controller: &str) -> Option<Group> {
+    pub fn own_group(&self, pid: u32, controller: &str) -> Option<Cgroup> {
         let cgroup = self.text(&format!("/proc/{pid}/cgroup"))?;
         let group = find(controller, &cgroup, &self.text("/proc/self/mountinfo")?)?;
-        Some(Group { path: self.path(&group.path.to_string_lossy()), ..group })
+        Some(Cgroup { path: self.path(&group.path.to_string_lossy()), ..group })
     }
 
     /// Returns the cgroup of a process's pod or systemd unit, where limits are set.
-    pub fn component_group(&self, pid: u32, controller: &str) -> Result<Group> {
+    pub fn component_group(&self, pid: u32, controller: &str) -> Result<Cgroup> {
         let own = self.own_group(pid, controller).filter(|own| own.path.is_dir());
         let own = own.ok_or_else(|| Error::CgroupNotMounted { controller: controller.to_owned(), pid })?;
-        let bearer = find_bearer(&own.path).ok_or_else(|| Error::CgroupWithoutOwner {
+        let limit_target = find_limit_target(&own.path).ok_or_else(|| Error::CgroupWithoutOwner {
             controller: controller.to_owned(),
             pid,
             path: own.path.clone(),
         })?;
-        Ok(Group { version: own.version, path: bearer.to_owned() })
+        Ok(Cgroup { version: own.version, path: limit_target.to_owned() })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     const V1: &str = "9:blkio:/docker/88fa/kubelet/kubepods/burstable/podd0db/df7b\n\
                       2:cpu,cpuacct:/docker/88fa/kubelet/kubepods/burstable/podd0db/df7b\n\
@@ -293,21 +293,21 @@ mod tests {
     #[test]
     fn the_limit_is_set_on_the_group_of_the_pod_or_of_the_unit() {
         let slice = "/c/kubelet-kubepods.slice/kubelet-kubepods-burstable-pod1_2.slice";
-        for (own, bearer) in [
+        for (own, limit_target) in [
             ("/c/kubelet/kubepods/burstable/pod12/ab", Some("/c/kubelet/kubepods/burstable/pod12")),
             (&format!("{slice}/cri-containerd-ab.scope"), Some(slice)),
             ("/c/system.slice/kubelet.service", Some("/c/system.slice/kubelet.service")),
             // The parent cgroup of all pods.
             ("/c/kubelet/kubepods", None),
         ] {
-            assert_eq!(find_bearer(own.as_ref()), bearer.map(Path::new));
+            assert_eq!(find_limit_target(own.as_ref()), limit_target.map(Path::new));
         }
     }
 
     #[test]
     fn the_counters_of_one_disk_are_read_in_both_versions() {
-        let lab = Lab::new();
-        let write = |name: &str, text: &str| lab.write(&format!("/group/{name}"), text);
+        let fake = FakeNode::new();
+        let write = |name: &str, text: &str| fake.write(&format!("/group/{name}"), text);
         write(
             "io.stat",
             "8:16 rbytes=300 wbytes=0 rios=10 wios=0\n7:1 8:0 rbytes=30 wbytes=40 rios=1 wios=2\n",
@@ -315,7 +315,7 @@ mod tests {
         write("io.pressure", "some avg10=0.00 total=77\nfull avg10=0.00 total=70\n");
         write("blkio.throttle.io_serviced", "8:16 Read 10\n8:0 Read 1\n8:0 Write 2\n8:0 Total 3\nTotal 13\n");
         write("blkio.throttle.io_service_bytes", "8:0 Read 30\n8:0 Write 40\nTotal 70\n");
-        let group = |version| Group { version, path: lab.node.path("/group") };
+        let group = |version| Cgroup { version, path: fake.node.path("/group") };
         for version in [1, 2] {
             assert_eq!(["8:0", "7:1"].map(|disk| group(version).disk_use(disk)), [[1, 2, 30, 40], [0; 4]]);
         }

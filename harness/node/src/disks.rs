@@ -28,9 +28,9 @@ impl Node {
         }
         // Some file systems, such as btrfs, have an anonymous device number. Their mount source is the disk.
         if number.starts_with("0:") {
-            return self.whole_disk(&self.number_of(file_system.split(' ').nth(1)?)?);
+            return self.parent_disk(&self.number_of(file_system.split(' ').nth(1)?)?);
         }
-        self.whole_disk(number)
+        self.parent_disk(number)
     }
 
     /// Returns the device number for a path in /dev. Reads /sys, because a container's /dev may lack the
@@ -48,7 +48,7 @@ impl Node {
     }
 
     /// Returns the parent disk if the device is a partition, and otherwise the device itself.
-    fn whole_disk(&self, number: &str) -> Option<String> {
+    fn parent_disk(&self, number: &str) -> Option<String> {
         let block = self.path(&format!("/sys/dev/block/{number}"));
         if block.join("partition").exists() {
             // The path is a link, so `..` is the disk that contains the partition.
@@ -60,7 +60,7 @@ impl Node {
     /// Returns a disk and all disks that it is stacked on.
     fn with_disks_below(&self, disk: &str) -> BTreeSet<String> {
         let devices = list(&self.path(&format!("/sys/dev/block/{disk}/slaves")));
-        let below = devices.iter().filter_map(|device| self.whole_disk(&read(&device.join("dev"))?));
+        let below = devices.iter().filter_map(|device| self.parent_disk(&read(&device.join("dev"))?));
         below.flat_map(|disk| self.with_disks_below(&disk)).chain([disk.to_owned()]).collect()
     }
 
@@ -81,14 +81,14 @@ impl Node {
 pub mod tests {
     use std::os::unix::fs::symlink;
 
-    use crate::node::{create_folder_of, tests::Lab};
+    use crate::node::{create_folder_of, tests::FakeNode};
 
     /// Creates two volumes on an encrypted RAID array of two partitions, and an unrelated disk.
-    pub fn install(lab: &Lab) {
+    pub fn install(fake: &FakeNode) {
         let link = |path: &str, device: &str| {
-            let path = lab.node.path(path);
+            let path = fake.node.path(path);
             create_folder_of(&path).unwrap();
-            symlink(lab.node.path(device), path).unwrap();
+            symlink(fake.node.path(device), path).unwrap();
         };
         for (path, number, below) in [
             ("sda", "8:0", &[][..]),
@@ -102,9 +102,9 @@ pub mod tests {
             ("dm-2", "253:2", &["dm-0"]),
         ] {
             let device = format!("/devices/{path}");
-            lab.write(&format!("{device}/dev"), &format!("{number}\n"));
+            fake.write(&format!("{device}/dev"), &format!("{number}\n"));
             if path.contains('/') {
-                lab.write(&format!("{device}/partition"), "1\n");
+                fake.write(&format!("{device}/partition"), "1\n");
             }
             link(&format!("/sys/dev/block/{number}"), &device);
             link(&format!("/sys/class/block/{}", path.rsplit('/').next().unwrap()), &device);
@@ -112,15 +112,15 @@ pub mod tests {
                 link(&format!("{device}/slaves/{name}"), &format!("/sys/class/block/{name}"));
             }
         }
-        lab.write("/devices/dm-0/dm/name", "luks-1\n");
-        lab.write("/devices/dm-1/dm/name", "vg-root\n");
+        fake.write("/devices/dm-0/dm/name", "luks-1\n");
+        fake.write("/devices/dm-1/dm/name", "vg-root\n");
     }
 
     fn disks_of(mounts: &str) -> Vec<String> {
-        let lab = Lab::new();
-        install(&lab);
-        lab.write("/proc/7/mountinfo", mounts);
-        lab.node.writable_disks(7).into_iter().collect()
+        let fake = FakeNode::new();
+        install(&fake);
+        fake.write("/proc/7/mountinfo", mounts);
+        fake.node.writable_disks(7).into_iter().collect()
     }
 
     #[test]
@@ -141,10 +141,10 @@ pub mod tests {
 
     #[test]
     fn disks_are_in_one_stack_if_a_write_passes_both() {
-        let lab = Lab::new();
-        install(&lab);
+        let fake = FakeNode::new();
+        install(&fake);
         let stacks = |disks: &str| {
-            let stacks = lab.node.stacks(&disks.split(' ').map(str::to_owned).collect());
+            let stacks = fake.node.stacks(&disks.split(' ').map(str::to_owned).collect());
             stacks.into_iter().map(|stack| Vec::from_iter(stack).join(" ")).collect::<Vec<_>>()
         };
         assert_eq!(stacks("253:1 253:2"), ["253:1", "253:2"]);

@@ -56,8 +56,8 @@ pub fn send_with(
     arguments.extend(options);
     arguments.push(url);
     let output = node.run_with_input("curl", &arguments, &body_text)?;
-    let (answer, status) = output.trim_end().rsplit_once('\n').unwrap_or(("", &output));
-    Ok((status.trim().parse().unwrap_or_default(), answer.to_owned()))
+    let (response, status) = output.trim_end().rsplit_once('\n').unwrap_or(("", &output));
+    Ok((status.trim().parse().unwrap_or_default(), response.to_owned()))
 }
 
 /// Calls a gateway method on a member. Makes up to three attempts, one second apart.

@@ -10,7 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use recoup_node::pod_command::{Ended, IDLE, OUTPUT, PodCommand, Ran};
+use recoup_node::pod_command::{ExecResult, Finished, IDLE, OUTPUT, PodCommand};
 
 use crate::{
     error::{Error, Result, with_operation},
@@ -31,7 +31,7 @@ pub fn serve(node: &Node) -> Result<()> {
     });
     while let Ok(line) = lines.recv_timeout(IDLE) {
         let command = serde_json::from_str(&line).map_err(|source| Error::Json { source })?;
-        let ran = run(node, &command).unwrap_or_else(|error| Ran::NotStarted(error.to_string()));
+        let ran = run(node, &command).unwrap_or_else(|error| ExecResult::NotStarted(error.to_string()));
         writeln!(io::stdout(), "{}", to_json(&ran)?).map_err(with_operation("write to stdout"))?;
     }
     Ok(())
@@ -48,11 +48,11 @@ fn running(node: &Node, PodCommand { namespace, pod, container, .. }: &PodComman
     })
 }
 
-fn run(node: &Node, command: &PodCommand) -> io::Result<Ran> {
+fn run(node: &Node, command: &PodCommand) -> io::Result<ExecResult> {
     let deadline = Instant::now() + Duration::from_millis(command.millis);
-    let Some(id) = running(node, command) else { return Ok(Ran::NoContainer) };
+    let Some(id) = running(node, command) else { return Ok(ExecResult::NoContainer) };
     if !node.path(RUNC_ROOT).join(&id).exists() {
-        return Ok(Ran::Unsupported);
+        return Ok(ExecResult::Unsupported);
     }
     let pid_file = format!("/run/pod-command-{}.pid", std::process::id());
     let mut runc = Command::new("runc");
@@ -64,9 +64,9 @@ fn run(node: &Node, command: &PodCommand) -> io::Result<Ran> {
 
 /// Runs `runc` until it exits or `deadline` passes. `runc` must write the command's PID to `pid_file` once
 /// the command has started, and exit with the command's status.
-fn supervise(node: &Node, mut runc: Command, pid_file: &str, deadline: Instant) -> io::Result<Ran> {
+fn supervise(node: &Node, mut runc: Command, pid_file: &str, deadline: Instant) -> io::Result<ExecResult> {
     let mut runc = match runc.stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn() {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Ran::Unsupported),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(ExecResult::Unsupported),
         spawned => spawned?,
     };
     let readers = [runc.stdout.take().map(collect), runc.stderr.take().map(collect)];
@@ -87,10 +87,12 @@ fn supervise(node: &Node, mut runc: Command, pid_file: &str, deadline: Instant) 
     let [stdout, stderr] =
         readers.map(|reader| reader.and_then(|reader| reader.join().ok()).unwrap_or_default());
     Ok(match (took, status.map(|status| status.code())) {
-        (_, Some(None)) => Ran::NotStarted("runc was killed".to_owned()),
-        (Some(took), status) => Ran::Ended(Ended { status: status.flatten(), stdout, stderr, took }),
-        (None, None) => Ran::NotStarted("runc did not start the command in time".to_owned()),
-        (None, Some(_)) => Ran::NotStarted(stderr),
+        (_, Some(None)) => ExecResult::NotStarted("runc was killed".to_owned()),
+        (Some(took), status) => {
+            ExecResult::Finished(Finished { status: status.flatten(), stdout, stderr, took })
+        }
+        (None, None) => ExecResult::NotStarted("runc did not start the command in time".to_owned()),
+        (None, Some(_)) => ExecResult::NotStarted(stderr),
     })
 }
 
@@ -135,7 +137,7 @@ fn kill(node: &Node, runc: &mut Child, command: Option<u32>) -> io::Result<()> {
 mod tests {
     use super::*;
 
-    fn ran(script: &str, seconds: u64) -> Ran {
+    fn ran(script: &str, seconds: u64) -> ExecResult {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join("pid").display().to_string();
         let mut sh = Command::new("sh");
@@ -145,15 +147,17 @@ mod tests {
 
     #[test]
     fn an_error_of_the_runtime_is_no_exit_status_of_the_command() {
-        assert_eq!(ran("printf no >&2; exit 255", 60), Ran::NotStarted("no".into()));
-        let Ran::Ended(ended) = ran("echo $$ > $0; head -c 999999 /dev/zero; exit 255", 60) else { panic!() };
+        assert_eq!(ran("printf no >&2; exit 255", 60), ExecResult::NotStarted("no".into()));
+        let ExecResult::Finished(ended) = ran("echo $$ > $0; head -c 999999 /dev/zero; exit 255", 60) else {
+            panic!()
+        };
         assert_eq!((ended.status, ended.stdout.len()), (Some(255), OUTPUT));
     }
 
     #[test]
     fn a_late_command_is_killed_with_its_children() {
         let script = "echo $$ > $0; (sleep 60 > /dev/null 2>&1 & echo $!; exec > /dev/null 2>&1; wait); true";
-        let Ran::Ended(ended) = ran(script, 2) else { panic!() };
+        let ExecResult::Finished(ended) = ran(script, 2) else { panic!() };
         assert_eq!((ended.status, Node::this().stat(ended.stdout.trim().parse().unwrap())), (None, None));
     }
 }

@@ -30,7 +30,7 @@ pub const NOTED_UNDOS: &str = "/kind/recoup/owed";
 pub const OWNED: &str = "/kind/recoup.json";
 
 /// The file that marks a cluster as dirty. It contains the reason why the cluster must not be reused.
-pub const DOUBT: &str = "/kind/recoup/doubt";
+pub const DIRTY_MARKER: &str = "/kind/recoup/doubt";
 /// The folder with the files of a maintenance procedure.
 pub const WORK: &str = "/kind/recoup/procedure";
 /// The file that one node shares with the others during a procedure.
@@ -84,7 +84,7 @@ pub struct CommandOutput {
 /// The response to `act`, with times measured on the node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Answer {
+pub struct Response {
     /// The host's uptime when the action started.
     pub began: Span,
     /// The host's uptime when the action finished.
@@ -108,7 +108,8 @@ pub struct AuditQuery {
     /// The maximum age of the lines to return.
     pub last: Span,
     /// The number of rotated log files that the API server keeps.
-    pub kept: usize,
+    #[serde(rename = "kept")]
+    pub max_backups: usize,
 }
 
 /// The response to `audit`: the audit events of kube-controller-manager and kube-scheduler. Times are Unix
@@ -129,7 +130,7 @@ pub struct AuditLines {
 /// The response to `lock`. The command holds the lock until its stdin is closed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum LockAnswer {
+pub enum LockResponse {
     /// The agent acquired the lock.
     #[serde(rename_all = "camelCase")]
     Taken {
@@ -182,7 +183,7 @@ pub struct SlowCount {
 
 /// The result of one HTTP request that a node's prober made.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Fetched {
+pub struct FetchResult {
     /// Whether a response arrived, regardless of its status.
     pub ok: bool,
     /// The HTTP status of the response.

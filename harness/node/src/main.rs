@@ -38,7 +38,7 @@ mod workload;
 
 use std::{env, io, process::ExitCode};
 
-use recoup_node::Answer;
+use recoup_node::Response;
 use serde::de::DeserializeOwned;
 
 use error::{Error, Result, with_operation};
@@ -58,8 +58,8 @@ fn main() -> ExitCode {
         node.clean_up();
     }
     match result {
-        Ok(answer) => {
-            println!("{answer}");
+        Ok(response) => {
+            println!("{response}");
             ExitCode::SUCCESS
         }
         Err(error) => {
@@ -76,14 +76,14 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
             let action = parse(action)?;
             let began = node.uptime();
             let report = ops::act(node, &action)?;
-            return to_json(&Answer { began, ended: node.uptime(), report });
+            return to_json(&Response { began, ended: node.uptime(), report });
         }
         ["capabilities"] => return to_json(&ops::capabilities::find(node)),
         ["settings"] => return to_json(&ops::settings::read(node)),
         ["audit", query] => return to_json(&ops::audit::read(node, &parse(query)?)?),
         ["lock", holder] => ops::lock::hold(node, holder, &mut io::stdin(), io::stdout())?,
-        ["undo", id, token, millis] => ops::deadline::carry_out(node, id, token, millis)?,
-        ["try", means] => ops::slow_network::test_means(node, means)?,
+        ["undo", id, token, millis] => ops::deadline::execute(node, id, token, millis)?,
+        ["try", method] => ops::slow_network::test_method(node, method)?,
         // Release 0.1.0 calls this command `hold`.
         ["delay" | "hold", settings] => {
             delay::run(parse(settings)?).map_err(with_operation("delay packets"))?

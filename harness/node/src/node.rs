@@ -18,7 +18,7 @@ use crate::error::{Error, Result, with_path};
 
 /// Returns the path of the agent's binary. If another version of recoup has deleted the file, restores it,
 /// because a deadline may run it later.
-pub fn this_program() -> Result<String> {
+pub fn agent_binary() -> Result<String> {
     let running = Path::new("/proc/self/exe");
     let path = env::current_exe().map_err(with_path(running))?.display().to_string();
     let Some(path) = path.strip_suffix(" (deleted)") else { return Ok(path) };
@@ -126,7 +126,7 @@ impl Node {
 
     /// Starts another agent process, which outlives the current process.
     pub fn start_agent(&self, arguments: &[&str], stderr: Stdio) -> Result<Child> {
-        let program = this_program()?;
+        let program = agent_binary()?;
         let mut command = self.command(&program);
         command.args(arguments).process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(stderr);
         command.spawn().map_err(|source| Error::Spawn { command: program, source })
@@ -217,7 +217,7 @@ pub mod tests {
 
     /// A fake node in a temporary directory. It sees only the test's files and processes, so the host is not
     /// affected.
-    pub struct Lab {
+    pub struct FakeNode {
         pub dir: tempfile::TempDir,
         pub node: Node,
     }
@@ -232,14 +232,14 @@ pub mod tests {
         }
     }
 
-    impl Lab {
-        pub fn new() -> Lab {
+    impl FakeNode {
+        pub fn new() -> FakeNode {
             let dir = tempfile::tempdir().unwrap();
             let node = Node { root: dir.path().to_owned(), test_commands: Some(dir.path().join("bin")) };
-            let lab = Lab { dir, node };
-            lab.show("self");
-            symlink("/proc/uptime", lab.node.path("/proc/uptime")).unwrap();
-            lab
+            let fake = FakeNode { dir, node };
+            fake.show("self");
+            symlink("/proc/uptime", fake.node.path("/proc/uptime")).unwrap();
+            fake
         }
 
         /// Adds a host process to the fake /proc, without its cgroups and mounts.
@@ -292,12 +292,12 @@ pub mod tests {
         }
 
         /// Returns the calls that the fake commands have logged.
-        pub fn asked(&self) -> String {
+        pub fn calls(&self) -> String {
             self.node.text("calls").unwrap_or_default()
         }
     }
 
-    /// Copies an executable with `cp`. [`Lab::command`] explains why.
+    /// Copies an executable with `cp`. [`FakeNode::command`] explains why.
     pub fn copy(program: &Path, to: &Path) {
         create_folder_of(to).unwrap();
         assert!(Command::new("cp").arg(program).arg(to).status().unwrap().success());
@@ -305,46 +305,46 @@ pub mod tests {
 
     #[test]
     fn a_file_is_written_atomically_and_removed_with_its_empty_folder() {
-        let lab = Lab::new();
-        let path = lab.write("/run/recoup/x", "one");
+        let fake = FakeNode::new();
+        let path = fake.write("/run/recoup/x", "one");
         write(&path, "two").unwrap();
         assert_eq!(
             (fs::read_to_string(&path).unwrap(), list(path.parent().unwrap()).len()),
             ("two".into(), 1)
         );
         assert!(remove_with_folder(&path).unwrap() && !remove_with_folder(&path).unwrap());
-        assert!(!lab.node.path("/run/recoup").exists());
+        assert!(!fake.node.path("/run/recoup").exists());
     }
 
     #[test]
     fn a_failed_command_is_reported_with_its_output() {
-        let lab = Lab::new();
-        lab.command("greet", "read -r name && echo \"hello $name\" || { echo nobody >&2; exit 7; }");
-        assert_eq!(lab.node.run_with_input("greet", &[], "you\n").unwrap(), "hello you\n");
-        let error = lab.node.run("greet", &["-x"]).unwrap_err().full_message();
+        let fake = FakeNode::new();
+        fake.command("greet", "read -r name && echo \"hello $name\" || { echo nobody >&2; exit 7; }");
+        assert_eq!(fake.node.run_with_input("greet", &[], "you\n").unwrap(), "hello you\n");
+        let error = fake.node.run("greet", &["-x"]).unwrap_err().full_message();
         assert_eq!(error, "`greet -x` failed: nobody (exit status: 7)");
-        assert!(lab.node.run("no-such-command", &[]).is_err());
+        assert!(fake.node.run("no-such-command", &[]).is_err());
     }
 
     #[test]
     fn the_agent_leaves_a_cluster_that_recoup_did_not_create_once_nobody_needs_it() {
-        let lab = Lab::new();
+        let fake = FakeNode::new();
         let is_removed = || {
-            let agent = lab.write(&format!("{FOLDER}/{AGENT}1"), "");
-            lab.node.clean_up();
+            let agent = fake.write(&format!("{FOLDER}/{AGENT}1"), "");
+            fake.node.clean_up();
             !agent.exists()
         };
-        let owned = lab.write(OWNED, "{}");
+        let owned = fake.write(OWNED, "{}");
         assert!(!is_removed(), "the agent stays on recoup's own clusters");
         fs::remove_file(owned).unwrap();
-        let lock = fs::File::create(lab.node.path(LOCK)).unwrap();
+        let lock = fs::File::create(fake.node.path(LOCK)).unwrap();
         lock.lock().unwrap();
         assert!(!is_removed(), "a run holds the lock");
         drop(lock);
-        let note = lab.write(&format!("{NOTED_UNDOS}/run-1.json"), "{}");
+        let note = fake.write(&format!("{NOTED_UNDOS}/run-1.json"), "{}");
         assert!(!is_removed(), "a deadline needs the agent");
         fs::remove_file(note).unwrap();
         assert!(is_removed());
-        assert!(lab.node.path(LOCK).exists(), "nothing else is removed");
+        assert!(fake.node.path(LOCK).exists(), "nothing else is removed");
     }
 }

@@ -176,13 +176,13 @@ fn deletions(rules: &[String]) -> Vec<String> {
 #[cfg(test)]
 pub mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     /// Installs a fake iptables that stores its rules in a file and logs its input. It supports IPv6 if the
     /// file `v6` exists.
-    pub fn install(lab: &Lab) {
-        lab.command("iptables-save", r#"cat "$ROOT/rules" 2> /dev/null; true"#);
-        lab.command("ip6tables-save", r#"[ -e "$ROOT/v6" ]"#);
+    pub fn install(fake: &FakeNode) {
+        fake.command("iptables-save", r#"cat "$ROOT/rules" 2> /dev/null; true"#);
+        fake.command("ip6tables-save", r#"[ -e "$ROOT/v6" ]"#);
         let restore = r#"while read -r line; do
             echo "$line" >> "$ROOT/calls"
             case $line in
@@ -190,13 +190,13 @@ pub mod tests {
                 -D*) grep -vxF -e "[3:180] -A${line#-D}" "$ROOT/rules" > "$ROOT/rest"; mv "$ROOT/rest" "$ROOT/rules" ;;
             esac
         done"#;
-        lab.command("iptables-restore", restore);
-        lab.command("ip6tables-restore", r#"sed 's/^/v6 /' >> "$ROOT/calls""#);
+        fake.command("iptables-restore", restore);
+        fake.command("ip6tables-restore", r#"sed 's/^/v6 /' >> "$ROOT/calls""#);
     }
 
     #[test]
     fn a_tag_is_one_word_and_may_begin_with_the_context_of_a_cluster() {
-        let is_valid = |tag: &str| RuleSet::new(&Lab::new().node, "filter", tag).is_ok();
+        let is_valid = |tag: &str| RuleSet::new(&FakeNode::new().node, "filter", tag).is_ok();
         for tag in ["", "two words", "a\n-F", "\"", &"x".repeat(300)] {
             assert!(!is_valid(tag), "{tag:?} was accepted");
         }
@@ -205,9 +205,9 @@ pub mod tests {
 
     #[test]
     fn only_rules_with_the_whole_comment_are_replaced_counted_and_removed() {
-        let lab = Lab::new();
-        install(&lab);
-        let rules = |tag: &str| RuleSet::new(&lab.node, "filter", tag).unwrap();
+        let fake = FakeNode::new();
+        install(&fake);
+        let rules = |tag: &str| RuleSet::new(&fake.node, "filter", tag).unwrap();
         let replace =
             |tag: &str, peers: &[IpAddr]| rules(tag).replace(&[("INPUT 1", "-s")], peers, &[], "DROP");
         for tag in ["1", "1", "10"] {
@@ -218,8 +218,8 @@ pub mod tests {
         assert_eq!(replace("1", &v6).unwrap_err().full_message(), "ip6tables does not work on this node");
         assert!(rules("1").remove().unwrap() && !rules("1").remove().unwrap());
         assert_eq!(rules("10").count_packets().unwrap(), [3], "another tag's rules stay");
-        lab.write("/v6", "");
+        fake.write("/v6", "");
         replace("1", &v6).unwrap();
-        assert!(lab.asked().contains("v6 -I INPUT 1 -s fc00::7 -m comment"), "{}", lab.asked());
+        assert!(fake.calls().contains("v6 -I INPUT 1 -s fc00::7 -m comment"), "{}", fake.calls());
     }
 }

@@ -26,9 +26,10 @@ pub struct PodCommand {
 
 /// The result of a [`PodCommand`].
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Ran {
+pub enum ExecResult {
     /// The command exited or timed out.
-    Ended(Ended),
+    #[serde(rename = "Ended")]
+    Finished(Finished),
     /// The container is not running.
     NoContainer,
     /// The container runtime could not run the command. Contains the error message.
@@ -39,7 +40,7 @@ pub enum Ran {
 
 /// The output of a command that exited or timed out.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Ended {
+pub struct Finished {
     /// The exit status, or `None` if the command timed out.
     pub status: Option<i32>,
     /// The start of the standard output.

@@ -181,34 +181,34 @@ mod tests {
     use std::{thread, time::Duration};
 
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     #[test]
     fn a_process_with_spaces_and_parentheses_in_its_name_is_found_until_it_is_dead() {
-        let lab = Lab::new();
-        let mut process = lab.start("a) S (b c");
+        let fake = FakeNode::new();
+        let mut process = fake.start("a) S (b c");
         let pid = process.0.id();
-        assert_eq!(lab.node.stat(pid).unwrap().parent, std::process::id());
-        let found = lab.node.find_program("a) S (b c");
+        assert_eq!(fake.node.stat(pid).unwrap().parent, std::process::id());
+        let found = fake.node.find_program("a) S (b c");
         assert_eq!(found.iter().map(|process| process.id.pid).collect::<Vec<_>>(), [pid]);
 
         process.0.kill().unwrap();
         while !fs::read_to_string(format!("/proc/{pid}/stat")).unwrap().contains(") Z ") {
             thread::sleep(Duration::from_millis(10));
         }
-        assert_eq!(lab.node.stat(pid), None, "a zombie counts as dead");
+        assert_eq!(fake.node.stat(pid), None, "a zombie counts as dead");
     }
 
     #[test]
     fn processes_are_distinguished_by_their_whole_name_and_signalled_by_their_identity() {
-        let lab = Lab::new();
+        let fake = FakeNode::new();
         // The first 15 characters are the same.
-        let mut right = lab.start("recoup-test-prog-a");
-        let _wrong = lab.start("recoup-test-prog-b");
-        let found = lab.node.find_program("recoup-test-prog-a");
+        let mut right = fake.start("recoup-test-prog-a");
+        let _wrong = fake.start("recoup-test-prog-b");
+        let found = fake.node.find_program("recoup-test-prog-a");
         assert_eq!(found.iter().map(|process| process.id.pid).collect::<Vec<_>>(), [right.0.id()]);
 
-        let signal = |signal, process: &ProcessState| lab.node.signal(signal, vec![process.clone()]);
+        let signal = |signal, process: &ProcessState| fake.node.signal(signal, vec![process.clone()]);
         let mut other = found[0].clone();
         other.id.started += 1;
         assert_eq!(signal(Signal::Kill, &other), ActionReport::default(), "another process");
@@ -221,11 +221,11 @@ mod tests {
 
     #[test]
     fn a_component_with_a_unit_is_the_main_process_of_that_unit() {
-        let lab = Lab::new();
-        let process = lab.start("kubelet");
-        lab.command("systemctl", "echo 0");
-        assert_eq!(lab.node.find_component(Process::Kubelet), []);
-        lab.command("systemctl", &format!("echo {}", process.0.id()));
-        assert_eq!(lab.node.find_component(Process::Kubelet).len(), 1);
+        let fake = FakeNode::new();
+        let process = fake.start("kubelet");
+        fake.command("systemctl", "echo 0");
+        assert_eq!(fake.node.find_component(Process::Kubelet), []);
+        fake.command("systemctl", &format!("echo {}", process.0.id()));
+        assert_eq!(fake.node.find_component(Process::Kubelet).len(), 1);
     }
 }

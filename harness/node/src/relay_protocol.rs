@@ -1,6 +1,6 @@
 //! The protocol between recoup and the relay on a node. Each message is one line of JSON.
 //!
-//! recoup opens all connections. On the control connection, it receives [`Notice`]s and sends [`Order`]s. To
+//! recoup opens all connections. On the control connection, it receives [`RelayEvent`]s and sends [`RelayCommand`]s. To
 //! take over a client's connection, it opens two more: one that the relay joins to the client, and one that
 //! it joins to the client's original server.
 
@@ -18,27 +18,28 @@ pub struct Hello {
     /// The token, which must match the hash in the relay's settings.
     pub token: String,
     /// What the connection is for.
-    pub wants: Wants,
+    pub wants: ConnectionPurpose,
 }
 
 /// The purpose of a connection from recoup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Wants {
-    /// Carries [`Notice`]s and [`Order`]s. The relay redirects connections while this connection is open.
+pub enum ConnectionPurpose {
+    /// Carries [`RelayEvent`]s and [`RelayCommand`]s. The relay redirects connections while this connection is open.
     Control,
     /// Takes over the client side of the connection with this ID.
     Client(u64),
     /// Takes over the server side of the connection with this ID.
     Server(u64),
-    /// Requests the [`Proof`] for the pod with this UID.
-    Proof(String),
+    /// Requests the [`InterceptionCheck`] for the pod with this UID.
+    #[serde(rename = "proof")]
+    InterceptionCheck(String),
 }
 
 /// The result of a test connection from a pod's network namespace to the `kubernetes` Service.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Proof {
+pub enum InterceptionCheck {
     /// The connection reached the relay.
     Intercepted,
     /// The connection succeeded without reaching the relay.
@@ -52,7 +53,7 @@ pub enum Proof {
 /// A message from the relay.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Notice {
+pub enum RelayEvent {
     /// The relay closed existing connections of the pods with these UIDs.
     Interrupted(BTreeSet<String>),
     /// New connections are redirected, and the clients' existing connections are closed.
@@ -80,13 +81,14 @@ pub struct Opened {
 /// A command to the relay. Each variant contains the ID of a connection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
-pub enum Order {
+pub enum RelayCommand {
     /// Forwards the connection to its server, because its client is not part of the experiment.
     Pass(u64),
     /// Resets the connection.
     Close(u64),
     /// Blackholes the connection: the client receives no more packets.
-    Deaden(u64),
+    #[serde(rename = "deaden")]
+    Blackhole(u64),
     /// Kills the client's container.
     Kill(u64),
 }

@@ -13,8 +13,9 @@ use tokio_rustls::server::TlsStream;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Body, BoxError, Proxy, answers, boxed, exchange,
+    Body, BoxError, Proxy, boxed, exchange,
     peer::{Connection, Link, Peer},
+    responses,
     upstream::Upstream,
 };
 
@@ -24,9 +25,9 @@ use crate::{
 const STREAMS: u32 = 100;
 
 /// Removes a connection from the proxy's list of open connections when dropped.
-struct Listed<'a>(&'a Proxy, u64);
+struct ConnectionGuard<'a>(&'a Proxy, u64);
 
-impl Drop for Listed<'_> {
+impl Drop for ConnectionGuard<'_> {
     fn drop(&mut self) {
         self.0.state().connections.remove(&self.1);
     }
@@ -45,7 +46,7 @@ impl Proxy {
         let id = self.state().number();
         let connection = Arc::new(Connection { id, peer, link, dead: CancellationToken::new() });
         self.state().connections.insert(id, Arc::clone(&connection));
-        let _listed = Listed(self, id);
+        let _listed = ConnectionGuard(self, id);
         let proxy = self.clone();
         let served = Arc::clone(&connection);
         let service = service_fn(move |request| {
@@ -87,7 +88,7 @@ async fn admit(
     mut request: Request<Incoming>,
 ) -> Result<Response<Body>, BoxError> {
     if !connection.link.admit(&mut request) {
-        return Ok(answers::refusal(401, Sender::ApiServer, &ApiRequest::default()));
+        return Ok(responses::error_response(401, Sender::ApiServer, &ApiRequest::default()));
     }
-    exchange::answer(proxy, connection, upstream, request.map(boxed)).await
+    exchange::respond(proxy, connection, upstream, request.map(boxed)).await
 }

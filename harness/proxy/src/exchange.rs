@@ -9,12 +9,12 @@ use hyper::{
     upgrade::{self, OnUpgrade},
 };
 use hyper_util::rt::TokioIo;
-use recoup_model::faults::{Harm, NoAnswer};
+use recoup_model::faults::{NoAnswer, RequestFault};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::{
-    Body, BoxError, Proxy, answers, boxed, creation::NewObject, peer::Connection, request, rule::Active,
-    state::Seen, upstream::Upstream, watch, websocket,
+    Body, BoxError, Proxy, boxed, creation::NewObject, peer::Connection, request, responses,
+    rule::ActiveRule, state::ProxiedRequest, upstream::Upstream, watch, websocket,
 };
 
 /// How long a write waits for the revision of a stale view. The timeout prevents a deadlock, because the
@@ -24,7 +24,7 @@ const VIEW_TIMEOUT: Duration = Duration::from_secs(2);
 /// Reports a request when dropped, so that requests that the client cancels are reported too.
 struct Report<'a> {
     proxy: &'a Proxy,
-    seen: &'a Seen,
+    seen: &'a ProxiedRequest,
     status: Option<u16>,
     applied: bool,
 }
@@ -36,7 +36,7 @@ impl Drop for Report<'_> {
 }
 
 /// Responds to a request. An error resets the HTTP/2 stream, or closes the HTTP/1.1 connection.
-pub(crate) async fn answer(
+pub(crate) async fn respond(
     proxy: Proxy,
     connection: Arc<Connection>,
     upstream: Upstream,
@@ -51,8 +51,14 @@ pub(crate) async fn answer(
     let about = request::read(request.method(), request.uri());
     let is_creation = about.verb == "create" && about.is_write() && about.name.is_empty();
     let new_object = if is_creation { NewObject::of(&mut request).await? } else { None };
-    let seen =
-        Seen { id, connection, request: about, sent, new_object, timeout: request::timeout(request.uri()) };
+    let seen = ProxiedRequest {
+        id,
+        connection,
+        request: about,
+        sent,
+        new_object,
+        timeout: request::timeout(request.uri()),
+    };
     let mut report = Report { proxy: &proxy, seen: &seen, status: None, applied: false };
     if seen.request.is_watch() {
         // Disable compression, because the proxy cannot append an event to a compressed stream.
@@ -92,31 +98,34 @@ pub(crate) async fn answer(
 /// request must be forwarded.
 fn before<'a>(
     proxy: &'a Proxy,
-    seen: &'a Seen,
+    seen: &'a ProxiedRequest,
     upstream: &'a Upstream,
     request: &Request<Body>,
 ) -> impl Future<Output = Result<Option<Response<Body>>, BoxError>> + use<'a> {
     let is_list = seen.request.verb == "list";
     let older = |revision| request::at_revision(request.uri(), revision);
-    let applies = |active: &Active| match active.harm {
+    let applies = |active: &ActiveRule| match active.request_fault {
         _ if follows_write(active, seen) => false,
-        Harm::Status(..) | Harm::NoAnswer(NoAnswer::Never) | Harm::Delay(_) => true,
-        Harm::OldView => is_list && older(active.rule.revision).is_some(),
-        Harm::NoAnswer(NoAnswer::Lost) | Harm::Kill | Harm::Watches(_) | Harm::DeadConnections => false,
+        RequestFault::Status(..) | RequestFault::NoAnswer(NoAnswer::Never) | RequestFault::Delay(_) => true,
+        RequestFault::OldView => is_list && older(active.rule.revision).is_some(),
+        RequestFault::NoAnswer(NoAnswer::Lost)
+        | RequestFault::Kill
+        | RequestFault::Watches(_)
+        | RequestFault::DeadConnections => false,
     };
     let mut state = proxy.state();
-    let taken = state.take(seen, applies).map(|(rule, harm)| {
-        let old_view = match harm {
-            Harm::OldView => older(rule.revision).map(|uri| copy(request, uri)),
+    let taken = state.take(seen, applies).map(|(rule, request_fault)| {
+        let old_view = match request_fault {
+            RequestFault::OldView => older(rule.revision).map(|uri| copy(request, uri)),
             _ => None,
         };
         if old_view.is_none() {
             state.hit(rule.step, seen);
         }
-        (rule, harm, old_view, state.released.clone())
+        (rule, request_fault, old_view, state.released.clone())
     });
     async move {
-        let Some((rule, harm, old_view, released)) = taken else { return Ok(None) };
+        let Some((rule, request_fault, old_view, released)) = taken else { return Ok(None) };
         if let Some(old_view) = old_view {
             // If the revision was compacted, forward the original list, which could never fail for that
             // reason.
@@ -130,9 +139,11 @@ fn before<'a>(
         if let Some(delay) = rule.settings.delay {
             released.run_until_cancelled(sleep(delay.0)).await;
         }
-        match harm {
-            Harm::Status(code, from) => Ok(Some(answers::refusal(code, from, &seen.request))),
-            Harm::Delay(_) => Ok(None),
+        match request_fault {
+            RequestFault::Status(code, from) => {
+                Ok(Some(responses::error_response(code, from, &seen.request)))
+            }
+            RequestFault::Delay(_) => Ok(None),
             _ => {
                 released.cancelled().await;
                 Err("a rule withheld the response".into())
@@ -142,14 +153,17 @@ fn before<'a>(
 }
 
 /// Returns true if the request is forwarded to the server before the rule acts on it.
-fn follows_write(active: &Active, seen: &Seen) -> bool {
-    active.harm.follows_write() || active.rule.settings.delays_answer() || needs_object(active.harm, seen)
+fn follows_write(active: &ActiveRule, seen: &ProxiedRequest) -> bool {
+    active.request_fault.follows_write()
+        || active.rule.settings.delays_answer()
+        || needs_object(active.request_fault, seen)
 }
 
 /// Returns true if the rule responds to the creation of a named object with AlreadyExists. The request is
 /// then forwarded first, so that the object really exists and watches report it.
-fn needs_object(harm: Harm, seen: &Seen) -> bool {
-    matches!(harm, Harm::Status(409, _)) && seen.new_object.as_ref().is_some_and(NewObject::has_name)
+fn needs_object(request_fault: RequestFault, seen: &ProxiedRequest) -> bool {
+    matches!(request_fault, RequestFault::Status(409, _))
+        && seen.new_object.as_ref().is_some_and(NewObject::has_name)
 }
 
 /// Copies a read request, with another URL.
@@ -164,30 +178,30 @@ fn copy(request: &Request<Body>, uri: Uri) -> Request<Body> {
 /// Applies the first matching rule to a write that the server has already applied.
 async fn after_write(
     proxy: &Proxy,
-    seen: &Seen,
+    seen: &ProxiedRequest,
     response: Response<Body>,
 ) -> Result<Response<Body>, BoxError> {
-    let (harm, released) = {
+    let (request_fault, released) = {
         let mut state = proxy.state();
-        let Some((rule, harm)) = state.take(seen, |active| follows_write(active, seen)) else {
+        let Some((rule, request_fault)) = state.take(seen, |active| follows_write(active, seen)) else {
             return Ok(response);
         };
         state.hit(rule.step, seen);
-        (harm, state.released.clone())
+        (request_fault, state.released.clone())
     };
-    if let Harm::Delay(delay) = harm {
+    if let RequestFault::Delay(delay) = request_fault {
         released.run_until_cancelled(sleep(delay.0)).await;
         return Ok(response);
     }
-    if harm == Harm::Kill {
+    if request_fault == RequestFault::Kill {
         seen.connection.link.kill();
         // The client must not receive the response. The connection closes when the client dies.
         released.cancelled().await;
     }
     // Read the response to its end, so that the server does not see a cancelled request.
     response.into_body().collect().await?;
-    match harm {
-        Harm::Status(code, from) => Ok(answers::refusal(code, from, &seen.request)),
+    match request_fault {
+        RequestFault::Status(code, from) => Ok(responses::error_response(code, from, &seen.request)),
         _ => Err("a rule dropped the response".into()),
     }
 }

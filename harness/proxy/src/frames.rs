@@ -3,7 +3,7 @@
 use hyper::body::Bytes;
 use serde_json::json;
 
-use crate::{answers::status, websocket_frames::last_message};
+use crate::{responses::status, websocket_frames::last_message};
 
 const EXPIRED: &str = "too old resource version";
 

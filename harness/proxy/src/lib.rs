@@ -4,7 +4,6 @@
 //! A [`Proxy`] holds the rules. Connections reach it from the [`Relay`] on a node, or from a [`LocalProxy`]
 //! on this host.
 
-mod answers;
 mod connection;
 mod copies;
 mod creation;
@@ -16,6 +15,7 @@ mod local;
 mod peer;
 mod relay;
 mod request;
+mod responses;
 mod rule;
 mod state;
 mod upstream;
@@ -27,10 +27,10 @@ pub use error::ProxyError;
 pub use identity::{Identities, Signer};
 pub use local::LocalProxy;
 pub use peer::Peer;
-pub use recoup_node::relay_protocol::Proof;
-pub use relay::{Admission, Admitted, Door, Relay, Token};
+pub use recoup_node::relay_protocol::InterceptionCheck;
+pub use relay::{Admission, AdmissionDecision, Relay, RelayConnector, Token};
 pub use rule::Rule;
-pub use state::{Armed, Observing, Proxy};
+pub use state::{ObserverGuard, Proxy, RuleGuard};
 
 type BoxError = Box<dyn std::error::Error + Send + Sync>;
 type Body = http_body_util::combinators::UnsyncBoxBody<hyper::body::Bytes, BoxError>;

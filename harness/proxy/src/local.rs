@@ -98,9 +98,9 @@ impl LocalProxy {
         let killed = CancellationToken::new();
         let process = proxy.state().number() as u32;
         let bearer = hash_token(&format!("Bearer {}", token.0));
-        let door = Door { proxy, acceptor, upstream, bearer, process, killed: killed.clone() };
+        let endpoint = LocalEndpoint { proxy, acceptor, upstream, bearer, process, killed: killed.clone() };
         let mut serving = JoinSet::new();
-        serving.spawn(door.accept(TcpListener::from_std(listener)?));
+        serving.spawn(endpoint.accept(TcpListener::from_std(listener)?));
         Ok(LocalProxy { url, certificate: own.cert.der().to_vec(), token, files, killed, _serving: serving })
     }
 
@@ -137,7 +137,7 @@ fn private_file(text: &str) -> io::Result<NamedTempFile> {
 }
 
 #[derive(Clone)]
-struct Door {
+struct LocalEndpoint {
     proxy: Proxy,
     acceptor: TlsAcceptor,
     upstream: Upstream,
@@ -149,7 +149,7 @@ struct Door {
     killed: CancellationToken,
 }
 
-impl Door {
+impl LocalEndpoint {
     async fn accept(self, listener: TcpListener) {
         let mut connections = JoinSet::new();
         loop {
@@ -166,7 +166,7 @@ impl Door {
 
     async fn serve(self, client: TcpStream) -> io::Result<()> {
         client.set_nodelay(true)?;
-        let link = LocalLink { socket: SockRef::from(&client).try_clone()?, door: self.clone() };
+        let link = LocalLink { socket: SockRef::from(&client).try_clone()?, endpoint: self.clone() };
         let instance = Instance { name: Client::LOCAL.to_string(), ..Instance::default() };
         let peer = Peer { instance, clients: vec![Client::LOCAL] };
         let client = self.acceptor.accept(client).await?;
@@ -178,24 +178,24 @@ impl Door {
 struct LocalLink {
     #[cfg_attr(not(target_os = "linux"), expect(dead_code, reason = "only Linux has filters on sockets"))]
     socket: Socket,
-    door: Door,
+    endpoint: LocalEndpoint,
 }
 
 impl Link for LocalLink {
     /// Drops incoming packets with a socket filter. Where that is unavailable, the proxy still sends no data,
     /// but the kernel acknowledges the client's packets.
-    fn deaden(&self) {
+    fn blackhole(&self) {
         // `BPF_RET` with 0 drops every packet.
         #[cfg(target_os = "linux")]
         let _ = self.socket.attach_filter(&[socket2::SockFilter::new(0x06, 0, 0, 0)]);
     }
 
     fn container(&self) -> u32 {
-        self.door.process
+        self.endpoint.process
     }
 
     fn kill(&self) {
-        self.door.killed.cancel();
+        self.endpoint.killed.cancel();
     }
 
     fn admit(&self, request: &mut Request<Incoming>) -> bool {
@@ -203,6 +203,6 @@ impl Link for LocalLink {
         request.headers_mut().remove(HOST);
         *request.uri_mut() = request.uri().path_and_query().cloned().map(Uri::from).unwrap_or_default();
         *request.version_mut() = Version::HTTP_11;
-        given.is_some_and(|given| given.to_str().is_ok_and(|given| hash_token(given) == self.door.bearer))
+        given.is_some_and(|given| given.to_str().is_ok_and(|given| hash_token(given) == self.endpoint.bearer))
     }
 }

@@ -16,7 +16,7 @@ pub struct Peer {
 /// Operations on a connection that must run on the client's node or host.
 pub(crate) trait Link: Send + Sync {
     /// Drops all further packets to the client, without closing the connection.
-    fn deaden(&self);
+    fn blackhole(&self);
 
     /// Resets a dead connection.
     fn close(&self) {}

@@ -11,7 +11,9 @@ use std::{
 use futures::future::BoxFuture;
 use recoup_node::{
     hash_token,
-    relay_protocol::{Hello, Notice, Opened, Order, Proof, RELAY_PORT, Wants},
+    relay_protocol::{
+        ConnectionPurpose, Hello, InterceptionCheck, Opened, RELAY_PORT, RelayCommand, RelayEvent,
+    },
     to_hex,
 };
 use serde::Serialize;
@@ -50,22 +52,22 @@ impl Token {
 }
 
 /// The decision about a new connection.
-pub enum Admitted {
+pub enum AdmissionDecision {
     /// The connection belongs to a client of the experiment, and goes through the proxy.
     Client(Peer),
     /// The connection belongs to an exempt pod or process, and goes directly to the API server.
-    Bystander,
+    Exempt,
     /// The owner is unknown. The connection is reset, so that no client bypasses the proxy.
     Unknown,
 }
 
 /// A callback that classifies each new connection.
-pub type Admission = Arc<dyn Fn(Opened) -> BoxFuture<'static, Admitted> + Send + Sync>;
+pub type Admission = Arc<dyn Fn(Opened) -> BoxFuture<'static, AdmissionDecision> + Send + Sync>;
 
 /// The control connection to a relay. The node redirects connections until this is dropped.
 pub struct Relay {
     /// Opens further connections to the relay.
-    pub door: Door,
+    pub connector: RelayConnector,
     /// The UIDs of the pods whose open connections the relay closed when it started.
     pub interrupted: BTreeSet<String>,
     notices: Lines<BufReader<OwnedReadHalf>>,
@@ -76,26 +78,29 @@ pub struct Relay {
 
 /// Opens further connections to a relay.
 #[derive(Clone)]
-pub struct Door {
+pub struct RelayConnector {
     address: SocketAddr,
     token: Token,
 }
 
-impl Door {
+impl RelayConnector {
     /// Tests the interception: the relay connects to the API from the network namespace of the pod with this
     /// UID.
     ///
     /// # Errors
     /// If the relay does not respond.
-    pub async fn prove(&self, pod: &str) -> io::Result<Proof> {
+    pub async fn prove(&self, pod: &str) -> io::Result<InterceptionCheck> {
         let asking = async {
-            BufReader::new(self.open(Wants::Proof(pod.to_owned())).await?).lines().next_line().await
+            BufReader::new(self.open(ConnectionPurpose::InterceptionCheck(pod.to_owned())).await?)
+                .lines()
+                .next_line()
+                .await
         };
-        let answer = timeout(READY_LIMIT, asking).await??.ok_or(io::ErrorKind::UnexpectedEof)?;
-        Ok(serde_json::from_str(&answer)?)
+        let response = timeout(READY_LIMIT, asking).await??.ok_or(io::ErrorKind::UnexpectedEof)?;
+        Ok(serde_json::from_str(&response)?)
     }
 
-    async fn open(&self, wants: Wants) -> io::Result<TcpStream> {
+    async fn open(&self, wants: ConnectionPurpose) -> io::Result<TcpStream> {
         let mut stream = TcpStream::connect(self.address).await?;
         stream.set_nodelay(true)?;
         send(&mut stream, Hello { token: self.token.0.clone(), wants }).await?;
@@ -107,30 +112,30 @@ async fn send(to: &mut (impl AsyncWrite + Unpin), message: impl Serialize) -> io
     to.write_all((serde_json::to_string(&message)? + "\n").as_bytes()).await
 }
 
-async fn receive(notices: &mut Lines<BufReader<OwnedReadHalf>>) -> io::Result<Notice> {
+async fn receive(notices: &mut Lines<BufReader<OwnedReadHalf>>) -> io::Result<RelayEvent> {
     Ok(serde_json::from_str(&notices.next_line().await?.ok_or(io::ErrorKind::UnexpectedEof)?)?)
 }
 
 struct RelayLink {
     id: u64,
     container: u32,
-    orders: mpsc::UnboundedSender<Order>,
+    orders: mpsc::UnboundedSender<RelayCommand>,
 }
 
 impl RelayLink {
-    fn order(&self, order: fn(u64) -> Order) {
+    fn order(&self, order: fn(u64) -> RelayCommand) {
         // Sending fails only if the relay exited, which also closed the connection.
         let _ = self.orders.send(order(self.id));
     }
 }
 
 impl Link for RelayLink {
-    fn deaden(&self) {
-        self.order(Order::Deaden);
+    fn blackhole(&self) {
+        self.order(RelayCommand::Blackhole);
     }
 
     fn close(&self) {
-        self.order(Order::Close);
+        self.order(RelayCommand::Close);
     }
 
     fn container(&self) -> u32 {
@@ -138,7 +143,7 @@ impl Link for RelayLink {
     }
 
     fn kill(&self) {
-        self.order(Order::Kill);
+        self.order(RelayCommand::Kill);
     }
 }
 
@@ -149,11 +154,11 @@ impl Relay {
     /// # Errors
     /// If the relay is unreachable, or its node cannot redirect connections.
     pub async fn connect(node: IpAddr, token: Token) -> Result<Relay, ProxyError> {
-        let door = Door { address: SocketAddr::new(node, RELAY_PORT), token };
+        let connector = RelayConnector { address: SocketAddr::new(node, RELAY_PORT), token };
         let connecting = async {
-            let (notices, orders) = door.open(Wants::Control).await?.into_split();
+            let (notices, orders) = connector.open(ConnectionPurpose::Control).await?.into_split();
             let mut relay = Relay {
-                door: door.clone(),
+                connector: connector.clone(),
                 interrupted: BTreeSet::new(),
                 notices: BufReader::new(notices).lines(),
                 orders,
@@ -161,15 +166,16 @@ impl Relay {
             };
             loop {
                 match receive(&mut relay.notices).await? {
-                    Notice::Ready => return Ok(relay),
-                    Notice::Interrupted(pods) => relay.interrupted = pods,
-                    Notice::Refused(why) => return Err(ProxyError::Refused(why)),
-                    Notice::Opened(opened) => relay.early.push(opened),
+                    RelayEvent::Ready => return Ok(relay),
+                    RelayEvent::Interrupted(pods) => relay.interrupted = pods,
+                    RelayEvent::Refused(why) => return Err(ProxyError::Refused(why)),
+                    RelayEvent::Opened(opened) => relay.early.push(opened),
                 }
             }
         };
-        let answer = timeout(READY_LIMIT, connecting).await;
-        answer.map_err(|_| io::Error::other(format!("the relay at {} did not respond", door.address)))?
+        let response = timeout(READY_LIMIT, connecting).await;
+        response
+            .map_err(|_| io::Error::other(format!("the relay at {} did not respond", connector.address)))?
     }
 
     /// Serves the connections of the node's clients until the control connection fails, and returns that
@@ -185,25 +191,25 @@ impl Relay {
         loop {
             for opened in self.early.drain(..) {
                 let link = RelayLink { id: opened.id, container: opened.container, orders: orders.clone() };
-                let door = self.door.clone();
+                let connector = self.connector.clone();
                 let proxy = proxy.clone();
                 let identities = Arc::clone(&identities);
                 let admitting = admission(opened);
                 connections.spawn(async move {
                     let peer = match admitting.await {
-                        Admitted::Client(peer) => peer,
-                        Admitted::Bystander => return link.order(Order::Pass),
-                        Admitted::Unknown => return link.close(),
+                        AdmissionDecision::Client(peer) => peer,
+                        AdmissionDecision::Exempt => return link.order(RelayCommand::Pass),
+                        AdmissionDecision::Unknown => return link.close(),
                     };
                     let client = peer.instance.title();
-                    if let Err(error) = take_over(&door, &proxy, &identities, peer, link).await {
+                    if let Err(error) = take_over(&connector, &proxy, &identities, peer, link).await {
                         tracing::debug!(client, %error, "a connection closed before its first request");
                     }
                 });
             }
             let done = tokio::select! {
                 notice = receive(&mut self.notices) => notice.map(|notice| {
-                    if let Notice::Opened(opened) = notice {
+                    if let RelayEvent::Opened(opened) = notice {
                         self.early.push(opened);
                     }
                 }),
@@ -218,14 +224,16 @@ impl Relay {
 }
 
 async fn take_over(
-    door: &Door,
+    connector: &RelayConnector,
     proxy: &Proxy,
     identities: &Identities,
     peer: Peer,
     link: RelayLink,
 ) -> Result<(), BoxError> {
-    let (server, client) =
-        tokio::try_join!(door.open(Wants::Server(link.id)), door.open(Wants::Client(link.id)))?;
+    let (server, client) = tokio::try_join!(
+        connector.open(ConnectionPurpose::Server(link.id)),
+        connector.open(ConnectionPurpose::Client(link.id))
+    )?;
     let (client, server) = identities.handshake(client, server).await?;
     let closing = CancellationToken::new();
     let upstream = upstream::open(server, closing.clone()).await?;

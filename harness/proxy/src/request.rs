@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_list_that_accepts_a_cached_answer_gets_an_older_one() {
+    fn only_a_list_that_accepts_a_cached_response_gets_an_older_one() {
         let older = |query: &str| Some(at_revision(&format!("/p?{query}").parse().ok()?, 50)?.to_string());
         let exact = "resourceVersion=50&resourceVersionMatch=Exact";
         assert_eq!(older("limit=500&resourceVersion=0"), Some(format!("/p?limit=500&{exact}")));

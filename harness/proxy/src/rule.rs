@@ -2,7 +2,7 @@
 
 use recoup_model::{
     cluster::{client::Client, request::ApiRequest},
-    faults::{Harm, RequestsStep, WatchFault},
+    faults::{RequestFault, RequestsStep, WatchFault},
     random::SplitMix64,
 };
 use tokio::sync::watch;
@@ -36,9 +36,9 @@ impl Rule {
 }
 
 /// The state of a rule that is installed in the proxy.
-pub(crate) struct Active {
+pub(crate) struct ActiveRule {
     pub rule: Rule,
-    pub harm: Harm,
+    pub request_fault: RequestFault,
     /// The number of requests or connections affected so far.
     pub hits: watch::Sender<u32>,
     /// Cancelled when the rule is removed.
@@ -55,10 +55,10 @@ pub(crate) struct Active {
     random: SplitMix64,
 }
 
-impl Active {
-    pub fn new(rule: Rule, harm: Harm) -> Active {
-        Active {
-            harm,
+impl ActiveRule {
+    pub fn new(rule: Rule, request_fault: RequestFault) -> ActiveRule {
+        ActiveRule {
+            request_fault,
             hits: watch::Sender::new(0),
             over: CancellationToken::new(),
             is_dormant: rule.settings.matching.from_action.is_some(),
@@ -82,17 +82,17 @@ impl Active {
             && pod.as_ref().is_none_or(|pod| *pod == peer.instance.name)
             && request.is_none_or(|request| settings.matching.matches(request));
         self.matches += u32::from(matches);
-        let is_hit = matches
+        let is_affected = matches
             && self.matches >= settings.nth.unwrap_or(1)
             && self.rule.quota().is_none_or(|quota| self.taken < quota)
             && settings.share.is_none_or(|share| self.random.draw() % 1_000_000 < u64::from(share.0));
-        self.taken += u32::from(is_hit);
-        is_hit
+        self.taken += u32::from(is_affected);
+        is_affected
     }
 }
 
 /// A fault that a rule injects into a watch.
-pub(crate) struct Strike {
+pub(crate) struct WatchInjection {
     pub fault: WatchFault,
     /// Cancelled at the end of a rule with a duration.
     pub until: Option<CancellationToken>,

@@ -12,10 +12,10 @@ use recoup_model::{
         objects::ObjectRef,
         request::{ApiRequest, RequestMatch},
     },
-    faults::Harm,
+    faults::RequestFault,
     record::{
         event::Event,
-        request::{EndedBy, Exchange, Instance, RuleHit},
+        request::{EndedBy, Exchange, Instance, RuleMatch},
     },
     time::Offset,
 };
@@ -28,7 +28,7 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     creation::NewObject,
     peer::Connection,
-    rule::{Active, Rule, Strike},
+    rule::{ActiveRule, Rule, WatchInjection},
 };
 
 /// The maximum number of requests reported per experiment. They take 20 MB of memory.
@@ -51,7 +51,7 @@ struct Observer {
 
 /// A request in flight.
 #[derive(Clone)]
-pub(crate) struct Seen {
+pub(crate) struct ProxiedRequest {
     pub id: u64,
     pub connection: Arc<Connection>,
     pub request: ApiRequest,
@@ -62,16 +62,16 @@ pub(crate) struct Seen {
 }
 
 struct OpenWatch {
-    seen: Seen,
+    seen: ProxiedRequest,
     /// Sends faults to the watch. `None` once a rule has ended the watch.
-    strikes: Option<mpsc::UnboundedSender<Strike>>,
+    injections: Option<mpsc::UnboundedSender<WatchInjection>>,
 }
 
 #[derive(Default)]
 pub(crate) struct State {
     next: u64,
     observer: Option<Observer>,
-    rules: Vec<Active>,
+    rules: Vec<ActiveRule>,
     /// When each request last succeeded, and who sent it. Persists across experiments.
     senders: BTreeMap<ApiRequest, (Instant, Instance)>,
     /// The named objects of [`STORES`] that clients have created.
@@ -94,22 +94,22 @@ impl Proxy {
         &self,
         clock: impl Fn(Instant) -> Offset + Send + 'static,
         tell: impl Fn(Event) + Send + 'static,
-    ) -> Observing {
+    ) -> ObserverGuard {
         let mut state = self.state();
         state.observer = Some(Observer { clock: Box::new(clock), tell: Box::new(tell), requests: 0 });
-        let unharmed = state.watches.values().filter(|watch| watch.strikes.is_some());
-        let open: Vec<Seen> = unharmed.map(|watch| watch.seen.clone()).collect();
+        let unaffected = state.watches.values().filter(|watch| watch.injections.is_some());
+        let open: Vec<ProxiedRequest> = unaffected.map(|watch| watch.seen.clone()).collect();
         open.iter().for_each(|seen| state.answered(seen, Some(200), true));
-        Observing(self.clone())
+        ObserverGuard(self.clone())
     }
 
     /// Adds a rule, and applies it to the open watches and connections. Earlier rules take precedence.
-    pub fn arm(&self, rule: Rule) -> Armed {
+    pub fn arm(&self, rule: Rule) -> RuleGuard {
         // The fallback is never used: loading a suite rejects a step without a fault.
-        let harm = rule.settings.harm().unwrap_or(Harm::DeadConnections);
-        let active = Active::new(rule.clone(), harm);
+        let request_fault = rule.settings.harm().unwrap_or(RequestFault::DeadConnections);
+        let active = ActiveRule::new(rule.clone(), request_fault);
         let exercised = active.exercised.clone();
-        let armed = Armed { proxy: self.clone(), hits: active.hits.subscribe(), rule, exercised };
+        let armed = RuleGuard { proxy: self.clone(), hits: active.hits.subscribe(), rule, exercised };
         let mut state = self.state();
         let index = state.rules.len();
         state.rules.push(active);
@@ -191,7 +191,7 @@ impl State {
         for id in Vec::from_iter(self.watches.keys().copied()) {
             self.offer_watch(rule, id);
         }
-        if self.rules[rule].harm == Harm::DeadConnections {
+        if self.rules[rule].request_fault == RequestFault::DeadConnections {
             // An upgraded WebSocket connection is not in `connections`, so find it through its watch.
             let of_watches = self.watches.values().map(|watch| &watch.seen.connection);
             let mut open = self.connections.clone();
@@ -202,7 +202,7 @@ impl State {
         }
     }
 
-    fn remember(&mut self, seen: &Seen) {
+    fn remember(&mut self, seen: &ProxiedRequest) {
         if self.senders.len() >= MOST_REMEMBERED {
             let mut times: Vec<Instant> = self.senders.values().map(|(sent, _)| *sent).collect();
             let median = *times.select_nth_unstable(MOST_REMEMBERED / 2).1;
@@ -211,7 +211,7 @@ impl State {
         self.senders.insert(seen.request.clone(), (seen.sent, seen.connection.peer.instance.clone()));
     }
 
-    fn note_creation(&mut self, seen: &Seen) {
+    fn note_creation(&mut self, seen: &ProxiedRequest) {
         let ApiRequest { namespace, resource, group, name, dry_run, .. } = &seen.request;
         let name = seen.new_object.as_ref().map_or(name.as_str(), NewObject::name);
         if STORES.contains(&resource.as_str())
@@ -231,7 +231,7 @@ impl State {
     /// lists.
     pub fn pending_view(&self) -> Option<CancellationToken> {
         let begun = self.rules.iter().filter(|active| {
-            active.harm == Harm::OldView
+            active.request_fault == RequestFault::OldView
                 && active.rule.settings.matching.from_action.is_some()
                 && !active.is_dormant
         });
@@ -251,7 +251,7 @@ impl State {
     }
 
     /// Reports a request, with the status that the client received.
-    pub fn answered(&mut self, seen: &Seen, status: Option<u16>, applied: bool) {
+    pub fn answered(&mut self, seen: &ProxiedRequest, status: Option<u16>, applied: bool) {
         // A server-side apply can also create an object.
         if status == Some(201) || (applied && seen.request.verb == "create") {
             self.note_creation(seen);
@@ -282,32 +282,36 @@ impl State {
 
     /// Returns the first rule that passes the filter and selects the request. The request counts as affected
     /// only once [`State::hit`] is called.
-    pub fn take(&mut self, seen: &Seen, wanted: impl Fn(&Active) -> bool) -> Option<(Rule, Harm)> {
-        let mut rules = self.rules.iter_mut().filter(|active| wanted(active));
+    pub fn take(
+        &mut self,
+        seen: &ProxiedRequest,
+        expected: impl Fn(&ActiveRule) -> bool,
+    ) -> Option<(Rule, RequestFault)> {
+        let mut rules = self.rules.iter_mut().filter(|active| expected(active));
         let peer = &seen.connection.peer;
         rules.find_map(|active| {
-            active.take(peer, Some(&seen.request)).then(|| (active.rule.clone(), active.harm))
+            active.take(peer, Some(&seen.request)).then(|| (active.rule.clone(), active.request_fault))
         })
     }
 
     /// Reports that the rule of a step affected a request.
-    pub fn hit(&self, step: u32, seen: &Seen) {
+    pub fn hit(&self, step: u32, seen: &ProxiedRequest) {
         let by = seen.connection.peer.instance.clone();
-        self.count(RuleHit { step, by, ids: vec![seen.id], request: Some(seen.request.clone()) });
+        self.count(RuleMatch { step, by, ids: vec![seen.id], request: Some(seen.request.clone()) });
     }
 
-    fn count(&self, hit: RuleHit) {
+    fn count(&self, hit: RuleMatch) {
         let Some(active) = self.rules.iter().find(|active| active.rule.step == hit.step) else { return };
         if *active.hits.borrow() < MOST_REQUESTS {
-            self.tell(Event::RuleHit(Box::new(hit)));
+            self.tell(Event::RuleMatch(Box::new(hit)));
         }
         active.hits.send_modify(|hits| *hits += 1);
     }
 
     /// Registers a watch that the server accepted. Returns the channel on which the watch receives faults.
-    pub fn open_watch(&mut self, seen: &Seen) -> mpsc::UnboundedReceiver<Strike> {
-        let (strikes, received) = mpsc::unbounded_channel();
-        self.watches.insert(seen.id, OpenWatch { seen: seen.clone(), strikes: Some(strikes) });
+    pub fn open_watch(&mut self, seen: &ProxiedRequest) -> mpsc::UnboundedReceiver<WatchInjection> {
+        let (injections, received) = mpsc::unbounded_channel();
+        self.watches.insert(seen.id, OpenWatch { seen: seen.clone(), injections: Some(injections) });
         for index in 0..self.rules.len() {
             // A rule for all open watches is about to be removed once it has matched, and must not affect new
             // watches.
@@ -326,17 +330,17 @@ impl State {
 
     fn offer_watch(&mut self, rule: usize, id: u64) {
         let active = &mut self.rules[rule];
-        let Harm::Watches(fault) = active.harm else { return };
+        let RequestFault::Watches(fault) = active.request_fault else { return };
         let Some(watch) = self.watches.get_mut(&id) else { return };
-        let Some(strikes) = &watch.strikes else { return };
+        let Some(injections) = &watch.injections else { return };
         if !active.take(&watch.seen.connection.peer, Some(&watch.seen.request)) {
             return;
         }
         let until = active.rule.settings.duration.map(|_| active.over.clone());
         // Sending fails only if the watch is just closing.
-        let _ = strikes.send(Strike { fault, until, released: self.released.clone() });
-        if active.harm.ends_watch() {
-            watch.strikes = None;
+        let _ = injections.send(WatchInjection { fault, until, released: self.released.clone() });
+        if active.request_fault.ends_watch() {
+            watch.injections = None;
         }
         let step = active.rule.step;
         let seen = watch.seen.clone();
@@ -348,25 +352,25 @@ impl State {
         if connection.dead.is_cancelled() || !active.take(&connection.peer, None) {
             return;
         }
-        connection.link.deaden();
+        connection.link.blackhole();
         connection.dead.cancel();
         let mut ids = Vec::new();
         for watch in self.watches.values_mut() {
-            if watch.seen.connection.id == connection.id && watch.strikes.take().is_some() {
+            if watch.seen.connection.id == connection.id && watch.injections.take().is_some() {
                 ids.push(watch.seen.id);
             }
         }
         let hit =
-            RuleHit { step: active.rule.step, by: connection.peer.instance.clone(), ids, request: None };
+            RuleMatch { step: active.rule.step, by: connection.peer.instance.clone(), ids, request: None };
         self.count(hit);
     }
 }
 
 /// An observer of a proxy. Dropping it also ends the requests, watches and connections that rules have left
 /// hanging.
-pub struct Observing(Proxy);
+pub struct ObserverGuard(Proxy);
 
-impl Drop for Observing {
+impl Drop for ObserverGuard {
     fn drop(&mut self) {
         let mut state = self.0.state();
         state.observer = None;
@@ -375,36 +379,36 @@ impl Drop for Observing {
 }
 
 /// A guard for an installed rule. Dropping it removes the rule from the proxy.
-pub struct Armed {
+pub struct RuleGuard {
     proxy: Proxy,
     rule: Rule,
     hits: watch::Receiver<u32>,
     exercised: CancellationToken,
 }
 
-impl Armed {
+impl RuleGuard {
     /// Removes the rule once it has finished or `early` is cancelled. Returns the number of requests or
     /// connections that it affected.
     pub async fn finish(mut self, early: &CancellationToken) -> u32 {
         let settings = &self.rule.settings;
         let hits = &mut self.hits;
-        let wanted = self.rule.quota().unwrap_or(1);
-        let lasting = async {
+        let expected = self.rule.quota().unwrap_or(1);
+        let running = async {
             let limit =
                 if settings.matching.from_action.is_some() { Duration::MAX } else { settings.limit().0 };
-            let is_hit = timeout(limit, hits.wait_for(|hits| *hits >= wanted)).await.is_ok();
-            if is_hit && let Some(duration) = settings.duration {
+            let is_affected = timeout(limit, hits.wait_for(|hits| *hits >= expected)).await.is_ok();
+            if is_affected && let Some(duration) = settings.duration {
                 sleep(duration.0).await;
             }
         };
-        early.run_until_cancelled(self.exercised.run_until_cancelled(lasting)).await;
+        early.run_until_cancelled(self.exercised.run_until_cancelled(running)).await;
         let hits = self.hits.clone();
         drop(self);
         *hits.borrow()
     }
 }
 
-impl Drop for Armed {
+impl Drop for RuleGuard {
     fn drop(&mut self) {
         let mut state = self.proxy.state();
         let step = self.rule.step;

@@ -15,7 +15,7 @@ use tokio::{
     time::{Instant, sleep_until},
 };
 
-use crate::{Body, BoxError, Proxy, boxed, frames::Frames, rule::Strike, state::Seen};
+use crate::{Body, BoxError, Proxy, boxed, frames::Frames, rule::WatchInjection, state::ProxiedRequest};
 
 /// The maximum number of delayed chunks buffered per watch. Further chunks wait at the server, which delays
 /// them more.
@@ -30,8 +30,8 @@ struct Watch {
     /// The server's response body. `None` once it has ended or a rule has ended the watch.
     server: Option<Body>,
     frames: Frames,
-    strikes: mpsc::UnboundedReceiver<Strike>,
-    strike: Option<Strike>,
+    injections: mpsc::UnboundedReceiver<WatchInjection>,
+    injection: Option<WatchInjection>,
     /// The delayed chunks, each with the time at which it is due.
     held: VecDeque<(Instant, Part)>,
     /// Set once the last chunk was sent to the client.
@@ -39,20 +39,20 @@ struct Watch {
 }
 
 /// Wraps the response of an accepted watch, so that rules can affect its body.
-pub(crate) fn follow(proxy: &Proxy, seen: &Seen, response: Response<Body>) -> Response<Body> {
+pub(crate) fn follow(proxy: &Proxy, seen: &ProxiedRequest, response: Response<Body>) -> Response<Body> {
     let frames = Frames::of(response.headers().get(CONTENT_TYPE).map_or(&[], |content| content.as_bytes()));
     response.map(|server| under_rules(proxy, seen, frames, server))
 }
 
 /// Returns a body that yields the server's events with the rules applied.
-pub(crate) fn under_rules(proxy: &Proxy, seen: &Seen, frames: Frames, server: Body) -> Body {
+pub(crate) fn under_rules(proxy: &Proxy, seen: &ProxiedRequest, frames: Frames, server: Body) -> Body {
     let watch = Watch {
         proxy: proxy.clone(),
         id: seen.id,
         server: Some(server),
         frames,
-        strikes: proxy.state().open_watch(seen),
-        strike: None,
+        injections: proxy.state().open_watch(seen),
+        injection: None,
         held: VecDeque::new(),
         ended_by: None,
     };
@@ -68,21 +68,22 @@ impl Watch {
             return None;
         }
         let part = loop {
-            let ends = |strike: &mut Strike| match strike.fault {
+            let ends = |injection: &mut WatchInjection| match injection.fault {
                 WatchFault::Cut | WatchFault::Silent => true,
                 WatchFault::Expired => !self.frames.is_inside(),
                 WatchFault::Late(_) => false,
             };
-            if let Some(strike) = self.strike.take_if(ends) {
-                return self.end(strike).await;
+            if let Some(injection) = self.injection.take_if(ends) {
+                return self.end(injection).await;
             }
             let due = self.held.front().map(|(due, _)| *due);
             // Release delayed events when the experiment finishes, so that they do not affect the next one.
-            let released = self.strike.as_ref().map(|strike| strike.released.clone()).unwrap_or_default();
+            let released =
+                self.injection.as_ref().map(|injection| injection.released.clone()).unwrap_or_default();
             let server = if self.held.len() < MOST_HELD { self.server.as_mut() } else { None };
             tokio::select! {
                 biased;
-                Some(strike) = self.strikes.recv() => self.strike = Some(strike),
+                Some(injection) = self.injections.recv() => self.injection = Some(injection),
                 _ = released.run_until_cancelled(sleep_until(due.unwrap_or_else(Instant::now))), if due.is_some() => {
                     break self.held.pop_front().and_then(|(_, part)| part);
                 }
@@ -105,8 +106,8 @@ impl Watch {
     }
 
     fn delay(&self) -> Option<Duration> {
-        match &self.strike {
-            Some(Strike { fault: WatchFault::Late(delay), until: Some(until), .. })
+        match &self.injection {
+            Some(WatchInjection { fault: WatchFault::Late(delay), until: Some(until), .. })
                 if !until.is_cancelled() =>
             {
                 Some(delay.0)
@@ -117,15 +118,15 @@ impl Watch {
 
     /// Stays silent for as long as the fault requires, and then returns the last chunk: a 410 event or an
     /// error.
-    async fn end(&mut self, strike: Strike) -> Part {
+    async fn end(&mut self, injection: WatchInjection) -> Part {
         self.server = None;
-        match (strike.fault, strike.until) {
+        match (injection.fault, injection.until) {
             (WatchFault::Silent | WatchFault::Expired, Some(until)) => until.cancelled().await,
-            (WatchFault::Silent, None) => strike.released.cancelled().await,
+            (WatchFault::Silent, None) => injection.released.cancelled().await,
             _ => {}
         }
         self.ended_by = Some(EndedBy::Rule);
-        let gone = if strike.fault == WatchFault::Expired { self.frames.gone() } else { None };
+        let gone = if injection.fault == WatchFault::Expired { self.frames.gone() } else { None };
         Some(gone.ok_or_else(|| "a rule disconnected the watch".into()))
     }
 }

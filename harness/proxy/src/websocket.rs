@@ -8,12 +8,14 @@ use hyper::{body::Frame, upgrade::OnUpgrade};
 use hyper_util::rt::TokioIo;
 use tokio::io::{AsyncWriteExt as _, copy, split};
 
-use crate::{BoxError, Proxy, boxed, frames::Frames, state::Seen, watch, websocket_frames::read_frame};
+use crate::{
+    BoxError, Proxy, boxed, frames::Frames, state::ProxiedRequest, watch, websocket_frames::read_frame,
+};
 
 /// Forwards frames until the client, the server or a rule closes the watch.
 pub(crate) async fn follow(
     proxy: Proxy,
-    seen: Seen,
+    seen: ProxiedRequest,
     client: OnUpgrade,
     server: OnUpgrade,
 ) -> Result<(), BoxError> {

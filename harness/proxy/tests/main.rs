@@ -16,7 +16,7 @@ use hyper::{
 };
 use hyper_util::rt::{TokioExecutor, TokioIo};
 use recoup_model::{record::event::Event, time::Offset};
-use recoup_proxy::{Armed, LocalProxy, Observing, Proxy, Rule};
+use recoup_proxy::{LocalProxy, ObserverGuard, Proxy, Rule, RuleGuard};
 use serde_json::{Value, json};
 use tokio::{
     net::TcpStream,
@@ -38,7 +38,7 @@ struct Bench {
     events: Arc<Mutex<Vec<Event>>>,
     /// The body of each request.
     body: &'static str,
-    _observing: Observing,
+    _observing: ObserverGuard,
 }
 
 impl Bench {
@@ -72,7 +72,7 @@ impl Bench {
         Bench { proxy, local: local.unwrap(), received, watches, events, body: "", _observing }
     }
 
-    fn arm(&self, mut settings: Value) -> Armed {
+    fn arm(&self, mut settings: Value) -> RuleGuard {
         settings.as_object_mut().unwrap().entry("of").or_insert("local".into());
         let settings = serde_json::from_value(settings).unwrap();
         self.proxy.arm(Rule { step: 1, settings, nodes: Vec::new(), pod: None, seed: 7, revision: 50 })
@@ -132,7 +132,7 @@ async fn next(watch: &mut Response<Incoming>) -> Option<String> {
     Some(String::from_utf8(bytes.to_vec()).unwrap())
 }
 
-async fn hits(armed: Armed) -> u32 {
+async fn hits(armed: RuleGuard) -> u32 {
     let now = CancellationToken::new();
     now.cancel();
     armed.finish(&now).await
@@ -195,7 +195,7 @@ async fn refusals_look_like_those_of_their_senders() {
 }
 
 #[tokio::test]
-async fn only_the_answer_to_a_write_that_was_applied_is_lost() {
+async fn only_the_response_to_a_write_that_was_applied_is_lost() {
     let bench = Bench::new();
     let armed = bench.arm(json!({"answer": "lost"}));
     assert_eq!(bench.status("GET", PODS).await, Some(200));
@@ -209,7 +209,7 @@ async fn only_the_answer_to_a_write_that_was_applied_is_lost() {
 }
 
 #[tokio::test]
-async fn a_write_is_applied_before_its_late_answer() {
+async fn a_write_is_applied_before_its_late_response() {
     let bench = Bench::new();
     let armed = bench.arm(json!({"answer": 200, "delay": "1m"}));
     assert_eq!(bench.status("GET", PODS).await, Some(200));
@@ -222,7 +222,7 @@ async fn a_write_is_applied_before_its_late_answer() {
 }
 
 #[tokio::test]
-async fn a_request_is_delayed_or_never_answered() {
+async fn a_request_is_delayed_or_gets_no_response() {
     let bench = Bench::new();
     let armed = bench.arm(json!({"delay": "200ms"}));
     let began = Instant::now();

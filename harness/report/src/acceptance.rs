@@ -5,38 +5,38 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use recoup_model::{
     acceptance::{AcceptanceFile, Answer, Answered, Level, Product, verdict},
-    figure::count,
+    humanize::count,
     remedy::Remedy,
     result::{ExperimentResult, RunResult, Verdict},
     trials::repetition::{by_id, group},
 };
 
 use crate::{
-    figures::{self, INCOMPLETE, SIMULATED},
     repetition::worst,
     state::known_ids,
     summary::head,
     text::{clean, escape},
+    wording::{self, INCOMPLETE, SIMULATED},
 };
 
 /// `README.md` of an acceptance bundle.
 pub fn readme(file: &AcceptanceFile, run: &RunResult) -> String {
     let Product { vendor, name, version, .. } = &file.spec.product;
     let mut text = format!("# {}\n\n", escape(&format!("{vendor} {name} {version}")));
-    let warnings = [(figures::simulated(run), SIMULATED), (run.incomplete, INCOMPLETE)];
+    let warnings = [(wording::simulated(run), SIMULATED), (run.incomplete, INCOMPLETE)];
     for (_, warning) in warnings.iter().filter(|(applies, _)| *applies) {
         text += &format!("> **{warning}**\n\n");
     }
     let answers = file.spec.answer(&run.experiments);
     text += &format!("{}\n\n{}", conclusion(&answers), head(&["question", "answer", "what happened"]));
     for one in &answers {
-        let row = [question(one), one.answer.to_string(), grounds(one).join(" ")];
+        let row = [question(one), one.answer.to_string(), explanations(one).join(" ")];
         text += &format!("| {} |\n", row.map(|cell| escape(&cell)).join(" | "));
     }
     text += "\nreport.html shows each experiment with its budgets and measurements.\n\n";
     text.extend(file.spec.target.iter().map(|target| format!("- Intended for: {}\n", escape(target))));
     text.extend(
-        run.clusters.iter().map(|one| format!("- Tested on: {}\n", escape(&figures::describe_cluster(one)))),
+        run.clusters.iter().map(|one| format!("- Tested on: {}\n", escape(&wording::describe_cluster(one)))),
     );
     let is_operation = |one: &&ExperimentResult| one.faults.iter().any(|fault| fault.key == "operation");
     let by_provider =
@@ -67,12 +67,12 @@ pub fn answers_terminal(file: &AcceptanceFile, run: &RunResult) -> String {
     for one in &answers {
         let missing = Some(skip_reasons(one).join("; "))
             .filter(|text| !text.is_empty())
-            .map(|text| figures::sentence(&text));
+            .map(|text| wording::sentence(&text));
         let remark =
             needs(one).or(missing).or(known_issues(one)).map(|text| format!(" {text}")).unwrap_or_default();
         text += &format!("{:<12}  {}\n", one.answer.to_string(), clean(&(question(one) + &remark)));
     }
-    let simulated = if figures::simulated(run) { format!("{SIMULATED}\n") } else { String::new() };
+    let simulated = if wording::simulated(run) { format!("{SIMULATED}\n") } else { String::new() };
     format!("{text}{}\n{simulated}", conclusion(&answers))
 }
 
@@ -88,7 +88,7 @@ pub(crate) fn answers_html(answers: &[Answered<'_>]) -> Markup {
                     tr {
                         td { (question(one)) }
                         td { (one.answer) }
-                        td { @for ground in grounds(one) { (ground) br; } }
+                        td { @for explanation in explanations(one) { (explanation) br; } }
                     }
                 }
             }
@@ -122,7 +122,7 @@ fn question(one: &Answered<'_>) -> String {
 }
 
 /// Describes each experiment behind the answer to a question. Of several repetitions, the worst is described.
-fn grounds(one: &Answered<'_>) -> Vec<String> {
+fn explanations(one: &Answered<'_>) -> Vec<String> {
     let trials = group(one.results.iter().map(|result| (&result.id, *result))).into_iter();
     let worst = trials.filter_map(|(id, trials)| {
         let worst = worst(trials.iter().copied())?;
@@ -131,7 +131,7 @@ fn grounds(one: &Answered<'_>) -> Vec<String> {
         } else {
             String::new()
         };
-        Some(format!("{id} {}{of}: {}", worst.verdict, figures::summarize(worst)))
+        Some(format!("{id} {}{of}: {}", worst.verdict, wording::summarize(worst)))
     });
     worst.chain(needs(one)).chain(known_issues(one)).collect()
 }

@@ -3,19 +3,19 @@
 use std::collections::BTreeSet;
 
 use recoup_model::{
-    figure::count,
+    humanize::count,
     result::{ExperimentResult, RunResult, Verdict},
     trials::repetition::group,
 };
 
 use crate::{
     check::Detail,
-    figures::{self, INCOMPLETE},
     parties,
     repetition::{self, Group},
-    terminal::{INDENT, compared, figures_of_trials},
+    terminal::{INDENT, compared, repetition_statistics},
     text::{clean, wrap_at},
     verdict::{next_after_run, with_verdict},
+    wording::{self, INCOMPLETE},
 };
 
 /// Maximum length of a line.
@@ -72,8 +72,8 @@ pub fn brief(run: &RunResult) -> String {
     if run.incomplete {
         out += &format!("{INCOMPLETE}\n");
     }
-    let result = format!("{}: {}", run.verdict(), figures::counts(run));
-    let verdict = if figures::simulated(run) {
+    let result = format!("{}: {}", run.verdict(), wording::counts(run));
+    let verdict = if wording::simulated(run) {
         format!("SIMULATED {result}. This proves nothing about a real cluster.\n")
     } else {
         format!("{result}\n")
@@ -95,7 +95,7 @@ impl<'a> Blocks<'a> {
     fn heading(&mut self, experiment: &ExperimentResult, name: &str) {
         // If all clusters are simulated, the last line says so instead.
         let mixed = self.run.clusters.iter().any(|cluster| !cluster.provider.simulated());
-        let mark = figures::mark(experiment.simulated && mixed);
+        let mark = wording::mark(experiment.simulated && mixed);
         self.out += &format!("{:<12}  {}{mark}\n", experiment.verdict.to_string(), clean(name));
     }
 
@@ -113,8 +113,8 @@ impl<'a> Blocks<'a> {
         let reason = first.reasons.first().map_or("", String::as_str);
         let known = self.causes.iter().find_map(|(id, cause)| Some((id, before_cause(reason, cause)?)));
         let summary = match known {
-            Some((id, rest)) => figures::sentence(&format!("{rest}the same cause as for {id}")),
-            None => figures::summarize(first),
+            Some((id, rest)) => wording::sentence(&format!("{rest}the same cause as for {id}")),
+            None => wording::summarize(first),
         };
         self.causes.push((&first.id, reason));
         let further = first.reasons.iter().skip(1).map(|reason| format!("- {reason}"));
@@ -126,7 +126,7 @@ impl<'a> Blocks<'a> {
             return one.trials.iter().for_each(|(_, trial)| self.experiment(trial, ""));
         };
         self.heading(one.worst, &format!("{}, {}", found.id, repetition::trials(found)));
-        self.out.extend(figures_of_trials(found).iter().map(|text| wrap_at(text, INDENT, WIDTH)));
+        self.out.extend(repetition_statistics(found).iter().map(|text| wrap_at(text, INDENT, WIDTH)));
         if one.worst.verdict == Verdict::Pass {
             self.warnings(one.worst);
         }
@@ -148,18 +148,18 @@ impl<'a> Blocks<'a> {
 
     fn experiment(&mut self, experiment: &ExperimentResult, trial: &str) {
         self.heading(experiment, &format!("{}{trial}", experiment.id));
-        let summary = figures::summarize(experiment);
-        let earlier = figures::earlier_tries(experiment).map(|text| format!("- {text}"));
+        let summary = wording::summarize(experiment);
+        let earlier = wording::earlier_attempts(experiment).map(|text| format!("- {text}"));
         if experiment.verdict == Verdict::Pass {
             self.out += &format!("{INDENT}{}\n", first_clauses(&clean(&summary)));
             earlier.for_each(|text| self.body([text], 1));
         } else {
             let failed = experiment.verdict == Verdict::Fail;
-            let reasons = figures::further_reasons(experiment).into_iter();
-            let reasons = reasons.filter(|reason| !figures::is_summarized_milestone(experiment, reason));
+            let reasons = wording::further_reasons(experiment).into_iter();
+            let reasons = reasons.filter(|reason| !wording::is_summarized_milestone(experiment, reason));
             let reasons = reasons.map(|reason| format!("- {}", reason.text));
             // The reason for a regression already includes the times of all attempts.
-            let confirming = !figures::regressions(experiment).is_empty();
+            let confirming = !wording::regressions(experiment).is_empty();
             let texts = std::iter::once(summary).chain(reasons).chain(earlier.filter(|_| !confirming));
             self.body(texts, if failed { FAILED_LINES } else { OPEN_LINES });
         }
@@ -168,7 +168,7 @@ impl<'a> Blocks<'a> {
 
     fn warnings(&mut self, experiment: &ExperimentResult) {
         self.out += &crate::state::text(experiment, INDENT, WIDTH, &mut self.issues);
-        self.out.extend(figures::warnings(experiment).iter().map(|text| wrap_at(text, INDENT, WIDTH)));
+        self.out.extend(wording::warnings(experiment).iter().map(|text| wrap_at(text, INDENT, WIDTH)));
     }
 }
 

@@ -2,7 +2,7 @@
 
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use recoup_model::{
-    figure::count,
+    humanize::count,
     result::{
         CheckResult, CheckTrial, Finding, NextStep, RunResult, Severity, TrialOutcome, TrialSet, Verdict,
     },
@@ -10,9 +10,9 @@ use recoup_model::{
 };
 
 use crate::{
-    figures::{self, INCOMPLETE, sentence},
     text::{clean, escape, wrap_at},
     verdict::with_verdict,
+    wording::{self, INCOMPLETE, sentence},
 };
 
 const WIDTH: usize = 120;
@@ -151,7 +151,7 @@ fn by_group<'c>(trials: impl Iterator<Item = &'c CheckTrial>) -> Option<String> 
 /// Returns everything except the findings, as labels with sentences.
 pub(crate) fn notes(check: &CheckResult, detail: Detail) -> Vec<(&'static str, String)> {
     let mut all = Vec::from_iter(check.problem.iter().map(|problem| ("Stopped", sentence(problem))));
-    all.extend(check.doubts.iter().map(|doubt| ("Problem", sentence(doubt))));
+    all.extend(check.inconclusive_reasons.iter().map(|reason| ("Problem", sentence(reason))));
     all.extend(check.last_errors.iter().map(|line| ("Log", line.clone())));
     all.extend(check.caveats.iter().map(|caveat| ("Caveat", sentence(caveat))));
     for (label, outcome) in [
@@ -194,7 +194,7 @@ fn by_skip_reason<'c>(trials: impl Iterator<Item = &'c CheckTrial>) -> Vec<(&'c 
 
 /// Returns the notes that do not affect the verdict: what passed, what was not needed, and what was learned.
 fn coverage_notes(check: &CheckResult) -> Vec<(&'static str, String)> {
-    let passed = by_group(check.with(TrialOutcome::Harmless));
+    let passed = by_group(check.with(TrialOutcome::Passed));
     let mut all = Vec::from_iter(passed.map(|types| ("Passed", sentence(&types))));
     let not_run = |set: TrialSet| check.with(TrialOutcome::NotTried).filter(move |trial| trial.set == set);
     for (why, trials) in by_skip_reason(not_run(TrialSet::Inapplicable)) {
@@ -284,7 +284,7 @@ pub(crate) fn markdown(run: &RunResult, check: &CheckResult) -> String {
     let incomplete = if run.incomplete { format!(" **{INCOMPLETE}**") } else { String::new() };
     let mut out = format!(
         "## recoup: {} {}\n\n{}.{incomplete}\n\n",
-        figures::sign(if is_partial(run, check) { Verdict::Skipped } else { verdict }),
+        wording::sign(if is_partial(run, check) { Verdict::Skipped } else { verdict }),
         verdict_word(run),
         escape(&counts(check))
     );
@@ -342,11 +342,11 @@ pub(crate) fn junit(run: &RunResult, check: &CheckResult) -> TestSuite {
     }
     for trial in &check.trials {
         match trial.outcome {
-            TrialOutcome::Harmful => {}
+            TrialOutcome::Failed => {}
             TrialOutcome::NotTried if trial.set == TrialSet::Extended => {
                 add(&trial.id, TestCaseStatus::skipped(), "in the extended set")
             }
-            TrialOutcome::Harmless => add(&trial.id, TestCaseStatus::success(), ""),
+            TrialOutcome::Passed => add(&trial.id, TestCaseStatus::success(), ""),
             TrialOutcome::Undecided | TrialOutcome::Unmeasured | TrialOutcome::NotRepeated => {
                 add(&trial.id, error(), &trial.detail)
             }
@@ -366,7 +366,7 @@ pub(crate) fn junit(run: &RunResult, check: &CheckResult) -> TestSuite {
             check
                 .problem
                 .as_ref()
-                .or(check.doubts.first())
+                .or(check.inconclusive_reasons.first())
                 .map_or("some trials were flaky or had no result", String::as_str),
         );
     }
@@ -393,7 +393,7 @@ mod tests {
             caveats: vec!["the pods were simulated".to_owned()],
             pruned: [("it is a duplicate".to_owned(), 1)].into(),
             trials: vec![
-                trial(TrialSet::Required, TrialOutcome::Harmless),
+                trial(TrialSet::Required, TrialOutcome::Passed),
                 trial(TrialSet::Required, TrialOutcome::NotTried),
                 trial(TrialSet::Extended, TrialOutcome::NotTried),
                 trial(TrialSet::Inapplicable, TrialOutcome::NotTried),

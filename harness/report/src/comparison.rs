@@ -7,11 +7,11 @@ use recoup_model::{
 
 use crate::{
     ReportError,
-    figures::SIMULATED,
-    repetition::{chance, counted, percentile, size},
+    repetition::{counted, p_value, percentile, size},
     summary::section,
     terminal::wrap,
     text::{clean, escape},
+    wording::SIMULATED,
 };
 
 /// A comparison as JSON. Shifts are in seconds.
@@ -82,7 +82,7 @@ fn median(found: &Distribution) -> String {
 
 /// The difference of a milestone, as a clause.
 fn describe_change(change: &Change) -> String {
-    let test = format!("{} ({})", chance(change.p), change.test);
+    let test = format!("{} ({})", p_value(change.p), change.test);
     let (longer, shorter) = if change.slower_is_worse { ("slower", "faster") } else { ("later", "earlier") };
     match change.finding {
         Finding::Slower => format!("{longer}{}; significant, {test}", amount(change, false)),
@@ -135,7 +135,7 @@ fn describe_verdicts(pair: &Pair) -> String {
     let Some(p) = pair.verdicts.p else {
         return "cannot be compared, because one run has no passed or failed repetition".into();
     };
-    let test = format!("{} (Fisher's exact test)", chance(p));
+    let test = format!("{} (Fisher's exact test)", p_value(p));
     match pair.verdicts.finding {
         Finding::Slower => format!("fails more often; significant, {test}"),
         Finding::Quicker => format!("fails less often; significant, {test}"),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 use recoup_model::{
-    figure,
+    humanize,
     result::{Debrief, RemarkKind, Verdict},
     time::Span,
 };
@@ -41,7 +41,7 @@ fn figures(debrief: &Debrief) -> [(&'static str, String); 5] {
 
 /// The debrief in one sentence.
 pub(crate) fn summary(verdict: Verdict, debrief: &Debrief) -> String {
-    format!("{}; users saw an outage of {}", headline(verdict, debrief), figure::duration(debrief.outage.0))
+    format!("{}; users saw an outage of {}", headline(verdict, debrief), humanize::duration(debrief.outage.0))
 }
 
 /// The debrief for a terminal. Times are minutes and seconds since the fault.

@@ -3,15 +3,15 @@
 use maud::{Markup, html};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use recoup_model::{
-    figure::count,
+    humanize::count,
     result::{ExperimentResult, ExplorationFinding, ExplorationResult, RunResult, Verdict},
     trials::repetition::group,
 };
 
 use crate::{
-    figures::{self, INCOMPLETE, sentence},
     html::tables::chip,
     text::{clean, escape, wrap_at},
+    wording::{self, INCOMPLETE, sentence},
 };
 
 const WIDTH: usize = 120;
@@ -97,7 +97,7 @@ pub(crate) fn terminal(run: &RunResult, search: &ExplorationResult) -> String {
 /// The body of `summary.md`.
 pub(crate) fn markdown(run: &RunResult, search: &ExplorationResult) -> String {
     let verdict = run.verdict();
-    let mut out = format!("## recoup: {} {verdict}\n\n{}.\n\n", figures::sign(verdict), counts(search));
+    let mut out = format!("## recoup: {} {verdict}\n\n{}.\n\n", wording::sign(verdict), counts(search));
     for finding in &search.findings {
         out += &format!("### {}\n\n{}\n\n", escape(&heading(finding)), escape(&description(finding)));
         out.extend(details(finding).iter().map(|line| format!("    {line}\n")));

@@ -9,14 +9,14 @@ use recoup_model::{
     trials::repetition::group,
 };
 
-use crate::{ReportError, distributions, figures, metrics, repetition};
+use crate::{ReportError, distributions, metrics, repetition, wording};
 
 /// `junit.xml`, for tools that show test results.
 ///
 /// An inconclusive verdict is an error, because it says nothing about the cluster. Measurements are in each
 /// case's output, in seconds, because Jenkins' `junit-10.xsd` allows no properties on a case.
 pub fn junit(run: &RunResult) -> Result<String, ReportError> {
-    let simulated = figures::simulated(run);
+    let simulated = wording::simulated(run);
     let named = |name: &str| if simulated { format!("SIMULATED {name}") } else { name.to_owned() };
     let experiments = run.experiments.iter().filter(|_| run.check.is_none() && run.exploration.is_none());
     let areas = group(experiments.map(|one| (one.id.split('/').next().unwrap_or_default(), one)));
@@ -36,7 +36,7 @@ pub fn junit(run: &RunResult) -> Result<String, ReportError> {
             suite.add_property((name, value.as_str()));
         }
         for (number, cluster) in run.clusters.iter().enumerate() {
-            suite.add_property((format!("cluster.{}", number + 1), figures::describe_cluster(cluster)));
+            suite.add_property((format!("cluster.{}", number + 1), wording::describe_cluster(cluster)));
         }
         suite.timestamp = run.started.parse().ok();
         if let (Some(start), Some(first)) = (&mut suite.timestamp, experiments.first()) {
@@ -71,8 +71,9 @@ struct Case<'a> {
 impl Case<'_> {
     fn write(self, trial: &str, simulated: bool) -> TestCase {
         // A failure in an inconclusive experiment cannot be attributed to the cluster.
-        let doubtful = self.experiment.verdict == Verdict::Inconclusive && self.verdict == Verdict::Fail;
-        let verdict = if doubtful { Verdict::Inconclusive } else { self.verdict };
+        let is_inconclusive =
+            self.experiment.verdict == Verdict::Inconclusive && self.verdict == Verdict::Fail;
+        let verdict = if is_inconclusive { Verdict::Inconclusive } else { self.verdict };
         let mut status = match verdict {
             Verdict::Pass => TestCaseStatus::success(),
             Verdict::Skipped => TestCaseStatus::skipped(),
@@ -152,8 +153,10 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
     }
     let coverage = crate::state::coverage(experiment).unwrap_or_default();
     if experiment.state.as_ref().is_some_and(|state| state.enforced || !state.violations.is_empty()) {
-        let grounds =
-            experiment.grounds.iter().filter(|ground| ground.topic.kind == recoup_model::result::Kind::State);
+        let grounds = experiment
+            .grounds
+            .iter()
+            .filter(|ground| ground.topic.kind == recoup_model::result::ReasonKind::State);
         let verdict = grounds.map(|ground| ground.verdict).max().unwrap_or(Verdict::Pass);
         let observed = vec![crate::state::text(experiment, "", 120, &mut Default::default())];
         cases.push(Case { observed, ..case("state", verdict, &coverage) });
@@ -163,7 +166,7 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
     if cases.is_empty() || (experiment.verdict != Verdict::Pass && worst < experiment.verdict) {
         cases.push(case("experiment", experiment.verdict, &reasons));
     }
-    let streams = Some(figures::declared_outages(experiment).join("; ")).filter(|all| !all.is_empty());
+    let streams = Some(wording::declared_outages(experiment).join("; ")).filter(|all| !all.is_empty());
     let observed = [
         ("slower", distributions::slowdown(experiment)),
         ("metrics", metrics::summary(experiment)),
@@ -173,7 +176,7 @@ fn cases(experiment: &ExperimentResult, trial: &str, simulated: bool) -> Vec<Tes
     cases[0].observed.extend(lines);
     let mut cases: Vec<TestCase> = cases.into_iter().map(|c| c.write(trial, simulated)).collect();
     // Earlier attempts are reported as reruns with an error.
-    for line in figures::earlier_tries(experiment) {
+    for line in wording::earlier_attempts(experiment) {
         let mark = if simulated { "SIMULATED: " } else { "" };
         let mut rerun = TestRerun::new(NonSuccessKind::Error);
         rerun.set_type("inconclusive").set_message(format!("{mark}{line}"));

@@ -1,12 +1,12 @@
 //! The result of an observation as a table, with the success rate and the longest outage of each stream.
 
 use recoup_model::{
-    figure,
+    humanize,
     result::{ExperimentResult, Outage, StreamResult, VIOLATING_OBJECT},
     time::Offset,
 };
 
-use crate::{figures::longest_outage, state, summary::section};
+use crate::{state, summary::section, wording::longest_outage};
 
 /// The largest number of changes that are printed; the report's timeline shows all.
 const CHANGES: usize = 30;
@@ -45,15 +45,15 @@ fn connections(result: &ExperimentResult) -> impl Iterator<Item = String> {
     result.streams.iter().filter_map(move |new| {
         let request = new.name.strip_suffix("/new")?;
         let mut streams = result.streams.iter();
-        let kept = streams.find(|stream| stream.name.strip_suffix("/reused") == Some(request))?;
-        if new.outages.is_empty() && kept.outages.is_empty() {
+        let keep_alive = streams.find(|stream| stream.name.strip_suffix("/reused") == Some(request))?;
+        if new.outages.is_empty() && keep_alive.outages.is_empty() {
             return None;
         }
         let describe = |stream: &StreamResult| {
             let longest = longest_outage(stream, result.ended).map(|outage| length(outage, result.ended));
             format!("{}, longest outage {}", share(stream), longest.unwrap_or_else(|| "none".to_owned()))
         };
-        Some(format!("  {request}: new {}; keep-alive {}\n", describe(new), describe(kept)))
+        Some(format!("  {request}: new {}; keep-alive {}\n", describe(new), describe(keep_alive)))
     })
 }
 
@@ -67,7 +67,7 @@ fn changes(result: &ExperimentResult) -> Vec<String> {
     let mut changes: Vec<_> = changes.collect();
     changes.sort();
     let line = |(at, name, before, after): &(Offset, &String, &String, &String)| {
-        let at = figure::duration(at.since(result.started));
+        let at = humanize::duration(at.since(result.started));
         format!("  {at:>9}  {name}: {before} → {after}\n")
     };
     let more = changes.len().saturating_sub(CHANGES);
@@ -79,7 +79,7 @@ fn row(stream: &StreamResult, ended: Offset) -> [String; 7] {
     let longest = longest_outage(stream, ended);
     let none = || "-".to_owned();
     let time =
-        |span: Option<recoup_model::time::Span>| span.map_or_else(none, |span| figure::duration(span.0));
+        |span: Option<recoup_model::time::Span>| span.map_or_else(none, |span| humanize::duration(span.0));
     [
         stream.name.clone(),
         share(stream),
@@ -103,12 +103,12 @@ fn share(stream: &StreamResult) -> String {
 }
 
 fn length(outage: &Outage, ended: Offset) -> String {
-    let length = figure::duration(outage.length(ended));
+    let length = humanize::duration(outage.length(ended));
     match outage.to {
         Some(to) => {
             let low = outage.end_low.since(outage.start_high);
             let high = to.since(outage.start_low);
-            format!("{length} ({})", figure::range(low, high))
+            format!("{length} ({})", humanize::range(low, high))
         }
         None => format!("more than {length}"),
     }

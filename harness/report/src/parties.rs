@@ -1,11 +1,11 @@
 //! The table with a verdict each for the cluster and the application.
 
 use recoup_model::{
-    figure,
+    humanize,
     result::{ExperimentResult, RunResult, Verdict},
 };
 
-use crate::{figures, repetition::Group};
+use crate::{repetition::Group, wording};
 
 pub(crate) const COLUMNS: [&str; 4] = ["experiment", "cluster", "application", "first reason"];
 
@@ -34,7 +34,7 @@ pub(crate) fn verdicts(group: &Group) -> [Verdict; 2] {
 pub(crate) fn reason(group: &Group) -> String {
     let reasons = group.worst.typed_reasons();
     match reasons.iter().find(|one| one.ground.verdict == group.worst.verdict).or(reasons.first()) {
-        Some(reason) => figures::words(reason).to_owned(),
+        Some(reason) => wording::words(reason).to_owned(),
         None if verdicts(group)[1] == Verdict::Skipped => "the application was not checked".to_owned(),
         None => String::new(),
     }
@@ -55,7 +55,7 @@ pub(crate) fn lines(run: &RunResult, width: usize) -> Vec<String> {
     });
     let room = width.saturating_sub(first + second + third).max(SHORTEST_REASON);
     let line = |[id, cluster, application, reason]: [String; 4]| {
-        let reason = figure::cut(reason, room);
+        let reason = humanize::cut(reason, room);
         format!("{id:<first$}{cluster:<second$}{application:<third$}{reason}").trim_end().to_owned()
     };
     rows.into_iter().map(line).chain([String::new()]).collect()

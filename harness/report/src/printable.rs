@@ -19,7 +19,7 @@ pub fn printable(text: &str) -> String {
                 '#' => ["##[", "##vso["].iter().any(|command| line[at..].starts_with(command)),
                 _ => false,
             };
-            if begins_command || is_obeyed(letter) {
+            if begins_command || is_display_control(letter) {
                 out += &format!("\\u{:04x}", u32::from(letter));
             } else {
                 out.push(letter);
@@ -30,7 +30,7 @@ pub fn printable(text: &str) -> String {
 }
 
 /// Whether `letter` changes how the surrounding text is displayed.
-pub(crate) fn is_obeyed(letter: char) -> bool {
+pub(crate) fn is_display_control(letter: char) -> bool {
     match letter {
         '\n' | '\t' => false,
         // Marks of direction; separators of lines and paragraphs, embeddings and overrides; isolates.

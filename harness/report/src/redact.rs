@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn passwords_and_tokens_in_urls_are_left_out() {
+    fn passwords_and_tokens_in_urls_are_skipped() {
         let line =
             r#"{"message":"https://me:hunter2@api.shop.test/x?token=hunter2 http://me:hunter2@10.0.0.7:80"}"#;
         let redacted = r#"{"message":"https://server.example/x?*** http://198.18.0.1:80"}"#;
@@ -207,9 +207,9 @@ mod tests {
 
     #[test]
     fn the_user_the_namespace_and_the_proxy_of_the_kubeconfig_are_hidden() {
-        let refused = "403 User \"me@corp\" cannot list \"pods\" in the namespace \"team-x\"";
-        let refused = json!({ "message": refused }).to_string();
-        assert_eq!(hide_names(&refused), refused.replace("me@corp", "...").replace("team-x", "..."));
+        let denied = "403 User \"me@corp\" cannot list \"pods\" in the namespace \"team-x\"";
+        let denied = json!({ "message": denied }).to_string();
+        assert_eq!(hide_names(&denied), denied.replace("me@corp", "...").replace("team-x", "..."));
         let note = |host: &str| json!({ "message": proxy_note(host), "step": 1 }).to_string();
         for host in ["gate.corp", "[fd00::1]"] {
             assert_eq!(hide_names(&note(host)), note("..."));

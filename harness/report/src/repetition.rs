@@ -1,12 +1,12 @@
 //! Formats the statistics of repeated experiments for all reports.
 
 use recoup_model::{
-    figure,
+    humanize,
     result::{Distribution, Drift, ExperimentResult, Method, Repetition, RunResult, Verdict},
     trials::repetition::group,
 };
 
-use crate::figures::{sentence, short_uid};
+use crate::wording::{sentence, short_uid};
 
 pub(crate) fn note<'a>(repetitions: impl IntoIterator<Item = &'a Repetition>) -> String {
     const BOUNDS: &str = "“More than” means that observation ended first, and “less than” that the time was too short to be \
@@ -40,18 +40,18 @@ pub(crate) fn drift(found: Option<&Drift>, n: u32) -> String {
     let way = if drift.score > 0 { "rises" } else { "falls" };
     let pairs = i64::from(n) * (i64::from(n) - 1) / 2;
     match (drift.flagged, drift.needs, drift.slope) {
-        (true, _, Some(slope)) => format!("{way} by {} per repetition ({})", size(slope), chance(drift.p)),
-        (true, _, None) => format!("{way} ({})", chance(drift.p)),
+        (true, _, Some(slope)) => format!("{way} by {} per repetition ({})", size(slope), p_value(drift.p)),
+        (true, _, None) => format!("{way} ({})", p_value(drift.p)),
         (false, Some(needs), _) if drift.score.abs() == pairs => {
             format!("{way} with each repetition, but {needs} repetitions are needed")
         }
         (false, Some(needs), _) => format!("unknown, {needs} repetitions are needed"),
-        (false, None, _) => format!("none ({})", chance(drift.p)),
+        (false, None, _) => format!("none ({})", p_value(drift.p)),
     }
 }
 
 /// A probability with two significant digits.
-pub(crate) fn chance(p: f64) -> String {
+pub(crate) fn p_value(p: f64) -> String {
     match p {
         _ if p < 0.0001 => "p < 0.0001".into(),
         _ if p < 0.001 => format!("p = {p:.5}"),
@@ -63,7 +63,7 @@ pub(crate) fn chance(p: f64) -> String {
 
 /// Seconds without their sign.
 pub(crate) fn size(seconds: f64) -> String {
-    figure::seconds(seconds.abs())
+    humanize::seconds(seconds.abs())
 }
 
 /// The verdicts of all repetitions, for example `20 repetitions: 19 passed, 1 failed`.
@@ -72,11 +72,11 @@ pub(crate) fn trials(found: &Repetition) -> String {
 }
 
 /// A sentence about the repetitions that are excluded from the statistics.
-pub(crate) fn left_out(found: &Repetition) -> Option<String> {
+pub(crate) fn omitted(found: &Repetition) -> Option<String> {
     let why = "skipped, aborted, without evidence of the fault, or inconclusive because of CPU contention \
         on the host";
-    let trials = numbers(&found.left_out);
-    (!found.left_out.is_empty()).then(|| sentence(&format!("{trials} not included: {why}")))
+    let trials = numbers(&found.omitted);
+    (!found.omitted.is_empty()).then(|| sentence(&format!("{trials} not included: {why}")))
 }
 
 /// A sentence about the repetitions that are excluded because they ran on a different cluster.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use recoup_model::{
-    figure::count,
+    humanize::count,
     result::{ExperimentResult, HistoryGap, IssueRef, RunResult, Transition, Violation},
     time::{Offset, Span},
 };

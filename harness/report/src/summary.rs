@@ -6,13 +6,12 @@ use recoup_model::{
 };
 
 use crate::{
-    distributions,
-    figures::{self, INCOMPLETE, SIMULATED},
-    load, metrics, parties, predicted,
+    distributions, load, metrics, parties, predicted,
     repetition::{self, Group},
     text::escape,
     tradeoff::{self, tradeoffs},
     verdict::next_after_run,
+    wording::{self, INCOMPLETE, SIMULATED},
 };
 
 /// Maximum size in bytes. GitHub accepts 1 MiB, and other jobs may add to it.
@@ -38,15 +37,15 @@ fn shorten(body: &str, room: usize, run: &RunResult) -> String {
     let end = body.floor_char_boundary(room - NAMES - 500);
     // Cut before a line that names its experiment.
     let rows = ["\n| ", "\n### "].iter().filter_map(|row| body[..end].rfind(row));
-    let (kept, left_out) = body.split_at(rows.max().map_or(0, |end| end + 1));
-    let rows = left_out.lines().filter(|line| !line.is_empty()).count();
+    let (kept, omitted) = body.split_at(rows.max().map_or(0, |end| end + 1));
+    let rows = omitted.lines().filter(|line| !line.is_empty()).count();
     // `a/b` must not match within `a/b/c`.
     let is_longer =
         |rest: &str| rest.starts_with(|next: char| next.is_alphanumeric() || "/-\\".contains(next));
-    let is_left_out =
-        |id: &String| left_out.match_indices(id).any(|(at, _)| !is_longer(&left_out[at + id.len()..]));
+    let is_omitted =
+        |id: &String| omitted.match_indices(id).any(|(at, _)| !is_longer(&omitted[at + id.len()..]));
     let ids: Vec<String> =
-        by_id(&run.experiments).iter().map(|(id, _)| escape(id)).filter(is_left_out).collect();
+        by_id(&run.experiments).iter().map(|(id, _)| escape(id)).filter(is_omitted).collect();
     let mut names = ids.join(", ");
     if names.len() > NAMES {
         let end = names.floor_char_boundary(NAMES);
@@ -70,15 +69,15 @@ fn body(run: &RunResult) -> String {
     if let Some(check) = &run.check {
         return crate::check::markdown(run, check);
     }
-    let simulated = figures::simulated(run);
+    let simulated = wording::simulated(run);
     let warning = if simulated { format!("> **{SIMULATED}**\n\n") } else { String::new() };
     let mark = if simulated { "SIMULATED " } else { "" };
     let verdict = run.verdict();
     let incomplete = if run.incomplete { format!(" **{INCOMPLETE}**") } else { String::new() };
     let mut out = format!(
         "{warning}## recoup: {} {mark}{verdict}\n\n{}.{incomplete}\n\n",
-        figures::sign(verdict),
-        figures::counts(run)
+        wording::sign(verdict),
+        wording::counts(run)
     );
     out.extend(next_after_run(run).map(|next| format!("**Next:** {next}\n\n")));
     let mut groups = Group::all(run);
@@ -103,9 +102,9 @@ fn body(run: &RunResult) -> String {
         }
         measured.extend(loads(experiment, &name));
         for one in &experiment.bystanders {
-            bystanders += &format!("- {} {name}: {}\n", figures::sign(one.verdict), escape(&one.detail));
+            bystanders += &format!("- {} {name}: {}\n", wording::sign(one.verdict), escape(&one.detail));
         }
-        for line in figures::earlier_tries(experiment) {
+        for line in wording::earlier_attempts(experiment) {
             retries += &format!("- {name}: {}\n", escape(&line));
         }
     }
@@ -165,9 +164,9 @@ fn name(run: &RunResult, experiment: &ExperimentResult) -> String {
 
 /// Cluster, run and overhead.
 fn foot(run: &RunResult) -> String {
-    let clusters = run.clusters.iter().map(|one| format!("{}.<br>", escape(&figures::describe_cluster(one))));
-    let overhead = figures::overhead(run).map(|overhead| format!("; {overhead}")).unwrap_or_default();
-    let warning = if figures::simulated(run) { format!("\n> **{SIMULATED}**\n") } else { String::new() };
+    let clusters = run.clusters.iter().map(|one| format!("{}.<br>", escape(&wording::describe_cluster(one))));
+    let overhead = wording::overhead(run).map(|overhead| format!("; {overhead}")).unwrap_or_default();
+    let warning = if wording::simulated(run) { format!("\n> **{SIMULATED}**\n") } else { String::new() };
     format!(
         "\n<sub>{}recoup {}, run {}, started {}, seed {}{overhead}.</sub>\n{warning}",
         clusters.collect::<String>(),
@@ -189,16 +188,16 @@ fn table(run: &RunResult, groups: &[Group]) -> String {
 
 /// The row of an experiment that ran with the user's application.
 fn row_of_parties(group: &Group) -> String {
-    let verdicts = parties::verdicts(group).map(|verdict| format!("{} {verdict}", figures::sign(verdict)));
+    let verdicts = parties::verdicts(group).map(|verdict| format!("{} {verdict}", wording::sign(verdict)));
     let id = escape(&group.worst.id);
-    let mark = figures::mark(group.worst.simulated);
+    let mark = wording::mark(group.worst.simulated);
     format!("| {id}{mark} | {} | {} |\n", verdicts.join(" | "), escape(&parties::reason(group)))
 }
 
 /// The row of an experiment. Of several repetitions, the worst is described.
 fn row(run: &RunResult, group: &Group) -> String {
     let worst = group.worst;
-    let budget = figures::tightest_budget(group.trials.iter().map(|(_, trial)| *trial));
+    let budget = wording::tightest_budget(group.trials.iter().map(|(_, trial)| *trial));
     let budget = budget.map(|(used, one)| format!("{:.0} % ({})", used * 100.0, escape(&one.milestone.name)));
     let (trials, trial) = match group.repetition {
         Some(found) => {
@@ -209,11 +208,11 @@ fn row(run: &RunResult, group: &Group) -> String {
     };
     format!(
         "| {} {} | {}{}{trials} | {trial}{} | {} |\n",
-        figures::sign(worst.verdict),
+        wording::sign(worst.verdict),
         worst.verdict,
         escape(&worst.id),
-        figures::mark(worst.simulated),
-        escape(&figures::summarize(worst)),
+        wording::mark(worst.simulated),
+        escape(&wording::summarize(worst)),
         budget.unwrap_or_default()
     )
 }
@@ -240,7 +239,7 @@ fn repetitions(run: &RunResult) -> String {
     }
     out += &format!("\n{}\n", repetition::note(&run.repetitions));
     for found in &run.repetitions {
-        for line in [repetition::elsewhere(found), repetition::left_out(found)].into_iter().flatten() {
+        for line in [repetition::elsewhere(found), repetition::omitted(found)].into_iter().flatten() {
             out += &format!("\n{}: {}\n", escape(&found.id), escape(&line));
         }
     }
@@ -267,14 +266,14 @@ fn loads(experiment: &ExperimentResult, name: &str) -> Vec<String> {
 
 /// Why an experiment did not pass.
 fn details(experiment: &ExperimentResult, name: &str) -> String {
-    let mut out = format!("\n### {} {name}\n\n", figures::sign(experiment.verdict));
+    let mut out = format!("\n### {} {name}\n\n", wording::sign(experiment.verdict));
     if !experiment.hypothesis.is_empty() {
-        out += &format!("Hypothesis: {}\n\n", escape(&figures::sentence(&experiment.hypothesis)));
+        out += &format!("Hypothesis: {}\n\n", escape(&wording::sentence(&experiment.hypothesis)));
     }
     let mut lines: Vec<String> =
         experiment.reasons.iter().map(|reason| format!("**{}**", escape(reason))).collect();
-    lines.extend(figures::violations(experiment).iter().map(|line| escape(line)));
-    lines.extend(figures::warnings(experiment).iter().map(|line| escape(line)));
+    lines.extend(wording::violations(experiment).iter().map(|line| escape(line)));
+    lines.extend(wording::warnings(experiment).iter().map(|line| escape(line)));
     lines.extend(predicted::missed(experiment).iter().map(|line| escape(line)));
     for fault in &experiment.faults {
         let evidence = fault.evidence.iter().map(|(check, effective, seen)| {
@@ -296,7 +295,7 @@ fn compared(run: &RunResult) -> String {
         let p50 = format!("{milestone}, p50");
         out += &format!(
             "\n### {experiment}{}: {milestone} and Lease writes by flags\n\n{}",
-            figures::mark(one.simulated),
+            wording::mark(one.simulated),
             head(&["variant", "flags", "repetitions", &p50, "p90", "Lease writes"])
         );
         for point in &one.points {

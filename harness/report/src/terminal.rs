@@ -4,13 +4,12 @@ use recoup_model::result::{ExperimentResult, LoadResult, LoadStage, Repetition, 
 
 use crate::{
     check::Detail,
-    distributions,
-    figures::{self, INCOMPLETE, SIMULATED, mark},
-    load, metrics, parties, predicted,
+    distributions, load, metrics, parties, predicted,
     repetition::{self, Group},
     text::{clean, wrap_at},
     tradeoff::{self, tradeoffs},
     verdict::next_after_run,
+    wording::{self, INCOMPLETE, SIMULATED, mark},
 };
 
 /// Maximum length of a line.
@@ -21,7 +20,7 @@ pub(crate) const INDENT: &str = "              ";
 
 /// A plain-text summary for stdout, without colours or control characters: a block per experiment.
 pub fn terminal(run: &RunResult) -> String {
-    let simulated = figures::simulated(run);
+    let simulated = wording::simulated(run);
     let mut out = if simulated { format!("{SIMULATED}\n\n") } else { String::new() };
     for group in Group::all(run) {
         match group.repetition {
@@ -37,8 +36,8 @@ pub fn terminal(run: &RunResult) -> String {
     }
     out += &compared(run, true);
     out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
-    out.extend(run.clusters.iter().map(|cluster| wrap(&figures::describe_cluster(cluster), "")));
-    out.extend(figures::overhead(run).map(|overhead| wrap(&figures::sentence(&overhead), "")));
+    out.extend(run.clusters.iter().map(|cluster| wrap(&wording::describe_cluster(cluster), "")));
+    out.extend(wording::overhead(run).map(|overhead| wrap(&wording::sentence(&overhead), "")));
     if let Some(search) = &run.exploration {
         return format!("{out}\n{}", crate::exploration::terminal(run, search));
     }
@@ -50,7 +49,7 @@ pub fn terminal(run: &RunResult) -> String {
     }
     out.extend(next_after_run(run).map(|next| format!("Next: {next}\n")));
     let prefix = if simulated { "SIMULATED " } else { "" };
-    out += &format!("{prefix}{}: {}\n", run.verdict(), figures::counts(run));
+    out += &format!("{prefix}{}: {}\n", run.verdict(), wording::counts(run));
     if simulated {
         out += &format!("\n{SIMULATED}\n");
     }
@@ -62,17 +61,17 @@ fn block(experiment: &ExperimentResult, trial: &str) -> String {
     let verdict = experiment.verdict.to_string();
     let mut out = format!("{verdict:<12}  {}{trial}{}\n", clean(&experiment.id), mark(experiment.simulated));
     let mut line = |text: &str| out += &wrap(text, INDENT);
-    line(&figures::summarize(experiment));
+    line(&wording::summarize(experiment));
     if experiment.verdict == Verdict::Skipped {
         return out;
     }
     let observed = [distributions::slowdown(experiment), metrics::summary(experiment)];
     observed.iter().flatten().for_each(|text| line(text));
-    figures::further_reasons(experiment).iter().for_each(|reason| line(&format!("- {}", reason.text)));
-    figures::violations(experiment).iter().for_each(|text| line(text));
-    let others = figures::bystanders(experiment).chain(figures::earlier_tries(experiment));
+    wording::further_reasons(experiment).iter().for_each(|reason| line(&format!("- {}", reason.text)));
+    wording::violations(experiment).iter().for_each(|text| line(text));
+    let others = wording::bystanders(experiment).chain(wording::earlier_attempts(experiment));
     others.for_each(|text| line(&format!("- {text}")));
-    figures::warnings(experiment).iter().for_each(|text| line(text));
+    wording::warnings(experiment).iter().for_each(|text| line(text));
     predicted::missed(experiment).iter().for_each(|text| line(text));
     crate::state::gaps(experiment).for_each(|text| line(&text));
     out += &crate::state::text(experiment, INDENT, WIDTH, &mut Default::default());
@@ -102,14 +101,14 @@ fn repeated(run: &RunResult, group: &Group, found: &Repetition) -> String {
     let id = clean(&found.id);
     let mark = mark(found.simulated);
     let mut out = format!("{verdict:<12}  {id}{mark}, {}\n", repetition::trials(found));
-    out.extend(figures_of_trials(found).iter().map(|text| wrap(text, INDENT)));
+    out.extend(repetition_statistics(found).iter().map(|text| wrap(text, INDENT)));
     let open = group.reported().filter(|(_, trial)| trial.verdict != Verdict::Pass);
     out.extend(open.map(|(_, trial)| block(trial, &repetition::trial_number(run, trial))));
     out
 }
 
 /// The percentiles of each milestone and outage, and notes on the excluded repetitions.
-pub(crate) fn figures_of_trials(found: &Repetition) -> Vec<String> {
+pub(crate) fn repetition_statistics(found: &Repetition) -> Vec<String> {
     let mut texts = Vec::new();
     for milestone in found.times() {
         let percentiles = [50, 90, 99].map(|p| format!("p{p} {}", repetition::percentile(milestone, p)));
@@ -118,7 +117,7 @@ pub(crate) fn figures_of_trials(found: &Repetition) -> Vec<String> {
         let n = repetition::counted(milestone);
         texts.push(format!("{name}, repetitions: {n}; {}; drift: {drift}", percentiles.join("; ")));
     }
-    texts.extend([repetition::elsewhere(found), repetition::left_out(found)].into_iter().flatten());
+    texts.extend([repetition::elsewhere(found), repetition::omitted(found)].into_iter().flatten());
     texts
 }
 

@@ -40,7 +40,7 @@ pub(crate) fn escape(text: &str) -> String {
                 out.push('\\');
                 out.push(letter);
             }
-            other if crate::printable::is_obeyed(other) => out.push(' '),
+            other if crate::printable::is_display_control(other) => out.push(' '),
             other => out.push(other),
         }
     }

@@ -6,9 +6,9 @@ use recoup_model::{
 };
 
 use crate::{
-    figures::{SIMULATED, sentence},
     summary::{head, section},
     text::{clean, escape, wrap_at},
+    wording::{SIMULATED, sentence},
 };
 
 /// How to read the table.

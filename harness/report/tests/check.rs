@@ -9,10 +9,11 @@ fn run(accepted: bool) -> RunResult {
     let trial =
         r#"{"id": "check/a", "group": "errors on watches", "fault": "one 429", "outcome": "harmful"}"#;
     let trials = vec![serde_json::from_str(trial).expect("a trial")];
-    let suspect = ExperimentResult { id: "check/a".to_owned(), verdict: Verdict::Fail, ..Default::default() };
+    let failed_trial =
+        ExperimentResult { id: "check/a".to_owned(), verdict: Verdict::Fail, ..Default::default() };
     let check =
         CheckResult { application: "shop".to_owned(), findings: vec![finding], trials, ..Default::default() };
-    RunResult { experiments: vec![suspect], check: Some(check), ..RunResult::default() }
+    RunResult { experiments: vec![failed_trial], check: Some(check), ..RunResult::default() }
 }
 
 #[test]
@@ -78,7 +79,7 @@ fn a_pass_needs_no_extended_trial_and_a_flaky_one_is_an_error() {
 fn a_trial_whose_experiment_failed_does_not_pass() {
     let RunResult { check, experiments, .. } = run(true);
     let mut check = check.unwrap();
-    check.trials[0].outcome = recoup_model::result::TrialOutcome::Harmless;
+    check.trials[0].outcome = recoup_model::result::TrialOutcome::Passed;
     check.reconcile(&experiments);
     assert_eq!(check.verdict(), Verdict::Inconclusive);
 }

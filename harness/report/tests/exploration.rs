@@ -1,7 +1,7 @@
 //! The reports of `recoup explore`.
 
 use recoup_model::{
-    result::{ExperimentResult, ExplorationFinding, ExplorationResult, Kind, RunResult, Verdict},
+    result::{ExperimentResult, ExplorationFinding, ExplorationResult, ReasonKind, RunResult, Verdict},
     trials::merge::merge,
 };
 use recoup_report::{brief, html, junit, summary};
@@ -9,7 +9,7 @@ use recoup_report::{brief, html, junit, summary};
 fn search(findings: Vec<ExplorationFinding>) -> RunResult {
     let exploration = ExplorationResult { scenarios: 9, inconclusive: 1, findings, ..Default::default() };
     let experiments =
-        vec![ExperimentResult::because(Kind::NoEffect.of("").spoiled("the fault had no effect"))];
+        vec![ExperimentResult::because(ReasonKind::NoEffect.of("").spoiled("the fault had no effect"))];
     RunResult { exploration: Some(exploration), experiments, ..RunResult::default() }
 }
 
@@ -27,7 +27,7 @@ fn every_report_has_the_rate_and_the_replay_of_a_finding() {
 fn a_search_that_passes_hides_neither_its_inconclusive_runs_nor_the_failure_of_another_run() {
     let run = search(Vec::new());
     assert!(run.verdict() == Verdict::Pass && brief(&run).contains("the fault had no effect"));
-    let experiments = vec![ExperimentResult::because(Kind::Gap.of("api").failed("down"))];
+    let experiments = vec![ExperimentResult::because(ReasonKind::Gap.of("api").failed("down"))];
     assert_eq!(
         merge(vec![run, RunResult { experiments, ..RunResult::default() }]).unwrap().verdict(),
         Verdict::Fail

@@ -22,8 +22,8 @@ fn texts_from_a_record_are_escaped() {
 fn nothing_is_fetched() {
     let page = html(&fixtures::mixed());
     let without_names = page.replace("http://www.w3.org/2000/svg", "");
-    for wanted in ["http://", "https://", "src=", "<link", "@import", "url(", "<img"] {
-        assert!(!without_names.contains(wanted), "the page refers to {wanted}");
+    for expected in ["http://", "https://", "src=", "<link", "@import", "url(", "<img"] {
+        assert!(!without_names.contains(expected), "the page refers to {expected}");
     }
 }
 

@@ -200,10 +200,10 @@ fn inconclusive_repetitions_are_omitted() {
     broken.reasons = vec!["no evidence that step 1 took effect".into()];
     run.repetitions = repetitions(&run.experiments);
     let found = &run.repetitions[0];
-    assert_eq!((found.left_out.as_slice(), found.milestones[1].n), ([2].as_slice(), 5));
+    assert_eq!((found.omitted.as_slice(), found.milestones[1].n), ([2].as_slice(), 5));
     assert!(terminal(&run).contains("Repetition 2 not included"));
     // A repetition counts if it is inconclusive only because its time is too close to the budget.
     let near = &mut run.experiments[2];
     near.reasons = vec![format!("{}: {}", near.milestones[1].milestone.name, near.milestones[1].detail)];
-    assert!(repetitions(&run.experiments)[0].left_out.is_empty());
+    assert!(repetitions(&run.experiments)[0].omitted.is_empty());
 }

@@ -24,8 +24,8 @@ fn statuses(xml: &str, classname: &str) -> Vec<(String, TestCaseStatus)> {
         .collect()
 }
 
-fn is(status: &TestCaseStatus, wanted: NonSuccessKind) -> bool {
-    matches!(status, TestCaseStatus::NonSuccess { kind, .. } if *kind == wanted)
+fn is(status: &TestCaseStatus, expected: NonSuccessKind) -> bool {
+    matches!(status, TestCaseStatus::NonSuccess { kind, .. } if *kind == expected)
 }
 
 #[test]

@@ -40,7 +40,7 @@ pub enum RunnerError {
     },
     /// An experiment is incompatible with its cluster or with the application.
     #[error("{0}")]
-    Unfit(String),
+    Incompatible(String),
     /// The driver does not list its operations.
     #[error("{0}")]
     Operations(ClusterError),

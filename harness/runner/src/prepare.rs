@@ -68,8 +68,8 @@ impl Options {
             plan.state.known_issues.clone_from(&self.known_issues);
             plan.setup.splice(..0, given[0].setup.clone());
             app.iter()
-                .try_for_each(|app| app.put_under(plan))
-                .map_err(|error| RunnerError::Unfit(error.to_string()))?;
+                .try_for_each(|app| app.add_to_plan(plan))
+                .map_err(|error| RunnerError::Incompatible(error.to_string()))?;
         }
         Ok(())
     }
@@ -121,17 +121,17 @@ impl Options {
     fn check_names<'a>(&self, plans: impl Iterator<Item = &'a Plan>) -> Result<(), RunnerError> {
         let mut earlier: Vec<(&Plan, ClusterRequest)> = Vec::new();
         for plan in plans {
-            let wanted = ClusterRequest::of(Profile::load(&plan.profile)?, self.settings.name.clone());
-            let clash = earlier
-                .iter()
-                .find(|(_, other)| other.name == wanted.name && !other.profile.is_same_as(&wanted.profile));
+            let requested = ClusterRequest::of(Profile::load(&plan.profile)?, self.settings.name.clone());
+            let clash = earlier.iter().find(|(_, other)| {
+                other.name == requested.name && !other.profile.is_same_as(&requested.profile)
+            });
             if let Some((first, _)) = clash
                 && self.existing.context().is_none()
             {
                 let named_by = match self.settings.name {
                     Some(_) if self.settings.adopt => "--adopt".to_owned(),
                     Some(_) => "--name".to_owned(),
-                    None => format!("`name: {}`", wanted.name),
+                    None => format!("`name: {}`", requested.name),
                 };
                 let profiles = format!(
                     "{} runs on profile {}, {} on {}",
@@ -139,7 +139,7 @@ impl Options {
                 );
                 return Err(RunnerError::TwoClusters { named_by, profiles });
             }
-            earlier.push((plan, wanted));
+            earlier.push((plan, requested));
         }
         Ok(())
     }
@@ -175,15 +175,16 @@ impl Options {
 fn check_nodes(plan @ Plan { id, profile, .. }: &Plan) -> Result<(), RunnerError> {
     match &profile_lacks(plan, &Profile::load(profile)?)[..] {
         [] => Ok(()),
-        lacks => {
-            Err(RunnerError::Unfit(format!("{id} cannot run on profile {profile:?}: {}", lacks.join("; "))))
-        }
+        lacks => Err(RunnerError::Incompatible(format!(
+            "{id} cannot run on profile {profile:?}: {}",
+            lacks.join("; ")
+        ))),
     }
 }
 
 /// Reads or renders what the plans apply.
 fn read_manifests(plans: &mut [Plan], allow_programs: bool) -> Result<(), RunnerError> {
-    let programs = if allow_programs { Programs::Allowed } else { Programs::Refused };
+    let programs = if allow_programs { Programs::Allowed } else { Programs::Denied };
     let runtime = runtime::real_time()?;
     for plan in plans {
         if allow_programs {
@@ -196,12 +197,13 @@ fn read_manifests(plans: &mut [Plan], allow_programs: bool) -> Result<(), Runner
 
 /// Finds the node image to upgrade to, if a plan needs one. Without a release, upgrade plans are skipped when
 /// they run.
-pub fn assign_release(plans: &mut [Plan], wanted: Option<&str>) -> Result<(), RunnerError> {
-    if let Some(wanted) = wanted.filter(|wanted| !wanted.is_empty() && plans.iter().any(Plan::lacks_release))
+pub fn assign_release(plans: &mut [Plan], requested: Option<&str>) -> Result<(), RunnerError> {
+    if let Some(requested) =
+        requested.filter(|requested| !requested.is_empty() && plans.iter().any(Plan::lacks_release))
     {
         upgrade_to(
             plans,
-            &runtime::real_time()?.block_on(find_release(wanted)).map_err(RunnerError::Release)?,
+            &runtime::real_time()?.block_on(find_release(requested)).map_err(RunnerError::Release)?,
         );
     }
     Ok(())

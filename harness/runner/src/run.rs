@@ -8,11 +8,11 @@ use std::{
 
 use recoup_clusters::{Cluster, Discarded, Provider, application::Log};
 use recoup_engine::{
-    Conducted, EngineError, Job, RemoteControl, Session, Teardown, reader::read_run, recorder::Recorder,
-    signals::Signals,
+    EngineError, Execution, RemoteControl, Session, Teardown, WorkerRole, reader::read_run,
+    recorder::Recorder, signals::Signals,
 };
 use recoup_model::{
-    acceptance::LEFT_OUT,
+    acceptance::FAIL_FAST_PREFIX,
     result::{RunResult, Verdict},
 };
 use recoup_report::{ReportError, write_all};
@@ -73,10 +73,10 @@ impl Run {
         &mut self,
         plan: &Prepared,
         remote: Option<RemoteControl>,
-    ) -> Result<Conducted, EngineError> {
+    ) -> Result<Execution, EngineError> {
         if let Some(reason) = self.options.consent.missing_driver(plan) {
             self.session.skip(plan, &reason);
-            return Ok(Conducted::Skipped { why: reason });
+            return Ok(Execution::Skipped { why: reason });
         }
         let ran = match remote {
             Some(remote) => self.session.run_controlled(plan, remote).await,
@@ -90,7 +90,7 @@ impl Run {
         for (number, plan) in plans.iter().enumerate() {
             let verdict = self.experiment(plan, None).await?.verdict();
             if self.options.fail_fast && matches!(verdict, Verdict::Fail | Verdict::Inconclusive) {
-                let reason = format!("{LEFT_OUT}: the result of {} was {verdict}", plan.id);
+                let reason = format!("{FAIL_FAST_PREFIX}: the result of {} was {verdict}", plan.id);
                 plans[number + 1..].iter().for_each(|later| self.session.skip(later, &reason));
                 break;
             }
@@ -106,7 +106,7 @@ impl Run {
         let recorded = results.as_ref().ok().cloned().or_else(|| Some(read_run(&dir, false).ok()?.recorded));
         let written = match (&recorded, &self.options.settings.job) {
             // The reports of the first job cover the others.
-            (None, _) | (_, Some(Job::Further { .. })) => Ok(Vec::new()),
+            (None, _) | (_, Some(WorkerRole::Additional { .. })) => Ok(Vec::new()),
             (Some(recorded), _) => write_all(&dir, recorded),
         };
         Finished { recorded, written, results, teardown, simulated, signals: self.signals }

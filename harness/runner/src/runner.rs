@@ -10,7 +10,7 @@ use recoup_clusters::{
     select::{SelectedProvider, select_provider},
 };
 use recoup_engine::{
-    EngineError, Job, Listener, Session, runtime,
+    EngineError, Listener, Session, WorkerRole, runtime,
     signals::{self, Signals},
 };
 use recoup_model::cluster::topology::ProviderKind;
@@ -34,13 +34,13 @@ impl Runner {
         options.check()?;
         options.settings = options.settings_for(&Prepared::plans(plans));
         let profile = plans.first().map_or("", |plan| &plan.profile);
-        let wanted = options.settings.wanted(profile).map_err(EngineError::from)?;
+        let requested = options.settings.cluster_request(profile).map_err(EngineError::from)?;
         let selecting = async {
             let Some(context) = options.existing.context() else {
-                return select_provider(options.cluster, &wanted).await;
+                return select_provider(options.cluster, &requested).await;
             };
             let kind = ProviderKind::Existing;
-            provider(kind, &options.existing, &options.consent.drivers).usable(&wanted).await?;
+            provider(kind, &options.existing, &options.consent.drivers).usable(&requested).await?;
             Ok(SelectedProvider {
                 kind,
                 why: format!("the context {context} was selected"),
@@ -71,7 +71,7 @@ impl Runner {
 
     /// Returns a copy of the runner for one of several parallel jobs, which uses the cluster named `cluster`.
     #[must_use]
-    pub fn for_job(&self, job: Job, cluster: Option<String>) -> Runner {
+    pub fn for_job(&self, job: WorkerRole, cluster: Option<String>) -> Runner {
         let mut other = self.clone();
         other.options.settings.job = Some(job);
         other.options.settings.name = cluster;

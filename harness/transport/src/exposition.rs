@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use recoup_model::{
     action::StaticPod,
-    cluster::metrics::{Kind, Metric, STARTED, Source, of},
+    cluster::metrics::{Metric, MetricType, STARTED, Source, of},
     record::reading::{condense, put},
 };
 
@@ -25,7 +25,7 @@ struct Sum {
 }
 
 #[derive(Debug)]
-struct Wanted {
+struct SelectedMetric {
     metric: &'static Metric,
     /// One sum for each of the metric's alternative sources.
     sums: Vec<Sum>,
@@ -34,7 +34,7 @@ struct Wanted {
 /// Reads a component's `/metrics`, in chunks of any size.
 #[derive(Debug, Default)]
 pub struct Reader {
-    wanted: Vec<Wanted>,
+    requested: Vec<SelectedMetric>,
     started: Option<f64>,
     /// The start of an incomplete line.
     open: Vec<u8>,
@@ -42,15 +42,15 @@ pub struct Reader {
     skip: bool,
     /// The last metric name that was ignored. Caching it saves time, because a histogram has thousands of
     /// lines with one name.
-    unwanted: Vec<u8>,
+    unexpected: Vec<u8>,
 }
 
 impl Reader {
     /// A reader for the metrics of a component.
     pub fn new(component: StaticPod) -> Reader {
-        let wanted =
-            of(component).map(|metric| Wanted { metric, sums: vec![Sum::default(); metric.sources.len()] });
-        Reader { wanted: wanted.collect(), ..Reader::default() }
+        let requested = of(component)
+            .map(|metric| SelectedMetric { metric, sums: vec![Sum::default(); metric.sources.len()] });
+        Reader { requested: requested.collect(), ..Reader::default() }
     }
 
     /// Reads the next chunk.
@@ -80,9 +80,9 @@ impl Reader {
         let last = std::mem::take(&mut self.open);
         self.read_line(&last);
         let mut values = BTreeMap::new();
-        for Wanted { metric, sums } in self.wanted {
+        for SelectedMetric { metric, sums } in self.requested {
             let Some(sum) = sums.into_iter().find(|sum| sum.seen) else { continue };
-            if metric.kind == Kind::Histogram {
+            if metric.kind == MetricType::Histogram {
                 condense(metric.name, sum.count, sum.value, sum.buckets, &mut values);
             } else {
                 put(&mut values, metric.name.to_owned(), sum.value);
@@ -95,7 +95,7 @@ impl Reader {
     }
 
     fn read_line(&mut self, line: &[u8]) {
-        let after = line.strip_prefix(&*self.unwanted).and_then(|rest| rest.first());
+        let after = line.strip_prefix(&*self.unexpected).and_then(|rest| rest.first());
         if line.first().is_none_or(|first| *first == b'#') || matches!(after, Some(b'{' | b' ')) {
             return;
         }
@@ -108,22 +108,22 @@ impl Reader {
             self.started = number(rest);
             return;
         }
-        let mut wanted = false;
-        for Wanted { metric, sums } in &mut self.wanted {
+        let mut requested = false;
+        for SelectedMetric { metric, sums } in &mut self.requested {
             let suffixes: &[&str] =
-                if metric.kind == Kind::Histogram { &["_bucket", "_count", "_sum"] } else { &[""] };
+                if metric.kind == MetricType::Histogram { &["_bucket", "_count", "_sum"] } else { &[""] };
             for (sources, sum) in metric.sources.iter().zip(sums) {
                 for source in *sources {
                     let suffix = name.strip_prefix(source.family);
                     if let Some(suffix) = suffix.filter(|suffix| suffixes.contains(suffix)) {
-                        wanted = true;
+                        requested = true;
                         add(source, suffix, rest, sum);
                     }
                 }
             }
         }
-        if !wanted {
-            name.as_bytes().clone_into(&mut self.unwanted);
+        if !requested {
+            name.as_bytes().clone_into(&mut self.unexpected);
         }
     }
 }
@@ -138,8 +138,8 @@ fn add(source: &Source, suffix: &str, rest: &str, sum: &mut Sum) {
             if label == "le" {
                 bound = value.parse::<f64>().ok();
             }
-            if let Some((_, values)) = source.only.iter().find(|(wanted, _)| *wanted == label) {
-                fitting += usize::from(values.iter().any(|wanted| is(wanted, value)));
+            if let Some((_, values)) = source.only.iter().find(|(requested, _)| *requested == label) {
+                fitting += usize::from(values.iter().any(|requested| is(requested, value)));
             }
         }
         rest = labels;
@@ -163,10 +163,10 @@ fn add(source: &Source, suffix: &str, rest: &str, sum: &mut Sum) {
     sum.seen = true;
 }
 
-fn is(wanted: &str, value: &str) -> bool {
-    match wanted.strip_suffix('*') {
+fn is(requested: &str, value: &str) -> bool {
+    match requested.strip_suffix('*') {
         Some(beginning) => value.starts_with(beginning),
-        None => wanted == value,
+        None => requested == value,
     }
 }
 
@@ -229,7 +229,7 @@ process_start_time_seconds 1.7e+09
     #[test]
     fn series_are_summed_over_other_labels_and_nothing_else_is_kept() {
         let values = read(StaticPod::KubeApiserver, SERVER);
-        let wanted = [
+        let requested = [
             ("leaseRenewals", 42_000_000),
             ("throttled", 4_000_000),
             ("errors", 5_000_000),
@@ -241,16 +241,16 @@ process_start_time_seconds 1.7e+09
             ("readDuration/le/0.1", 9_000_000),
             (STARTED, 1_700_000_000_000_000),
         ];
-        assert_eq!(values, wanted.map(|(key, value)| (key.to_owned(), value)).into());
+        assert_eq!(values, requested.map(|(key, value)| (key.to_owned(), value)).into());
     }
 
     #[test]
     fn pieces_may_have_any_size() {
-        let whole = read(StaticPod::KubeApiserver, SERVER);
+        let unchunked = read(StaticPod::KubeApiserver, SERVER);
         for size in [1, 7, 64, 1000] {
             let mut reader = Reader::new(StaticPod::KubeApiserver);
             SERVER.as_bytes().chunks(size).for_each(|piece| reader.feed(piece));
-            assert_eq!(reader.finish(), whole, "pieces of {size}");
+            assert_eq!(reader.finish(), unchunked, "pieces of {size}");
         }
     }
 
@@ -293,7 +293,7 @@ process_start_time_seconds 1.7e+09
         for metric in of(StaticPod::Etcd) {
             let family = metric.sources[0][0].family;
             match metric.kind {
-                Kind::Histogram => {
+                MetricType::Histogram => {
                     for (n, bound) in bounds().enumerate() {
                         text += &format!("{family}_bucket{{le=\"{bound}\"}} {}\n", n + 1);
                     }

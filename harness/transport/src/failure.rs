@@ -37,11 +37,12 @@ pub fn from_chain(error: &(dyn Error + 'static)) -> Failure {
 
 /// Error numbers for exhausted local resources: open files (of the process, of the system), memory,
 /// addresses, buffers. The request was never sent.
-const RUN_OUT: [i32; 5] = [libc::EMFILE, libc::ENFILE, libc::ENOMEM, libc::EADDRNOTAVAIL, libc::ENOBUFS];
+const EXHAUSTION_ERRNOS: [i32; 5] =
+    [libc::EMFILE, libc::ENFILE, libc::ENOMEM, libc::EADDRNOTAVAIL, libc::ENOBUFS];
 
 fn classify(error: &(dyn Error + 'static)) -> Option<FailureClass> {
     if let Some(error) = error.downcast_ref::<io::Error>() {
-        if error.raw_os_error().is_some_and(|number| RUN_OUT.contains(&number)) {
+        if error.raw_os_error().is_some_and(|number| EXHAUSTION_ERRNOS.contains(&number)) {
             return Some(FailureClass::Observer);
         }
         // `io::Error::source` skips the wrapped error and returns that error's source.
@@ -68,16 +69,18 @@ fn classify(error: &(dyn Error + 'static)) -> Option<FailureClass> {
 }
 
 fn of_io(kind: io::ErrorKind) -> Option<FailureClass> {
-    use io::ErrorKind as Kind;
+    use io::ErrorKind as IoErrorKind;
     Some(match kind {
         // An unreachable address counts as "connection refused", because the failure is immediate.
-        Kind::ConnectionRefused | Kind::HostUnreachable | Kind::NetworkUnreachable => FailureClass::Refused,
-        Kind::ConnectionReset
-        | Kind::ConnectionAborted
-        | Kind::BrokenPipe
-        | Kind::NotConnected
-        | Kind::UnexpectedEof => FailureClass::Reset,
-        Kind::TimedOut | Kind::WouldBlock => FailureClass::Timeout,
+        IoErrorKind::ConnectionRefused | IoErrorKind::HostUnreachable | IoErrorKind::NetworkUnreachable => {
+            FailureClass::Refused
+        }
+        IoErrorKind::ConnectionReset
+        | IoErrorKind::ConnectionAborted
+        | IoErrorKind::BrokenPipe
+        | IoErrorKind::NotConnected
+        | IoErrorKind::UnexpectedEof => FailureClass::Reset,
+        IoErrorKind::TimedOut | IoErrorKind::WouldBlock => FailureClass::Timeout,
         _ => return None,
     })
 }
@@ -91,7 +94,7 @@ pub fn from_status(status: u16, body: &[u8]) -> Failure {
         .unwrap_or_else(|| String::from_utf8_lossy(body).trim().to_owned());
     // Go's servers begin their text with the status.
     let text = text.strip_prefix(&format!("{status} ")).unwrap_or(&text);
-    from_answer(status, text).shortened()
+    from_response(status, text).shortened()
 }
 
 /// Classifies an error response, without truncating its text.
@@ -99,7 +102,7 @@ pub fn from_status(status: u16, body: &[u8]) -> Failure {
 /// The API server has no distinct `reason` for these causes, so this function, and no other, matches the
 /// message. For example, see `Admit` in
 /// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/admission/plugin/namespace/lifecycle/admission.go>.
-pub fn from_answer(status: u16, text: &str) -> Failure {
+pub fn from_response(status: u16, text: &str) -> Failure {
     let not_ready = ["being terminated", "error looking up service account", "status unknown for quota"];
     let cause = match status {
         403 if not_ready.iter().any(|words| text.contains(words)) => Some(FailureCause::NamespaceNotReady),
@@ -156,8 +159,8 @@ pub fn observer(message: impl std::fmt::Display) -> Failure {
 }
 
 /// The failure of a stream whose settings cannot work on this cluster or host. The message is not truncated.
-pub fn unfit(message: impl std::fmt::Display) -> Failure {
-    Failure::whole(FailureClass::Rejected, message)
+pub fn unusable(message: impl std::fmt::Display) -> Failure {
+    Failure::untruncated(FailureClass::Rejected, message)
 }
 
 #[cfg(test)]
@@ -184,7 +187,7 @@ mod tests {
 
     #[test]
     fn status_and_cause_do_not_depend_on_the_message() {
-        assert!(!is_final(&unfit("403 pods are too many")));
+        assert!(!is_final(&unusable("403 pods are too many")));
         let long = format!("pods {:?} not found", "a".repeat(250));
         let failure = from_status(404, long.as_bytes());
         assert!(failure.message.ends_with("aaa…"), "{}", failure.message);

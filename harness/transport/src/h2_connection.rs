@@ -27,7 +27,7 @@ use tokio_rustls::TlsConnector;
 use super::{
     failure::{from_transport, timed_out},
     http::{Call, host_and_port, successful},
-    resend::{had_no_effect, once_more},
+    resend::{had_no_effect, resend_if_unprocessed},
 };
 
 /// client-go pings a keep-alive connection that was silent for this long (`HTTP2_READ_IDLE_TIMEOUT_SECONDS`).
@@ -102,19 +102,19 @@ impl H2Connection {
     pub fn send(&self, call: Call) -> BoxFuture<'_, Result<Response<Incoming>, Failure>> {
         Box::pin(async move {
             let request = call.request(&self.base, self.agent)?;
-            let answer = self.sender().await?.send_request(request).await.map_err(from_transport);
+            let response = self.sender().await?.send_request(request).await.map_err(from_transport);
             // The server is closing this connection.
-            if answer.as_ref().is_err_and(had_no_effect) {
+            if response.as_ref().is_err_and(had_no_effect) {
                 self.disconnect().await;
             }
-            answer
+            response
         })
     }
 
-    /// Sends a request with [`once_more`], and reads and discards the body of a successful response.
+    /// Sends a request with [`resend_if_unprocessed`], and reads and discards the body of a successful response.
     pub fn exchange_and_discard(&self, call: Call) -> BoxFuture<'_, Result<(), Failure>> {
         Box::pin(async move {
-            let mut body = successful(once_more(|| self.send(call.clone())).await?).await?;
+            let mut body = successful(resend_if_unprocessed(|| self.send(call.clone())).await?).await?;
             while let Some(frame) = body.frame().await {
                 frame.map_err(from_transport)?;
             }

@@ -118,12 +118,12 @@ pub fn authority(host: &str, port: impl Display) -> String {
 ///
 /// # Errors
 /// For any other status. The failure contains the text of the response.
-pub async fn successful(answer: Response<Incoming>) -> Result<Incoming, Failure> {
-    let status = answer.status();
+pub async fn successful(response: Response<Incoming>) -> Result<Incoming, Failure> {
+    let status = response.status();
     if status.is_success() {
-        return Ok(answer.into_body());
+        return Ok(response.into_body());
     }
-    Err(from_status(status.as_u16(), &read(answer.into_body()).await?))
+    Err(from_status(status.as_u16(), &read(response.into_body()).await?))
 }
 
 /// Reads a body to its end.

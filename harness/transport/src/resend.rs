@@ -45,7 +45,7 @@ pub fn had_no_effect(failure: &Failure) -> bool {
 ///
 /// A pool notices that a connection is closing only when it receives the next request. Each of the two sends
 /// is therefore also repeated once if the request was never written.
-pub async fn once_more<T, F: Future<Output = Result<T, Failure>>>(
+pub async fn resend_if_unprocessed<T, F: Future<Output = Result<T, Failure>>>(
     send: impl Fn() -> F,
 ) -> Result<T, Failure> {
     let mut sent = send().await;

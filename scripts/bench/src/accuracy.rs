@@ -12,7 +12,7 @@ use super::{
     cell::groups,
     freeze,
     load::burners,
-    machine::Machine,
+    machine::HostInfo,
     measure::measure,
     rows::{Rows, add, cpu_state},
     table::Report,
@@ -27,7 +27,7 @@ const CORE_SHARE_WITH_CLUSTER: f64 = 0.75;
 /// # Errors
 /// If a measurement fails or a goal is missed. The results so far are written first.
 pub fn run(args: &args::Accuracy) -> Result<()> {
-    let mut report = Report::new(Machine::read(), args.seed);
+    let mut report = Report::new(HostInfo::read(), args.seed);
     let measured = measure_all(args, &mut report);
     if measured.is_ok() || !report.rows.is_empty() {
         report.write(&args.out)?;
@@ -97,7 +97,7 @@ fn share(before: Option<Processors>, after: Option<Processors>) -> Option<f64> {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
-    use crate::{rows::Figures, script::Mode};
+    use crate::{rows::Measurements, script::Mode};
 
     /// A long period: the host may stall for a period or more, and the bounds must still contain the true times.
     const PERIOD: Duration = Duration::from_millis(50);
@@ -120,7 +120,7 @@ mod tests {
             assert_eq!(rows.len(), 2 * 2 * Mode::OWN.len(), "{:?}", rows.keys());
             let delay = rows.values().map(|f| f.stalled.max(f.latest)).fold(0.0, f64::max);
             // A stalled observer reports attempts as lost.
-            let losses = |f: &Figures| f.lost > 0 && delay < 5.0;
+            let losses = |f: &Measurements| f.lost > 0 && delay < 5.0;
             let wrong: Vec<String> = rows
                 .iter()
                 .filter(|(_, f)| f.score.missed + f.score.merged + f.score.outside > 0 || losses(f))

@@ -22,10 +22,10 @@ use recoup_model::{
 };
 use serde::Serialize;
 
-use crate::{machine::Machine, table::write};
+use crate::{machine::HostInfo, table::write};
 
 /// How long the idle host is measured before and after a run: a multiple of the kubelets' 10 s period.
-const REST: Duration = Duration::from_secs(20);
+const IDLE_WINDOW: Duration = Duration::from_secs(20);
 /// How long the cluster takes to become idle after a run.
 const SETTLE: Duration = Duration::from_secs(5);
 /// A reading that is due at the end of the baseline is recorded within this time.
@@ -51,7 +51,8 @@ pub struct Args {
 #[serde(rename_all = "camelCase")]
 struct Row<'a> {
     recoup: &'a Path,
-    at_rest: f64,
+    #[serde(rename = "atRest")]
+    idle: f64,
     probed: f64,
     own: f64,
 }
@@ -61,20 +62,20 @@ struct Row<'a> {
 /// # Errors
 /// If a run recorded fewer than two CPU readings during its baseline.
 pub fn run(args: &Args) -> Result<()> {
-    let machine = Machine::read();
+    let machine = HostInfo::read();
     let mut text = format!("# Cost of a baseline\n\n{}. In cores:\n\n", machine.describe());
     text += "| binary | idle | in the baseline | added | by recoup's process |\n| --- | ---: | ---: | ---: | ---: |\n";
-    let mut before = at_rest()?;
+    let mut before = idle()?;
     let mut rows = Vec::new();
     for recoup in &args.recoup {
         let [probed, own] = measure(recoup, args).with_context(|| recoup.display().to_string())?;
         thread::sleep(SETTLE);
-        let after = at_rest()?;
-        let at_rest = after.midpoint(std::mem::replace(&mut before, after));
+        let after = idle()?;
+        let idle = after.midpoint(std::mem::replace(&mut before, after));
         let name = recoup.display();
-        let added = probed - at_rest;
-        writeln!(text, "| {name} | {at_rest:.2} | {probed:.2} | {added:.2} | {own:.3} |")?;
-        rows.push(Row { recoup, at_rest, probed, own });
+        let added = probed - idle;
+        writeln!(text, "| {name} | {idle:.2} | {probed:.2} | {added:.2} | {own:.3} |")?;
+        rows.push(Row { recoup, idle, probed, own });
     }
     let json = serde_json::json!({ "machine": machine, "rows": rows });
     write(&args.out, "baseline", &text, &format!("{json:#}"))
@@ -84,11 +85,11 @@ fn cores(from_ms: u64, to_ms: u64, time: Duration) -> f64 {
     Duration::from_millis(to_ms.saturating_sub(from_ms)).div_duration_f64(time)
 }
 
-fn at_rest() -> Result<f64> {
+fn idle() -> Result<f64> {
     let busy = || total().map(|all| all.busy_ms).context("the host's CPU use can be read on Linux only");
     let before = busy()?;
-    thread::sleep(REST);
-    Ok(cores(before, busy()?, REST))
+    thread::sleep(IDLE_WINDOW);
+    Ok(cores(before, busy()?, IDLE_WINDOW))
 }
 
 /// Returns the CPU usage of the host and of recoup during a baseline, in cores. The verdict is ignored.

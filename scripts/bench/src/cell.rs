@@ -15,7 +15,7 @@ pub const CONNS: [Conn; 2] = [Conn::New, Conn::Reused];
 
 /// The configuration of one target.
 #[derive(Clone, Copy, Debug)]
-pub struct Cell {
+pub struct TargetConfig {
     /// How the target fails.
     pub mode: Mode,
     /// TLS rather than plain HTTP.
@@ -39,7 +39,7 @@ pub fn late(period: Duration) -> Duration {
 
 /// Groups of targets that are measured one after another. Each mode gets `outages` outages in total, half of them over
 /// TLS. A group needs at most `limit` probes a second, but has at least one target.
-pub fn groups(period: Duration, outages: usize, limit: u32, seed: u64) -> Vec<Vec<Cell>> {
+pub fn groups(period: Duration, outages: usize, limit: u32, seed: u64) -> Vec<Vec<TargetConfig>> {
     let mut seeds = seeds(seed ^ u64::try_from(period.as_micros()).unwrap_or_default());
     let each = CONNS.len() as f64 / period.as_secs_f64();
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a small positive number")]
@@ -49,10 +49,10 @@ pub fn groups(period: Duration, outages: usize, limit: u32, seed: u64) -> Vec<Ve
     let both = [false, true].repeat(pairs);
     let cells = Mode::OWN.into_iter().flat_map(|mode| both.iter().map(move |tls| (mode, *tls)));
     let outages = outages.div_ceil(both.len());
-    let cells: Vec<Cell> = cells
-        .map(|(mode, tls)| Cell { mode, tls, outages, seed: seeds.next().unwrap_or_default() })
+    let cells: Vec<TargetConfig> = cells
+        .map(|(mode, tls)| TargetConfig { mode, tls, outages, seed: seeds.next().unwrap_or_default() })
         .collect();
-    cells.chunks(at_once).map(<[Cell]>::to_vec).collect()
+    cells.chunks(at_once).map(<[TargetConfig]>::to_vec).collect()
 }
 
 #[cfg(test)]

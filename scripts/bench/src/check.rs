@@ -17,7 +17,7 @@ use recoup_model::{
 };
 use serde::Serialize;
 
-use crate::{machine::Machine, table::write};
+use crate::{machine::HostInfo, table::write};
 
 /// Arguments of `check`.
 #[derive(clap::Args, Clone, Debug)]
@@ -38,7 +38,8 @@ pub struct Args {
 #[serde(rename_all = "camelCase")]
 struct Profile {
     version: String,
-    whole: u64,
+    #[serde(rename = "whole")]
+    total: u64,
     /// The time from the application's installation to the first trial.
     learning: f64,
     /// Experiment durations in ascending order. Passed trials are grouped by type, and other experiments by
@@ -48,7 +49,7 @@ struct Profile {
 
 /// Runs the builds, and writes a table for each.
 pub fn run(args: &Args) -> Result<()> {
-    let mut text = format!("{}\n", Machine::read().describe());
+    let mut text = format!("{}\n", HostInfo::read().describe());
     let mut profiles = Vec::new();
     for build in &args.builds {
         let dir = if build.is_dir() { build.clone() } else { run_check(build, args)? };
@@ -96,18 +97,18 @@ impl Profile {
             run.experiments.iter().find(|experiment| experiment.instance == first_trial.instance)?;
         Some(Profile {
             version: run.recoup.clone(),
-            whole: check.took.0.as_secs(),
+            total: check.took.0.as_secs(),
             learning: first_trial.started.since(first_run.started).as_secs_f64(),
             experiments,
         })
     }
 
     fn describe(&self, text: &mut String) -> Result<()> {
-        let Profile { version, whole, learning, experiments } = self;
+        let Profile { version, total, learning, experiments } = self;
         writeln!(text, "\n## recoup {version}\n")?;
         writeln!(
             text,
-            "The check took {whole} s. Its first trial began {learning:.0} s after the installation.\n"
+            "The check took {total} s. Its first trial began {learning:.0} s after the installation.\n"
         )?;
         writeln!(text, "| experiments | number | median | sum |\n| --- | ---: | ---: | ---: |")?;
         for (group, times) in experiments {

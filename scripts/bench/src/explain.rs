@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use recoup_judge::analysis::attempt::{Attempt, Outcome};
+use recoup_judge::analysis::attempt::{Attempt, AttemptStatus};
 use recoup_model::{result::Outage, time::Offset};
 
-use super::{heartbeat::Stall, target::Truth};
+use super::{heartbeat::Stall, target::TrueOutage};
 
 /// How much context to show before and after an outage, in periods.
 const AROUND: u32 = 3;
@@ -13,7 +13,7 @@ const AROUND: u32 = 3;
 /// Lists the true and the measured outage, and nearby attempts and stalls. Times are in milliseconds since the start of
 /// the true outage.
 pub fn explain(
-    truth: &Truth,
+    truth: &TrueOutage,
     outage: Option<&Outage>,
     attempts: &[Attempt],
     stalls: &[Stall],
@@ -42,10 +42,10 @@ pub fn explain(
     let near = attempts.iter().filter(|attempt| attempt.done >= from && attempt.sent <= to);
     lines.extend(near.map(|attempt| {
         let what = match &attempt.outcome {
-            Outcome::Good(_) => "good".into(),
-            Outcome::Slow(_) => "slow".into(),
-            Outcome::Bad(class) => class.to_string(),
-            Outcome::Lost => "lost".into(),
+            AttemptStatus::Good(_) => "good".into(),
+            AttemptStatus::Slow(_) => "slow".into(),
+            AttemptStatus::Bad(class) => class.to_string(),
+            AttemptStatus::Lost => "lost".into(),
         };
         format!("  due {} sent {} done {} {what}", ms(attempt.due), ms(attempt.sent), ms(attempt.done))
     }));

@@ -24,13 +24,13 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::{
     args,
-    cell::{CONNS, Cell, rate},
+    cell::{CONNS, TargetConfig, rate},
     heartbeat::{Heartbeat, Stall},
     measure::{Measured, Probing, read},
     rows::{Rows, add, cpu_state},
     script::{Mode, end, script},
-    target::Truth,
-    witness::{Freeze, Witness, slow_by_itself},
+    target::TrueOutage,
+    witness::{Freeze, Witness, unrelated_slowdowns},
 };
 
 /// How long to probe before the first freeze and after the last one.
@@ -41,7 +41,7 @@ const BETWEEN: Duration = Duration::from_millis(300);
 /// dominate the API server's load and backlog.
 const NEW: Duration = Duration::from_millis(100);
 /// Polling interval while waiting for the process to stop.
-const LOOK: Duration = Duration::from_micros(200);
+const POLL_INTERVAL: Duration = Duration::from_micros(200);
 /// A freeze that takes longer to take effect is not scored.
 const STOPS_WITHIN: Duration = Duration::from_secs(1);
 
@@ -76,13 +76,13 @@ pub fn run(name: &str, args: &args::Accuracy, busy: bool, rows: &mut Rows) -> Re
             let seen = probing.stop().await;
             let ((frozen, unsure), hidden) = (frozen?, heartbeat.stop());
             for ((conn, attempts), witness) in conns.into_iter().zip(seen).zip(witnesses) {
-                let asked = witness.stop();
-                let truths: Vec<Truth> =
-                    frozen.iter().map(|freeze| freeze.truth(&asked, *period / 2)).collect();
+                let requests = witness.stop();
+                let truths: Vec<TrueOutage> =
+                    frozen.iter().map(|freeze| freeze.truth(&requests, *period / 2)).collect();
                 backs.extend(truths.iter().map(|truth| truth.end));
-                let slow = slow_by_itself(&asked, &truths, *period / 2);
+                let slow = unrelated_slowdowns(&requests, &truths, *period / 2);
                 let stalls = [&hidden[..], &slow, &unsure].concat().into();
-                let cell = Cell { mode: Mode::Freeze, tls: true, outages: frozen.len(), seed: args.seed };
+                let cell = TargetConfig { mode: Mode::Freeze, tls: true, outages: frozen.len(), seed: args.seed };
                 let one = Measured { cell, conn, truths, attempts, stalls };
                 add(rows, *period, busy, &one);
             }
@@ -112,8 +112,8 @@ async fn cluster(name: &str) -> Result<Arc<dyn Cluster>> {
             Remedy::ClusterList
         )
     })?;
-    let wanted = ClusterRequest::new(&profile, Some(name.to_owned()))?;
-    Ok(provider.obtain(&wanted, &|message| eprintln!("{message}")).await?.0)
+    let requested = ClusterRequest::new(&profile, Some(name.to_owned()))?;
+    Ok(provider.obtain(&requested, &|message| eprintln!("{message}")).await?.0)
 }
 
 /// The median length of the spans, in milliseconds.
@@ -201,24 +201,24 @@ impl Frozen {
     fn stopped(&self, clock: Clock) -> Result<Option<Offset>> {
         let deadline = clock.now().plus(STOPS_WITHIN);
         loop {
-            let going = self.going()?;
+            let running_threads = self.running_threads()?;
             let now = clock.now();
-            if going.is_empty() {
+            if running_threads.is_empty() {
                 return Ok(Some(now));
             }
             if now > deadline {
                 eprintln!(
-                    "{} after SIGSTOP, some API server threads are still in state {going}",
+                    "{} after SIGSTOP, some API server threads are still in state {running_threads}",
                     Span(STOPS_WITHIN)
                 );
                 return Ok(None);
             }
-            thread::sleep(LOOK);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// The states of the API server's threads that have not stopped, one letter per thread.
-    fn going(&self) -> Result<String> {
+    fn running_threads(&self) -> Result<String> {
         let tasks = format!("/proc/{}/task", self.process.as_raw_pid());
         let tasks = fs::read_dir(tasks).context("the API server exited")?.flatten();
         let states = tasks.filter_map(|task| {

@@ -37,7 +37,7 @@ impl Heartbeat {
         let stalls = Arc::<Mutex<Vec<Stall>>>::default();
         let noted = Arc::clone(&stalls);
         let threads = PerCore::start(move |core| {
-            stay_on(core);
+            pin_to_core(core);
             let noted = Arc::clone(&noted);
             move || {
                 let due = Instant::now() + BEAT;
@@ -61,7 +61,7 @@ impl Heartbeat {
 
 /// Pins the calling thread to a core if possible, because a hypervisor stalls cores individually.
 #[cfg(target_os = "linux")]
-fn stay_on(core: u32) {
+fn pin_to_core(core: u32) {
     use rustix::thread::{CpuSet, sched_setaffinity};
     let mut only = CpuSet::new();
     only.set(usize::try_from(core).unwrap_or_default());
@@ -69,7 +69,7 @@ fn stay_on(core: u32) {
 }
 
 #[cfg(not(target_os = "linux"))]
-fn stay_on(_core: u32) {}
+fn pin_to_core(_core: u32) {}
 
 /// The longest stall, in milliseconds.
 pub fn worst(stalls: &[Stall]) -> f64 {

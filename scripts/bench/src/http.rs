@@ -25,7 +25,7 @@ use recoup_model::{
     },
     probes::{Rate, Stream},
     result::Outage,
-    streams::{Connection, Http, Kind as _, Origin, Tls},
+    streams::{Connection, Http, Origin, StreamType as _, Tls},
 };
 use recoup_node::TOKEN_HASH;
 use serde::Serialize;
@@ -35,12 +35,12 @@ use super::{
     agent::{Running, install},
     args, cell,
     cluster::fingerprint,
-    machine::Machine,
+    machine::HostInfo,
     measure::Probing,
     overhead::{Servers, usage},
     script::{Mode, script},
     table::write,
-    target::{Target, Truth},
+    target::{Target, TrueOutage},
 };
 
 const PERIOD: Duration = Duration::from_millis(100);
@@ -93,7 +93,7 @@ struct Compared {
 /// If a measurement fails, or a goal is missed. For a missed goal, the tables are still written.
 pub fn run(args: &args::Http) -> Result<()> {
     let (costs, compared) = measure(args)?;
-    let machine = Machine::read();
+    let machine = HostInfo::read();
     let mut text = format!("# HTTP streams\n\n{}.\n\n", machine.describe());
     writeln!(
         text,
@@ -218,11 +218,11 @@ async fn costs(args: &args::Http, prober: u32) -> Result<Vec<Cost>> {
         sleep(args.duration.0).await;
         let after = read()?;
         let attempts = probing.stop().await.into_iter().flatten();
-        let answers = attempts.filter(|one| one.good() && (before.0..after.0).contains(&one.due)).count();
+        let responses = attempts.filter(|one| one.good() && (before.0..after.0).contains(&one.due)).count();
         let percent = |from: u64, to: u64| (to - from) as f64 / 10.0 / seconds;
         let own = percent(before.1.cpu_ms, after.1.cpu_ms);
         let other = percent(before.2.cpu_ms, after.2.cpu_ms);
-        anyhow::Ok((answers as f64 / seconds, own, other, after.1.rss_kib as f64 / 1024.0))
+        anyhow::Ok((responses as f64 / seconds, own, other, after.1.rss_kib as f64 / 1024.0))
     };
     let (_, idle_cpu, _, idle_memory) = used(&[]).await?;
     let mut all = Vec::new();
@@ -269,11 +269,11 @@ async fn compare(count: usize, servers: &Runtime) -> Result<Vec<Compared>> {
 fn score(
     mode: Mode,
     (from, connection): (Origin, Connection),
-    truths: &[Truth],
+    truths: &[TrueOutage],
     seen: &[Outage],
 ) -> Compared {
     let overlaps =
-        |outage: &Outage, truth: &Truth| outage.from <= truth.end.1 && outage.lasts_until(truth.start.0);
+        |outage: &Outage, truth: &TrueOutage| outage.from <= truth.end.1 && outage.lasts_until(truth.start.0);
     let mut within_bounds = 0;
     let mut errors = Vec::new();
     for truth in truths {

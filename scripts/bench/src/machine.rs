@@ -7,7 +7,7 @@ use serde::Serialize;
 /// The host, and how busy it was before the measurement.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Machine {
+pub struct HostInfo {
     /// Kernel release.
     pub kernel: String,
     /// Logical processors.
@@ -18,15 +18,15 @@ pub struct Machine {
     pub load: f64,
 }
 
-impl Machine {
+impl HostInfo {
     /// Reads the current values.
-    pub fn read() -> Machine {
+    pub fn read() -> HostInfo {
         let text = |path: &str| fs::read_to_string(path).unwrap_or_default();
         let model = text("/proc/cpuinfo")
             .lines()
             .find_map(|line| line.strip_prefix("model name"))
             .map(|rest| rest.trim_start_matches([' ', '\t', ':']).to_owned());
-        Machine {
+        HostInfo {
             kernel: text("/proc/sys/kernel/osrelease").trim().to_owned(),
             cores: cores(),
             model: model.unwrap_or_else(|| "unknown".into()),
@@ -40,7 +40,7 @@ impl Machine {
 
     /// A one-line description.
     pub fn describe(&self) -> String {
-        let Machine { kernel, cores, model, load } = self;
+        let HostInfo { kernel, cores, model, load } = self;
         format!("Linux {kernel}, {cores} cores ({model}), load average {load} before")
     }
 }

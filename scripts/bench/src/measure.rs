@@ -5,12 +5,12 @@ use std::{sync::Arc, time::Duration};
 use anyhow::{Context as _, Result};
 use recoup_clusters::Observer;
 use recoup_engine::{
-    probes::{self, Latest},
+    probes::{self, LastResponses},
     recorder::{Clock, Recorder},
     runtime::real_time,
 };
 use recoup_judge::analysis::{
-    attempt::{Attempt, Outcome},
+    attempt::{Attempt, AttemptStatus},
     timeline::Timeline,
 };
 use recoup_model::{
@@ -21,11 +21,11 @@ use recoup_model::{
 use tokio::{runtime::Runtime, sync::mpsc, task::JoinSet, time::sleep};
 
 use super::{
-    cell::{CONNS, Cell, late, rate},
+    cell::{CONNS, TargetConfig, late, rate},
     cluster::{Address, Targets},
     heartbeat::{Heartbeat, Stall},
     script::script,
-    target::{Target, Truth},
+    target::{Target, TrueOutage},
 };
 
 /// Undisturbed probing before the first outage, in periods.
@@ -36,11 +36,11 @@ const AFTER: u32 = 15;
 /// One stream's measurements, with the ground truth of its target.
 pub struct Measured {
     /// The target's configuration.
-    pub cell: Cell,
+    pub cell: TargetConfig,
     /// The connection type.
     pub conn: Conn,
     /// The true outages.
-    pub truths: Vec<Truth>,
+    pub truths: Vec<TrueOutage>,
     /// The probe attempts.
     pub attempts: Vec<Attempt>,
     /// Scheduler stalls and unrelated server slowdowns.
@@ -75,7 +75,7 @@ impl Probing {
         let dir = tempfile::tempdir()?;
         let recorder = Recorder::create(&dir.path().join("events.jsonl"), clock, Arc::new(|_| {}))?;
         recorder.begin_experiment();
-        let probes = probes::start(&streams, &observer, &recorder, Latest::default());
+        let probes = probes::start(&streams, &observer, &recorder, LastResponses::default());
         Ok(Probing { plan: plan(streams)?, observer, recorder, probes, _dir: dir })
     }
 
@@ -94,7 +94,7 @@ impl Probing {
 ///
 /// # Errors
 /// If a target cannot be opened, or reopened after an outage.
-pub fn measure(group: &[Cell], period: Duration) -> Result<Vec<Measured>> {
+pub fn measure(group: &[TargetConfig], period: Duration) -> Result<Vec<Measured>> {
     let servers = real_time()?;
     let harness = real_time()?;
     let measured = harness.block_on(play_and_probe(group, period, &servers));
@@ -102,7 +102,11 @@ pub fn measure(group: &[Cell], period: Duration) -> Result<Vec<Measured>> {
     measured
 }
 
-async fn play_and_probe(group: &[Cell], period: Duration, servers: &Runtime) -> Result<Vec<Measured>> {
+async fn play_and_probe(
+    group: &[TargetConfig],
+    period: Duration,
+    servers: &Runtime,
+) -> Result<Vec<Measured>> {
     let clock = Clock::start();
     let mut targets = Vec::new();
     let mut addresses = Vec::new();
@@ -138,7 +142,7 @@ async fn play_and_probe(group: &[Cell], period: Duration, servers: &Runtime) -> 
     }
     drop(sender);
     let heartbeat = Heartbeat::start(clock);
-    let mut truths: Vec<Vec<Truth>> = vec![Vec::new(); group.len()];
+    let mut truths: Vec<Vec<TrueOutage>> = vec![Vec::new(); group.len()];
     for _ in group {
         let (number, played) = receiver.recv().await.context("a test server stopped early")?;
         truths[number] = played?;
@@ -164,7 +168,7 @@ async fn play_and_probe(group: &[Cell], period: Duration, servers: &Runtime) -> 
 
 /// Counts attempts without a result because the observer failed or stalled.
 pub fn lost(attempts: &[Attempt]) -> usize {
-    attempts.iter().filter(|attempt| attempt.outcome == Outcome::Lost).count()
+    attempts.iter().filter(|attempt| attempt.outcome == AttemptStatus::Lost).count()
 }
 
 /// How late attempts were sent, in milliseconds: median and worst.

@@ -28,7 +28,7 @@ use super::{
     agent::{Running, install},
     args,
     cluster::fingerprint,
-    machine::Machine,
+    machine::HostInfo,
     measure::Probing,
     overhead::usage,
 };
@@ -41,7 +41,7 @@ const SETTLE: Duration = Duration::from_secs(2);
 /// # Errors
 /// If a process does not start, or a port that it needs is in use.
 pub fn run(args: &args::Mesh) -> Result<()> {
-    println!("{}. CPU in percent of a core.\n", Machine::read().describe());
+    println!("{}. CPU in percent of a core.\n", HostInfo::read().describe());
     println!(
         "| nodes | period of a pair | requests/s | succeeded | CPU: a prober | a pod | the harness | memory of a prober | p50 | p99 |"
     );

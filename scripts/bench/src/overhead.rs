@@ -21,7 +21,7 @@ use tokio::time::sleep;
 use super::{
     args,
     cluster::{Address, Targets},
-    machine::Machine,
+    machine::HostInfo,
     measure::{Probing, lateness, lost, read},
     table::write,
 };
@@ -60,7 +60,7 @@ struct Used {
 /// # Errors
 /// If a measurement fails.
 pub fn run(args: &args::Overhead) -> Result<()> {
-    let machine = Machine::read();
+    let machine = HostInfo::read();
     let most = args.rates.iter().max().copied().unwrap_or(0);
     let streams = |rate: u32| (f64::from(rate) * PERIOD.as_secs_f64()).round().max(1.0);
     #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a small positive number")]
@@ -125,7 +125,7 @@ pub fn usage() -> Result<overhead::Used> {
     overhead::used().context("the CPU use of this process can be read on Linux only")
 }
 
-fn markdown(machine: &Machine, all: &[Used]) -> Result<String> {
+fn markdown(machine: &HostInfo, all: &[Used]) -> Result<String> {
     let mut text = String::new();
     writeln!(text, "# Cost of the probes\n\n{}.\n", machine.describe())?;
     writeln!(text, "TLS, every stream ten times a second; CPU in thousandths of one core.\n")?;

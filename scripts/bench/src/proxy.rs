@@ -30,7 +30,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 use tokio::net::TcpListener;
 
-use super::machine::Machine;
+use super::machine::HostInfo;
 
 const GET: &str = "/api/v1/namespaces/a/pods/b";
 const LIST: &str = "/api/v1/pods";
@@ -123,7 +123,7 @@ pub fn run() -> Result<()> {
     let files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })?;
     let api = Server::start(None)?;
-    println!("{}\n\n| | direct | through the proxy |\n| --- | ---: | ---: |", Machine::read().describe());
+    println!("{}\n\n| | direct | through the proxy |\n| --- | ---: | ---: |", HostInfo::read().describe());
     real_time()?.block_on(async {
         let proxy = Server::start(Some(&api))?;
         println!("| median of a request | {:.2} ms | {:.2} ms |", api.median().await?, proxy.median().await?);
@@ -174,7 +174,7 @@ pub fn serve(api: Option<String>) -> Result<()> {
         runtime.spawn(async move {
             while let Ok((client, _)) = listener.accept().await {
                 tokio::spawn(
-                    http1::Builder::new().serve_connection(TokioIo::new(client), service_fn(answer)),
+                    http1::Builder::new().serve_connection(TokioIo::new(client), service_fn(respond)),
                 );
             }
         });
@@ -195,7 +195,7 @@ pub fn serve(api: Option<String>) -> Result<()> {
     })
 }
 
-async fn answer(
+async fn respond(
     request: Request<Incoming>,
 ) -> Result<Response<UnsyncBoxBody<Bytes, Infallible>>, Infallible> {
     let parts = |part: &'static [u8], count| {

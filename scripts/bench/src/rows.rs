@@ -37,7 +37,7 @@ impl Key {
 
 /// The measurements of one row.
 #[derive(Clone, Debug, Default)]
-pub struct Figures {
+pub struct Measurements {
     /// The comparison with the ground truth.
     pub score: Score,
     /// The total number of attempts.
@@ -51,22 +51,22 @@ pub struct Figures {
 }
 
 /// All rows.
-pub type Rows = BTreeMap<Key, Figures>;
+pub type Rows = BTreeMap<Key, Measurements>;
 
 /// Adds what one stream measured to its row.
 pub fn add(rows: &mut Rows, period: Duration, busy: bool, one: &Measured) {
     let key = Key { busy, period, mode: one.cell.mode, new: one.conn == Conn::New, tls: one.cell.tls };
-    let figures = rows.entry(key).or_default();
+    let measurements = rows.entry(key).or_default();
     let found = score(&one.truths, &outages(&one.attempts), 2 * period, &one.stalls);
     for (truth, outage) in &found.odd {
         let seen = explain(truth, outage.as_ref(), &one.attempts, &one.stalls, period);
         eprintln!("{key:?}: {seen}");
     }
-    figures.score.add(&found);
-    figures.attempts += one.attempts.len();
-    figures.lost += lost(&one.attempts);
-    figures.latest = figures.latest.max(lateness(&one.attempts).1);
-    figures.stalled = figures.stalled.max(worst(&one.stalls));
+    measurements.score.add(&found);
+    measurements.attempts += one.attempts.len();
+    measurements.lost += lost(&one.attempts);
+    measurements.latest = measurements.latest.max(lateness(&one.attempts).1);
+    measurements.stalled = measurements.stalled.max(worst(&one.stalls));
 }
 
 /// The name of the CPU state in reports.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use recoup_model::{result::Outage, time::Offset};
 use serde::Serialize;
 
-use super::{heartbeat::Stall, target::Truth};
+use super::{heartbeat::Stall, target::TrueOutage};
 
 /// The result of the comparison. Errors are measured minus true, in milliseconds.
 #[derive(Clone, Debug, Default)]
@@ -33,7 +33,7 @@ pub struct Score {
     /// The longest time that the target itself took to go down or come up.
     pub longest_transition: f64,
     /// Outages that were missed or had wrong bounds. Only for a single stream.
-    pub odd: Vec<(Truth, Option<Outage>)>,
+    pub odd: Vec<(TrueOutage, Option<Outage>)>,
 }
 
 /// Summary statistics of errors, in milliseconds.
@@ -118,7 +118,7 @@ impl Score {
         for (what, errors) in [("length", length), ("beginning", Errors::new(&self.start))] {
             let Errors { bias, uncertainty, .. } = errors;
             // Report only a statistically significant bias.
-            let sure = bias.abs() - LUCK * uncertainty;
+            let sure = bias.abs() - SIGNIFICANCE * uncertainty;
             say(sure > ALLOWED_BIAS, format!("bias of the {what} {bias:+.2} ms ± {:.2}", 1.96 * uncertainty));
         }
         found
@@ -133,7 +133,7 @@ const ALLOWED_BIAS: f64 = 1.0;
 const BATCH: usize = 20;
 /// The significance threshold, in standard errors. One measurement in 370 exceeds it by chance, and a table
 /// has about a hundred.
-const LUCK: f64 = 3.0;
+const SIGNIFICANCE: f64 = 3.0;
 
 /// The signed distance from the true interval, in milliseconds: positive if later, zero if inside.
 fn beyond(measured: Offset, (from, to): (Offset, Offset)) -> f64 {
@@ -143,7 +143,7 @@ fn beyond(measured: Offset, (from, to): (Offset, Offset)) -> f64 {
 
 /// Compares measured outages with the ground truth. Outages no longer than `certain` (two periods) may be missed. A
 /// stall of half a period or more is an unscripted outage, so outages near one are counted but not scored.
-pub fn score(truths: &[Truth], outages: &[Outage], certain: Duration, stalls: &[Stall]) -> Score {
+pub fn score(truths: &[TrueOutage], outages: &[Outage], certain: Duration, stalls: &[Stall]) -> Score {
     let mut score = Score::default();
     let mut taken = vec![false; outages.len()];
     let length = |stall: &Stall| stall.to.since(stall.from);
@@ -181,17 +181,17 @@ pub fn score(truths: &[Truth], outages: &[Outage], certain: Duration, stalls: &[
         measured(&mut score, *truth, &outages[found]);
     }
     score.unknown = unknown.len();
-    let excused = |outage: &Outage| {
+    let is_near_stall = |outage: &Outage| {
         stalled(outage.start_low, outage.to.unwrap_or(Offset(u64::MAX)))
             || unknown.iter().any(|truth| !overlap(truth, outage).is_zero())
     };
-    let rest = outages.iter().zip(taken).filter(|(outage, taken)| !taken && !excused(outage));
+    let rest = outages.iter().zip(taken).filter(|(outage, taken)| !taken && !is_near_stall(outage));
     score.false_outages = rest.count();
     score
 }
 
 /// How long the true and the measured outage overlap.
-fn overlap(truth: &Truth, outage: &Outage) -> Duration {
+fn overlap(truth: &TrueOutage, outage: &Outage) -> Duration {
     let from = outage.start().max(truth.start.0);
     outage.end().unwrap_or(Offset(u64::MAX)).min(truth.end.1).since(from)
 }
@@ -200,7 +200,7 @@ fn width_ms((from, to): (Offset, Offset)) -> f64 {
     to.since(from).as_secs_f64() * 1e3
 }
 
-fn measured(score: &mut Score, truth: Truth, outage: &Outage) {
+fn measured(score: &mut Score, truth: TrueOutage, outage: &Outage) {
     let Some((end, to)) = outage.end().zip(outage.to) else {
         // The measured outage never ended, although probing continued long after the last true outage.
         score.outside += 1;
@@ -230,8 +230,8 @@ mod tests {
 
     const CERTAIN: Duration = Duration::from_millis(20);
 
-    fn truth(from: u64, to: u64) -> Truth {
-        Truth { start: (Offset(from), Offset(from)), end: (Offset(to), Offset(to)) }
+    fn truth(from: u64, to: u64) -> TrueOutage {
+        TrueOutage { start: (Offset(from), Offset(from)), end: (Offset(to), Offset(to)) }
     }
 
     fn outage(from: u64, to: u64) -> Outage {

@@ -7,8 +7,8 @@ use recoup_model::time::Span;
 use serde_json::{Value, json};
 
 use super::{
-    machine::Machine,
-    rows::{Figures, Key, Rows, cpu_state},
+    machine::HostInfo,
+    rows::{Key, Measurements, Rows, cpu_state},
     score::Errors,
 };
 
@@ -19,12 +19,12 @@ pub struct Row {
     /// The probes' period.
     pub period: Span,
     /// The row's measurements.
-    pub figures: Figures,
+    pub measurements: Measurements,
 }
 
 /// All measurements, with the conditions under which they were taken.
 pub struct Report {
-    machine: Machine,
+    machine: HostInfo,
     seed: u64,
     /// The measurements by period, CPU state, outage type, connection and protocol.
     pub rows: Rows,
@@ -36,7 +36,7 @@ pub struct Report {
 
 impl Report {
     /// Creates an empty report.
-    pub fn new(machine: Machine, seed: u64) -> Report {
+    pub fn new(machine: HostInfo, seed: u64) -> Report {
         Report { machine, seed, rows: Rows::new(), loads: Vec::new(), clusters: Vec::new() }
     }
 
@@ -46,7 +46,7 @@ impl Report {
         rows.extend(self.detail());
         let all = rows.iter().flat_map(|row| {
             let name = row.name.join(", ");
-            row.figures
+            row.measurements
                 .score
                 .missed_goals(row.period.0)
                 .into_iter()
@@ -58,8 +58,8 @@ impl Report {
     /// Writes accuracy.md and accuracy.json, and prints the Markdown.
     pub fn write(&self, dir: &Path) -> Result<()> {
         let markdown = self.markdown()?;
-        let figures = serde_json::to_string_pretty(&self.json())?;
-        write(dir, "accuracy", &markdown, &figures)
+        let measurements = serde_json::to_string_pretty(&self.json())?;
+        write(dir, "accuracy", &markdown, &measurements)
     }
 
     /// Rows by CPU state and period, across all kinds of outage.
@@ -79,11 +79,11 @@ impl Report {
     /// Rows by CPU state, period, kind of outage and connection.
     fn detail(&self) -> Vec<Row> {
         let keys: BTreeSet<Key> = self.rows.keys().map(|key| Key { tls: false, ..*key }).collect();
-        let row = |wanted: Key| {
-            let Key { busy, period, mode, new, .. } = wanted;
+        let row = |requested: Key| {
+            let Key { busy, period, mode, new, .. } = requested;
             let conn = if new { "new" } else { "keep-alive" };
             let name = [cpu_state(busy).into(), Span(period).to_string(), mode.to_string(), conn.into()];
-            Row::sum(name.to_vec(), period, &self.rows, |key| Key { tls: false, ..*key } == wanted)
+            Row::sum(name.to_vec(), period, &self.rows, |key| Key { tls: false, ..*key } == requested)
         };
         keys.into_iter().filter_map(row).collect()
     }
@@ -100,7 +100,7 @@ impl Report {
                 cpu_state(*busy)
             )?;
         }
-        let worst = |of: fn(&Figures) -> f64| self.rows.values().map(of).fold(0.0, f64::max);
+        let worst = |of: fn(&Measurements) -> f64| self.rows.values().map(of).fold(0.0, f64::max);
         let latest = worst(|f| f.latest);
         let stalled = worst(|f| f.stalled);
         writeln!(
@@ -124,7 +124,8 @@ impl Report {
     }
 
     fn json(&self) -> Value {
-        let rows: Vec<Value> = self.rows.iter().map(|(key, figures)| row_json(key, figures)).collect();
+        let rows: Vec<Value> =
+            self.rows.iter().map(|(key, measurements)| row_json(key, measurements)).collect();
         let loads: Vec<Value> = self
             .loads
             .iter()
@@ -141,8 +142,8 @@ impl Report {
     }
 }
 
-fn row_json(key: &Key, figures: &Figures) -> Value {
-    let score = &figures.score;
+fn row_json(key: &Key, measurements: &Measurements) -> Value {
+    let score = &measurements.score;
     json!({
         "load": cpu_state(key.busy),
         "period": Span(key.period),
@@ -160,19 +161,19 @@ fn row_json(key: &Key, figures: &Figures) -> Value {
         "end": Errors::new(&score.end),
         "boundsWidth": Errors::new(&score.width),
         "truthKnownTo": score.longest_transition,
-        "attempts": figures.attempts,
-        "lost": figures.lost,
-        "latestAttempt": figures.latest,
-        "machineStalled": figures.stalled,
+        "attempts": measurements.attempts,
+        "lost": measurements.lost,
+        "latestAttempt": measurements.latest,
+        "machineStalled": measurements.stalled,
     })
 }
 
 fn table(text: &mut String, columns: &[&str], rows: &[Row]) -> Result<()> {
-    let figures = "outages | unknown | missed | outside | extra | length: bias | p50 | p99 | max | start: bias | p99 | goals";
-    writeln!(text, "| {} | {figures} |", columns.join(" | "))?;
+    let measurements = "outages | unknown | missed | outside | extra | length: bias | p50 | p99 | max | start: bias | p99 | goals";
+    writeln!(text, "| {} | {measurements} |", columns.join(" | "))?;
     writeln!(text, "|{}{}", " --- |".repeat(columns.len()), " ---: |".repeat(11) + " --- |")?;
-    for Row { name, period, figures } in rows {
-        let score = &figures.score;
+    for Row { name, period, measurements } in rows {
+        let score = &measurements.score;
         let length = Errors::new(&score.length);
         let start = Errors::new(&score.start);
         let bias = |e: Errors| format!("{:+.2} ± {:.2}", e.bias, 1.96 * e.uncertainty);
@@ -212,16 +213,16 @@ pub fn write(dir: &Path, name: &str, markdown: &str, json: &str) -> Result<()> {
 impl Row {
     /// Sums the measurements whose keys match `fits` into one row.
     pub fn sum(name: Vec<String>, period: Duration, rows: &Rows, fits: impl Fn(&Key) -> bool) -> Option<Row> {
-        let mut sum = Figures::default();
+        let mut sum = Measurements::default();
         let mut any = false;
-        for (_, figures) in rows.iter().filter(|(key, _)| fits(key)) {
+        for (_, measurements) in rows.iter().filter(|(key, _)| fits(key)) {
             any = true;
-            sum.score.add(&figures.score);
-            sum.attempts += figures.attempts;
-            sum.lost += figures.lost;
-            sum.latest = sum.latest.max(figures.latest);
-            sum.stalled = sum.stalled.max(figures.stalled);
+            sum.score.add(&measurements.score);
+            sum.attempts += measurements.attempts;
+            sum.lost += measurements.lost;
+            sum.latest = sum.latest.max(measurements.latest);
+            sum.stalled = sum.stalled.max(measurements.stalled);
         }
-        any.then_some(Row { name, period: Span(period), figures: sum })
+        any.then_some(Row { name, period: Span(period), measurements: sum })
     }
 }

@@ -25,7 +25,7 @@ use super::script::{Mode, OutageCycle, end};
 
 /// A true outage. Its start and end each lie between two clock readings, taken just before and just after.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-pub struct Truth {
+pub struct TrueOutage {
     /// The bounds of the outage's start.
     pub start: (Offset, Offset),
     /// The bounds of the outage's end.
@@ -91,7 +91,7 @@ impl Target {
     /// Serves until dropped.
     pub async fn serve(&mut self) -> Infallible {
         loop {
-            self.attend(Instant::now() + Duration::from_secs(3600)).await;
+            self.serve_until(Instant::now() + Duration::from_secs(3600)).await;
         }
     }
 
@@ -102,19 +102,19 @@ impl Target {
         script: &[OutageCycle],
         period: Duration,
         clock: Clock,
-    ) -> Result<Vec<Truth>> {
+    ) -> Result<Vec<TrueOutage>> {
         let mut planned = Instant::now() + period * settle;
-        self.attend(planned).await;
+        self.serve_until(planned).await;
         let mut truths = Vec::new();
         for cycle in script {
             planned = end(planned + cycle.up, Instant::now(), period);
-            self.attend(planned).await;
+            self.serve_until(planned).await;
             let began = Instant::now();
             let start = self.down(clock).await;
             planned = end(planned + cycle.down, began, period);
-            self.attend(planned).await;
+            self.serve_until(planned).await;
             let end = self.up(clock).await?;
-            truths.push(Truth { start, end });
+            truths.push(TrueOutage { start, end });
         }
         Ok(truths)
     }
@@ -152,7 +152,7 @@ impl Target {
     }
 
     /// Accepts and serves connections until the given time.
-    async fn attend(&mut self, until: Instant) {
+    async fn serve_until(&mut self, until: Instant) {
         let mut over = std::pin::pin!(sleep_until(until));
         // A hung process accepts nothing: connections wait in the kernel's queue.
         let open = self.listener.as_ref().filter(|_| *self.behavior.borrow() != Behavior::Hang);
@@ -191,7 +191,7 @@ async fn connection(
     late: Duration,
 ) {
     let _ = stream.set_nodelay(true);
-    let service = service_fn(move |_| answer(behavior.clone(), late));
+    let service = service_fn(move |_| respond(behavior.clone(), late));
     let server = auto::Builder::new(TokioExecutor::new());
     // Ignore errors: clients may close connections at any time.
     match tls {
@@ -204,7 +204,7 @@ async fn connection(
     }
 }
 
-async fn answer(
+async fn respond(
     mut behavior: watch::Receiver<Behavior>,
     late: Duration,
 ) -> Result<Response<Full<Bytes>>, Infallible> {

@@ -20,7 +20,7 @@ use tokio::{
     time::{MissedTickBehavior, interval, timeout},
 };
 
-use super::{heartbeat::Stall, target::Truth};
+use super::{heartbeat::Stall, target::TrueOutage};
 
 /// The port of a node's API server: kubeadm's bindPort.
 const PORT: u16 = 6443;
@@ -62,27 +62,27 @@ pub struct Freeze {
 
 impl Freeze {
     /// The true outage, if responses slower than `slow` count as failures.
-    pub fn truth(&self, asked: &[WitnessRequest], slow: Duration) -> Truth {
+    pub fn truth(&self, requests: &[WitnessRequest], slow: Duration) -> TrueOutage {
         let (from, to) = self.continued;
         let mut back = to;
         // Requests delayed by the freeze or by its backlog.
         let held = |one: &&WitnessRequest, back: Offset| {
             one.sent <= back && one.over > back && (one.sent <= to || one.slow(slow))
         };
-        while let Some(last) = asked.iter().filter(|one| held(one, back)).map(|one| one.over).max() {
+        while let Some(last) = requests.iter().filter(|one| held(one, back)).map(|one| one.over).max() {
             back = last;
         }
-        Truth { start: self.stopped, end: (from, back) }
+        TrueOutage { start: self.stopped, end: (from, back) }
     }
 }
 
 /// Slowdowns unrelated to a freeze. Includes recoveries longer than twice `slow`, because the end of such a freeze is
 /// unknown.
-pub fn slow_by_itself(asked: &[WitnessRequest], frozen: &[Truth], slow: Duration) -> Vec<Stall> {
+pub fn unrelated_slowdowns(requests: &[WitnessRequest], frozen: &[TrueOutage], slow: Duration) -> Vec<Stall> {
     let held = |one: &WitnessRequest| {
         frozen.iter().any(|truth| truth.start.0 <= one.over && one.sent <= truth.end.1)
     };
-    let unheld = asked.iter().filter(|one| one.slow(slow) && !held(one));
+    let unheld = requests.iter().filter(|one| one.slow(slow) && !held(one));
     let unheld = unheld.map(|one| Stall { from: one.sent, to: one.over });
     let ends = frozen.iter().map(|truth| Stall { from: truth.end.0, to: truth.end.1 });
     unheld.chain(ends.filter(|end| end.to.since(end.from) > 2 * slow)).collect()
@@ -92,7 +92,7 @@ pub fn slow_by_itself(asked: &[WitnessRequest], frozen: &[Truth], slow: Duration
 pub struct Witness {
     /// Present until drop, which runs on another runtime's thread and must not block.
     runtime: Option<Runtime>,
-    asked: Arc<Mutex<Vec<WitnessRequest>>>,
+    requests: Arc<Mutex<Vec<WitnessRequest>>>,
 }
 
 impl Witness {
@@ -123,8 +123,8 @@ impl Witness {
         let clients = (0..connections).map(|_| client()).collect::<Result<Vec<_>>>()?;
         let url = format!("https://{}{OBJECT}", SocketAddr::new(address, PORT));
         let runtime = real_time()?;
-        let asked = Arc::<Mutex<Vec<WitnessRequest>>>::default();
-        let noted = Arc::clone(&asked);
+        let requests = Arc::<Mutex<Vec<WitnessRequest>>>::default();
+        let noted = Arc::clone(&requests);
         runtime.spawn(async move {
             let mut ticks = interval(period);
             ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -134,19 +134,20 @@ impl Witness {
                 let noted = Arc::clone(&noted);
                 tokio::spawn(async move {
                     let sent = clock.now();
-                    let answer = timeout(TIMEOUT, request).await;
-                    let answered = answer.is_ok_and(|answer| answer.is_ok_and(|a| a.status().is_success()));
+                    let response = timeout(TIMEOUT, request).await;
+                    let answered =
+                        response.is_ok_and(|response| response.is_ok_and(|a| a.status().is_success()));
                     let one = WitnessRequest { sent, over: clock.now(), answered };
                     noted.lock().unwrap_or_else(PoisonError::into_inner).push(one);
                 });
             }
         });
-        Ok(Witness { runtime: Some(runtime), asked })
+        Ok(Witness { runtime: Some(runtime), requests })
     }
 
     /// Stops the clients and returns all completed or failed requests.
     pub fn stop(self) -> Vec<WitnessRequest> {
-        std::mem::take(&mut *self.asked.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.requests.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
 
@@ -166,7 +167,7 @@ mod tests {
         Offset(ms * 1000)
     }
 
-    fn asked(all: &[(u64, u64)]) -> Vec<WitnessRequest> {
+    fn requests(all: &[(u64, u64)]) -> Vec<WitnessRequest> {
         all.iter()
             .map(|(sent, over)| WitnessRequest { sent: at(*sent), over: at(*over), answered: true })
             .collect()
@@ -176,8 +177,8 @@ mod tests {
         Freeze { stopped: (Offset(0), Offset(0)), continued: (Offset(100_000), Offset(101_000)) };
 
     #[test]
-    fn a_freeze_ends_between_its_signal_and_the_last_answer_that_was_held_up() {
-        let end = |all: &[(u64, u64)]| FREEZE.truth(&asked(all), Duration::from_millis(10)).end;
+    fn a_freeze_ends_between_its_signal_and_the_last_response_that_was_held_up() {
+        let end = |all: &[(u64, u64)]| FREEZE.truth(&requests(all), Duration::from_millis(10)).end;
         assert_eq!(end(&[(1, 130), (50, 110), (105, 108)]), (at(100), at(130)));
         // A request sent after SIGCONT is still slow, so the server has not recovered yet.
         assert_eq!(end(&[(1, 130), (120, 145), (140, 160), (170, 200)]), (at(100), at(160)));
@@ -188,13 +189,13 @@ mod tests {
     #[test]
     fn slow_responses_outside_a_freeze_count_as_stalls() {
         let slow = Duration::from_millis(10);
-        let mut asked = asked(&[(0, 30), (50, 51), (60, 170), (171, 172), (200, 230), (300, 301)]);
-        asked[5].answered = false;
-        let truth = Freeze { stopped: (at(70), at(70)), ..FREEZE }.truth(&asked, slow);
+        let mut requests = requests(&[(0, 30), (50, 51), (60, 170), (171, 172), (200, 230), (300, 301)]);
+        requests[5].answered = false;
+        let truth = Freeze { stopped: (at(70), at(70)), ..FREEZE }.truth(&requests, slow);
         assert_eq!(truth.end, (at(100), at(170)));
-        let alone = slow_by_itself(&asked, &[truth], slow);
+        let alone = unrelated_slowdowns(&requests, &[truth], slow);
         let stall = |from: u64, to: u64| Stall { from: at(from), to: at(to) };
         assert_eq!(alone, [stall(0, 30), stall(200, 230), stall(300, 301), stall(100, 170)]);
-        assert_eq!(slow_by_itself(&[], &[truth], slow * 4), [], "within what a thaw takes");
+        assert_eq!(unrelated_slowdowns(&[], &[truth], slow * 4), [], "within what a thaw takes");
     }
 }

@@ -82,11 +82,11 @@ const RULES: &[Rule] = &[
 ];
 
 /// Crates that only the CLI needs. Users of the library must not have to compile them.
-const OF_THE_COMMAND: [&str; 6] =
+const CLI_ONLY: [&str; 6] =
     ["clap_complete", "clap_mangen", "prometheus", "recoup-check", "recoup-explore", "recoup-import"];
 
 /// The crates of the node agent, each with its allowed dependencies.
-const ON_NODES: &[(&str, &[&str])] = &[
+const NODE_AGENT_CRATES: &[(&str, &[&str])] = &[
     ("recoup-node", &["hmac-sha256", "libc", "recoup-action", "serde", "serde_json"]),
     ("recoup-action", &["schemars", "serde"]),
 ];
@@ -99,14 +99,14 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
         let wrong = forbidden.iter().filter(|name| names.contains(**name));
         found.extend(wrong.map(|name| format!("{package} depends on {name}: {why}")));
     }
-    for (package, allowed) in ON_NODES {
+    for (package, allowed) in NODE_AGENT_CRATES {
         let mut names = dependencies(root, package, true)?;
         names.retain(|name| !allowed.contains(&name.as_str()));
         let why = "the node agent is compiled separately, so each dependency slows down every build";
         found.extend(names.iter().map(|name| format!("{package} depends on {name}: {why}")));
     }
     let library = tree(root, &["--package", "recoup", "--no-default-features"])?;
-    let wrong = OF_THE_COMMAND.iter().filter(|name| library.contains(**name));
+    let wrong = CLI_ONLY.iter().filter(|name| library.contains(**name));
     found.extend(
         wrong.map(|name| format!("the library depends on {name}: move it behind the `command` feature")),
     );

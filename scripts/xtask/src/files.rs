@@ -38,9 +38,9 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
         let bytes = fs::read(root.join(path)).with_context(|| path.to_owned())?;
         // Skip binary files such as images.
         let Ok(text) = String::from_utf8(bytes) else { continue };
-        problems.extend(breaches(path, &text));
+        problems.extend(violations(path, &text));
         if path.ends_with(".md") {
-            let dead = links(&text).into_iter().filter(|link| !leads_somewhere(&root.join(path), link));
+            let dead = links(&text).into_iter().filter(|link| !link_exists(&root.join(path), link));
             problems.extend(dead.map(|link| format!("{path}: broken link to {link}")));
         }
     }
@@ -54,7 +54,7 @@ fn links(text: &str) -> Vec<&str> {
 }
 
 /// Whether the target of a link in `file` exists, with its heading if the link names one.
-fn leads_somewhere(file: &Path, link: &str) -> bool {
+fn link_exists(file: &Path, link: &str) -> bool {
     let (name, heading) = link.split_once('#').unwrap_or((link, ""));
     let target = if name.is_empty() { file.to_owned() } else { file.with_file_name(name) };
     let has_heading = || fs::read_to_string(&target).is_ok_and(|text| anchors(&text).contains(heading));
@@ -75,7 +75,7 @@ fn anchors(text: &str) -> BTreeSet<String> {
     headings.map(anchor).collect()
 }
 
-fn breaches(path: &str, text: &str) -> Vec<String> {
+fn violations(path: &str, text: &str) -> Vec<String> {
     let mut found = Vec::new();
     if path == "README.md" && text.len() > README_BYTES {
         found
@@ -112,30 +112,30 @@ mod tests {
 
     #[test]
     fn an_oversized_readme_is_reported() {
-        let found = breaches("README.md", &"x".repeat(README_BYTES + 1));
+        let found = violations("README.md", &"x".repeat(README_BYTES + 1));
         assert_eq!(found.len(), 1, "{found:?}");
         assert!(found[0].starts_with("README.md: 8193 bytes"), "{found:?}");
-        assert!(breaches("README.md", &"x".repeat(README_BYTES)).is_empty());
+        assert!(violations("README.md", &"x".repeat(README_BYTES)).is_empty());
         // Bytes, not characters.
-        assert_eq!(breaches("README.md", &"é".repeat(README_BYTES / 2 + 1)).len(), 1);
+        assert_eq!(violations("README.md", &"é".repeat(README_BYTES / 2 + 1)).len(), 1);
         assert!(
-            breaches("docs/internals/measurements.md", &"x".repeat(README_BYTES + 1)).is_empty(),
+            violations("docs/internals/measurements.md", &"x".repeat(README_BYTES + 1)).is_empty(),
             "only the README"
         );
     }
 
     #[test]
     fn a_banned_word_is_reported_with_its_location() {
-        let found = breaches("a/b.rs", "fine\n// TODO: later\n");
+        let found = violations("a/b.rs", "fine\n// TODO: later\n");
         assert_eq!(found.len(), 1, "{found:?}");
         assert!(found[0].starts_with("a/b.rs:2: \"TODO\""), "{found:?}");
-        assert!(breaches("a.md", "no process::exit").is_empty(), "a document may speak of it");
+        assert!(violations("a.md", "no process::exit").is_empty(), "a document may speak of it");
     }
 
     #[test]
     fn a_workflow_with_invalid_yaml_is_reported() {
-        assert_eq!(breaches("ci.yml", "run: cargo test | grep 'kill: test'\n").len(), 1);
-        assert!(breaches("ci.yml", "run: |\n  cargo test | grep 'kill: test'\n").is_empty());
+        assert_eq!(violations("ci.yml", "run: cargo test | grep 'kill: test'\n").len(), 1);
+        assert!(violations("ci.yml", "run: |\n  cargo test | grep 'kill: test'\n").is_empty());
     }
 
     #[test]
@@ -150,17 +150,17 @@ mod tests {
         let file = dir.path().join("a.md");
         fs::write(&file, "# `recoup run`, and more\n```sh\n# comment\n```\n").unwrap();
         for link in ["a.md", "a.md#recoup-run-and-more", "#recoup-run-and-more"] {
-            assert!(leads_somewhere(&file, link), "{link}");
+            assert!(link_exists(&file, link), "{link}");
         }
         for link in ["b.md", "a.md#recoup-run", "#comment"] {
-            assert!(!leads_somewhere(&file, link), "{link}");
+            assert!(!link_exists(&file, link), "{link}");
         }
     }
 
     #[test]
     fn a_path_may_go_up_but_not_leave_the_repository() {
-        assert!(breaches("a/b/c.rs", "include_str!(\"../../x\")").is_empty());
-        assert_eq!(breaches("a/b/c.rs", "include_str!(\"../../../x\")").len(), 1);
-        assert_eq!(breaches("README.md", "see ../other").len(), 1);
+        assert!(violations("a/b/c.rs", "include_str!(\"../../x\")").is_empty());
+        assert_eq!(violations("a/b/c.rs", "include_str!(\"../../../x\")").len(), 1);
+        assert_eq!(violations("README.md", "see ../other").len(), 1);
     }
 }

@@ -22,7 +22,7 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
             }
         } else if path.extension().is_some_and(|extension| extension == "rs") {
             let text = fs::read_to_string(&path).with_context(context)?;
-            found.extend(breaches(&path.strip_prefix(&clusters)?.to_string_lossy(), &text));
+            found.extend(violations(&path.strip_prefix(&clusters)?.to_string_lossy(), &text));
         }
     }
     found.sort();
@@ -30,7 +30,7 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
 }
 
 /// The violations in one file, whose path is relative to `clusters/`.
-fn breaches(path: &str, text: &str) -> Vec<String> {
+fn violations(path: &str, text: &str) -> Vec<String> {
     let own = path.split('/').next().unwrap_or_default();
     if ABOVE.contains(&own) {
         return Vec::new();
@@ -78,16 +78,16 @@ mod tests {
             "fn f() { super::super::kind::lock() }",
         ] {
             for path in ["existing/lock.rs", "sim/model/world.rs", "kubernetes/etcd.rs", "driver.rs"] {
-                let found = breaches(path, text);
+                let found = violations(path, text);
                 assert!(found.len() == 1 && found[0].contains("the provider kind"), "{path}: {text}");
             }
             for path in ["kind/nodes.rs", "select.rs", "tests/shapes.rs"] {
-                assert_eq!(breaches(path, text), [""; 0], "{path}: {text}");
+                assert_eq!(violations(path, text), [""; 0], "{path}: {text}");
             }
         }
         let innocent =
             "/// [`crate::kind`]\nuse crate::{kind_config::X, objects::{kind}};\nfn f(a: A, kind: K) {}";
-        assert_eq!(breaches("sim/provider.rs", innocent), [""; 0]);
+        assert_eq!(violations("sim/provider.rs", innocent), [""; 0]);
     }
 
     #[test]

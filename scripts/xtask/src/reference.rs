@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, bail};
 use recoup_model::{
     actions::Awaited,
     cluster::{
-        metrics::{CATALOGUE, Kind, Metric},
+        metrics::{CATALOGUE, Metric, MetricType},
         request::RequestMatch,
         topology::{Node, NodeRole},
     },
@@ -130,10 +130,10 @@ fn metrics() -> Vec<Row> {
             names.join(" and ")
         });
         let kind = match metric.kind {
-            Kind::Gauge => "largest reading",
-            Kind::Events => "event count",
-            Kind::Rate => "per second",
-            Kind::Histogram => "mean and p99",
+            MetricType::Gauge => "largest reading",
+            MetricType::Events => "event count",
+            MetricType::Rate => "per second",
+            MetricType::Histogram => "mean and p99",
         };
         let name = metric.name;
         let description = metric.description;

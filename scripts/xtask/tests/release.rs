@@ -67,7 +67,7 @@ fn a_program_that_would_not_work_is_not_packed() {
 }
 
 #[test]
-fn wrong_arguments_are_refused_before_the_build() {
+fn wrong_arguments_are_rejected_before_the_build() {
     let no_build = [("cargo", "exit 99")];
     for (arguments, expected, why) in [
         ("--target", 2, "usage: "),

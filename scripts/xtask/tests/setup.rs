@@ -206,7 +206,7 @@ fn on_fedora_it_also_installs_the_static_libc() {
 }
 
 #[test]
-fn if_docker_runs_in_a_virtual_machine_setup_shows_how_to_use_a_container() {
+fn if_docker_runs_in_a_virtual_host_setup_shows_how_to_use_a_container() {
     let stopped = [("uname", "echo Darwin"), ("docker", "exit 1")];
     let on_linux = [("docker", "echo Docker Desktop")];
     for (stand_ins, starts) in [(&stopped[..], true), (&on_linux[..], false)] {

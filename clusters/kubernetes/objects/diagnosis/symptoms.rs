@@ -21,7 +21,7 @@ use crate::kubernetes::{
 };
 
 /// A controller retries within milliseconds, so a rejection that persists for this long is permanent.
-const REFUSED: Duration = Duration::from_secs(5);
+const REJECTED: Duration = Duration::from_secs(5);
 /// The kubelet retries within 10 s. A failure that recurs this long after the first failure is permanent.
 const RETRIED: Duration = Duration::from_secs(7);
 /// How long a pod may stay unschedulable. A cluster autoscaler checks for pending pods every 10 s.
@@ -36,7 +36,7 @@ const LONGEST: usize = 400;
 
 /// A problem that currently prevents a pod from becoming ready.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Symptom {
+pub struct StartupProblem {
     /// Identifies the symptom across checks, even if its message changes.
     pub key: String,
     /// The name of the affected Deployment or DaemonSet.
@@ -46,9 +46,9 @@ pub struct Symptom {
     /// The message from the cluster.
     pub why: String,
     /// Whether the API server rejects the creation of the pods.
-    pub is_refusal: bool,
+    pub is_rejection: bool,
     /// How long the symptom must persist to count as permanent.
-    pub patience: Duration,
+    pub permanent_after: Duration,
     /// The number of failed attempts, if the cluster counts them. The symptom then counts as permanent only
     /// when the number increases.
     pub failures: Option<i64>,
@@ -56,7 +56,7 @@ pub struct Symptom {
 
 /// The objects in recoup's namespace, and the nodes. A list that cannot be read is empty.
 #[derive(Default)]
-pub struct Objects {
+pub struct NamespaceSnapshot {
     /// The number of nodes in the cluster, including skipped nodes.
     pub listed_nodes: usize,
     pub deployments: Vec<Deployment>,
@@ -69,9 +69,9 @@ pub struct Objects {
     pub foreign: BTreeMap<String, String>,
 }
 
-impl Objects {
+impl NamespaceSnapshot {
     /// Lists the objects. An unready node counts only if `is_used` accepts its name.
-    pub async fn read(lb: &Server, is_used: impl Fn(&str) -> bool) -> Objects {
+    pub async fn read(lb: &Server, is_used: impl Fn(&str) -> bool) -> NamespaceSnapshot {
         let apps = |collection: &str| format!("/apis/apps/v1/namespaces/{NAMESPACE}/{collection}");
         let (deployments, daemon_sets, pods, events, nodes) = tokio::join!(
             lb.list(apps("deployments"), REQUEST_TIMEOUT),
@@ -87,7 +87,7 @@ impl Objects {
         let foreign = foreign.collect();
         let listed_nodes = nodes.len();
         nodes.retain(|node| node_state(node).ready != "True" && is_used(name(&node.metadata)));
-        Objects {
+        NamespaceSnapshot {
             deployments: deployments.unwrap_or_default(),
             daemon_sets: daemon_sets.unwrap_or_default(),
             pods: pods.unwrap_or_default(),
@@ -99,7 +99,7 @@ impl Objects {
     }
 
     /// All symptoms, those of nodes and controllers first.
-    pub fn symptoms(&self) -> Vec<Symptom> {
+    pub fn symptoms(&self) -> Vec<StartupProblem> {
         let deployments = self.deployments.iter().filter_map(|one| self.of_deployment(one));
         let daemon_sets = self.daemon_sets.iter().filter_map(|one| self.of_daemon_set(one));
         let pods = self.pods.iter().filter(|pod| !deleting(&pod.metadata) && !pod_state(pod).ready);
@@ -114,47 +114,48 @@ impl Objects {
 
     /// Checks the `ReplicaFailure` condition, which a Deployment copies from its ReplicaSet. See
     /// `DeploymentReplicaFailure` in <https://github.com/kubernetes/api/blob/v0.35.0/apps/v1/types.go>.
-    fn of_deployment(&self, deployment: &Deployment) -> Option<Symptom> {
+    fn of_deployment(&self, deployment: &Deployment) -> Option<StartupProblem> {
         let status = deployment.status.as_ref()?;
         let mut conditions = status.conditions.iter().flatten();
         let failure = conditions.find(|one| one.type_ == "ReplicaFailure" && one.status == "True")?;
         let is_current = status.observed_generation >= deployment.metadata.generation;
-        is_current.then(|| self.refusal("Deployment", name(&deployment.metadata), failure.message.as_deref()))
+        is_current
+            .then(|| self.rejection("Deployment", name(&deployment.metadata), failure.message.as_deref()))
     }
 
     /// Checks the Warning events of a DaemonSet, which reports no conditions.
-    fn of_daemon_set(&self, daemons: &DaemonSet) -> Option<Symptom> {
+    fn of_daemon_set(&self, daemons: &DaemonSet) -> Option<StartupProblem> {
         let status = daemons.status.clone().unwrap_or_default();
         let is_complete = status.observed_generation >= daemons.metadata.generation
             && status.current_number_scheduled >= status.desired_number_scheduled;
         let warning =
             self.warnings(daemons.metadata.uid.as_ref()).last().filter(|_| !is_complete).copied()?;
-        Some(self.refusal("DaemonSet", name(&daemons.metadata), warning.message.as_deref()))
+        Some(self.rejection("DaemonSet", name(&daemons.metadata), warning.message.as_deref()))
     }
 
-    fn refusal(&self, kind: &str, app: &str, message: Option<&str>) -> Symptom {
-        Symptom {
+    fn rejection(&self, kind: &str, app: &str, message: Option<&str>) -> StartupProblem {
+        StartupProblem {
             // The key includes the number of pods, so that each new pod restarts the timer.
             key: format!("{kind} {app} {}", self.pods_of(app).count()),
             app: app.to_owned(),
             what: format!("the pods of {kind} {NAMESPACE}/{app} cannot be created"),
             why: one_line(message.unwrap_or_default()),
-            is_refusal: true,
-            patience: REFUSED,
+            is_rejection: true,
+            permanent_after: REJECTED,
             failures: None,
         }
     }
 
-    fn of_pod(&self, pod: &Pod) -> Option<Symptom> {
+    fn of_pod(&self, pod: &Pod) -> Option<StartupProblem> {
         let pod_name = name(&pod.metadata);
         let uid = pod.metadata.uid.as_ref();
-        let symptom = |kind: &str, what: &str, why: String, patience, failures| Symptom {
+        let symptom = |kind: &str, what: &str, why: String, permanent_after, failures| StartupProblem {
             key: format!("{kind} {pod_name}"),
             app: label(&pod.metadata, "app").unwrap_or_default().to_owned(),
             what: format!("pod {NAMESPACE}/{pod_name} {what}"),
             why,
-            is_refusal: false,
-            patience,
+            is_rejection: false,
+            permanent_after,
             failures,
         };
         let Some(node) = node_of(pod) else {
@@ -212,20 +213,20 @@ impl Objects {
 
 /// The symptom of a node that is not ready. The symptom is permanent only if the kubelet itself has reported
 /// `Ready=False` for minutes.
-fn of_node(node: &Node) -> Option<Symptom> {
+fn of_node(node: &Node) -> Option<StartupProblem> {
     let ready = ready_condition(node)?;
     let since = ready.last_transition_time.as_ref()?.0;
     let is_stuck = ready.status == "False" && Timestamp::now().duration_since(since) > NODE_START;
     let what = format!("node {} is not ready", name(&node.metadata));
-    Some(Symptom {
+    Some(StartupProblem {
         key: what.clone(),
         app: String::new(),
         what,
         why: one_line(ready.message.as_deref().unwrap_or_default()),
-        is_refusal: false,
+        is_rejection: false,
         // The kubelet updates the status every 10 s, so a node that `recoup heal` has just repaired needs
         // that long.
-        patience: if is_stuck { UNSCHEDULED } else { Duration::MAX },
+        permanent_after: if is_stuck { UNSCHEDULED } else { Duration::MAX },
         failures: None,
     })
 }

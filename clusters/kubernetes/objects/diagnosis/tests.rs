@@ -6,16 +6,16 @@ use tokio::time::Instant;
 use wiremock::{Mock, MockServer, ResponseTemplate, matchers::path};
 
 use super::{
-    symptoms::Objects,
-    watch::{Cause, History},
+    symptoms::NamespaceSnapshot,
+    watch::{PermanentProblem, ProblemHistory},
 };
 use crate::{ClusterError, agent, kubernetes::example::server};
 
 /// Checks the objects once per second for a minute. Returns the first permanent cause, and the second at
 /// which it was found.
-fn diagnose(objects: impl Fn(u64) -> Objects) -> Option<(u64, Cause)> {
+fn diagnose(objects: impl Fn(u64) -> NamespaceSnapshot) -> Option<(u64, PermanentProblem)> {
     let began = Instant::now();
-    let mut history = History::default();
+    let mut history = ProblemHistory::default();
     (0..60).find_map(|second| {
         Some((second, history.update(&objects(second), began + Duration::from_secs(second))?))
     })
@@ -33,15 +33,19 @@ fn event(uid: &str, kind: &str, reason: &str, message: &str, count: u64) -> Valu
     })
 }
 
-fn objects(pods: Value, events: Value) -> Objects {
-    Objects { pods: from_value(pods).unwrap(), events: from_value(events).unwrap(), ..Objects::default() }
+fn objects(pods: Value, events: Value) -> NamespaceSnapshot {
+    NamespaceSnapshot {
+        pods: from_value(pods).unwrap(),
+        events: from_value(events).unwrap(),
+        ..NamespaceSnapshot::default()
+    }
 }
 
-fn sentence(cause: Cause) -> String {
+fn sentence(cause: PermanentProblem) -> String {
     ClusterError::from(cause).to_string()
 }
 
-fn sandbox_failures(count: u64) -> Objects {
+fn sandbox_failures(count: u64) -> NamespaceSnapshot {
     let warning = event("w", "Warning", "FailedCreatePodSandBox", "failed to find\nplugin \"ptp\"", count);
     objects(json!([pod("w", Some("n1"), json!({}))]), json!([warning]))
 }
@@ -83,20 +87,22 @@ fn a_node_that_is_not_ready_is_waited_for_unless_its_kubelet_has_said_so_for_min
         let ready =
             json!({ "type": "Ready", "status": status, "lastTransitionTime": since, "message": "no CNI" });
         let node = json!([{ "metadata": { "name": "n1" }, "status": { "conditions": [ready] } }]);
-        let objects =
-            |second| Objects { unready: from_value(node.clone()).unwrap(), ..sandbox_failures(second) };
+        let objects = |second| NamespaceSnapshot {
+            unready: from_value(node.clone()).unwrap(),
+            ..sandbox_failures(second)
+        };
         diagnose(objects).map(|(second, cause)| (second, sentence(cause)))
     };
     assert_eq!((on_node("False", 1), on_node("Unknown", 10)), (None, None));
     assert_eq!(on_node("False", 10), Some((12, "node n1 is not ready: no CNI".to_owned())));
 }
 
-fn refused(message: &str, pods: Value) -> Objects {
+fn rejected(message: &str, pods: Value) -> NamespaceSnapshot {
     let condition = json!({ "type": "ReplicaFailure", "status": "True", "message": message });
     let deployment = json!({ "metadata": { "name": "workload" }, "status": { "conditions": [condition] } });
     let status = json!({ "desiredNumberScheduled": 2, "currentNumberScheduled": 0 });
     let probers = json!({ "metadata": { "name": "prober", "uid": "d" }, "status": status });
-    Objects {
+    NamespaceSnapshot {
         deployments: from_value(json!([deployment])).unwrap(),
         daemon_sets: from_value(json!([probers])).unwrap(),
         ..objects(pods, json!([event("d", "Warning", "FailedCreate", message, 1)]))
@@ -104,20 +110,21 @@ fn refused(message: &str, pods: Value) -> Objects {
 }
 
 #[test]
-fn a_lasting_refusal_is_quoted_whatever_its_words() {
+fn a_sustained_rejection_is_quoted_whatever_its_words() {
     let words = "Internal error occurred: failed calling webhook \"policy.example\"";
-    let (second, cause) = diagnose(|_| refused(words, json!([]))).unwrap();
+    let (second, cause) = diagnose(|_| rejected(words, json!([]))).unwrap();
     assert_eq!(second, 5);
     assert_eq!(sentence(cause), format!("the pods of Deployment recoup/workload cannot be created: {words}"));
-    let (_, cause) = diagnose(|_| Objects { deployments: Vec::new(), ..refused(words, json!([])) }).unwrap();
-    assert_eq!((cause.refused.as_deref(), &*cause.why), (Some("prober"), words));
-    let passes = |second| if second < 4 { refused(words, json!([])) } else { Objects::default() };
+    let (_, cause) =
+        diagnose(|_| NamespaceSnapshot { deployments: Vec::new(), ..rejected(words, json!([])) }).unwrap();
+    assert_eq!((cause.rejected.as_deref(), &*cause.why), (Some("prober"), words));
+    let passes = |second| if second < 4 { rejected(words, json!([])) } else { NamespaceSnapshot::default() };
     assert_eq!(diagnose(passes), None);
 }
 
 #[test]
 fn an_old_refusal_of_a_daemon_set_that_has_its_pods_is_no_symptom() {
-    let mut objects = Objects { deployments: Vec::new(), ..refused("no", json!([])) };
+    let mut objects = NamespaceSnapshot { deployments: Vec::new(), ..rejected("no", json!([])) };
     objects.daemon_sets[0].status.as_mut().unwrap().current_number_scheduled = 2;
     assert_eq!(objects.symptoms(), []);
 }
@@ -125,7 +132,7 @@ fn an_old_refusal_of_a_daemon_set_that_has_its_pods_is_no_symptom() {
 #[test]
 fn a_cluster_with_room_for_some_pods_is_not_blocked() {
     let ready = pod("a", Some("n1"), json!({ "conditions": [{ "type": "Ready", "status": "True" }] }));
-    let (_, cause) = diagnose(|_| refused("exceeded quota", json!([ready]))).unwrap();
+    let (_, cause) = diagnose(|_| rejected("exceeded quota", json!([ready]))).unwrap();
     assert!(matches!(ClusterError::from(cause), ClusterError::Kubernetes { .. }));
 }
 
@@ -143,7 +150,7 @@ fn a_pod_without_a_node_is_final_unless_an_autoscaler_brings_one() {
     assert_eq!(pending(json!([event("w", "Normal", "TriggeredScaleUp", "", 1)])), None);
 }
 
-fn with_container(container: Value) -> Objects {
+fn with_container(container: Value) -> NamespaceSnapshot {
     objects(json!([pod("w", Some("n1"), json!({ "containerStatuses": [container] }))]), json!([]))
 }
 
@@ -175,11 +182,11 @@ fn a_container_that_keeps_exiting_is_reported_with_its_last_output() {
 }
 
 #[tokio::test]
-async fn a_pod_that_fails_on_another_architecture_is_reported_with_the_cure() {
+async fn a_pod_that_fails_on_another_architecture_is_reported_with_the_fix() {
     let exits = json!({ "state": { "terminated": { "exitCode": 255, "message": "exec format error" } } });
     let lacks_image = json!({ "state": { "waiting": { "reason": "ErrImagePull" } } });
     let own = agent::architecture();
-    let (other, machine) = if own == "arm64" { ("amd64", "x86_64") } else { ("arm64", "aarch64") };
+    let (other, target_arch) = if own == "arm64" { ("amd64", "x86_64") } else { ("arm64", "aarch64") };
     let node = |name: &str, architecture: &str| {
         let metadata = json!({ "name": name, "labels": { "kubernetes.io/arch": architecture } });
         json!({ "metadata": metadata, "status": { "conditions": [{ "type": "Ready", "status": "True" }] } })
@@ -193,10 +200,10 @@ async fn a_pod_that_fails_on_another_architecture_is_reported_with_the_cure() {
         ("namespaces/recoup/pods", json!(pods)),
         ("namespaces/recoup/events", json!([event("w", "Warning", "Unhealthy", "connection refused", 1)])),
     ] {
-        let answer = ResponseTemplate::new(200).set_body_json(json!({ "items": items }));
-        Mock::given(path(format!("/api/v1/{collection}"))).respond_with(answer).mount(&api).await;
+        let response = ResponseTemplate::new(200).set_body_json(json!({ "items": items }));
+        Mock::given(path(format!("/api/v1/{collection}"))).respond_with(response).mount(&api).await;
     }
-    let symptoms = Objects::read(&server(&api.uri()), |_| true).await.symptoms();
+    let symptoms = NamespaceSnapshot::read(&server(&api.uri()), |_| true).await.symptoms();
     assert_eq!((symptoms.len(), &*symptoms[0].why), (4, "exec format error (exit code 255)"));
     for symptom in &symptoms[1..] {
         let parts = [
@@ -204,7 +211,7 @@ async fn a_pod_that_fails_on_another_architecture_is_reported_with_the_cure() {
             format!("writes an image for {own}"),
             format!(
                 "set RECOUP_NODE_BIN to the recoup-node binary from the release archive \
-                 recoup-{machine}-linux"
+                 recoup-{target_arch}-linux"
             ),
         ];
         assert!(parts.iter().all(|part| symptom.why.contains(part)), "{}", symptom.why);

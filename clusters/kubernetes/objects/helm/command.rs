@@ -16,7 +16,7 @@ use tokio::process::Command;
 
 use crate::{
     ClusterError,
-    kubernetes::objects::api::{ObjectApi, refusal},
+    kubernetes::objects::api::{ObjectApi, rejection},
     subprocess,
 };
 
@@ -88,7 +88,7 @@ pub(super) fn with_separators(output: &str) -> String {
 
 /// Creates the failure of a Helm command, which recoup does not retry.
 pub(super) fn failed(why: impl std::fmt::Display) -> Failure {
-    refusal(424, why)
+    rejection(424, why)
 }
 
 /// Parses the manifests in Helm's output. A manifest may have a `generateName` instead of a name.

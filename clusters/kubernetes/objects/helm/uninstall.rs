@@ -23,7 +23,7 @@ use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,
     objects::{
         actions::{GONE_LIMIT, created, unless_missing},
-        api::{ObjectApi, refusal},
+        api::{ObjectApi, rejection},
         states::{label, name},
     },
 };
@@ -40,7 +40,7 @@ impl ObjectApi {
         with_hooks: bool,
     ) -> Result<bool, Failure> {
         if !Release::is_name(&release.name) || !is_name(&release.namespace) {
-            return Err(refusal(
+            return Err(rejection(
                 400,
                 "the undo entry has an invalid Helm release name, so recoup did not write it; remove the \
                  entry",
@@ -81,7 +81,7 @@ impl ObjectApi {
         // Delete the PVCs first, because they block the deletion of their PersistentVolumes.
         for set in before.iter().map(|(_, now)| now).chain(&manifests) {
             let namespace = set["metadata"]["namespace"].as_str().unwrap_or(&release.namespace);
-            objects.extend(self.delete_claims(set, namespace, since).await?);
+            objects.extend(self.delete_pvcs(set, namespace, since).await?);
         }
         for (object, now) in self.remaining(release, &objects, since).await? {
             self.remove_found(&object, &now, true).await?;

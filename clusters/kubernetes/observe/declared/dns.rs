@@ -17,21 +17,21 @@ use crate::{
     },
 };
 
-pub(super) struct Lookups {
+pub(super) struct DnsStream {
     probers: NodeProber,
     server: SocketAddr,
     name: String,
 }
 
-impl Lookups {
-    pub async fn open(settings: &Dns, network: Network<'_>) -> Result<Lookups, Failure> {
+impl DnsStream {
+    pub async fn open(settings: &Dns, network: Network<'_>) -> Result<DnsStream, Failure> {
         let server = name_server(&network.api.lb).await?;
-        Ok(Lookups { probers: network.probers.clone(), server, name: settings.0.clone() })
+        Ok(DnsStream { probers: network.probers.clone(), server, name: settings.0.clone() })
     }
 }
 
 #[async_trait]
-impl DeclaredStream for Lookups {
+impl DeclaredStream for DnsStream {
     async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let from = prober.ok_or_else(|| observer("the cluster's DNS can only be queried from a node"))?;
         self.probers.look_up(from, self.server, &self.name, attempt.timeout).await.map(|_| Observed::Answered)

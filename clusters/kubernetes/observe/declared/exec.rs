@@ -14,7 +14,7 @@ use recoup_model::{
     streams::{Exec, ExpectedEnd, Statuses},
     time::Span,
 };
-use recoup_node::pod_command::{Ended, PodCommand, Ran};
+use recoup_node::pod_command::{ExecResult, Finished, PodCommand};
 use tokio::{
     sync::Semaphore,
     task::JoinSet,
@@ -27,14 +27,14 @@ use crate::{
     kubernetes::{
         client::{
             api::{Api, REQUEST_TIMEOUT},
-            failure::{observer, timed_out, unfit},
+            failure::{observer, timed_out, unusable},
             remote_command,
         },
         host::Hosts,
         objects::states::pod_state,
         observe::{
             addresses::{PodList, Reader},
-            last_known::{LOOK_LIMIT, LastKnown},
+            last_known::{LastKnown, REFRESH_TIMEOUT},
         },
     },
 };
@@ -42,7 +42,7 @@ use crate::{
 const DEFAULT_CONTAINER: &str = "kubectl.kubernetes.io/default-container";
 /// A sample is invalid if the overhead of reaching the container exceeds the lowest overhead so far by this
 /// much, and also exceeds the command's own duration.
-const DETOUR: Duration = Duration::from_millis(500);
+const MAX_OVERHEAD: Duration = Duration::from_millis(500);
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum State {
@@ -54,7 +54,7 @@ enum State {
 
 /// The last known state of a container.
 #[derive(Clone)]
-struct Place {
+struct TargetContainer {
     state: State,
     node: String,
     pod: String,
@@ -63,23 +63,23 @@ struct Place {
     id: String,
 }
 
-pub(super) struct Commands {
+pub(super) struct ExecStream {
     settings: Exec,
     /// After this time, an attempt without a response counts as an outage.
-    patience: Duration,
+    outage_threshold: Duration,
     hosts: Option<Arc<dyn Hosts>>,
     servers: Reader,
     pods: Arc<PodList>,
     /// The candidate containers, sorted by state with ready containers first.
-    places: LastKnown<Vec<Place>>,
-    shortest_way: Mutex<Duration>,
+    targets: LastKnown<Vec<TargetContainer>>,
+    min_overhead: Mutex<Duration>,
     /// Limits the number of concurrent commands through the API, keyed by container ID.
-    room: Mutex<BTreeMap<String, Arc<Semaphore>>>,
+    permits: Mutex<BTreeMap<String, Arc<Semaphore>>>,
     /// Tasks that each hold a permit until a timed-out command exits.
     overdue: Mutex<JoinSet<()>>,
 }
 
-fn place(pod: &Pod, wanted: Option<&String>) -> Option<Result<Place, Failure>> {
+fn target(pod: &Pod, requested: Option<&String>) -> Option<Result<TargetContainer, Failure>> {
     let spec = pod.spec.as_ref()?;
     let status = pod.status.as_ref()?;
     let names: Vec<&str> =
@@ -91,9 +91,9 @@ fn place(pod: &Pod, wanted: Option<&String>) -> Option<Result<Place, Failure>> {
             .get(DEFAULT_CONTAINER)
             .filter(|name| names.contains(&name.as_str()))
     };
-    let container = wanted.or_else(usual).unwrap_or(&spec.containers.first()?.name).clone();
+    let container = requested.or_else(usual).unwrap_or(&spec.containers.first()?.name).clone();
     if !names.contains(&&*container) {
-        return Some(Err(unfit(format!(
+        return Some(Err(unusable(format!(
             "`container` must be one of the pod's containers: {}",
             names.join(", ")
         ))));
@@ -104,19 +104,26 @@ fn place(pod: &Pod, wanted: Option<&String>) -> Option<Result<Place, Failure>> {
     let pod = pod_state(pod);
     let state = runs.map_or(State::Stopped, |_| if pod.serves() { State::Ready } else { State::Running });
     let id = found.and_then(|one| one.container_id.clone()).unwrap_or_default();
-    Some(Ok(Place { state, node: pod.node?, pod: pod.name, container, id }))
+    Some(Ok(TargetContainer { state, node: pod.node?, pod: pod.name, container, id }))
 }
 
-async fn look(pods: Arc<PodList>, container: Option<String>, limit: Duration) -> Result<Vec<Place>, Failure> {
+async fn lookup(
+    pods: Arc<PodList>,
+    container: Option<String>,
+    limit: Duration,
+) -> Result<Vec<TargetContainer>, Failure> {
     let pods = pods.all(limit).await?;
-    let mut places: Vec<Place> =
-        pods.iter().filter_map(|pod| place(pod, container.as_ref())).collect::<Result<_, _>>()?;
-    places.sort_by_key(|place| place.state);
-    Ok(places)
+    let mut targets: Vec<TargetContainer> =
+        pods.iter().filter_map(|pod| target(pod, container.as_ref())).collect::<Result<_, _>>()?;
+    targets.sort_by_key(|target| target.state);
+    Ok(targets)
 }
 
 /// Compares the exit status and the output of a command with `expect`.
-fn check(Ended { status, stdout, stderr, .. }: &Ended, expect: &ExpectedEnd) -> Result<Observed, Failure> {
+fn check(
+    Finished { status, stdout, stderr, .. }: &Finished,
+    expect: &ExpectedEnd,
+) -> Result<Observed, Failure> {
     let failure = |class, what: String, said: &str| {
         let said = said.split_whitespace().collect::<Vec<_>>().join(" ");
         Err(Failure::new(class, if said.is_empty() { what } else { format!("{what}: {said}") }))
@@ -128,9 +135,9 @@ fn check(Ended { status, stdout, stderr, .. }: &Ended, expect: &ExpectedEnd) -> 
         let said = if stderr.trim().is_empty() { stdout } else { stderr };
         return failure(FailureClass::Unavailable, format!("exit status {status}"), said);
     }
-    match expect.output.as_ref().filter(|wanted| !stdout.contains(*wanted)) {
-        Some(wanted) => {
-            failure(FailureClass::Unavailable, format!("the output does not contain {wanted:?}"), stdout)
+    match expect.output.as_ref().filter(|requested| !stdout.contains(*requested)) {
+        Some(requested) => {
+            failure(FailureClass::Unavailable, format!("the output does not contain {requested:?}"), stdout)
         }
         None => Ok(Observed::Answered),
     }
@@ -145,122 +152,132 @@ fn not_started(message: &str) -> Failure {
     }
 }
 
-impl Commands {
+impl ExecStream {
     pub async fn open(
         settings: &Exec,
-        patience: Duration,
+        outage_threshold: Duration,
         api: &Arc<Api>,
         hosts: Option<Arc<dyn Hosts>>,
-    ) -> Result<Commands, Failure> {
+    ) -> Result<ExecStream, Failure> {
         let pods = Arc::new(PodList::open(&settings.pods, api).await?);
-        Ok(Commands {
+        Ok(ExecStream {
             settings: settings.clone(),
-            patience,
+            outage_threshold,
             hosts,
             servers: Reader::new(api),
-            places: LastKnown::new(
-                look(Arc::clone(&pods), settings.container.clone(), REQUEST_TIMEOUT).await?,
+            targets: LastKnown::new(
+                lookup(Arc::clone(&pods), settings.container.clone(), REQUEST_TIMEOUT).await?,
             ),
             pods,
-            shortest_way: Mutex::new(Duration::MAX),
-            room: Mutex::default(),
+            min_overhead: Mutex::new(Duration::MAX),
+            permits: Mutex::default(),
             overdue: Mutex::default(),
         })
     }
 
     /// Runs the command in one container. Every error is an observer failure, which does not count against
     /// the application.
-    async fn run(&self, place: &Place, began: Instant, limit: Duration) -> Result<Ran, Failure> {
+    async fn run(
+        &self,
+        target: &TargetContainer,
+        began: Instant,
+        limit: Duration,
+    ) -> Result<ExecResult, Failure> {
         // The last tenth of the timeout is reserved for transferring the result.
         let deadline = began + limit * 9 / 10;
         let command = PodCommand {
             namespace: self.settings.pods.namespace.clone(),
-            pod: place.pod.clone(),
-            container: place.container.clone(),
+            pod: target.pod.clone(),
+            container: target.container.clone(),
             words: self.settings.command.clone(),
             millis: deadline.saturating_duration_since(Instant::now()).as_millis() as u64,
         };
         if let Some(hosts) = &self.hosts {
-            let ran = timeout_at(began + limit, hosts.run_in_pod(&place.node, &command)).await;
+            let ran = timeout_at(began + limit, hosts.run_in_pod(&target.node, &command)).await;
             let ran = ran
-                .map_err(|_| observer(format!("the node {} did not respond", place.node)))?
+                .map_err(|_| observer(format!("the node {} did not respond", target.node)))?
                 .map_err(observer)?;
-            if ran != Ran::Unsupported {
+            if ran != ExecResult::Unsupported {
                 return Ok(ran);
             }
         }
-        let ran =
-            self.run_by_api(place, &command, deadline.min(began + self.patience * 9 / 10), deadline).await;
+        let ran = self
+            .run_by_api(target, &command, deadline.min(began + self.outage_threshold * 9 / 10), deadline)
+            .await;
         ran.map_err(|failure| observer(format!("exec through the API server failed: {}", failure.message)))
     }
 
     async fn run_by_api(
         &self,
-        place: &Place,
+        target: &TargetContainer,
         command: &PodCommand,
         start_by: Instant,
         end_by: Instant,
-    ) -> Result<Ran, Failure> {
-        if place.state == State::Stopped {
-            return self.places.check_current().map(|()| Ran::NoContainer);
+    ) -> Result<ExecResult, Failure> {
+        if target.state == State::Stopped {
+            return self.targets.check_current().map(|()| ExecResult::NoContainer);
         }
-        let room = {
-            let mut all = self.room.lock().unwrap_or_else(PoisonError::into_inner);
-            all.retain(|_, room| Arc::strong_count(room) > 1);
-            let room =
-                all.entry(place.id.clone()).or_insert_with(|| Semaphore::new(Exec::AT_ONCE as usize).into());
-            Arc::clone(room).try_acquire_owned()
+        let permits = {
+            let mut all = self.permits.lock().unwrap_or_else(PoisonError::into_inner);
+            all.retain(|_, permits| Arc::strong_count(permits) > 1);
+            let permits =
+                all.entry(target.id.clone()).or_insert_with(|| Semaphore::new(Exec::AT_ONCE as usize).into());
+            Arc::clone(permits).try_acquire_owned()
         };
-        let room = room.map_err(|_| {
-            observer(format!("{} earlier commands are still running in {}", Exec::AT_ONCE, place.pod))
+        let permits = permits.map_err(|_| {
+            observer(format!("{} earlier commands are still running in {}", Exec::AT_ONCE, target.pod))
         })?;
         let start = |server| async move {
             timeout_at(start_by, remote_command::start(server, command))
                 .await
-                .map_err(|_| timed_out(self.patience))?
+                .map_err(|_| timed_out(self.outage_threshold))?
         };
         let mut running = self.servers.ask(start).await?;
         let ran = running.wait(end_by).await;
         let mut overdue = self.overdue.lock().unwrap_or_else(PoisonError::into_inner);
         while overdue.try_join_next().is_some() {}
         overdue.spawn(async move {
-            running.outlast().await;
-            drop(room);
+            running.wait_for_exit().await;
+            drop(permits);
         });
         ran
     }
 
     /// Evaluates the result of a command. `took` is the duration of the entire attempt. A wrong result counts
     /// as a failure even if it arrived late.
-    fn judge(&self, ended: &Ended, took: Duration) -> Result<Observed, Failure> {
-        let way = took.saturating_sub(ended.took);
+    fn judge(&self, ended: &Finished, took: Duration) -> Result<Observed, Failure> {
+        let overhead = took.saturating_sub(ended.took);
         let checked = check(ended, &self.settings.expect);
-        let mut shortest = self.shortest_way.lock().unwrap_or_else(PoisonError::into_inner);
-        *shortest = way.min(*shortest);
-        if (checked.is_ok() || ended.status.is_none()) && way > ended.took.max(*shortest + DETOUR) {
-            return Err(observer(format!("reaching the pod took {}, so the sample is invalid", Span(way))));
+        let mut shortest = self.min_overhead.lock().unwrap_or_else(PoisonError::into_inner);
+        *shortest = overhead.min(*shortest);
+        if (checked.is_ok() || ended.status.is_none()) && overhead > ended.took.max(*shortest + MAX_OVERHEAD)
+        {
+            return Err(observer(format!(
+                "reaching the pod took {}, so the sample is invalid",
+                Span(overhead)
+            )));
         }
         checked
     }
 }
 
 #[async_trait]
-impl DeclaredStream for Commands {
+impl DeclaredStream for ExecStream {
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let began = Instant::now();
-        let again = || look(Arc::clone(&self.pods), self.settings.container.clone(), LOOK_LIMIT);
-        self.places.refresh(Duration::from_millis(200), again);
-        let mut places = self.places.get();
-        let best = places.iter().take_while(|place| place.state == places[0].state).count();
-        places[..best].rotate_left(attempt.number as usize % best.max(1));
-        if places.is_empty() {
-            self.places.check_current()?;
+        let again = || lookup(Arc::clone(&self.pods), self.settings.container.clone(), REFRESH_TIMEOUT);
+        self.targets.refresh(Duration::from_millis(200), again);
+        let mut targets = self.targets.get();
+        let best = targets.iter().take_while(|target| target.state == targets[0].state).count();
+        targets[..best].rotate_left(attempt.number as usize % best.max(1));
+        if targets.is_empty() {
+            self.targets.check_current()?;
         }
-        for place in &places {
-            match self.run(place, began, attempt.timeout).await? {
-                Ran::Ended(ended) => return self.judge(&ended, began.elapsed()),
-                Ran::NotStarted(message) => return Err(not_started(&message)),
-                Ran::NoContainer | Ran::Unsupported => {}
+        for target in &targets {
+            match self.run(target, began, attempt.timeout).await? {
+                ExecResult::Finished(ended) => return self.judge(&ended, began.elapsed()),
+                ExecResult::NotStarted(message) => return Err(not_started(&message)),
+                ExecResult::NoContainer | ExecResult::Unsupported => {}
             }
         }
         Err(Failure::new(FailureClass::Unavailable, "none of the selected pods is running"))
@@ -284,11 +301,11 @@ mod tests {
             (Some(0), json!({ "output": "read" }), Some("the output does not contain \"read\": INSERT 0 1")),
             (None, json!({}), Some("the command timed out: read only")),
         ] {
-            let ended = Ended {
+            let ended = Finished {
                 status,
                 stdout: "INSERT 0 1\n".into(),
                 stderr: "read\n only".into(),
-                ..Ended::default()
+                ..Finished::default()
             };
             let found = check(&ended, &from_value(expect).unwrap());
             assert_eq!(found.err().map(|failure| failure.message).as_deref(), failure);
@@ -301,17 +318,17 @@ mod tests {
         let pod = json!({ "metadata": { "name": "p" }, "spec": { "nodeName": "n", "containers": [{ "name": "c" }] }, "status": status });
         let settings = from_value(json!({ "in": { "namespace": "db" }, "command": ["true"] })).unwrap();
         let timeout = Duration::from_secs(1);
-        for answer in [ResponseTemplate::new(503), ResponseTemplate::new(200).set_delay(timeout * 60)] {
+        for response in [ResponseTemplate::new(503), ResponseTemplate::new(200).set_delay(timeout * 60)] {
             let api = MockServer::start().await;
             let pods = ResponseTemplate::new(200).set_body_json(json!({ "metadata": {}, "items": [pod] }));
             Mock::given(path("/api/v1/namespaces/db/pods")).respond_with(pods).mount(&api).await;
-            Mock::given(path("/api/v1/namespaces/db/pods/p/exec")).respond_with(answer).mount(&api).await;
+            Mock::given(path("/api/v1/namespaces/db/pods/p/exec")).respond_with(response).mount(&api).await;
             let stream =
-                Commands::open(&settings, timeout, &cluster(&api.uri(), true).api, None).await.unwrap();
+                ExecStream::open(&settings, timeout, &cluster(&api.uri(), true).api, None).await.unwrap();
             let failure = stream.attempt(None, Attempt { number: 0, timeout }).await.unwrap_err();
             assert_eq!(failure.class, FailureClass::Observer, "{failure}");
             let class = |status, millis| {
-                let ended = Ended { status: Some(status), ..Ended::default() };
+                let ended = Finished { status: Some(status), ..Finished::default() };
                 stream.judge(&ended, Duration::from_millis(millis)).err().map(|failure| failure.class)
             };
             let expected = [None, Some(FailureClass::Observer), Some(FailureClass::Unavailable)];

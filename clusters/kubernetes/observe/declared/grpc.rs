@@ -54,7 +54,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_serving_is_an_answer() {
+    fn only_serving_is_a_response() {
         assert_eq!(request("ab"), b"\0\0\0\0\x04\x0a\x02ab"[..]);
         let failure = |status: &str, body: &[u8], may_quote| {
             let all = [("grpc-status", status), ("grpc-message", "no%20such")];

@@ -21,7 +21,7 @@ use k8s_openapi::ByteString;
 use recoup_model::{
     cluster::observation::{Failure, FailureClass, Observed},
     limits,
-    streams::{self, Connection, Expect, Grpc, Http, Kind as _, Secret, Statuses, Tls},
+    streams::{self, Connection, Expect, Grpc, Http, Secret, Statuses, StreamType as _, Tls},
 };
 use reqwest::Url;
 use rustls::{
@@ -40,9 +40,9 @@ use crate::{
     kubernetes::{
         client::{
             application::{AppConnection, connect},
-            failure::{from_status, from_transport, timed_out, unfit},
+            failure::{from_status, from_transport, timed_out, unusable},
             http::{AGENT, authority},
-            tls::{trust, trust_anybody, trust_this_machine},
+            tls::{trust, trust_any_certificate, trust_system_roots},
         },
         observe::node_prober::NodeProber,
     },
@@ -64,9 +64,9 @@ pub struct HttpStream {
     /// The request body, if the stream sends gRPC health checks.
     health_check: Option<Bytes>,
     /// Whether a redirect to HTTPS on the same host counts as a failure.
-    refuses_upgrade: bool,
+    rejects_https_redirect: bool,
     /// The idle keep-alive connections, keyed by the prober's address. `None` is the local host.
-    kept: Mutex<BTreeMap<Option<IpAddr>, AppConnection>>,
+    keep_alive: Mutex<BTreeMap<Option<IpAddr>, AppConnection>>,
 }
 
 /// See [`super::check_local_inputs`].
@@ -82,10 +82,10 @@ fn headers(settings: &Http) -> Result<HeaderMap, Failure> {
         usual.map(|(name, value)| (name, HeaderValue::from_static(value))).into_iter().collect();
     for (name, value) in &settings.headers {
         let value = match value {
-            streams::HeaderValue::Text(text) => HeaderValue::from_str(text).map_err(unfit)?,
+            streams::HeaderValue::Text(text) => HeaderValue::from_str(text).map_err(unusable)?,
             streams::HeaderValue::Secret(Secret { env: variable, prefix }) => {
                 let lacks = |what| {
-                    unfit(format!(
+                    unusable(format!(
                         "the header {name} needs the environment variable {variable}, which {what}"
                     ))
                 };
@@ -94,7 +94,7 @@ fn headers(settings: &Http) -> Result<HeaderMap, Failure> {
                 sensitive(&format!("{prefix}{}", secret.trim())).ok_or_else(|| lacks("must be one line"))?
             }
         };
-        headers.insert(HeaderName::try_from(name).map_err(unfit)?, value);
+        headers.insert(HeaderName::try_from(name).map_err(unusable)?, value);
     }
     Ok(headers)
 }
@@ -121,14 +121,14 @@ fn basic_authorization(url: &Url) -> Option<HeaderValue> {
 
 fn trusted(tls: &Tls) -> Result<ClientConfig, Failure> {
     let Some(path) = &tls.ca else {
-        return if tls.insecure { trust_anybody() } else { trust_this_machine() }.map_err(unfit);
+        return if tls.insecure { trust_any_certificate() } else { trust_system_roots() }.map_err(unusable);
     };
     let mut pem = Vec::new();
     let read = fs::File::open(path).and_then(|file| file.take(limits::FILE_BYTES).read_to_end(&mut pem));
-    read.map_err(|error| unfit(format!("tls.ca: {path}: {error}")))?;
+    read.map_err(|error| unusable(format!("tls.ca: {path}: {error}")))?;
     let authorities = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>().ok();
     let tls = authorities.filter(|all| !all.is_empty()).and_then(|all| trust(all).ok());
-    tls.ok_or_else(|| unfit(format!("tls.ca: {path} must contain certificates in PEM format")))
+    tls.ok_or_else(|| unusable(format!("tls.ca: {path} must contain certificates in PEM format")))
 }
 
 impl HttpStream {
@@ -171,13 +171,13 @@ impl HttpStream {
     /// If the URL, a header or the CA certificates are invalid.
     pub fn of_url(settings: &Http, probers: NodeProber) -> Result<HttpStream, Failure> {
         let url = Url::parse(settings.url.as_deref().unwrap_or_default());
-        let url = url.map_err(|error| unfit(format!("invalid URL: {error}")))?;
+        let url = url.map_err(|error| unusable(format!("invalid URL: {error}")))?;
         let name = url.host_str().unwrap_or_default();
         let port = url.port_or_known_default().unwrap_or_default();
         let host = url.port().map_or_else(|| name.to_owned(), |port| format!("{name}:{port}"));
         let path =
             url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
-        let server = format!("{}://{host}", url.scheme()).parse().map_err(unfit)?;
+        let server = format!("{}://{host}", url.scheme()).parse().map_err(unusable)?;
         let tls = settings.tls.clone().or_else(|| (url.scheme() == "https").then(Tls::default));
         let route = Route::fixed(name.trim_matches(['[', ']']), port, probers);
         let mut stream = HttpStream::new(&Http { tls, ..settings.clone() }, route, Some(host), path)?;
@@ -188,7 +188,7 @@ impl HttpStream {
             .as_ref()
             .is_some_and(|proxy| !matches!(proxy.uri().scheme_str(), Some("http" | "https")))
         {
-            return Err(unfit(
+            return Err(unusable(
                 "the proxy URL in the environment must start with http:// or https://: change the URL, or \
                  set NO_PROXY",
             ));
@@ -203,7 +203,7 @@ impl HttpStream {
         let expect = Expect { status: Some(Statuses::Any((200..400).collect())), body: None };
         let stream =
             HttpStream::of_url(&Http { url: Some(url.to_owned()), expect, ..Http::default() }, probers)?;
-        Ok(HttpStream { refuses_upgrade: stream.tls.is_none(), ..stream })
+        Ok(HttpStream { rejects_https_redirect: stream.tls.is_none(), ..stream })
     }
 
     fn new(settings: &Http, route: Route, host: Option<String>, path: String) -> Result<HttpStream, Failure> {
@@ -221,13 +221,13 @@ impl HttpStream {
             tls: tls.map(Arc::new),
             proxy: None,
             health_check: None,
-            refuses_upgrade: false,
-            kept: Mutex::default(),
+            rejects_https_redirect: false,
+            keep_alive: Mutex::default(),
         })
     }
 
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<Option<IpAddr>, AppConnection>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn keep_alive(&self) -> MutexGuard<'_, BTreeMap<Option<IpAddr>, AppConnection>> {
+        self.keep_alive.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Builds the request, and returns it with the TLS server name.
@@ -246,7 +246,8 @@ impl HttpStream {
                 .clone()
                 .unwrap_or_else(|| self.settings.body.clone().unwrap_or_default().into()),
         );
-        let mut request = head.body(body).map_err(|error| unfit(format!("invalid host or path: {error}")))?;
+        let mut request =
+            head.body(body).map_err(|error| unusable(format!("invalid host or path: {error}")))?;
         *request.headers_mut() = headers;
         let usual = match (self.route.fixed_host(), &self.host) {
             (None, Some(service)) => service,
@@ -257,8 +258,8 @@ impl HttpStream {
     }
 
     /// Reads the complete response, and compares it with the stream's `expect` settings.
-    async fn check(&self, answer: Response<Incoming>) -> Result<(), Failure> {
-        let (mut head, mut rest) = answer.into_parts();
+    async fn check(&self, response: Response<Incoming>) -> Result<(), Failure> {
+        let (mut head, mut rest) = response.into_parts();
         let mut body = Vec::new();
         while let Some(frame) = rest.frame().await {
             let frame = frame.map_err(from_transport)?;
@@ -269,11 +270,11 @@ impl HttpStream {
         let location = head.headers.get(LOCATION).and_then(|to| Url::parse(to.to_str().ok()?).ok());
         let is_same =
             |to: &Url| to.host_str().map(|to| to.trim_matches(['[', ']'])) == self.route.fixed_host();
-        if self.refuses_upgrade
+        if self.rejects_https_redirect
             && head.status.is_redirection()
             && location.is_some_and(|to| to.scheme() == "https" && is_same(&to))
         {
-            return Err(unfit("the server only redirects to HTTPS: use the https:// URL"));
+            return Err(unusable("the server only redirects to HTTPS: use the https:// URL"));
         }
         let status = head.status.as_u16();
         let expect = &self.settings.expect;
@@ -283,22 +284,26 @@ impl HttpStream {
         if self.health_check.is_some() && status < 400 {
             return grpc::check(head.headers, &body, !has_secret);
         }
-        if !expect.status.as_ref().map_or(head.status.is_success(), |wanted| wanted.all().contains(&status)) {
+        if !expect
+            .status
+            .as_ref()
+            .map_or(head.status.is_success(), |requested| requested.all().contains(&status))
+        {
             let is_quoted = !has_secret && status >= 400 && !body.is_empty();
             let reason = head.status.canonical_reason().unwrap_or_default();
             let failure = from_status(status, if is_quoted { &body } else { reason.as_bytes() });
             return Err(if status < 400 {
                 Failure {
                     status: Some(status),
-                    ..unfit(format!("{}, which is not in expect.status", failure.message))
+                    ..unusable(format!("{}, which is not in expect.status", failure.message))
                 }
             } else {
                 failure
             });
         }
-        match expect.body.as_ref().filter(|wanted| !String::from_utf8_lossy(&body).contains(*wanted)) {
-            Some(wanted) => {
-                let message = format!("{status}, but the body does not contain {wanted:?}");
+        match expect.body.as_ref().filter(|requested| !String::from_utf8_lossy(&body).contains(*requested)) {
+            Some(requested) => {
+                let message = format!("{status}, but the body does not contain {requested:?}");
                 Err(Failure { status: Some(status), ..Failure::new(FailureClass::Rejected, message) })
             }
             None => Ok(()),
@@ -316,38 +321,41 @@ impl DeclaredStream for HttpStream {
         let name = |tls| {
             Ok::<_, Failure>((
                 tls,
-                ServerName::try_from(name).map_err(|_| unfit("tls.serverName is not a valid host name"))?,
+                ServerName::try_from(name)
+                    .map_err(|_| unusable("tls.serverName is not a valid host name"))?,
             ))
         };
         let tls = self.tls.clone().map(name).transpose()?;
-        let mut kept = self.kept().remove(&prober);
-        if let Some(connection) = &mut kept
+        let mut keep_alive = self.keep_alive().remove(&prober);
+        if let Some(connection) = &mut keep_alive
             && timeout_at(deadline, connection.is_usable()).await != Ok(true)
         {
-            kept = None;
+            keep_alive = None;
         }
-        let tunnel = match prober.filter(|_| kept.is_none()) {
+        let tunnel = match prober.filter(|_| keep_alive.is_none()) {
             Some(prober) => Some(self.route.tunnel(prober, &address, deadline).await?),
             None => None,
         };
         let exchange = async {
-            let mut connection = match (kept, tunnel) {
-                (Some(kept), _) => kept,
+            let mut connection = match (keep_alive, tunnel) {
+                (Some(keep_alive), _) => keep_alive,
                 (_, Some(tunnel)) => AppConnection::open(tunnel, tls, is_http2).await?,
                 _ => {
                     let stream = connect(&address.0, address.1, self.proxy.as_ref(), tls.is_some()).await?;
                     AppConnection::open(stream, tls, is_http2).await?
                 }
             };
-            let answer = connection.send(request, self.proxy.as_ref().filter(|_| self.tls.is_none())).await?;
-            let checked = self.check(answer).await;
+            let response =
+                connection.send(request, self.proxy.as_ref().filter(|_| self.tls.is_none())).await?;
+            let checked = self.check(response).await;
             if self.settings.connection == Connection::Kept {
-                self.kept().insert(prober, connection);
+                self.keep_alive().insert(prober, connection);
             }
             checked
         };
-        let answer = timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(timed_out(attempt.timeout)));
-        self.route.conclude(prober, answer).await
+        let response =
+            timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(timed_out(attempt.timeout)));
+        self.route.conclude(prober, response).await
     }
 }
 
@@ -374,7 +382,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_request_is_as_declared_and_its_answer_is_compared() {
+    async fn the_request_is_as_declared_and_its_response_is_compared() {
         let server = MockServer::start().await;
         let mock =
             Mock::given(method("POST")).and(path("/a")).and(query_param("b", "c")).and(body_string("d"));
@@ -388,8 +396,8 @@ mod tests {
             (json!({ "body": "ill" }), Some("201, but the body does not contain \"ill\"")),
         ] {
             let settings = json!({ "url": url, "method": "POST", "body": "d", "headers": { "Host": "shop" }, "expect": expect });
-            let answer = stream(settings).attempt(None, ATTEMPT).await;
-            assert_eq!(answer.err().map(|failure| failure.message).as_deref(), failure);
+            let response = stream(settings).attempt(None, ATTEMPT).await;
+            assert_eq!(response.err().map(|failure| failure.message).as_deref(), failure);
         }
     }
 
@@ -408,8 +416,8 @@ mod tests {
                 }
             });
             let stream = stream(json!({ "url": url, "connection": connection }));
-            for is_answered in expected {
-                assert_eq!(stream.attempt(None, ATTEMPT).await.is_ok(), is_answered, "{connection}");
+            for has_response in expected {
+                assert_eq!(stream.attempt(None, ATTEMPT).await.is_ok(), has_response, "{connection}");
             }
         }
     }

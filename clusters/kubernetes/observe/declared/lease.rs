@@ -17,28 +17,28 @@ use crate::{
     },
 };
 
-pub(super) struct Holder {
+pub(super) struct LeaseStream {
     api: Arc<Api>,
     path: String,
 }
 
-impl Holder {
+impl LeaseStream {
     /// Opens the stream, and fails if the Lease has no holder. A new controller may acquire the Lease only
     /// after its pod is ready.
-    pub async fn open(settings: &Lease, api: &Arc<Api>) -> Result<Holder, Failure> {
+    pub async fn open(settings: &Lease, api: &Arc<Api>) -> Result<LeaseStream, Failure> {
         let Namespaced { namespace, name } = &settings.0;
         let path = format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/{name}");
         match read_holder(&api.lb, &path, REQUEST_TIMEOUT).await? {
             (holder, _) if holder.is_empty() => {
                 Err(Failure::new(FailureClass::Unavailable, "the Lease has no holder"))
             }
-            _ => Ok(Holder { api: Arc::clone(api), path }),
+            _ => Ok(LeaseStream { api: Arc::clone(api), path }),
         }
     }
 }
 
 #[async_trait]
-impl DeclaredStream for Holder {
+impl DeclaredStream for LeaseStream {
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let (holder, renewed) =
             read_holder(self.api.in_turn(attempt.number), &self.path, attempt.timeout).await?;

@@ -1,6 +1,6 @@
 //! The streams that a suite declares, with one file for each stream type.
 
-mod clean_up;
+mod cleanup;
 mod dns;
 mod exec;
 mod grpc;

@@ -15,14 +15,14 @@ use crate::{
     kubernetes::{
         client::{
             api::{Api, REQUEST_TIMEOUT},
-            failure::{observer, unfit},
+            failure::{observer, unusable},
         },
         objects::api::ObjectApi,
         observe::addresses::Reader,
     },
 };
 
-pub(super) struct Readings {
+pub(super) struct ObjectStream {
     settings: ObjectState,
     reader: Reader,
     path: String,
@@ -30,12 +30,12 @@ pub(super) struct Readings {
     first: Option<Value>,
 }
 
-impl Readings {
+impl ObjectStream {
     pub async fn open(
         settings: &ObjectState,
         may_be_missing: bool,
         api: &Arc<Api>,
-    ) -> Result<Readings, Failure> {
+    ) -> Result<ObjectStream, Failure> {
         let collection = ObjectApi::new(&api.lb).of(&settings.of, None, REQUEST_TIMEOUT).await?;
         let path = format!("{}/{}", collection.resource_url(), settings.of.name);
         let first = match api.lb.read::<Value>(&path, REQUEST_TIMEOUT).await {
@@ -43,17 +43,17 @@ impl Readings {
             found => settings.value(&found?).cloned(),
         };
         if settings.changed.is_some() && first.is_none() {
-            return Err(unfit(format!(
+            return Err(unusable(format!(
                 "{} is missing, so `changed` has nothing to compare",
                 settings.subject()
             )));
         }
-        Ok(Readings { settings: settings.clone(), reader: Reader::new(api), path, first })
+        Ok(ObjectStream { settings: settings.clone(), reader: Reader::new(api), path, first })
     }
 }
 
 #[async_trait]
-impl DeclaredStream for Readings {
+impl DeclaredStream for ObjectStream {
     /// Checks the condition once. An API error is an observer failure, because it says nothing about the
     /// object.
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {

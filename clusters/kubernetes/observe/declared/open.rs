@@ -7,11 +7,11 @@ use futures::future::try_join_all;
 use recoup_model::{
     cluster::observation::{Failure, FailureClass, Observation},
     probes::Stream,
-    streams::{Kind as _, Settings, StreamSpec, Streams},
+    streams::{Settings, StreamSpec, StreamType as _, Streams},
 };
 
 use super::{
-    clean_up, dns, exec,
+    cleanup, dns, exec,
     http::{self, HttpStream},
     lease, object, on_workers, pods, reconcile,
     route::{Network, Route},
@@ -20,14 +20,14 @@ use super::{
 };
 use crate::{
     Attempt, ClusterError, Poll,
-    kubernetes::{client::failure::unfit, state::KubernetesCluster},
+    kubernetes::{client::failure::unusable, state::KubernetesCluster},
 };
 
 /// How long a stream may fail before its first successful response. Routes and DNS records appear within
 /// seconds after pods are ready, and a new controller may wait 15 s for its predecessor's Lease to expire;
 /// see `LeaseDuration` in
 /// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
-const FIRST_ANSWER: Duration = Duration::from_secs(20);
+const FIRST_RESPONSE: Duration = Duration::from_secs(20);
 /// How long a stream's requests may be rejected before its first success. Waiting rarely fixes a rejection.
 const REJECTED: Duration = Duration::from_secs(5);
 
@@ -36,32 +36,33 @@ async fn open(spec: &StreamSpec, cluster: &KubernetesCluster) -> Result<Arc<dyn 
     let api = &cluster.api;
     let may_be_missing = spec.fails_at_first;
     let network = Network { api, nodes: &cluster.fingerprint.nodes, probers: &cluster.prober };
-    Ok(match spec.settings().ok_or_else(|| unfit("the stream has no type"))? {
+    Ok(match spec.settings().ok_or_else(|| unusable("the stream has no type"))? {
         Settings::Http(settings) => Arc::new(HttpStream::open(settings, may_be_missing, network).await?),
         Settings::Grpc(settings) => Arc::new(HttpStream::of_grpc(settings, may_be_missing, network).await?),
         Settings::Tcp(settings) => {
             let route = Route::open(&settings.destination(), may_be_missing, network).await?;
-            Arc::new(tcp::Exchanges::new(settings, route))
+            Arc::new(tcp::TcpExchangeStream::new(settings, route))
         }
         Settings::Exec(settings) => Arc::new(
-            exec::Commands::open(settings, spec.rate().patience(), api, cluster.hosts.clone()).await?,
+            exec::ExecStream::open(settings, spec.rate().outage_threshold(), api, cluster.hosts.clone())
+                .await?,
         ),
         Settings::ObjectState(settings) => {
-            Arc::new(object::Readings::open(settings, may_be_missing, api).await?)
+            Arc::new(object::ObjectStream::open(settings, may_be_missing, api).await?)
         }
         Settings::Write(settings) => Arc::new(write::DryRun::open(settings, api).await?),
-        Settings::Token(settings) => Arc::new(token::Reviews::open(settings, api).await?),
+        Settings::Token(settings) => Arc::new(token::TokenStream::open(settings, api).await?),
         Settings::OnWorkers(what) => {
             cluster
                 .placed()
-                .ok_or_else(|| unfit("the stream needs recoup's canary pods, which are not deployed"))?;
+                .ok_or_else(|| unusable("the stream needs recoup's canary pods, which are not deployed"))?;
             Arc::new(on_workers::NewObjects::open(*what, cluster.schedule_pod(), network))
         }
-        Settings::CleanUp(what) => Arc::new(clean_up::Deletions::open(*what, api)),
-        Settings::Dns(settings) => Arc::new(dns::Lookups::open(settings, network).await?),
-        Settings::Lease(settings) => Arc::new(lease::Holder::open(settings, api).await?),
-        Settings::ReadyPods(settings) => Arc::new(pods::Count::open(settings, api).await?),
-        Settings::Reconcile(settings) => Arc::new(reconcile::RoundTrip::open(settings, api).await?),
+        Settings::CleanUp(what) => Arc::new(cleanup::DeletionStream::open(*what, api)),
+        Settings::Dns(settings) => Arc::new(dns::DnsStream::open(settings, network).await?),
+        Settings::Lease(settings) => Arc::new(lease::LeaseStream::open(settings, api).await?),
+        Settings::ReadyPods(settings) => Arc::new(pods::ReadyPodsStream::open(settings, api).await?),
+        Settings::Reconcile(settings) => Arc::new(reconcile::ReconcileStream::open(settings, api).await?),
     })
 }
 
@@ -90,12 +91,12 @@ pub(crate) fn check_consent(declared: &Streams) -> Result<(), ClusterError> {
 }
 
 /// Retries `once` until it succeeds. After a timeout, the error explains why the stream `name` does not work.
-async fn patiently<T, F: Future<Output = Result<T, Failure>>>(
+async fn retry_until_working<T, F: Future<Output = Result<T, Failure>>>(
     name: &str,
     doing: &str,
     once: impl Fn(u64) -> F,
 ) -> Result<T, ClusterError> {
-    let poll = Poll::new(Duration::from_millis(250), FIRST_ANSWER);
+    let poll = Poll::new(Duration::from_millis(250), FIRST_RESPONSE);
     let mut numbers = 0..;
     let is_final = |failure: &Failure| failure.class == FailureClass::Rejected && poll.elapsed() >= REJECTED;
     let found = poll.retry(|| once(numbers.next().unwrap_or_default()), is_final).await;
@@ -114,14 +115,14 @@ impl KubernetesCluster {
         try_join_all(declared.iter().map(|(name, spec)| async move {
             let Some(kind) = spec.kind() else { return Ok(()) };
             let doing = kind.describe();
-            self.observer.declared.insert(name, patiently(name, &doing, |_| open(spec, self)).await?);
+            self.observer.declared.insert(name, retry_until_working(name, &doing, |_| open(spec, self)).await?);
             if spec.fails_at_first {
                 return Ok(());
             }
             let is_own = |stream: &&Stream| matches!(&stream.observation, Observation::Declared { name: of, .. } if of == name);
             let tries = streams.iter().filter(is_own).map(|stream| {
-                let timeout = stream.rate.timeout.0.min(FIRST_ANSWER);
-                patiently(&stream.name, &doing, move |number| self.attempt(&stream.observation, Attempt { number, timeout }))
+                let timeout = stream.rate.timeout.0.min(FIRST_RESPONSE);
+                retry_until_working(&stream.name, &doing, move |number| self.attempt(&stream.observation, Attempt { number, timeout }))
             });
             try_join_all(tries.collect::<Vec<_>>()).await.map(drop)
         }).collect::<Vec<_>>())

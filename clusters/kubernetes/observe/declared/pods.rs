@@ -17,19 +17,19 @@ use crate::{
     },
 };
 
-pub(super) struct Count {
+pub(super) struct ReadyPodsStream {
     pods: PodList,
     at_least: u32,
 }
 
-impl Count {
-    pub async fn open(settings: &ReadyPods, api: &Arc<Api>) -> Result<Count, Failure> {
-        Ok(Count { pods: PodList::open(&settings.of(), api).await?, at_least: settings.at_least })
+impl ReadyPodsStream {
+    pub async fn open(settings: &ReadyPods, api: &Arc<Api>) -> Result<ReadyPodsStream, Failure> {
+        Ok(ReadyPodsStream { pods: PodList::open(&settings.of(), api).await?, at_least: settings.at_least })
     }
 }
 
 #[async_trait]
-impl DeclaredStream for Count {
+impl DeclaredStream for ReadyPodsStream {
     /// Counts the ready pods once. An API error is an observer failure, because it says nothing about the
     /// pods.
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {

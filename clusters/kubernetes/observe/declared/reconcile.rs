@@ -17,7 +17,7 @@ use crate::{
         CleanupError,
         client::{
             api::{Api, REQUEST_TIMEOUT},
-            failure::unfit,
+            failure::unusable,
             http::Call,
         },
         objects::api::ObjectApi,
@@ -37,7 +37,7 @@ enum ReconcileError {
     NotReconciled { field: String, actual: String, expected: String },
 }
 
-pub(super) struct RoundTrip {
+pub(super) struct ReconcileStream {
     api: Arc<Api>,
     settings: Reconcile,
     path: String,
@@ -54,21 +54,22 @@ fn usual_values(original: &Value) -> Option<Vec<Value>> {
     Some(vec![original.clone(), other])
 }
 
-impl RoundTrip {
-    pub async fn open(settings: &Reconcile, api: &Arc<Api>) -> Result<RoundTrip, Failure> {
+impl ReconcileStream {
+    pub async fn open(settings: &Reconcile, api: &Arc<Api>) -> Result<ReconcileStream, Failure> {
         let (lb, Reconcile { object, change, values, .. }) = (&api.lb, settings);
         let collection = ObjectApi::new(lb).of(object, None, REQUEST_TIMEOUT).await?;
         let path = format!("{}/{}", collection.resource_url(), object.name);
         let found: Value = lb.read(&path, REQUEST_TIMEOUT).await?;
         let original = found.pointer(change.pointer()).cloned();
         let original = original
-            .ok_or_else(|| unfit(format!("the object has no field {change}: set the field first")))?;
+            .ok_or_else(|| unusable(format!("the object has no field {change}: set the field first")))?;
         let values = values.clone().or_else(|| usual_values(&original)).ok_or_else(|| {
-            unfit(format!(
+            unusable(format!(
                 "{change} is neither an integer nor a boolean: set `values` to two values, for example [a, b]"
             ))
         })?;
-        let stream = RoundTrip { api: Arc::clone(api), settings: settings.clone(), path, original, values };
+        let stream =
+            ReconcileStream { api: Arc::clone(api), settings: settings.clone(), path, original, values };
         // Attempts retry every API error, so a dry run must reveal a rejected patch here.
         for value in &stream.values {
             let mut call = stream.set(value);
@@ -102,7 +103,7 @@ impl RoundTrip {
 
     /// Checks whether the controller has reconciled the change to `value`, which produced `generation`. The
     /// error contains the current status.
-    fn has_followed(
+    fn check_reconciled(
         &self,
         object: &Value,
         value: &Value,
@@ -110,7 +111,7 @@ impl RoundTrip {
     ) -> Result<(), ReconcileError> {
         let until = &self.settings.until;
         let status = object.pointer(until.pointer());
-        let (has, wanted) = match generation.filter(|_| self.counts_generations()) {
+        let (has, requested) = match generation.filter(|_| self.counts_generations()) {
             Some(generation) => (status.and_then(Value::as_i64) >= Some(generation), &json!(generation)),
             None => (text(status) == text(Some(value)), value),
         };
@@ -120,20 +121,20 @@ impl RoundTrip {
         Err(ReconcileError::NotReconciled {
             field: until.to_string(),
             actual: status.map_or_else(|| "missing".to_owned(), Value::to_string),
-            expected: wanted.to_string(),
+            expected: requested.to_string(),
         })
     }
 }
 
 #[async_trait]
-impl DeclaredStream for RoundTrip {
+impl DeclaredStream for ReconcileStream {
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let wait = Wait::new(&self.api, attempt);
         let choose = |object: &Value| self.next_value(object).ok_or(ReconcileError::SameValues);
         let value = wait.until(&self.path, choose).await?;
         let changed: Option<Value> = wait.change(self.set(value), None).await?;
         let generation = changed.and_then(|object| object["metadata"]["generation"].as_i64());
-        wait.until(&self.path, |object| self.has_followed(object, value, generation)).await?;
+        wait.until(&self.path, |object| self.check_reconciled(object, value, generation)).await?;
         Ok(Observed::Answered)
     }
 
@@ -158,11 +159,11 @@ mod tests {
     use super::*;
     use crate::kubernetes::example::cluster;
 
-    fn stream(until: &str) -> RoundTrip {
+    fn stream(until: &str) -> ReconcileStream {
         let settings = json!({ "object": "shop/widget/a", "change": ".spec.size", "until": until });
         let api = cluster("http://127.0.0.1:1", true).api;
         let settings = serde_json::from_value(settings).unwrap();
-        RoundTrip {
+        ReconcileStream {
             api,
             settings,
             path: String::new(),
@@ -179,9 +180,9 @@ mod tests {
         {
             let object = json!({ "spec": { "size": spec }, "status": { "size": status } });
             assert_eq!(stream.next_value(&object), Some(&json!(next)), "{object}");
-            assert!(stream.has_followed(&object, &json!(next), Some(1)).is_err(), "{object}");
+            assert!(stream.check_reconciled(&object, &json!(next), Some(1)).is_err(), "{object}");
         }
-        assert_eq!(stream.has_followed(&json!({ "status": { "size": 1 } }), &json!(1), Some(9)), Ok(()));
+        assert_eq!(stream.check_reconciled(&json!({ "status": { "size": 1 } }), &json!(1), Some(9)), Ok(()));
     }
 
     #[tokio::test]
@@ -190,7 +191,7 @@ mod tests {
         let object = json!({ "spec": { "size": 0 }, "status": { "observedGeneration": 1 } });
         assert_eq!(stream.next_value(&object), Some(&json!(1)));
         let followed =
-            [1, 2].map(|generation| stream.has_followed(&object, &json!(1), Some(generation)).is_ok());
+            [1, 2].map(|generation| stream.check_reconciled(&object, &json!(1), Some(generation)).is_ok());
         assert_eq!(followed, [true, false]);
     }
 }

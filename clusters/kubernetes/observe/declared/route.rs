@@ -17,7 +17,7 @@ use tokio::{net::TcpStream, time::Instant};
 use crate::kubernetes::{
     client::{
         api::Api,
-        failure::{observer, unfit},
+        failure::{observer, unusable},
     },
     observe::{
         addresses::{Addresses, name_server},
@@ -64,7 +64,7 @@ impl Route {
             (_, Some(pods)) => Addresses::of_pods(pods, port, api).await?,
             _ => {
                 let (host, port) =
-                    to.host_and_port().ok_or_else(|| unfit("the address must have the form HOST:PORT"))?;
+                    to.host_and_port().ok_or_else(|| unusable("the address must have the form HOST:PORT"))?;
                 return Route::fixed(host, port, probers).with_name_server(to, api).await;
             }
         };
@@ -119,13 +119,13 @@ impl Route {
     pub async fn conclude(
         &self,
         prober: Option<IpAddr>,
-        answer: Result<(), Failure>,
+        response: Result<(), Failure>,
     ) -> Result<Observed, Failure> {
         if let (Some(prober), Err(Failure { class: FailureClass::Reset | FailureClass::Timeout, .. })) =
-            (prober, &answer)
+            (prober, &response)
         {
             self.probers.check_alive(prober).await?;
         }
-        answer.map(|()| Observed::Answered)
+        response.map(|()| Observed::Answered)
     }
 }

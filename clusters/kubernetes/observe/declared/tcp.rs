@@ -24,27 +24,34 @@ use crate::{
 };
 
 /// The maximum number of response bytes that are searched for `expect`.
-const ANSWER: usize = 64 * 1024;
+const RESPONSE: usize = 64 * 1024;
 
-pub(super) struct Exchanges {
+pub(super) struct TcpExchangeStream {
     route: Route,
     connection: Connection,
     hello: Vec<u8>,
     send: Vec<u8>,
     expect: Vec<u8>,
     /// The idle keep-alive connections, keyed by the prober's address. `None` is the local host.
-    kept: Mutex<BTreeMap<Option<IpAddr>, TcpStream>>,
+    keep_alive: Mutex<BTreeMap<Option<IpAddr>, TcpStream>>,
 }
 
-impl Exchanges {
-    pub fn new(settings: &Tcp, route: Route) -> Exchanges {
+impl TcpExchangeStream {
+    pub fn new(settings: &Tcp, route: Route) -> TcpExchangeStream {
         let [hello, send, expect] = [&settings.hello, &settings.send, &settings.expect]
             .map(|payload| payload.as_ref().and_then(Payload::bytes).unwrap_or_default());
-        Exchanges { route, connection: settings.connection, hello, send, expect, kept: Mutex::default() }
+        TcpExchangeStream {
+            route,
+            connection: settings.connection,
+            hello,
+            send,
+            expect,
+            keep_alive: Mutex::default(),
+        }
     }
 
-    fn kept(&self) -> MutexGuard<'_, BTreeMap<Option<IpAddr>, TcpStream>> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+    fn keep_alive(&self) -> MutexGuard<'_, BTreeMap<Option<IpAddr>, TcpStream>> {
+        self.keep_alive.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Sends the request, and reads the response until it contains the expected bytes.
@@ -52,7 +59,7 @@ impl Exchanges {
         &self,
         stream: &mut TcpStream,
         is_new: bool,
-        answer: &mut Vec<u8>,
+        response: &mut Vec<u8>,
     ) -> Result<(), Failure> {
         // Discard the rest of the previous response.
         while !is_new && stream.try_read(&mut [0; 4096]).is_ok_and(|count| count > 0) {
@@ -60,11 +67,12 @@ impl Exchanges {
         }
         let hello = if is_new { &self.hello[..] } else { &[] };
         stream.write_all(&[hello, &self.send].concat()).await.map_err(from_transport)?;
-        while !self.expect.is_empty() && !answer.windows(self.expect.len()).any(|part| part == self.expect) {
-            if answer.len() >= ANSWER {
+        while !self.expect.is_empty() && !response.windows(self.expect.len()).any(|part| part == self.expect)
+        {
+            if response.len() >= RESPONSE {
                 return Err(Failure::new(FailureClass::Rejected, "the response is too long"));
             }
-            if stream.read_buf(answer).await.map_err(from_transport)? == 0 {
+            if stream.read_buf(response).await.map_err(from_transport)? == 0 {
                 return Err(Failure::new(FailureClass::Reset, "the server closed the connection"));
             }
         }
@@ -74,26 +82,26 @@ impl Exchanges {
 
 /// Replaces the message of `failure` with the last bytes that the server sent, if any. Unprintable bytes
 /// become dots.
-fn quoting(failure: Failure, answer: &[u8]) -> Failure {
-    if answer.is_empty() {
+fn quoting(failure: Failure, response: &[u8]) -> Failure {
+    if response.is_empty() {
         return failure;
     }
-    let end = answer[answer.len().saturating_sub(160)..].trim_ascii().iter();
+    let end = response[response.len().saturating_sub(160)..].trim_ascii().iter();
     let text: String =
         end.map(|byte| if (b' '..=b'~').contains(byte) { char::from(*byte) } else { '.' }).collect();
     Failure::new(failure.class, format!("unexpected response: {text}"))
 }
 
 #[async_trait]
-impl DeclaredStream for Exchanges {
+impl DeclaredStream for TcpExchangeStream {
     async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let deadline = Instant::now() + attempt.timeout;
         let late = |_| timed_out(attempt.timeout);
-        let kept = self.kept().remove(&prober);
-        let is_new = kept.is_none();
-        let mut answer = Vec::new();
-        let mut stream = match (kept, prober) {
-            (Some(kept), _) => kept,
+        let keep_alive = self.keep_alive().remove(&prober);
+        let is_new = keep_alive.is_none();
+        let mut response = Vec::new();
+        let mut stream = match (keep_alive, prober) {
+            (Some(keep_alive), _) => keep_alive,
             (_, Some(prober)) => {
                 self.route.tunnel(prober, &self.route.pick(attempt.number)?, deadline).await?
             }
@@ -102,14 +110,14 @@ impl DeclaredStream for Exchanges {
                 timeout_at(deadline, connecting).await.map_err(late)?.map_err(from_transport)?
             }
         };
-        let outcome = timeout_at(deadline, self.exchange(&mut stream, is_new, &mut answer))
+        let outcome = timeout_at(deadline, self.exchange(&mut stream, is_new, &mut response))
             .await
             .map_err(late)
             .flatten();
         if outcome.is_ok() && self.connection == Connection::Kept {
-            self.kept().insert(prober, stream);
+            self.keep_alive().insert(prober, stream);
         }
-        self.route.conclude(prober, outcome.map_err(|failure| quoting(failure, &answer))).await
+        self.route.conclude(prober, outcome.map_err(|failure| quoting(failure, &response))).await
     }
 }
 
@@ -132,23 +140,23 @@ mod tests {
                 Route::fixed("127.0.0.1", listener.local_addr().unwrap().port(), NodeProber::new().unwrap());
             tokio::spawn(async move {
                 while let Ok((mut client, _)) = listener.accept().await {
-                    for (wanted, answer) in
+                    for (requested, response) in
                         [(&b"\0\xffPING"[..], "+PONG"), (b"PING", "+PONG"), (b"PING", "-BYE\r\n")]
                     {
-                        let mut asked = vec![0; wanted.len()];
-                        if client.read_exact(&mut asked).await.is_err() || asked != wanted {
+                        let mut asked = vec![0; requested.len()];
+                        if client.read_exact(&mut asked).await.is_err() || asked != requested {
                             break;
                         }
-                        client.write_all(answer.as_bytes()).await.unwrap();
+                        client.write_all(response.as_bytes()).await.unwrap();
                     }
                 }
             });
             let settings = json!({ "connection": connection, "hello": { "hex": "00 fF" }, "send": "PING", "expect": "PONG" });
-            let stream = Exchanges::new(&serde_json::from_value(settings).unwrap(), route);
+            let stream = TcpExchangeStream::new(&serde_json::from_value(settings).unwrap(), route);
             for failure in expected {
-                let answer =
+                let response =
                     stream.attempt(None, Attempt { number: 0, timeout: Duration::from_secs(10) }).await;
-                assert_eq!(answer.err().map(|failure| failure.message).as_deref(), failure, "{connection}");
+                assert_eq!(response.err().map(|failure| failure.message).as_deref(), failure, "{connection}");
             }
         }
     }

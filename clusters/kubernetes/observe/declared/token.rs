@@ -45,39 +45,39 @@ impl Limit {
     }
 }
 
-pub(super) struct Reviews {
+pub(super) struct TokenStream {
     api: Arc<Api>,
     account: Namespaced,
     /// The token that all attempts use, or `None` if each attempt requests a new token.
-    kept: Option<String>,
+    shared_token: Option<String>,
 }
 
-impl Reviews {
-    pub async fn open(settings: &Token, api: &Arc<Api>) -> Result<Reviews, Failure> {
-        let stream = Reviews { api: Arc::clone(api), account: settings.of.clone(), kept: None };
-        let kept = if settings.renew {
+impl TokenStream {
+    pub async fn open(settings: &Token, api: &Arc<Api>) -> Result<TokenStream, Failure> {
+        let stream = TokenStream { api: Arc::clone(api), account: settings.of.clone(), shared_token: None };
+        let shared_token = if settings.renew {
             None
         } else {
             Some(stream.issue(0, DAY, &Limit::of(REQUEST_TIMEOUT)).await?)
         };
-        Ok(Reviews { kept, ..stream })
+        Ok(TokenStream { shared_token, ..stream })
     }
 
     /// Posts `body` to the API servers in turn, starting with server number `first`. Returns the `status`
     /// field of the first successful response.
     async fn post(&self, first: u64, path: &str, body: &Value, limit: &Limit) -> Result<Value, Failure> {
         let mut last = observer("there is no API server");
-        let mut all_refuse = true;
+        let mut all_reject = true;
         for turn in (first..).take(self.api.servers.len().max(1)) {
             match self.api.in_turn(turn).call(Conn::Reused, Call::post(path, body), limit.next()).await {
-                Ok(answer) => return Ok(parse::<Value>(&answer)?["status"].take()),
+                Ok(response) => return Ok(parse::<Value>(&response)?["status"].take()),
                 // An API server that has just started denies recoup's own requests until it has loaded the
                 // RBAC roles.
-                Err(failure) => (all_refuse, last) = (all_refuse && is_final(&failure), failure),
+                Err(failure) => (all_reject, last) = (all_reject && is_final(&failure), failure),
             }
         }
         // A missing response says nothing about the token.
-        Err(if all_refuse { last } else { observer(format!("no API server responded: {last}")) })
+        Err(if all_reject { last } else { observer(format!("no API server responded: {last}")) })
     }
 
     async fn issue(&self, turn: u64, seconds: u32, limit: &Limit) -> Result<String, Failure> {
@@ -93,10 +93,10 @@ impl Reviews {
 }
 
 #[async_trait]
-impl DeclaredStream for Reviews {
+impl DeclaredStream for TokenStream {
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let limit = Limit::of(attempt.timeout);
-        let token = match &self.kept {
+        let token = match &self.shared_token {
             Some(token) => token.clone(),
             None => self.issue(attempt.number, TEN_MINUTES, &limit).await?,
         };
@@ -121,13 +121,18 @@ mod tests {
     #[tokio::test]
     async fn a_busy_server_gets_half_of_the_timeout_and_a_silent_one_refuses_no_token() {
         let server = MockServer::start().await;
-        let answer = ResponseTemplate::new(201).set_body_json(json!({ "status": { "authenticated": true } }));
+        let response =
+            ResponseTemplate::new(201).set_body_json(json!({ "status": { "authenticated": true } }));
         Mock::given(method("POST"))
-            .respond_with(answer.set_delay(Duration::from_millis(1100)))
+            .respond_with(response.set_delay(Duration::from_millis(1100)))
             .mount(&server)
             .await;
         let account = Namespaced { namespace: "a".into(), name: "b".into() };
-        let stream = Reviews { api: cluster(&server.uri(), true).api, account, kept: Some("token".into()) };
+        let stream = TokenStream {
+            api: cluster(&server.uri(), true).api,
+            account,
+            shared_token: Some("token".into()),
+        };
         let within = async |seconds| {
             let attempt = Attempt { number: 0, timeout: Duration::from_secs(seconds) };
             stream.attempt(None, attempt).await.map_err(|failure| failure.class)

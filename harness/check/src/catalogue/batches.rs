@@ -5,7 +5,7 @@
 use recoup_model::trials::repetition::group;
 
 use super::Subject;
-use crate::trial::{FaultKind, Miss, Trial};
+use crate::trial::{FaultType, Miss, Trial};
 
 /// Whether a trial delays one response, or breaks a secondary watch before the exercise.
 fn is_independent(subject: Subject<'_>, trial: &Trial) -> bool {
@@ -16,10 +16,10 @@ fn is_independent(subject: Subject<'_>, trial: &Trial) -> bool {
     };
     match trial.kind {
         _ if trial.class.is_none() || trial.pruned.is_some() => false,
-        FaultKind::BrokenWatch | FaultKind::WatchError | FaultKind::ExpiredWatch => {
+        FaultType::BrokenWatch | FaultType::WatchError | FaultType::ExpiredWatch => {
             trial.action().is_none() && trial.resource().is_some_and(is_secondary)
         }
-        FaultKind::LateAnswer => true,
+        FaultType::LateResponse => true,
         _ => false,
     }
 }

@@ -15,12 +15,12 @@ use recoup_model::{
 
 use super::{
     Subject, before_exercise,
-    watches::{NEXT_REQUEST, strike},
+    watches::{NEXT_REQUEST, watch_rule},
 };
 use crate::{
-    Knowledge, Ownership,
+    AppModel, Ownership,
     manifests::Workload,
-    trial::{Downtime, FaultKind, Trial},
+    trial::{Downtime, FaultType, Trial},
 };
 
 /// A short outage, which most leaders survive. The usual `RenewDeadline` is 10 s:
@@ -34,7 +34,7 @@ const BEYOND_RESTART: Duration = Duration::from_secs(20);
 const RECOVERY: Duration = Duration::from_secs(40);
 /// The recovery timeout. It covers the restart backoff of the API server, the client's backoff of up to a
 /// minute, and the time until kube-controller-manager acquires its Lease again.
-const PATIENCE: Duration = Duration::from_secs(150);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(150);
 const ALL: Percent = Percent(1_000_000);
 
 fn api_down(length: Duration) -> Step {
@@ -52,7 +52,7 @@ fn api_down(length: Duration) -> Step {
 ///
 /// Returns `None` if a workload has no watch, or if the application serves user traffic, which a real outage
 /// may affect in other ways.
-fn simulated_outage(known: &Knowledge, length: Duration) -> Option<Vec<Step>> {
+fn simulated_outage(known: &AppModel, length: Duration) -> Option<Vec<Step>> {
     if known.served().next().is_some() || known.behaviours().any(|seen| seen.watches.is_empty()) {
         return None;
     }
@@ -65,14 +65,14 @@ fn simulated_outage(known: &Knowledge, length: Duration) -> Option<Vec<Step>> {
             within: Some(NEXT_REQUEST),
             ..subject.rule(RequestMatch::default())
         };
-        [errors, strike(subject, None, WatchFault::Cut)]
+        [errors, watch_rule(subject, None, WatchFault::Cut)]
     });
     Some(rules.map(Step::Requests).collect())
 }
 
 /// Returns the simulated equivalent of `real`, if there is one, followed by `real`. Only the first trial is
 /// required.
-fn with_simulation(known: &Knowledge, real: Trial, length: Duration) -> Vec<Trial> {
+fn with_simulation(known: &AppModel, real: Trial, length: Duration) -> Vec<Trial> {
     let simulated = simulated_outage(known, length).map(|rules| Trial {
         name: format!("simulated-{}", real.name),
         fault: real.fault.replace("without API servers", "of HTTP 503 responses to all requests"),
@@ -93,12 +93,12 @@ pub(crate) fn restart_of(workload: &Workload) -> Step {
     })
 }
 
-pub(super) fn outages(known: &Knowledge) -> Vec<Trial> {
+pub(super) fn outages(known: &AppModel) -> Vec<Trial> {
     let outage = |name: &str, length: Duration| {
         let fault = format!("{} s without API servers", length.as_secs());
         let steps = before_exercise(known, vec![api_down(length)], length);
-        let trial = Trial::new(FaultKind::ApiOutage, name.to_owned(), "api-outage".to_owned(), fault, steps);
-        Trial { lasts: length + RECOVERY, patience: PATIENCE, ..trial }
+        let trial = Trial::new(FaultType::ApiOutage, name.to_owned(), "api-outage".to_owned(), fault, steps);
+        Trial { lasts: length + RECOVERY, recovery_timeout: RECOVERY_TIMEOUT, ..trial }
     };
     let mut long = outage("long-api-outage", LONG);
     // For a client that only watches, the sustained errors on watches and the loss of the leader cover a long outage.
@@ -116,10 +116,10 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     }
     let restart = Trial {
         lasts: known.restart.0,
-        patience: PATIENCE,
+        recovery_timeout: RECOVERY_TIMEOUT,
         downtime: Downtime::Restart,
         ..subject.trial(
-            FaultKind::Restart,
+            FaultType::Restart,
             "restart",
             "restart",
             "a container restart",
@@ -132,11 +132,11 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     let steps = vec![api_down(length), Step::Wait(Wait(Span::seconds(2))), restart_of(workload)];
     let without_api = Trial {
         lasts: length + RECOVERY,
-        patience: PATIENCE,
+        recovery_timeout: RECOVERY_TIMEOUT,
         downtime: Downtime::Restart,
         parts: vec![restart.name.clone()],
         ..subject.trial(
-            FaultKind::RestartWithoutApi,
+            FaultType::RestartWithoutApi,
             name,
             name,
             &fault,
@@ -164,11 +164,11 @@ fn drain(subject: Subject<'_>) -> Option<Trial> {
     });
     Some(Trial {
         lasts: Duration::from_secs(25),
-        patience: Duration::from_secs(90),
+        recovery_timeout: Duration::from_secs(90),
         downtime: Downtime::UntilReady,
-        refusal: is_foreign.then_some(
+        skip_reason: is_foreign.then_some(
             "recoup does not delete your pods or emptyDir volumes on a cluster that it did not create",
         ),
-        ..subject.trial(FaultKind::Drain, "drain", "drain", "a node drain", vec![step])
+        ..subject.trial(FaultType::Drain, "drain", "drain", "a node drain", vec![step])
     })
 }

@@ -14,13 +14,13 @@ use recoup_model::{
 use super::{Subject, WRITE_TIMEOUT, any_of, before_exercise};
 use crate::{
     learn::Election,
-    trial::{Downtime, FaultKind, Trial},
+    trial::{Downtime, FaultType, Trial},
 };
 
 /// How long a former leader stays cut off from its lock after the takeover, to see whether it keeps writing.
 const DEPOSED: Duration = Duration::from_secs(12);
 /// The recovery timeout. It includes the restart backoff of a leader that exits.
-const PATIENCE: Duration = Duration::from_secs(90);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     let mut all = match &subject.seen.election {
@@ -35,13 +35,13 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     };
     for trial in &mut all {
         trial.downtime = Downtime::UntilReady;
-        trial.patience = PATIENCE;
+        trial.recovery_timeout = RECOVERY_TIMEOUT;
     }
     all
 }
 
 fn next_renewal(election: &Election) -> Option<Span> {
-    Some(Span(election.pause * 2 + PATIENCE))
+    Some(Span(election.pause * 2 + RECOVERY_TIMEOUT))
 }
 
 /// Kills the replica that next renews the lock. This finds the leader without interpreting its holder
@@ -54,7 +54,7 @@ fn crash(subject: Subject<'_>, election: &Election) -> Trial {
     };
     let steps = before_exercise(subject.known, vec![Step::Requests(rule)], election.pause);
     let trial =
-        subject.trial(FaultKind::LeaderLoss, "leader-killed", "leader-loss", "a crash of the leader", steps);
+        subject.trial(FaultType::LeaderLoss, "leader-killed", "leader-loss", "a crash of the leader", steps);
     Trial { lasts: election.takeover(), ..trial }
 }
 
@@ -67,7 +67,7 @@ fn crash_of_replica(subject: Subject<'_>) -> Trial {
     };
     let steps = vec![Step::KillPods(kill)];
     let trial = subject.trial(
-        FaultKind::LeaderLoss,
+        FaultType::LeaderLoss,
         "replica-killed",
         "replica-loss",
         "a crash of one replica",
@@ -103,7 +103,7 @@ fn cut_off(subject: Subject<'_>, election: &Election, delay: Option<Span>) -> Tr
     let verb = if delay.is_some() { "hanging" } else { "failed" };
     let fault = format!("{} s of {verb} renewals of {}", length.as_secs(), lock.title());
     let steps = before_exercise(subject.known, vec![Step::Requests(rule)], expired);
-    let mut trial = subject.trial(FaultKind::LeaderLoss, name, "leader-cut-off", &fault, steps);
+    let mut trial = subject.trial(FaultType::LeaderLoss, name, "leader-cut-off", &fault, steps);
     if election.has_standby {
         trial.lasts = length + election.pause;
         trial.assertions.push(Assertion::NoWritesWithoutLease(lock.to_string()));

@@ -24,11 +24,11 @@ pub(crate) use required::RequiredSet;
 pub(crate) use watches::NOTICED;
 
 use crate::{
-    Knowledge,
-    knowledge::with_short_names,
+    AppModel,
+    app_model::with_short_names,
     learn::{Behaviour, Variation},
     manifests::Workload,
-    trial::{FaultKind, Trial},
+    trial::{FaultType, Trial},
 };
 
 /// The API server aborts a write after this time and responds with 504. See `requestTimeoutUpperBound` in
@@ -45,7 +45,7 @@ const NO_RETRY_STORM: Assertion = Assertion::NoRetryStorm(NoRetryStorm { max: Fr
 /// The workload for which trials are generated, with its learned behaviour.
 #[derive(Clone, Copy)]
 struct Subject<'k> {
-    known: &'k Knowledge,
+    known: &'k AppModel,
     workload: &'k Workload,
     seen: &'k Behaviour,
 }
@@ -65,7 +65,7 @@ impl<'k> Subject<'k> {
         Some(self.name(words))
     }
 
-    fn trial(self, kind: FaultKind, name: &str, cause: &str, fault: &str, steps: Vec<Step>) -> Trial {
+    fn trial(self, kind: FaultType, name: &str, cause: &str, fault: &str, steps: Vec<Step>) -> Trial {
         let which = self.which();
         let fault = with_short_names(fault, self.known);
         let fault = if which.is_empty() { fault } else { format!("{fault} (in {which})") };
@@ -95,7 +95,7 @@ impl<'k> Subject<'k> {
 }
 
 /// Appends a wait to `steps` if an exercise will follow them.
-fn before_exercise(known: &Knowledge, mut steps: Vec<Step>, wait: Duration) -> Vec<Step> {
+fn before_exercise(known: &AppModel, mut steps: Vec<Step>, wait: Duration) -> Vec<Step> {
     if !known.exercise.is_empty() {
         steps.push(Step::Wait(Wait(Span(wait))));
     }
@@ -116,7 +116,7 @@ fn action_number(index: usize) -> Option<u32> {
 }
 
 /// Returns all trials in execution order, followed by the pruned trials. `seed` selects the pairs of faults.
-pub(crate) fn trials(known: &Knowledge, seed: u64) -> Vec<Trial> {
+pub(crate) fn trials(known: &AppModel, seed: u64) -> Vec<Trial> {
     let mut all = control_plane::outages(known);
     for (workload, seen) in &known.workloads {
         let subject = Subject { known, workload, seen };
@@ -136,7 +136,7 @@ pub(crate) fn trials(known: &Knowledge, seed: u64) -> Vec<Trial> {
 /// Returns the trials for the actions that are specific to `variation`, which must be the exercise of
 /// `known`. Trials with faults on writes can be required only if `has_new_writes` is true.
 pub(crate) fn trials_of_variation(
-    known: &Knowledge,
+    known: &AppModel,
     variation: &Variation,
     has_new_writes: bool,
 ) -> Vec<Trial> {
@@ -150,7 +150,7 @@ pub(crate) fn trials_of_variation(
     }
     all.retain(|trial| trial.pruned.is_none());
     for trial in &mut all {
-        let is_of_write = trial.kind.fails_request() || trial.kind == FaultKind::CrashAfterWrite;
+        let is_of_write = trial.kind.fails_request() || trial.kind == FaultType::CrashAfterWrite;
         if has_new_writes && (is_of_write || !trial.assertions.is_empty()) {
             trial.class = trial.class.take().map(|class| format!("{}-{class}", variation.name));
         } else if is_of_write {

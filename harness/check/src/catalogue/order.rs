@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 
 use recoup_model::hash::stable;
 
-use crate::trial::{FaultKind, Trial};
+use crate::trial::{FaultType, Trial};
 
 /// The maximum number of fault pairs per workload.
-const MOST_PAIRS: usize = 6;
+const MAX_PAIRS: usize = 6;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Round {
@@ -21,12 +21,12 @@ pub(super) fn pairs(singles: &[Trial], seed: u64) -> Vec<Trial> {
     let certain = || singles.iter().filter(|trial| trial.may_miss.is_none() && trial.pruned.is_none());
     let mut all = Vec::new();
     for write in
-        certain().filter(|trial| matches!(trial.kind, FaultKind::LostAnswer | FaultKind::CrashAfterWrite))
+        certain().filter(|trial| matches!(trial.kind, FaultType::LostResponse | FaultType::CrashAfterWrite))
     {
-        for watch in certain().filter(|trial| trial.kind == FaultKind::BrokenWatch) {
+        for watch in certain().filter(|trial| trial.kind == FaultType::BrokenWatch) {
             all.push(Trial {
                 name: format!("{}-and-{}", write.name, watch.name),
-                kind: FaultKind::Pair,
+                kind: FaultType::Pair,
                 class: None,
                 cause: format!("{}-and-{}", write.cause, watch.cause),
                 fault: format!("{} together with {}", watch.fault, write.fault),
@@ -37,7 +37,7 @@ pub(super) fn pairs(singles: &[Trial], seed: u64) -> Vec<Trial> {
         }
     }
     all.sort_by_cached_key(|pair| stable(seed, &pair.name));
-    all.truncate(MOST_PAIRS);
+    all.truncate(MAX_PAIRS);
     all
 }
 
@@ -46,7 +46,7 @@ pub(super) fn pairs(singles: &[Trial], seed: u64) -> Vec<Trial> {
 /// The remaining trials of each type are spread evenly, so that crashes reset the backoff that the client
 /// built up in between. The types that most often find bugs are placed in the first quarter.
 pub(super) fn in_order(trials: Vec<Trial>) -> Vec<Trial> {
-    let mut by_kind: BTreeMap<FaultKind, Vec<Trial>> = BTreeMap::new();
+    let mut by_kind: BTreeMap<FaultType, Vec<Trial>> = BTreeMap::new();
     for trial in trials {
         by_kind.entry(trial.kind).or_default().push(trial);
     }
@@ -61,16 +61,16 @@ pub(super) fn in_order(trials: Vec<Trial>) -> Vec<Trial> {
             };
             let is_likely = matches!(
                 trial.kind,
-                FaultKind::LastingErrors
-                    | FaultKind::LostAnswer
-                    | FaultKind::ExpiredWatch
-                    | FaultKind::LateEvents
+                FaultType::SustainedErrors
+                    | FaultType::LostResponse
+                    | FaultType::ExpiredWatch
+                    | FaultType::LateEvents
             );
             let permille = index * if is_likely { 250 } else { 1000 } / count;
             // Variations differ in their intermediate states, which a controller forgets when it restarts. So
             // their trials with a restart come first.
             let is_later = trial.variation.is_some()
-                && !matches!(trial.kind, FaultKind::CrashAfterWrite | FaultKind::OldView);
+                && !matches!(trial.kind, FaultType::CrashAfterWrite | FaultType::StaleCache);
             placed.push(((round, permille, is_later), trial));
         }
     }

@@ -16,11 +16,11 @@ use super::{
     required::status_class,
 };
 use crate::{
-    Knowledge,
-    learn::{ExercisedRequest, RequestKind},
+    AppModel,
+    learn::{ExercisedRequest, RequestType},
     manifests::{is_cheap, without_group},
     pruning::Pruning,
-    trial::{Downtime, FaultKind, Miss, Trial},
+    trial::{Downtime, FaultType, Miss, Trial},
 };
 
 /// The injected status codes. 403 is first because clients expect an overloaded API server, but seldom a
@@ -29,12 +29,12 @@ const STATUSES: [u16; 6] = [403, 500, 401, 429, 503, 502];
 /// The status code injected into every occurrence of a write. Other codes are injected only into the first.
 const COMMON_STATUS: u16 = 500;
 /// The maximum number of creates, per resource and action, that get their own trials.
-const MOST_CREATIONS: u32 = 6;
+const MAX_CREATIONS: u32 = 6;
 /// The maximum number of other writes, per object and action, that get their own trials.
-const MOST_CHANGES: u32 = 2;
+const MAX_CHANGES: u32 = 2;
 /// The approximate duration of a crash and the restart after it.
 pub(super) const CRASH: Duration = Duration::from_secs(15);
-const LASTING_ERRORS: &str = "lasting-write-errors";
+const SUSTAINED_ERRORS: &str = "lasting-write-errors";
 const DELAY: Span = Span::seconds(5);
 const FAILING: Span = Span::seconds(10);
 /// The time that a controller needs to handle the events that it has received.
@@ -49,10 +49,10 @@ enum InjectedFault {
     Status(u16),
     Timeout,
     Delay,
-    LostAnswer,
+    LostResponse,
     Crash,
     /// The response to a write arrives after the watch event for that write.
-    LateAnswer,
+    LateResponse,
     /// The request fails until the exercise causes no more events, so that no event hides a missing retry.
     Failing,
 }
@@ -62,19 +62,19 @@ impl InjectedFault {
         STATUSES.map(InjectedFault::Status).into_iter().chain([
             InjectedFault::Timeout,
             InjectedFault::Delay,
-            InjectedFault::LostAnswer,
+            InjectedFault::LostResponse,
             InjectedFault::Crash,
-            InjectedFault::LateAnswer,
+            InjectedFault::LateResponse,
             InjectedFault::Failing,
         ])
     }
 
     fn is_for_work(self) -> bool {
-        matches!(self, InjectedFault::LateAnswer | InjectedFault::Failing)
+        matches!(self, InjectedFault::LateResponse | InjectedFault::Failing)
     }
 
     fn interrupts_write(self) -> bool {
-        matches!(self, InjectedFault::LostAnswer | InjectedFault::Crash)
+        matches!(self, InjectedFault::LostResponse | InjectedFault::Crash)
     }
 
     /// Returns the trial that injects this fault into the request that `rule` matches. `name` identifies the
@@ -82,7 +82,7 @@ impl InjectedFault {
     fn trial(
         self,
         subject: Subject<'_>,
-        request: &RequestKind,
+        request: &RequestType,
         mut rule: RequestsStep,
         name: &str,
         words: &str,
@@ -91,30 +91,30 @@ impl InjectedFault {
         let (kind, word, fault) = match self {
             InjectedFault::Status(code) => {
                 rule.answer = Some(Answer::Status(code));
-                (FaultKind::FailedRequest, code.to_string(), format!("one HTTP {code} response to {words}"))
+                (FaultType::FailedRequest, code.to_string(), format!("one HTTP {code} response to {words}"))
             }
             InjectedFault::Timeout => {
                 rule.answer = Some(Answer::Status(504));
                 rule.delay = Some(timeout);
                 (
-                    FaultKind::SlowRequest,
+                    FaultType::SlowRequest,
                     "hanging".to_owned(),
                     format!("a timeout of {words} (HTTP 504 after {timeout})"),
                 )
             }
             InjectedFault::Delay => {
                 rule.delay = Some(DELAY);
-                (FaultKind::SlowRequest, "slow".to_owned(), format!("a {DELAY} delay of {words}"))
+                (FaultType::SlowRequest, "slow".to_owned(), format!("a {DELAY} delay of {words}"))
             }
-            InjectedFault::LostAnswer => {
+            InjectedFault::LostResponse => {
                 rule.answer = Some(Answer::Missing(NoAnswer::Lost));
-                (FaultKind::LostAnswer, "lost".to_owned(), format!("a lost response to {words}"))
+                (FaultType::LostResponse, "lost".to_owned(), format!("a lost response to {words}"))
             }
-            InjectedFault::LateAnswer => {
+            InjectedFault::LateResponse => {
                 rule.answer = Some(Answer::Status(200));
                 rule.delay = Some(HANDLED);
                 (
-                    FaultKind::LateAnswer,
+                    FaultType::LateResponse,
                     "late".to_owned(),
                     format!("a response to {words} that arrives {HANDLED} after the watch event"),
                 )
@@ -124,22 +124,22 @@ impl InjectedFault {
                 rule.answer = Some(Answer::Status(COMMON_STATUS));
                 rule.duration = Some(time);
                 (
-                    FaultKind::LastingErrors,
+                    FaultType::SustainedErrors,
                     "failing".to_owned(),
                     format!("{time} of HTTP {COMMON_STATUS} responses to {words}"),
                 )
             }
             InjectedFault::Crash => {
                 rule.kill = Some(Kill::AfterWrite);
-                (FaultKind::CrashAfterWrite, "crash".to_owned(), format!("a crash right after {words}"))
+                (FaultType::CrashAfterWrite, "crash".to_owned(), format!("a crash right after {words}"))
             }
         };
         let cause = match self {
-            InjectedFault::LostAnswer | InjectedFault::Crash if rule.matching.from_action.is_some() => {
+            InjectedFault::LostResponse | InjectedFault::Crash if rule.matching.from_action.is_some() => {
                 "interrupted-write".to_owned()
             }
-            InjectedFault::LateAnswer => "late-answer".to_owned(),
-            InjectedFault::Failing => LASTING_ERRORS.to_owned(),
+            InjectedFault::LateResponse => "late-answer".to_owned(),
+            InjectedFault::Failing => SUSTAINED_ERRORS.to_owned(),
             InjectedFault::Timeout => format!("hanging {} {}", request.verb, request.resource),
             _ => format!("failed {} {}", request.verb, request.resource),
         };
@@ -157,7 +157,7 @@ impl InjectedFault {
 }
 
 /// The time after a write in which the exercise may still cause events.
-fn time_until_quiet(known: &Knowledge) -> Span {
+fn time_until_quiet(known: &AppModel) -> Span {
     let mut written = known.written.iter().map(|collection| without_group(&collection.kind));
     if !known.simulates_operands()
         && written.any(|resource| !is_cheap(resource) && !known.exercises(resource))
@@ -174,7 +174,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     exercised.sort_by_key(|request| (request.kind.verb != "create", !request.kind.is_write()));
     // Leases and reads come last: leader election libraries retry, and controllers seldom act on a failed
     // read.
-    let mut regular = Vec::from_iter(seen.regular.iter().map(|(kind, rhythm)| (kind, rhythm.pause)));
+    let mut regular = Vec::from_iter(seen.regular.iter().map(|(kind, cadence)| (kind, cadence.pause)));
     regular.extend(
         seen.election
             .iter()
@@ -204,7 +204,7 @@ pub(super) fn of_own_writes(subject: Subject<'_>) -> Vec<Trial> {
         if request.kind.subresource.is_empty() {
             faults.extend([
                 InjectedFault::Status(COMMON_STATUS),
-                InjectedFault::LostAnswer,
+                InjectedFault::LostResponse,
                 InjectedFault::Crash,
             ]);
         }
@@ -215,7 +215,7 @@ pub(super) fn of_own_writes(subject: Subject<'_>) -> Vec<Trial> {
 
 fn of_regular(
     subject: Subject<'_>,
-    kind: &RequestKind,
+    kind: &RequestType,
     pause: Duration,
     fault: InjectedFault,
 ) -> Option<Trial> {
@@ -224,7 +224,7 @@ fn of_regular(
     }
     let is_of_lock = subject.seen.election.is_some() && subject.seen.is_of_election(kind);
     let pruned = match fault {
-        InjectedFault::Crash if !subject.workload.is_local => Some(Pruning::CrashAtRest),
+        InjectedFault::Crash if !subject.workload.is_local => Some(Pruning::CrashWhileIdle),
         InjectedFault::Timeout if is_of_lock => Some(Pruning::HangingRenewal),
         _ => None,
     };
@@ -234,7 +234,7 @@ fn of_regular(
         is_of_lock && subject.seen.election.as_ref().is_some_and(|election| election.lock.is_lease());
     let is_resync = subject.known.is_resync(subject.seen, kind);
     let class = match fault {
-        InjectedFault::Status(COMMON_STATUS) | InjectedFault::LostAnswer if is_resync => {
+        InjectedFault::Status(COMMON_STATUS) | InjectedFault::LostResponse if is_resync => {
             subject.class(&format!("resync {} {}", kind.verb, trial.kind.title()))
         }
         _ if is_resync => None,
@@ -272,8 +272,8 @@ fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, fault: Injecte
         subject.seen.exercised.iter().filter(|other| other.kind == *kind).collect();
     let is_for_each =
         kind.is_write() && (fault.interrupts_write() || fault == InjectedFault::Status(COMMON_STATUS));
-    let most = if kind.verb == "create" { MOST_CREATIONS } else { MOST_CHANGES };
-    let is_wanted = match fault {
+    let most = if kind.verb == "create" { MAX_CREATIONS } else { MAX_CHANGES };
+    let is_selected = match fault {
         InjectedFault::Failing => *nth == 1,
         _ if is_for_each => *nth <= most,
         _ => alike[0] == request,
@@ -295,7 +295,7 @@ fn of_exercised(subject: Subject<'_>, request: &ExercisedRequest, fault: Injecte
     if fault == InjectedFault::Failing {
         trial.parts.push(subject.name(&format!("{name} {COMMON_STATUS}")));
     }
-    if !is_wanted {
+    if !is_selected {
         trial.pruned = Some(Pruning::RepeatedRequest);
     }
     Some(trial)
@@ -306,7 +306,7 @@ fn class_of(
     subject: Subject<'_>,
     request: &ExercisedRequest,
     fault: InjectedFault,
-    kind: FaultKind,
+    kind: FaultType,
 ) -> Option<String> {
     let known = subject.known;
     let operation = request.kind.operation();
@@ -322,7 +322,7 @@ fn class_of(
         InjectedFault::Status(429) => subject.class("throttled"),
         InjectedFault::Timeout => None,
         InjectedFault::Delay if request.kind.is_write() => None,
-        InjectedFault::Delay | InjectedFault::LateAnswer => subject.class(&format!("delay {operation}")),
+        InjectedFault::Delay | InjectedFault::LateResponse => subject.class(&format!("delay {operation}")),
         _ => subject.class(&format!("{} {operation} {name} {action}", kind.title())),
     }
 }
@@ -340,15 +340,15 @@ fn failing_writes(subject: Subject<'_>) -> Option<Trial> {
         RequestsStep { answer: Some(Answer::Status(500)), duration: Some(FAILING), ..subject.rule(matching) };
     let fault = format!("{FAILING} of HTTP 500 responses to the application's writes");
     let trial = subject.trial(
-        FaultKind::LastingErrors,
+        FaultType::SustainedErrors,
         "writes-failing",
-        LASTING_ERRORS,
+        SUSTAINED_ERRORS,
         &fault,
         vec![Step::Requests(rule)],
     );
     Some(Trial {
         lasts: trial.lasts + FAILING.0,
-        patience: trial.patience + FAILING.0,
+        recovery_timeout: trial.recovery_timeout + FAILING.0,
         assertions: vec![NO_RETRY_STORM],
         ..trial
     })

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use recoup_model::result::TrialSet;
 
-use crate::trial::{FaultKind, Trial};
+use crate::trial::{FaultType, Trial};
 
 /// The classes that have a required trial.
 #[derive(Debug, Default)]
@@ -54,7 +54,7 @@ fn require_part(trials: &mut [Trial], name: &str) -> Option<String> {
     let index = trials.iter().position(|trial| trial.name == name)?;
     let part = &trials[index];
     let is_equivalent = |other: &Trial| {
-        matches!(part.kind, FaultKind::FailedRequest | FaultKind::WatchError)
+        matches!(part.kind, FaultType::FailedRequest | FaultType::WatchError)
             && other.set == TrialSet::Required
             && other.class == part.class
     };

@@ -14,14 +14,14 @@ use serde_json::json;
 use super::{
     Subject, action_number, any_of,
     requests::{CRASH, crash_after_last_write},
-    watches::{ON_DEMAND, strike},
+    watches::{ON_DEMAND, watch_rule},
 };
 use crate::{
-    Knowledge, Ownership,
+    AppModel, Ownership,
     learn::verb_of,
     manifests::{holds_data, is_cheap, is_resource, without_group},
     pruning::Pruning,
-    trial::{Downtime, FaultKind, Miss, Trial},
+    trial::{Downtime, FaultType, Miss, Trial},
 };
 
 const LATE: Span = Span::seconds(3);
@@ -35,7 +35,7 @@ const LONG_GAP: Span = Span::seconds(10);
 /// holds the Lease.
 const BEHIND: Span = Span::seconds(20);
 const BEHIND_WITHOUT_LEASE: Span = Span::seconds(6);
-const OLD_LIST_REFUSED: Miss = Miss::Always("the application's client does not accept stale lists");
+const STALE_LIST_REJECTED: Miss = Miss::Always("the application's client does not accept stale lists");
 
 pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
     let known = subject.known;
@@ -66,7 +66,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
 }
 
 /// Returns the indices of the actions on `resource` during which faults are injected.
-fn actions_on(known: &Knowledge, resource: &str) -> Vec<usize> {
+fn actions_on(known: &AppModel, resource: &str) -> Vec<usize> {
     let is_on = |index: &usize| {
         known.exercise[*index].object().is_some_and(|object| is_resource(&object.kind, resource))
     };
@@ -74,7 +74,7 @@ fn actions_on(known: &Knowledge, resource: &str) -> Vec<usize> {
 }
 
 /// Whether `action` recreates the object that the previous action deleted.
-fn brings_back(known: &Knowledge, action: usize) -> bool {
+fn recreates(known: &AppModel, action: usize) -> bool {
     let created = known.exercise[action].created();
     action > 0 && created.is_some() && created == known.exercise[action - 1].delete
 }
@@ -87,13 +87,13 @@ fn from_action(
     action: usize,
     duration: Span,
 ) -> RequestsStep {
-    let mut rule = RequestsStep { duration: Some(duration), ..strike(subject, Some(resource), fault) };
+    let mut rule = RequestsStep { duration: Some(duration), ..watch_rule(subject, Some(resource), fault) };
     rule.matching.from_action = action_number(action);
     rule
 }
 
 /// Limits the matching writes in `action` to the highest count of any run without faults.
-fn usual_limit(known: &Knowledge, verb: &str, resource: &str, action: usize) -> AtMost {
+fn usual_limit(known: &AppModel, verb: &str, resource: &str, action: usize) -> AtMost {
     let matching = RequestMatch {
         verb: any_of([verb]),
         resource: any_of([resource]),
@@ -118,7 +118,7 @@ fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
     let trial = |word: &str, missed: &str, steps: Vec<Step>| {
         let fault = format!("a watch of {resource} that {missed}expires with 410 Gone");
         subject.trial(
-            FaultKind::ExpiredWatch,
+            FaultType::ExpiredWatch,
             &format!("watch {resource} expired {word}"),
             "expired-watch",
             &fault,
@@ -144,20 +144,19 @@ fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
     // The relist shows a different object under a known name, which an informer reports as an update. See
     // `SharedInformer` in
     // <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/cache/shared_informer.go>.
-    if let Some(creation) = actions_on(known, resource).into_iter().find(|action| brings_back(known, *action))
-    {
+    if let Some(creation) = actions_on(known, resource).into_iter().find(|action| recreates(known, *action)) {
         let deletion = creation - 1;
         let rule = from_action(subject, resource, WatchFault::Expired, deletion, LONG_GAP);
         let missed = format!("misses both {} and its recreation, and ", known.exercise[deletion].title());
         let mut replaced = trial("replaced", &missed, vec![Step::Requests(rule)]);
         replaced.lasts = LONG_GAP.0;
-        replaced.patience += LONG_GAP.0;
+        replaced.recovery_timeout += LONG_GAP.0;
         all.insert(0, replaced);
     }
     if !all.is_empty() || known.variation.is_some() {
         return all;
     }
-    if let Some(exercise) = bystander(subject, resource) {
+    if let Some(exercise) = dummy_object(subject, resource) {
         all.push(trial("other", "misses the deletion of an unrelated object and ", vec![rule(1), exercise]));
     }
     if known.writes(resource) {
@@ -173,7 +172,7 @@ fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
         );
     }
     let at_any_time =
-        RequestsStep { duration: Some(GAP), ..strike(subject, Some(resource), WatchFault::Expired) };
+        RequestsStep { duration: Some(GAP), ..watch_rule(subject, Some(resource), WatchFault::Expired) };
     let mut plain = trial("", "", vec![Step::Requests(at_any_time)]);
     plain.class.take_if(|_| !all.is_empty());
     all.push(plain);
@@ -182,7 +181,7 @@ fn expired(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
 
 /// Returns a step that creates and deletes an empty dummy object, which passes through the application's
 /// cache.
-fn bystander(subject: Subject<'_>, resource: &str) -> Option<Step> {
+fn dummy_object(subject: Subject<'_>, resource: &str) -> Option<Step> {
     let kind = ["Secret", "ConfigMap"].into_iter().find(|kind| is_resource(kind, resource))?;
     if subject.known.ownership == Ownership::Foreign {
         return None;
@@ -218,10 +217,10 @@ fn late(subject: Subject<'_>, resource: &str) -> Vec<Trial> {
         let fault = format!("a {delay} delay of watch events for {resource}");
         let name = format!("watch {resource} {word}");
         let mut trial =
-            subject.trial(FaultKind::LateEvents, &name, "late-events", &fault, vec![Step::Requests(rule)]);
+            subject.trial(FaultType::LateEvents, &name, "late-events", &fault, vec![Step::Requests(rule)]);
         trial.lasts = delay.0 * 2;
         trial.race = known.races.iter().find(|race| race.action == action).cloned();
-        trial.patience += delay.0 * 2;
+        trial.recovery_timeout += delay.0 * 2;
         if !is_cheap(resource) {
             trial.assertions.extend(limit.clone().map(|(_, limit)| Assertion::AtMost(limit)));
         }
@@ -273,7 +272,7 @@ fn missed_while_dead(subject: Subject<'_>, resource: &str) -> Option<Trial> {
         lasts: CRASH,
         downtime: Downtime::Restart,
         ..subject.trial(
-            FaultKind::MissedChange,
+            FaultType::MissedChange,
             &name,
             "change-during-crash",
             &fault,
@@ -310,9 +309,9 @@ fn view_of_creation(subject: Subject<'_>) -> Option<Trial> {
         lasts: CRASH,
         downtime: Downtime::Restart,
         parts: vec![crash.name],
-        may_miss: Some(OLD_LIST_REFUSED),
+        may_miss: Some(STALE_LIST_REJECTED),
         fault,
-        ..subject.trial(FaultKind::OldView, "old-view", "old-view", "", steps)
+        ..subject.trial(FaultType::StaleCache, "old-view", "old-view", "", steps)
     })
 }
 
@@ -321,7 +320,7 @@ fn view_of_creation(subject: Subject<'_>) -> Option<Trial> {
 fn view_of_former_state(subject: Subject<'_>, resource: &str, action: usize) -> Option<Trial> {
     let known = subject.known;
     let watched = subject.seen.watches.get(resource).filter(|watched| watched.timeout.is_some())?;
-    let is_final = brings_back(known, action)
+    let is_final = recreates(known, action)
         || known.variation.as_ref().is_some_and(|variation| variation.is_irreversible);
     // The operator reverts a change to a child, so the stale state of a child would be the correct one.
     let is_change = known.exercise[action].patch.is_some()
@@ -331,7 +330,7 @@ fn view_of_former_state(subject: Subject<'_>, resource: &str, action: usize) -> 
     }
     let delay = if subject.seen.election.is_some() { BEHIND } else { BEHIND_WITHOUT_LEASE };
     let crash = crash_after_last_write(subject, action)?;
-    let viewed = if brings_back(known, action) { action - 1 } else { action };
+    let viewed = if recreates(known, action) { action - 1 } else { action };
     // Skip the watches that are already open, which match first.
     let behind = RequestsStep {
         nth: Some(watched.count + 1),
@@ -347,7 +346,7 @@ fn view_of_former_state(subject: Subject<'_>, resource: &str, action: usize) -> 
     let assertions: Vec<Assertion> =
         costly.map(|kind| Assertion::AtMost(usual_limit(known, "delete", kind, action))).collect();
     let has_earlier =
-        actions_on(known, resource).into_iter().any(|other| other < action && brings_back(known, other));
+        actions_on(known, resource).into_iter().any(|other| other < action && recreates(known, other));
     let name = if is_final && !has_earlier {
         format!("old-view {resource}")
     } else {
@@ -356,13 +355,13 @@ fn view_of_former_state(subject: Subject<'_>, resource: &str, action: usize) -> 
     let class = format!("old-view {resource} {} {}", verb_of(&known.exercise[action]), assertions.len());
     let fault =
         format!("a restart with a stale cache of {resource}, from before {}", known.exercise[action].title());
-    let trial = subject.trial(FaultKind::OldView, &name, "old-view", &fault, steps);
+    let trial = subject.trial(FaultType::StaleCache, &name, "old-view", &fault, steps);
     Some(Trial {
         class: subject.class(&class),
         lasts: CRASH + delay.0,
-        patience: trial.patience + BEHIND.0,
+        recovery_timeout: trial.recovery_timeout + BEHIND.0,
         downtime: Downtime::Restart,
-        may_miss: Some(OLD_LIST_REFUSED),
+        may_miss: Some(STALE_LIST_REJECTED),
         assertions,
         ..trial
     })

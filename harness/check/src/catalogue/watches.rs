@@ -11,7 +11,7 @@ use recoup_model::{
 use super::{NO_RETRY_STORM, Subject, any_of, before_exercise, required::status_class};
 use crate::{
     pruning::Pruning,
-    trial::{FaultKind, Miss, Trial},
+    trial::{FaultType, Miss, Trial},
 };
 
 /// The time allowed to detect a dead connection or a silent watch. Some clients need just over a minute.
@@ -46,7 +46,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
             let is_pruned = *resource != main && status != STATUSES[0];
             trials.push(Trial {
                 pruned: is_pruned.then_some(Pruning::FurtherWatch),
-                ..refused(subject, resource, status)
+                ..rejected(subject, resource, status)
             });
         }
         trials.extend(silent(subject, resource));
@@ -66,7 +66,7 @@ pub(super) fn trials(subject: Subject<'_>) -> Vec<Trial> {
 }
 
 /// Returns a rule that injects `fault` into the open watches of `resource`, or of all resources.
-pub(super) fn strike(subject: Subject<'_>, resource: Option<&str>, fault: WatchFault) -> RequestsStep {
+pub(super) fn watch_rule(subject: Subject<'_>, resource: Option<&str>, fault: WatchFault) -> RequestsStep {
     RequestsStep {
         watches: Some(fault),
         ..subject.rule(RequestMatch { resource: any_of(resource), ..RequestMatch::default() })
@@ -74,7 +74,7 @@ pub(super) fn strike(subject: Subject<'_>, resource: Option<&str>, fault: WatchF
 }
 
 /// Returns a rule that rejects the list and watch requests with which a client reconnects.
-fn refusal(subject: Subject<'_>, resource: Option<&str>, status: u16) -> RequestsStep {
+fn reconnect_rule(subject: Subject<'_>, resource: Option<&str>, status: u16) -> RequestsStep {
     let matching = RequestMatch {
         verb: any_of(["list", "watch"]),
         resource: any_of(resource),
@@ -88,18 +88,18 @@ fn refusal(subject: Subject<'_>, resource: Option<&str>, status: u16) -> Request
 }
 
 fn cut(subject: Subject<'_>, resource: &str) -> Trial {
-    let steps = vec![Step::Requests(strike(subject, Some(resource), WatchFault::Cut))];
+    let steps = vec![Step::Requests(watch_rule(subject, Some(resource), WatchFault::Cut))];
     let fault = format!("a disconnected watch of {resource}");
-    subject.trial(FaultKind::BrokenWatch, &format!("watch {resource} cut"), "watch-error", &fault, steps)
+    subject.trial(FaultType::BrokenWatch, &format!("watch {resource} cut"), "watch-error", &fault, steps)
 }
 
 /// Returns a trial that disconnects a watch and responds with `status` when the client reconnects.
-fn refused(subject: Subject<'_>, resource: &str, status: u16) -> Trial {
+fn rejected(subject: Subject<'_>, resource: &str, status: u16) -> Trial {
     let cut = cut(subject, resource);
-    let steps = [vec![Step::Requests(refusal(subject, Some(resource), status))], cut.steps].concat();
+    let steps = [vec![Step::Requests(reconnect_rule(subject, Some(resource), status))], cut.steps].concat();
     let fault = format!("a disconnected watch of {resource} and one HTTP {status} response on reconnect");
     let trial = subject.trial(
-        FaultKind::WatchError,
+        FaultType::WatchError,
         &format!("watch {resource} {status}"),
         "watch-error",
         &fault,
@@ -120,16 +120,16 @@ fn silent(subject: Subject<'_>, resource: &str) -> Option<Trial> {
     if subject.seen.watches[resource].timeout.is_some() {
         return None;
     }
-    let steps = vec![Step::Requests(strike(subject, Some(resource), WatchFault::Silent))];
+    let steps = vec![Step::Requests(watch_rule(subject, Some(resource), WatchFault::Silent))];
     let fault = format!("a watch of {resource} that stops delivering events");
     let trial = subject.trial(
-        FaultKind::SilentWatch,
+        FaultType::SilentWatch,
         &format!("watch {resource} silent"),
         "silent-watch",
         &fault,
         steps,
     );
-    Some(Trial { lasts: NOTICING, patience: NOTICED, ..trial })
+    Some(Trial { lasts: NOTICING, recovery_timeout: NOTICED, ..trial })
 }
 
 /// Returns a trial that disconnects the watches of `only`, or all watches, and rejects reconnects for
@@ -145,18 +145,18 @@ fn failing(subject: Subject<'_>, main: &str, only: Option<&str>) -> Trial {
         None => format!("disconnected watches and {seconds} s of HTTP 500 responses to every list and watch"),
     };
     let rules = [
-        RequestsStep { duration: Some(FAILING), ..refusal(subject, only, 500) },
-        strike(subject, only, WatchFault::Cut),
+        RequestsStep { duration: Some(FAILING), ..reconnect_rule(subject, only, 500) },
+        watch_rule(subject, only, WatchFault::Cut),
     ];
     let steps = before_exercise(subject.known, rules.map(Step::Requests).into(), FAILING.0);
     Trial {
         lasts: FAILING.0 + AFTER_TIMEOUT,
         class: subject.class("watches failing"),
         // A client that exits during the fault must wait for the kubelet's restart backoff.
-        patience: Duration::from_secs(100),
+        recovery_timeout: Duration::from_secs(100),
         assertions: vec![NO_RETRY_STORM],
-        parts: vec![cut(subject, main).name, refused(subject, main, 500).name],
-        ..subject.trial(FaultKind::LastingWatchErrors, &name, "lasting-watch-errors", &fault, steps)
+        parts: vec![cut(subject, main).name, rejected(subject, main, 500).name],
+        ..subject.trial(FaultType::SustainedWatchErrors, &name, "lasting-watch-errors", &fault, steps)
     }
 }
 
@@ -167,14 +167,14 @@ fn dead_connections(subject: Subject<'_>) -> Trial {
     let timeout = timeouts.filter(|timeout| *timeout <= LONGEST_TIMEOUT).max().unwrap_or_default();
     Trial {
         lasts: NOTICING.max(timeout),
-        patience: NOTICED.max(timeout + AFTER_TIMEOUT),
+        recovery_timeout: NOTICED.max(timeout + AFTER_TIMEOUT),
         may_miss: subject
             .seen
             .watches
             .is_empty()
             .then_some(Miss::Sometimes("the application keeps no connection to the API server open")),
         ..subject.trial(
-            FaultKind::DeadConnections,
+            FaultType::DeadConnections,
             "dead-connections",
             "dead-connection",
             fault,

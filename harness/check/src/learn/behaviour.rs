@@ -21,7 +21,7 @@ const REOPENED: Duration = Duration::from_secs(2);
 
 /// A type of request that a proxy rule can distinguish from all others.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct RequestKind {
+pub(crate) struct RequestType {
     pub verb: String,
     pub resource: String,
     pub subresource: String,
@@ -29,12 +29,12 @@ pub(crate) struct RequestKind {
     pub name: String,
 }
 
-impl RequestKind {
+impl RequestType {
     /// Classifies a request. An object name derived from the sender's pod name is omitted, because it changes
     /// with each installation.
-    pub(super) fn of(exchange: &Exchange) -> RequestKind {
+    pub(super) fn of(exchange: &Exchange) -> RequestType {
         let request = &exchange.request;
-        RequestKind {
+        RequestType {
             verb: request.verb.clone(),
             resource: request.resource.clone(),
             subresource: request.subresource.clone(),
@@ -61,7 +61,7 @@ impl RequestKind {
 
     /// The verb and the resource, for example `patch pods/status`.
     pub fn operation(&self) -> String {
-        RequestKind { name: String::new(), ..self.clone() }.title()
+        RequestType { name: String::new(), ..self.clone() }.title()
     }
 
     /// The verb, resource and name, for example `patch pods/status web`.
@@ -88,7 +88,7 @@ pub(crate) struct Watched {
 
 /// The timing of a periodic request.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Rhythm {
+pub(crate) struct Cadence {
     /// The longest interval between two requests of one instance, rounded up to seconds.
     pub pause: Duration,
     /// The number of instances that send the request.
@@ -99,7 +99,7 @@ pub(crate) struct Rhythm {
 /// position in the entire exercise varies.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct ExercisedRequest {
-    pub kind: RequestKind,
+    pub kind: RequestType,
     /// The index of the action.
     pub action: usize,
     /// The position among the requests of this type in the action, counted from 1.
@@ -112,7 +112,7 @@ pub(crate) struct Behaviour {
     /// The open watches, by resource.
     pub watches: BTreeMap<String, Watched>,
     /// The periodic requests.
-    pub regular: BTreeMap<RequestKind, Rhythm>,
+    pub regular: BTreeMap<RequestType, Cadence>,
     /// The requests that occur in every run of the exercise, in order.
     pub exercised: Vec<ExercisedRequest>,
     pub election: Option<Election>,
@@ -153,10 +153,10 @@ fn is_backoff(times: &[Offset]) -> bool {
 }
 
 /// Returns the timing of a request, if any instance sent it periodically until the end of the runs.
-pub(super) fn rhythm(kind: &RequestKind, workload: &Workload, requests: &Requests<'_>) -> Option<Rhythm> {
+pub(super) fn cadence(kind: &RequestType, workload: &Workload, requests: &Requests<'_>) -> Option<Cadence> {
     let mut times: BTreeMap<&Instance, Vec<Offset>> = BTreeMap::new();
     for exchange in
-        requests.by(workload).filter(|exchange| is_work(exchange) && RequestKind::of(exchange) == *kind)
+        requests.by(workload).filter(|exchange| is_work(exchange) && RequestType::of(exchange) == *kind)
     {
         times.entry(&exchange.by).or_default().push(exchange.sent);
     }
@@ -168,25 +168,25 @@ pub(super) fn rhythm(kind: &RequestKind, workload: &Workload, requests: &Request
             .then_some(pause)
     };
     let pauses: Vec<Duration> = times.values().filter_map(pause_of).collect();
-    Some(Rhythm { pause: *pauses.iter().max()?, senders: u32::try_from(pauses.len()).ok()? })
+    Some(Cadence { pause: *pauses.iter().max()?, senders: u32::try_from(pauses.len()).ok()? })
 }
 
 impl Behaviour {
     /// Learns the watches and periodic requests of an idle workload.
-    pub(super) fn at_rest(workload: &Workload, requests: &Requests<'_>) -> Behaviour {
+    pub(super) fn while_idle(workload: &Workload, requests: &Requests<'_>) -> Behaviour {
         let watches = watches(workload, requests);
-        let mut kinds: BTreeSet<RequestKind> = requests.by(workload).map(RequestKind::of).collect();
+        let mut kinds: BTreeSet<RequestType> = requests.by(workload).map(RequestType::of).collect();
         // A list of a watched resource is a relist, not polling.
         kinds.retain(|kind| !(kind.verb == "list" && watches.contains_key(&kind.resource)));
         let regular =
-            kinds.into_iter().filter_map(|kind| Some((kind.clone(), rhythm(&kind, workload, requests)?)));
+            kinds.into_iter().filter_map(|kind| Some((kind.clone(), cadence(&kind, workload, requests)?)));
         Behaviour { regular: regular.collect(), watches, ..Behaviour::default() }
     }
 
     /// Keeps the periodic requests that continued through all runs, and adds the watches opened during the
     /// exercise.
     pub(super) fn confirm(&mut self, workload: &Workload, requests: &Requests<'_>) {
-        self.regular.retain(|kind, _| rhythm(kind, workload, requests).is_some());
+        self.regular.retain(|kind, _| cadence(kind, workload, requests).is_some());
         let standing = std::mem::replace(&mut self.watches, watches(workload, requests));
         for (resource, watched) in &mut self.watches {
             match standing.get(resource) {
@@ -213,7 +213,7 @@ impl Behaviour {
     }
 
     /// Whether the request targets a Lease or the workload's leader election lock.
-    pub fn is_of_election(&self, kind: &RequestKind) -> bool {
+    pub fn is_of_election(&self, kind: &RequestType) -> bool {
         kind.resource == "leases"
             || self.election.as_ref().is_some_and(|election| {
                 // client-go's `MultiLock` keeps a ConfigMap or Endpoints object in addition to the Lease:
@@ -224,7 +224,7 @@ impl Behaviour {
     }
 
     /// The periodic requests, excluding leader election.
-    pub fn regular_work(&self) -> impl Iterator<Item = (&RequestKind, &Rhythm)> {
+    pub fn regular_work(&self) -> impl Iterator<Item = (&RequestType, &Cadence)> {
         self.regular.iter().filter(|(kind, _)| !self.is_of_election(kind))
     }
 
@@ -237,7 +237,7 @@ impl Behaviour {
         let is_reaction = |exchange: &&Exchange| {
             is_work(exchange)
                 && !exchange.request.is_bookkeeping()
-                && !self.regular.contains_key(&RequestKind::of(exchange))
+                && !self.regular.contains_key(&RequestType::of(exchange))
         };
         requests
             .by(workload)
@@ -262,7 +262,7 @@ impl Behaviour {
         let [first, second] = reactions.each_ref().map(|run| {
             let mut numbered: Vec<ExercisedRequest> = Vec::new();
             for (action, exchange) in run {
-                let mut kind = RequestKind::of(exchange);
+                let mut kind = RequestType::of(exchange);
                 if !is_stable(&kind.name) {
                     kind.name.clear();
                 }

@@ -17,7 +17,7 @@ use recoup_model::{
 use serde_json::Value;
 
 use super::expectations::is_of_this_installation;
-use crate::{Knowledge, Ran};
+use crate::{AppModel, ExperimentRun};
 
 /// A label or annotation with one of these words records the object's history, which a fault may legitimately
 /// change.
@@ -99,10 +99,10 @@ impl Content {
     }
 }
 
-impl Knowledge {
+impl AppModel {
     /// Learns the content on which all these runs of the exercise agree.
-    pub(super) fn learn_content(&mut self, runs: &[Ran]) {
-        let exercises: Vec<_> = runs.iter().map(Ran::exercises).collect();
+    pub(super) fn learn_content(&mut self, runs: &[ExperimentRun]) {
+        let exercises: Vec<_> = runs.iter().map(ExperimentRun::exercises).collect();
         let of_action = |(index, action): (usize, &ExerciseAction)| {
             let runs: Vec<Listings<'_>> =
                 exercises.iter().filter_map(|run| Some(run.actions(1).nth(index)?.0)).collect();
@@ -132,7 +132,7 @@ impl Knowledge {
 
     /// Returns the fields whose values differ in the first step of `ran`, which must be the exercise without
     /// faults.
-    pub(crate) fn varying_content(&self, ran: &Ran) -> Vec<ContentField> {
+    pub(crate) fn varying_content(&self, ran: &ExperimentRun) -> Vec<ContentField> {
         let mut varying: Vec<ContentField> = Vec::new();
         for ((run, _), content) in ran.exercises().actions(1).zip(&self.content) {
             varying.extend(

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use recoup_judge::HarmKind;
+use recoup_judge::SymptomKind;
 use recoup_model::{
     cluster::digest::is_goal,
     faults::{Difference, ExerciseAction, Step, Wait},
@@ -16,17 +16,17 @@ use recoup_model::{
 };
 
 use super::{
-    Behaviour, ContentField, RequestKind,
+    Behaviour, ContentField, RequestType,
     exercise::disagreement,
     expectations::forget,
-    objection,
+    failure_reason,
+    idle_run::IDLE_OBSERVATION,
     requests::Requests,
-    rest::AT_REST,
     untouched::{listings, object_of},
 };
 use crate::{
-    Knowledge, Lab, Ran,
-    knowledge::{BASELINE, NO_PANIC},
+    AppModel, ExperimentRun, TestEnvironment,
+    app_model::{BASELINE, NO_PANIC},
 };
 
 /// The maximum time that a control run waits for a symptom to appear without the fault.
@@ -55,53 +55,54 @@ fn is_work_undone(difference: &Difference, action: &ExerciseAction) -> bool {
     }
 }
 
-impl Knowledge {
+impl AppModel {
     /// Checks whether a symptom also appears without the fault. `lasted` is the duration of the run that
     /// showed it.
-    pub(crate) async fn control<L: Lab>(
+    pub(crate) async fn control<L: TestEnvironment>(
         &mut self,
         id: &str,
-        harm: &HarmKind,
+        symptom: &SymptomKind,
         lasted: Duration,
-        lab: &mut L,
+        environment: &mut L,
     ) -> Result<Control, L::Error> {
         let lasted = lasted.min(LONGEST_WAIT);
-        let control = match harm {
-            HarmKind::Objects { action, difference: difference @ Difference::Field { path, found, .. } }
-                if is_goal(path) && !found.is_null() && !self.has_written_expectation(*action) =>
-            {
-                self.control_goal(id, *action, difference, lasted, lab).await?
+        let control = match symptom {
+            SymptomKind::Objects {
+                action,
+                difference: difference @ Difference::Field { path, found, .. },
+            } if is_goal(path) && !found.is_null() && !self.has_written_expectation(*action) => {
+                self.control_goal(id, *action, difference, lasted, environment).await?
             }
-            HarmKind::Objects { .. } | HarmKind::WebhookDown => {
+            SymptomKind::Objects { .. } | SymptomKind::WebhookDown => {
                 let mut plan = self.control_plan(id, self.exercise.clone());
-                if let Some(screening) = &mut plan.screening {
-                    screening.lingers = true;
+                if let Some(first_pass) = &mut plan.first_pass {
+                    first_pass.lingers = true;
                 }
-                let ran = lab.run(plan).await?;
+                let ran = environment.run(plan).await?;
                 // All earlier runs agreed on the object counts. Dropping a count would let duplicates pass.
-                let miscount = ran.harms.iter().find(|harm| {
-                    matches!(harm.kind, HarmKind::Objects { difference: Difference::Count { .. }, .. })
+                let miscount = ran.symptoms.iter().find(|symptom| {
+                    matches!(symptom.kind, SymptomKind::Objects { difference: Difference::Count { .. }, .. })
                 });
                 match miscount {
-                    Some(harm) => Control::Fails(harm.evidence.clone()),
+                    Some(symptom) => Control::Fails(symptom.evidence.clone()),
                     None => self.compare_exercise(&ran),
                 }
             }
-            HarmKind::Excess { limit } => {
-                self.control_assertion(id, Assertion::AtMost(limit.clone()), lab).await?
+            SymptomKind::Excess { limit } => {
+                self.control_assertion(id, Assertion::AtMost(limit.clone()), environment).await?
             }
-            HarmKind::Panic => self.control_assertion(id, NO_PANIC, lab).await?,
-            HarmKind::Untouched { .. } => self.control_untouched(id, lasted, lab).await?,
-            HarmKind::StoppedRequest { request } => self.control_request(id, request, lab).await?,
-            HarmKind::LostWatch { resource } if self.is_watched_on_demand(resource) => {
-                self.control_watch(id, resource, lasted, lab).await?
+            SymptomKind::Panic => self.control_assertion(id, NO_PANIC, environment).await?,
+            SymptomKind::Untouched { .. } => self.control_untouched(id, lasted, environment).await?,
+            SymptomKind::StoppedRequest { request } => self.control_request(id, request, environment).await?,
+            SymptomKind::LostWatch { resource } if self.is_watched_on_demand(resource) => {
+                self.control_watch(id, resource, lasted, environment).await?
             }
             // These symptoms do not depend on learned behaviour, or the trial's baseline served as their
             // control.
             _ => Control::Holds,
         };
         if let Control::Fails(why) = &control {
-            self.doubt(disagreement(why));
+            self.mark_inconclusive(disagreement(why));
         }
         Ok(control)
     }
@@ -109,23 +110,23 @@ impl Knowledge {
     /// Brings a fresh installation into the state in which the application was learned: the initial
     /// reconciliation is done, and on-demand watches are open. Returns the fields whose values differ on this
     /// installation.
-    pub(crate) async fn warm_up<L: Lab>(
+    pub(crate) async fn warm_up<L: TestEnvironment>(
         &mut self,
         id: &str,
-        lab: &mut L,
+        environment: &mut L,
     ) -> Result<Vec<ContentField>, L::Error> {
-        let ran = lab.run(self.lingering(id, Duration::ZERO)).await?;
+        let ran = environment.run(self.exercise_then_wait(id, Duration::ZERO)).await?;
         // Only unfinished work counts. Other differences may be normal in the first run after an
         // installation.
-        for harm in &ran.harms {
-            if let HarmKind::Objects { action, difference } = &harm.kind
+        for symptom in &ran.symptoms {
+            if let SymptomKind::Objects { action, difference } = &symptom.kind
                 && is_work_undone(difference, &self.exercise[*action])
             {
-                self.doubt(disagreement(&harm.evidence));
-                lab.reinstall("the application failed without a fault");
+                self.mark_inconclusive(disagreement(&symptom.evidence));
+                environment.reinstall("the application failed without a fault");
             }
         }
-        Ok(if ran.harms.is_empty() { self.varying_content(&ran) } else { Vec::new() })
+        Ok(if ran.symptoms.is_empty() { self.varying_content(&ran) } else { Vec::new() })
     }
 
     /// Builds a control run. Its baseline is as long as a confirmation run's, so that a fresh installation
@@ -141,12 +142,12 @@ impl Knowledge {
     }
 
     /// Compares a run of the exercise without faults with what is expected.
-    pub(super) fn compare_exercise(&mut self, ran: &Ran) -> Control {
-        let mut control = objection(ran).map_or(Control::Holds, Control::Fails);
-        for harm in &ran.harms {
-            let HarmKind::Objects { action, difference } = &harm.kind else { continue };
+    pub(super) fn compare_exercise(&mut self, ran: &ExperimentRun) -> Control {
+        let mut control = failure_reason(ran).map_or(Control::Holds, Control::Fails);
+        for symptom in &ran.symptoms {
+            let SymptomKind::Objects { action, difference } = &symptom.kind else { continue };
             if self.has_written_expectation(*action) || is_work_undone(difference, &self.exercise[*action]) {
-                return Control::Fails(harm.evidence.clone());
+                return Control::Fails(symptom.evidence.clone());
             }
             self.exercise[*action].expect.iter_mut().for_each(|expected| forget(expected, difference));
             if let Difference::Field { object, path, .. } = difference {
@@ -162,22 +163,22 @@ impl Knowledge {
 
     /// Checks whether the expected status is only transient, so that the object leaves it even without a
     /// fault.
-    async fn control_goal<L: Lab>(
+    async fn control_goal<L: TestEnvironment>(
         &mut self,
         id: &str,
         action: usize,
         difference: &Difference,
         lasted: Duration,
-        lab: &mut L,
+        environment: &mut L,
     ) -> Result<Control, L::Error> {
         // A trial may repeat the exercise.
         let action = action % self.exercise.len();
         let mut plan = self.control_plan(id, self.exercise[..=action].to_vec());
         plan.steps.push(wait(lasted));
-        let ran = lab.run(plan).await?;
+        let ran = environment.run(plan).await?;
         if let Difference::Field { object, path, found, .. } = difference
             && listings(&ran).last().and_then(|last| last.get(object)?.fields.get(path)) == Some(found)
-            && objection(&ran).is_none()
+            && failure_reason(&ran).is_none()
             && let Some(fields) =
                 self.exercise[action].expect.as_mut().and_then(|expected| expected.fields.get_mut(object))
         {
@@ -189,7 +190,7 @@ impl Knowledge {
     }
 
     /// Builds a run that executes the exercise, if there is one, and then waits for `time`.
-    fn lingering(&self, id: &str, time: Duration) -> Plan {
+    fn exercise_then_wait(&self, id: &str, time: Duration) -> Plan {
         let mut plan = self.control_plan(id, self.exercise.clone());
         if self.exercise.is_empty() {
             plan.steps.clear();
@@ -199,14 +200,15 @@ impl Knowledge {
     }
 
     /// Checks `assertion` without a fault. If it fails, later trials omit it.
-    async fn control_assertion<L: Lab>(
+    async fn control_assertion<L: TestEnvironment>(
         &mut self,
         id: &str,
         assertion: Assertion,
-        lab: &mut L,
+        environment: &mut L,
     ) -> Result<Control, L::Error> {
-        let ran =
-            lab.run(Plan { assertions: vec![assertion.clone()], ..self.lingering(id, BASELINE.0) }).await?;
+        let ran = environment
+            .run(Plan { assertions: vec![assertion.clone()], ..self.exercise_then_wait(id, BASELINE.0) })
+            .await?;
         let Some(outcome) = ran.result.assertions.first() else { return Ok(Control::Fails(ran.reason())) };
         Ok(match outcome.verdict {
             Verdict::Pass => self.compare_exercise(&ran),
@@ -215,20 +217,20 @@ impl Knowledge {
                     "recoup ignores this failure, because it also occurs without a fault: {}",
                     outcome.detail
                 ));
-                self.given_up.push(assertion);
+                self.disabled_assertions.push(assertion);
                 Control::Varies
             }
             Verdict::Inconclusive | Verdict::Skipped => Control::Fails(outcome.detail.clone()),
         })
     }
 
-    async fn control_untouched<L: Lab>(
+    async fn control_untouched<L: TestEnvironment>(
         &mut self,
         id: &str,
         lasted: Duration,
-        lab: &mut L,
+        environment: &mut L,
     ) -> Result<Control, L::Error> {
-        let ran = lab.run(self.lingering(id, lasted)).await?;
+        let ran = environment.run(self.exercise_then_wait(id, lasted)).await?;
         Ok(if self.except_changes(std::slice::from_ref(&ran)) {
             Control::Varies
         } else {
@@ -237,22 +239,22 @@ impl Knowledge {
     }
 
     /// Checks that a request is really periodic, and was not just part of the application's startup.
-    async fn control_request<L: Lab>(
+    async fn control_request<L: TestEnvironment>(
         &mut self,
         id: &str,
         title: &str,
-        lab: &mut L,
+        environment: &mut L,
     ) -> Result<Control, L::Error> {
         let regular =
             self.behaviours().flat_map(|seen| &seen.regular).find(|(kind, _)| kind.title() == title);
-        let Some(pause) = regular.map(|(_, rhythm)| rhythm.pause) else { return Ok(Control::Holds) };
-        let ran = lab.run(self.without_faults(id, vec![wait(AT_REST + pause * 2)])).await?;
-        if let Some(why) = objection(&ran) {
+        let Some(pause) = regular.map(|(_, cadence)| cadence.pause) else { return Ok(Control::Holds) };
+        let ran = environment.run(self.without_faults(id, vec![wait(IDLE_OBSERVATION + pause * 2)])).await?;
+        if let Some(why) = failure_reason(&ran) {
             return Ok(Control::Fails(why));
         }
         let requests = Requests::of([&ran]);
         let mut recent = requests.all().filter(|exchange| requests.end.since(exchange.sent) <= pause * 2);
-        if recent.any(|exchange| RequestKind::of(exchange).title() == title) {
+        if recent.any(|exchange| RequestType::of(exchange).title() == title) {
             return Ok(Control::Holds);
         }
         for (_, seen) in &mut self.workloads {
@@ -262,22 +264,22 @@ impl Knowledge {
     }
 
     /// Checks whether the client also closes an on-demand watch without a fault.
-    async fn control_watch<L: Lab>(
+    async fn control_watch<L: TestEnvironment>(
         &mut self,
         id: &str,
         resource: &str,
         lasted: Duration,
-        lab: &mut L,
+        environment: &mut L,
     ) -> Result<Control, L::Error> {
-        let ran = lab.run(self.lingering(id, lasted)).await?;
-        if let Some(why) = objection(&ran) {
+        let ran = environment.run(self.exercise_then_wait(id, lasted)).await?;
+        if let Some(why) = failure_reason(&ran) {
             return Ok(Control::Fails(why));
         }
         let requests = Requests::of([&ran]);
         let open = |seen: &Behaviour| seen.watches.get(resource).map(|watched| watched.count);
         let mut control = Control::Holds;
         for (workload, seen) in &mut self.workloads {
-            if open(&Behaviour::at_rest(workload, &requests)) < open(seen) {
+            if open(&Behaviour::while_idle(workload, &requests)) < open(seen) {
                 seen.watches.remove(resource);
                 control = Control::Varies;
             }

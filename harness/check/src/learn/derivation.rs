@@ -16,12 +16,12 @@ use serde_json::Value;
 
 use super::{
     Sample,
-    exercise::{collection_of, refused_request},
-    objection,
+    exercise::{collection_of, rejected_request},
+    failure_reason,
     requests::Requests,
 };
 use crate::{
-    Knowledge, Lab, Ownership, Ran,
+    AppModel, ExperimentRun, Ownership, TestEnvironment,
     manifests::{Manifest, is_resource, without_group},
 };
 
@@ -35,12 +35,12 @@ const COMMON_CHILDREN: [&str; 5] =
 const WRITE_ONE: &str = "set `spec.exercise` in the Application file (`exercise: []` disables the exercise)";
 
 /// Why no exercise can be derived from a sample.
-enum Unfit {
+enum Unusable {
     Ignored,
     Failed(String),
 }
 
-impl Knowledge {
+impl AppModel {
     /// Returns the samples of the kinds that the application watches or polls. If those are unknown, returns
     /// all custom resources.
     fn followed_samples(&self) -> Vec<Sample> {
@@ -55,11 +55,11 @@ impl Knowledge {
 
     /// Tries the samples, keeps the actions that the application reacts to, and returns their runs. `idle`
     /// holds the runs of the idle application.
-    pub(super) async fn derive_exercise<L: Lab>(
+    pub(super) async fn derive_exercise<L: TestEnvironment>(
         &mut self,
-        idle: &[Ran],
-        lab: &mut L,
-    ) -> Result<Vec<Ran>, L::Error> {
+        idle: &[ExperimentRun],
+        environment: &mut L,
+    ) -> Result<Vec<ExperimentRun>, L::Error> {
         let samples = self.followed_samples();
         if self.ownership == Ownership::Foreign {
             self.proposal =
@@ -73,20 +73,20 @@ impl Knowledge {
             .map(|watch| collection_of(&watch.request).kind)
             .chain(COMMON_CHILDREN.map(str::to_owned))
             .collect();
-        let mut runs: Vec<Ran> = Vec::new();
+        let mut runs: Vec<ExperimentRun> = Vec::new();
         let mut ignored: Vec<&Sample> = Vec::new();
         for sample in &samples {
             if !sample.is_custom && !runs.is_empty() {
                 break;
             }
             let is_watched = sample.is_custom && self.follows(sample.resource());
-            match self.try_sample(sample, &kinds, lab).await? {
+            match self.try_sample(sample, &kinds, environment).await? {
                 Ok(ran) => runs.push(ran),
-                Err(Unfit::Failed(why)) if is_watched => self.doubt(format!(
+                Err(Unusable::Failed(why)) if is_watched => self.mark_inconclusive(format!(
                     "no exercise could be derived from {}: without any fault, {why}; {WRITE_ONE}",
                     sample.object
                 )),
-                Err(Unfit::Ignored) if is_watched => ignored.push(sample),
+                Err(Unusable::Ignored) if is_watched => ignored.push(sample),
                 Err(_) => {}
             }
         }
@@ -115,7 +115,7 @@ impl Knowledge {
                     sample.object
                 ));
             } else {
-                self.doubt(format!(
+                self.mark_inconclusive(format!(
                     "the application watches {}, but changed no object in response to {}, \
                     so nothing shows that this controller works; add a stream, or {WRITE_ONE}",
                     sample.resource(),
@@ -156,72 +156,73 @@ impl Knowledge {
 
     /// Adds the first candidate actions for `sample` that work to the exercise. `kinds` are the possible
     /// kinds of its children.
-    async fn try_sample<L: Lab>(
+    async fn try_sample<L: TestEnvironment>(
         &mut self,
         sample: &Sample,
         kinds: &BTreeSet<String>,
-        lab: &mut L,
-    ) -> Result<Result<Ran, Unfit>, L::Error> {
-        let children = owned_kinds(sample, kinds, lab).await;
+        environment: &mut L,
+    ) -> Result<Result<ExperimentRun, Unusable>, L::Error> {
+        let children = owned_kinds(sample, kinds, environment).await;
         let mut ways = sample.ways();
         // Listing the children from the first run on shows whether the operator is still making progress.
         self.written.extend(children.iter().filter(|of| of.namespace.is_some()).cloned());
-        let mut unfit: Option<Unfit> = None;
+        let mut unusable: Option<Unusable> = None;
         let mut number: usize = 0;
         while let Some(actions) = ways.get(number).cloned() {
             number += 1;
-            let ran = self.try_way(sample, &actions, number, lab).await?;
+            let ran = self.try_way(sample, &actions, number, environment).await?;
             if number == 1
                 && let Some(kind) =
                     children.iter().map(|of| without_group(&of.kind)).find(|kind| !has_created(&ran, kind))
             {
-                lab.say(&format!(
+                environment.say(&format!(
                     "the application created no {kind} for a copy of the sample, so the \
                     exercise will use the original"
                 ));
                 // Deleting the copy may also have deleted the original's children.
-                lab.reinstall("a copy of a sample conflicted with the original");
-                lab.run(self.without_faults(
-                    &format!("learn/{}-restored", sample.resource()),
-                    vec![self.wait_for_startup()],
-                ))
-                .await?;
+                environment.reinstall("a copy of a sample conflicted with the original");
+                environment
+                    .run(self.without_faults(
+                        &format!("learn/{}-restored", sample.resource()),
+                        vec![self.wait_for_startup()],
+                    ))
+                    .await?;
                 ways[1..].rotate_right(1);
                 continue;
             }
-            match self.unfitness(&ran, &actions) {
-                Some(why) => drop(unfit.get_or_insert(why)),
+            match self.why_unusable(&ran, &actions) {
+                Some(why) => drop(unusable.get_or_insert(why)),
                 None => return Ok(Ok(self.adopt(actions, ran))),
             }
         }
-        let unfit = unfit.unwrap_or(Unfit::Ignored);
+        let unusable = unusable.unwrap_or(Unusable::Ignored);
         let should_react = sample.is_custom
             && self.follows(sample.resource())
             && !self.is_referenced(sample)
             && !self.admits(&sample.object);
-        if matches!(unfit, Unfit::Ignored)
+        if matches!(unusable, Unusable::Ignored)
             && should_react
             && children.is_empty()
             && self.served().next().is_none()
         {
             let usual = std::mem::replace(&mut self.pause, SLOW_REACTION);
-            let ran = self.try_way(sample, &ways[0], number + 1, lab).await?;
-            if self.unfitness(&ran, &ways[0]).is_none() {
+            let ran = self.try_way(sample, &ways[0], number + 1, environment).await?;
+            if self.why_unusable(&ran, &ways[0]).is_none() {
                 return Ok(Ok(self.adopt(sample.copying(), ran)));
             }
             self.pause = usual;
         }
-        Ok(Err(unfit))
+        Ok(Err(unusable))
     }
 
-    async fn try_way<L: Lab>(
+    async fn try_way<L: TestEnvironment>(
         &self,
         sample: &Sample,
         actions: &[ExerciseAction],
         number: usize,
-        lab: &mut L,
-    ) -> Result<Ran, L::Error> {
-        lab.say(&format!("testing whether the application reacts to {}", actions[0].title()));
+        environment: &mut L,
+    ) -> Result<ExperimentRun, L::Error> {
+        environment.say(&format!("testing whether the application reacts to {}", actions[0].title()));
         let id = slug(&format!("{} {} {number}", sample.resource(), sample.object.name));
         let mut plan = self.exercising(&format!("learn/{id}"), actions.to_vec());
         // It is not known yet what the operator writes, so its pods must show that it is making progress.
@@ -230,48 +231,52 @@ impl Knowledge {
         {
             exercise.records.push(Collection { namespace, kind: "pods".to_owned() });
         }
-        let ran = lab.run(plan).await?;
-        if !ran.harms.is_empty() {
-            lab.reinstall("an exercise failed");
+        let ran = environment.run(plan).await?;
+        if !ran.symptoms.is_empty() {
+            environment.reinstall("an exercise failed");
         }
         Ok(ran)
     }
 
-    fn adopt(&mut self, actions: Vec<ExerciseAction>, ran: Ran) -> Ran {
+    fn adopt(&mut self, actions: Vec<ExerciseAction>, ran: ExperimentRun) -> ExperimentRun {
         self.written.extend(self.written_in(&ran));
         self.exercise.extend(actions);
         self.note_latency(&ran);
         ran
     }
 
-    fn unfitness(&self, ran: &Ran, actions: &[ExerciseAction]) -> Option<Unfit> {
-        if let Some(why) = objection(ran) {
-            return Some(Unfit::Failed(why));
+    fn why_unusable(&self, ran: &ExperimentRun, actions: &[ExerciseAction]) -> Option<Unusable> {
+        if let Some(why) = failure_reason(ran) {
+            return Some(Unusable::Failed(why));
         }
         for ((listings, _), action) in ran.exercises().actions(1).zip(actions) {
             let Some(object) = action.patch.as_ref().map(|patch| &patch.object) else { continue };
             let goal = listings.first.get(object).map(Digest::goal).unwrap_or_default();
             let kept = Expectation { fields: [(object.clone(), goal)].into(), ..Expectation::default() };
             if let Some(difference) = kept.differences(listings).first() {
-                return Some(Unfit::Failed(format!("after {}, {difference}", action.title())));
+                return Some(Unusable::Failed(format!("after {}, {difference}", action.title())));
             }
         }
         if self.has_reacted(ran, actions) {
             return None;
         }
-        Some(refused_request(ran).map_or(Unfit::Ignored, Unfit::Failed))
+        Some(rejected_request(ran).map_or(Unusable::Ignored, Unusable::Failed))
     }
 }
 
 /// Returns the collections, among `kinds`, in which the custom resource `sample` owns an object.
-async fn owned_kinds<L: Lab>(sample: &Sample, kinds: &BTreeSet<String>, lab: &mut L) -> Vec<Collection> {
+async fn owned_kinds<L: TestEnvironment>(
+    sample: &Sample,
+    kinds: &BTreeSet<String>,
+    environment: &mut L,
+) -> Vec<Collection> {
     let is_sample = |owner: &Value| {
         owner["name"] == sample.object.name && is_resource(text(&owner["kind"]), sample.resource())
     };
     let mut owned: Vec<Collection> = Vec::new();
     for kind in kinds.iter().filter(|_| sample.is_custom) {
         let of = Collection { namespace: sample.object.namespace.clone(), kind: kind.clone() };
-        let objects = lab.read(ApiAction::List { of: of.clone() }).await.unwrap_or_default().objects;
+        let objects = environment.read(ApiAction::List { of: of.clone() }).await.unwrap_or_default().objects;
         if objects.iter().flat_map(|object| items(&object["metadata"]["ownerReferences"])).any(is_sample) {
             owned.push(of);
         }
@@ -282,7 +287,7 @@ async fn owned_kinds<L: Lab>(sample: &Sample, kinds: &BTreeSet<String>, lab: &mu
 }
 
 /// Whether the application has created an object of `resource`, with a `create` or an apply.
-fn has_created(ran: &Ran, resource: &str) -> bool {
+fn has_created(ran: &ExperimentRun, resource: &str) -> bool {
     Requests::of([ran])
         .all()
         .any(|exchange| exchange.status == Some(201) && exchange.request.resource == resource)

@@ -9,8 +9,8 @@ use recoup_model::{
 };
 use serde_json::Value;
 
-use super::{Behaviour, RequestKind, exercise::collection_of, requests::Requests};
-use crate::{Lab, manifests::Workload};
+use super::{Behaviour, RequestType, exercise::collection_of, requests::Requests};
+use crate::{TestEnvironment, manifests::Workload};
 
 /// The lease duration that Kubernetes components use by default. See `LeaderElectionConfig` in
 /// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
@@ -25,7 +25,7 @@ const DURATION_KEYS: [&str; 3] = ["leaseDurationSeconds", "leaseDuration", "ttl"
 pub(crate) struct Election {
     pub lock: Lock,
     /// The request that renews the lock.
-    pub renewal: RequestKind,
+    pub renewal: RequestType,
     /// The longest time between two renewals.
     pub pause: Duration,
     /// The time after the last renewal when another replica may acquire the lock.
@@ -55,20 +55,20 @@ enum Sign {
 }
 
 /// The election of a workload, if it has one.
-pub(super) async fn find<L: Lab>(
+pub(super) async fn find<L: TestEnvironment>(
     workload: &Workload,
     seen: &Behaviour,
     requests: &Requests<'_>,
-    lab: &mut L,
+    environment: &mut L,
 ) -> Option<Election> {
     let all: Vec<&Exchange> = requests.by(workload).collect();
     let mut best: Option<(Sign, Election)> = None;
     for renewal in renewals(&all, seen) {
         let lock = Lock::of(&renewal.request);
-        let kind = RequestKind::of(renewal);
+        let kind = RequestType::of(renewal);
         let object =
             ObjectRef::namespaced(&lock.namespace, &collection_of(&renewal.request).kind, &lock.name);
-        let read = lab.read(ApiAction::Get { object, part: Part::Whole }).await;
+        let read = environment.read(ApiAction::Get { object, part: Part::Whole }).await;
         let stated = read.and_then(|report| stated_duration(&report.found.now?));
         let others = || all.iter().filter(|other| other.by != renewal.by);
         let sign = if lock.is_lease() {
@@ -82,12 +82,12 @@ pub(super) async fn find<L: Lab>(
         } else {
             continue;
         };
-        let pause = seen.regular.get(&kind).map(|rhythm| rhythm.pause);
+        let pause = seen.regular.get(&kind).map(|cadence| cadence.pause);
         let duration = stated.unwrap_or(USUAL_DURATION.max(pause.unwrap_or_default() * RENEWALS));
         let is_work = |other: &&Exchange| {
-            let is_lasting =
-                requests.action_of(other).is_some() || seen.regular.contains_key(&RequestKind::of(other));
-            is_lasting
+            let is_ongoing =
+                requests.action_of(other).is_some() || seen.regular.contains_key(&RequestType::of(other));
+            is_ongoing
                 && other.applied
                 && other.request.is_write()
                 && !other.request.is_bookkeeping()
@@ -110,12 +110,12 @@ fn renewals<'r>(all: &[&'r Exchange], seen: &Behaviour) -> Vec<&'r Exchange> {
     let mut found: Vec<&Exchange> = Vec::new();
     for exchange in all.iter().rev().filter(|exchange| exchange.applied && exchange.request.is_write()) {
         let lock = Lock::of(&exchange.request);
-        let kind = RequestKind::of(exchange);
-        let is_kept = seen.regular.get(&kind).map_or(lock.is_lease(), |rhythm| rhythm.senders == 1);
+        let kind = RequestType::of(exchange);
+        let is_renewed = seen.regular.get(&kind).map_or(lock.is_lease(), |cadence| cadence.senders == 1);
         // An object that is named after its writer, such as a node's Lease, is a heartbeat and not a lock.
         let is_of_node = !exchange.by.node.is_empty() && lock.name.contains(&exchange.by.node);
         let is_shared = !kind.name.is_empty() && !lock.namespace.is_empty() && !is_of_node;
-        if is_kept && is_shared && !found.iter().any(|known| lock.is_subject_of(&known.request)) {
+        if is_renewed && is_shared && !found.iter().any(|known| lock.is_subject_of(&known.request)) {
             found.push(exchange);
         }
     }

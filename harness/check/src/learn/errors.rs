@@ -9,7 +9,7 @@ use std::{
 use jiff::Timestamp;
 
 use super::requests::Requests;
-use crate::{LogLine, Ran};
+use crate::{ExperimentRun, LogLine};
 
 /// The message that controller-runtime logs when `Reconcile` returns an error. See `reconcileHandler` in
 /// <https://github.com/kubernetes-sigs/controller-runtime/blob/v0.22.4/pkg/internal/controller/controller.go>.
@@ -37,11 +37,11 @@ pub(super) struct Failing {
 
 impl Failing {
     /// Looks for a request that the API server always rejects, or for a sample that is never reconciled.
-    pub fn find(runs: &[Ran], logs: &[LogLine]) -> Option<Failing> {
+    pub fn find(runs: &[ExperimentRun], logs: &[LogLine]) -> Option<Failing> {
         Failing::in_requests(runs).or_else(|| Failing::in_logs(logs, Timestamp::now()))
     }
 
-    fn in_requests(runs: &[Ran]) -> Option<Failing> {
+    fn in_requests(runs: &[ExperimentRun]) -> Option<Failing> {
         let requests = Requests::of(runs);
         let mut by_kind: BTreeMap<String, Vec<_>> = BTreeMap::new();
         for exchange in requests.all().filter(|exchange| !exchange.request.is_bookkeeping()) {

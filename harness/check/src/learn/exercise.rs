@@ -12,12 +12,12 @@ use recoup_model::{
 use super::{
     Control, Stop, Writes,
     expectations::{Disagreement, common, is_of_controller},
-    objection,
+    failure_reason,
     requests::Requests,
     usable,
 };
 use crate::{
-    Knowledge, Lab, Ran,
+    AppModel, ExperimentRun, TestEnvironment,
     manifests::{Manifest, needs_webhook},
 };
 
@@ -28,7 +28,7 @@ const ACTION_LIMIT: Span = Span::seconds(75);
 const VARIATION_LIMIT: Span = Span::seconds(15);
 
 /// The maximum number of control runs in which two consecutive runs must match the expectations.
-const MOST_CONTROLS: usize = 5;
+const MAX_CONTROLS: usize = 5;
 
 /// Returns the collection that `request` targets.
 pub(super) fn collection_of(request: &ApiRequest) -> Collection {
@@ -38,7 +38,7 @@ pub(super) fn collection_of(request: &ApiRequest) -> Collection {
     }
 }
 
-impl Knowledge {
+impl AppModel {
     /// A run of these actions without faults.
     pub(crate) fn exercising(&self, id: &str, actions: Vec<ExerciseAction>) -> Plan {
         let records = self.written.iter().cloned().collect();
@@ -72,15 +72,18 @@ impl Knowledge {
     }
 
     /// Runs the file's exercise once.
-    pub(super) async fn try_written_exercise<L: Lab>(&mut self, lab: &mut L) -> Result<Ran, Stop<L::Error>> {
-        lab.say("testing whether the application reacts to the exercise");
-        let ran = usable(lab.run(self.exercising("learn/exercise", self.exercise.clone())).await?)?;
+    pub(super) async fn try_written_exercise<L: TestEnvironment>(
+        &mut self,
+        environment: &mut L,
+    ) -> Result<ExperimentRun, Stop<L::Error>> {
+        environment.say("testing whether the application reacts to the exercise");
+        let ran = usable(environment.run(self.exercising("learn/exercise", self.exercise.clone())).await?)?;
         let has_reacted = self.has_reacted(&ran, &self.exercise);
         self.only_admits = !has_reacted
-            && refused_request(&ran).is_none()
+            && rejected_request(&ran).is_none()
             && self.exercise.iter().filter_map(ExerciseAction::created).any(|object| self.admits(&object));
         if !has_reacted && !self.only_admits {
-            self.doubt(
+            self.mark_inconclusive(
                 "the application changed no object in response to the exercise, so the exercise \
                 tests nothing; make `spec.exercise` act on a kind that the application watches"
                     .to_owned(),
@@ -91,7 +94,7 @@ impl Knowledge {
     }
 
     /// Returns the collections to which the application wrote in response to an action.
-    pub(super) fn written_in(&self, ran: &Ran) -> BTreeSet<Collection> {
+    pub(super) fn written_in(&self, ran: &ExperimentRun) -> BTreeSet<Collection> {
         let requests = Requests::of([ran]);
         let reactions =
             self.workloads.iter().flat_map(|(workload, seen)| seen.reactions(workload, &requests));
@@ -103,7 +106,7 @@ impl Knowledge {
     }
 
     /// Whether the application wrote an object, or the status or finalizers of a custom resource changed.
-    pub(super) fn has_reacted(&self, ran: &Ran, actions: &[ExerciseAction]) -> bool {
+    pub(super) fn has_reacted(&self, ran: &ExperimentRun, actions: &[ExerciseAction]) -> bool {
         let is_built_in = |action: &ExerciseAction| {
             action.copy.as_ref().is_some_and(|copy| {
                 self.samples.iter().any(|sample| sample.object == copy.of && !sample.is_custom)
@@ -119,25 +122,28 @@ impl Knowledge {
 
     /// Runs the exercise twice to learn its expectations, and then until two consecutive runs meet them.
     /// Returns the runs. `runs` may hold a first run that the caller already made.
-    pub(super) async fn learn_consequences<L: Lab>(
+    pub(super) async fn learn_consequences<L: TestEnvironment>(
         &mut self,
-        mut runs: Vec<Ran>,
-        lab: &mut L,
-    ) -> Result<Vec<Ran>, Stop<L::Error>> {
+        mut runs: Vec<ExperimentRun>,
+        environment: &mut L,
+    ) -> Result<Vec<ExperimentRun>, Stop<L::Error>> {
         let mut number = runs.len();
         while runs.len() < 2 {
             number += 1;
             let id = self.learning_id(&format!("objects-{number}"));
-            let ran = lab.run(self.exercising(&id, self.exercise.clone())).await?;
-            if let Some(why) = objection(&ran) {
+            let ran = environment.run(self.exercising(&id, self.exercise.clone())).await?;
+            if let Some(why) = failure_reason(&ran) {
                 return Err(Stop::Problem(disagreement(&why)));
             }
-            if self.doubts.is_empty() && !self.only_admits && !self.has_reacted(&ran, &self.exercise) {
+            if self.inconclusive_reasons.is_empty()
+                && !self.only_admits
+                && !self.has_reacted(&ran, &self.exercise)
+            {
                 return Err(Stop::Problem(disagreement("the application did not react to the exercise")));
             }
             self.note_latency(&ran);
             let written = self.written_in(&ran);
-            if written.is_subset(&self.written) || number > MOST_CONTROLS {
+            if written.is_subset(&self.written) || number > MAX_CONTROLS {
                 runs.push(ran);
             } else {
                 // The runs so far have not listed these objects, so nothing could be expected of them.
@@ -149,10 +155,10 @@ impl Knowledge {
             .map_err(|why| Stop::Problem(disagreement(&why.to_string())))?;
         runs.iter().for_each(|ran| self.note_races(ran));
         self.tolerate_races();
-        let mut held: Vec<Ran> = Vec::new();
-        for number in 1..=MOST_CONTROLS {
+        let mut held: Vec<ExperimentRun> = Vec::new();
+        for number in 1..=MAX_CONTROLS {
             let id = self.learning_id(&format!("control-{number}"));
-            let ran = lab.run(self.exercising(&id, self.exercise.clone())).await?;
+            let ran = environment.run(self.exercising(&id, self.exercise.clone())).await?;
             self.note_races(&ran);
             self.tolerate_races();
             match self.compare_exercise(&ran) {
@@ -173,7 +179,7 @@ impl Knowledge {
 
     /// Sets each action's expectation to what both runs have in common, unless the Application file specifies
     /// one.
-    fn expect_what_recurs(&mut self, runs: [&Ran; 2]) -> Result<(), Disagreement> {
+    fn expect_what_recurs(&mut self, runs: [&ExperimentRun; 2]) -> Result<(), Disagreement> {
         let requests = Requests::of(runs);
         let mut varying = requests.pods();
         varying.extend(
@@ -187,7 +193,7 @@ impl Knowledge {
             within: ACTION_LIMIT,
             records: self.written.iter().cloned().collect(),
         };
-        let [first, second] = runs.map(Ran::exercises);
+        let [first, second] = runs.map(ExperimentRun::exercises);
         let mut learned = Vec::new();
         for (action, ((first, _), (second, _))) in
             exercise.actions.iter().zip(first.actions(1).zip(second.actions(1)))
@@ -204,7 +210,7 @@ impl Knowledge {
     }
 
     /// Records the requests and reaction times of two runs that were paced like trials.
-    fn note_pace(&mut self, runs: [&Ran; 2], earlier: &Ran) {
+    fn note_pace(&mut self, runs: [&ExperimentRun; 2], earlier: &ExperimentRun) {
         let requests = runs.map(|ran| Requests::of([ran]));
         let earlier = Requests::of([earlier]);
         for (workload, seen) in &mut self.workloads {
@@ -219,11 +225,11 @@ impl Knowledge {
 }
 
 /// Describes the first request that the API server rejected as forbidden or invalid.
-pub(super) fn refused_request(ran: &Ran) -> Option<String> {
+pub(super) fn rejected_request(ran: &ExperimentRun) -> Option<String> {
     let requests = Requests::of([ran]);
     let mut work = requests.all().filter(|exchange| !exchange.request.is_bookkeeping());
-    let refused = work.find(|exchange| matches!(exchange.status, Some(400 | 403 | 422)))?;
-    Some(format!("the API server rejected `{}` with HTTP {}", refused.request, refused.status?))
+    let rejected = work.find(|exchange| matches!(exchange.status, Some(400 | 403 | 422)))?;
+    Some(format!("the API server rejected `{}` with HTTP {}", rejected.request, rejected.status?))
 }
 
 /// The message for an application that worked in one run without faults, but not in another.

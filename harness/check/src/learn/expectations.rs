@@ -13,7 +13,7 @@ use recoup_model::{
 use serde_json::Value;
 
 /// The maximum number of expected fields per object, in addition to its phase and conditions.
-const MOST_FIELDS: usize = 20;
+const MAX_FIELDS: usize = 20;
 
 /// An object had a different phase or different conditions after two runs of an action without faults.
 #[derive(Debug, thiserror::Error)]
@@ -74,7 +74,7 @@ pub(super) fn common(
         if is_acted_on {
             fields.extend(common_goal(object, runs)?);
         } else if is_target && let Some(patch) = &action.patch {
-            fields.extend(taken_back(object, &patch.with, runs));
+            fields.extend(reverted_fields(object, &patch.with, runs));
         }
         let has_stayed =
             |run: &Listings<'_>| run.before.get(object).is_some_and(|old| old.uid == run.now[object].uid);
@@ -103,7 +103,7 @@ pub(super) fn is_of_this_installation(path: &str) -> bool {
 }
 
 /// Returns the patched fields that the application reverted in both runs.
-fn taken_back(object: &ObjectRef, patch: &Value, runs: [Listings<'_>; 2]) -> Fields {
+fn reverted_fields(object: &ObjectRef, patch: &Value, runs: [Listings<'_>; 2]) -> Fields {
     let mut fields = Fields::new();
     for (path, value) in &runs[0].now[object].fields {
         let Some((section, key)) = path.trim_start_matches('.').split_once('.') else { continue };
@@ -159,7 +159,7 @@ fn content(object: &ObjectRef, run: Listings<'_>) -> Fields {
     let expected = changed.into_iter().map(|(path, old, new)| {
         (path.clone(), if new.is_string() { any_new_value(old) } else { new.clone() })
     });
-    expected.take(MOST_FIELDS).collect()
+    expected.take(MAX_FIELDS).collect()
 }
 
 /// Returns the fields, besides phase and conditions, which show that the action's object was reconciled.
@@ -180,7 +180,7 @@ fn progress(object: &ObjectRef, run: Listings<'_>) -> Fields {
         if is_exact && !is_hidden(new) {
             fields.insert(path.clone(), new.clone());
         } else if is_exact
-            || (!digest.is_under_way() && (old.is_none() || !has_better_sign) && fields.len() < MOST_FIELDS)
+            || (!digest.is_under_way() && (old.is_none() || !has_better_sign) && fields.len() < MAX_FIELDS)
         {
             fields.insert(path.clone(), any_new_value(old));
         }
@@ -191,9 +191,9 @@ fn progress(object: &ObjectRef, run: Listings<'_>) -> Fields {
 /// True for a field such as `.status.readyReplicas` that has the name and the value of one in the spec.
 fn follows_spec(digest: &Digest, path: &str, value: &Value) -> bool {
     let name = |path: &str| path.rsplit('.').next().unwrap_or_default().to_lowercase();
-    let mut spec = digest.fields.iter().filter(|(wanted, _)| wanted.starts_with(".spec"));
-    spec.any(|(wanted, its)| {
-        name(path).ends_with(&name(wanted)) && (its == value || (is_hidden(its) && value.is_string()))
+    let mut spec = digest.fields.iter().filter(|(expected, _)| expected.starts_with(".spec"));
+    spec.any(|(expected, its)| {
+        name(path).ends_with(&name(expected)) && (its == value || (is_hidden(its) && value.is_string()))
     })
 }
 

@@ -112,10 +112,10 @@ fn collect(value: &Value, schema: &Value, path: &[String], all: &mut Vec<FieldCh
 
 /// Proposes a new value for a field. Strings that may be sensitive are skipped, because patches are recorded.
 fn another(value: &Value, schema: &Value, path: &[String]) -> Option<(Purpose, Value)> {
-    let whole = path.join(".").to_lowercase();
-    let is_count = COUNTS.iter().any(|end| whole.ends_with(end));
-    let is_reference = REFERENCES.iter().any(|word| whole.contains(word));
-    let is_volume = ["storage", "volume", "persistence", "disk"].iter().any(|word| whole.contains(word));
+    let full_path = path.join(".").to_lowercase();
+    let is_count = COUNTS.iter().any(|end| full_path.ends_with(end));
+    let is_reference = REFERENCES.iter().any(|word| full_path.contains(word));
+    let is_volume = ["storage", "volume", "persistence", "disk"].iter().any(|word| full_path.contains(word));
     match value {
         Value::Null if schema["type"] == "boolean" => Some((Purpose::Switch, true.into())),
         Value::Null if schema["type"] == "integer" && is_count && path.len() == 1 => {
@@ -126,7 +126,7 @@ fn another(value: &Value, schema: &Value, path: &[String]) -> Option<(Purpose, V
             let purpose = if is_count { Purpose::Scale } else { Purpose::Change };
             Some((purpose, number.as_i64()?.checked_add(1)?.into()))
         }
-        Value::String(text) if !is_reference && is_plain_word(&whole, text) => {
+        Value::String(text) if !is_reference && is_plain_word(&full_path, text) => {
             if schema["enum"].is_array() {
                 return Some((
                     Purpose::Change,

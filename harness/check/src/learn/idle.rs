@@ -2,18 +2,18 @@
 //! affects such a controller, so all trials would pass.
 
 use crate::{
-    Knowledge,
+    AppModel,
     manifests::{Manifest, Workload, without_group},
     rbac::{Account, EVERY_RESOURCE},
 };
 
-impl Knowledge {
+impl AppModel {
     /// Makes the check inconclusive if a workload has the RBAC permissions of a controller, but neither
     /// watches nor polls.
-    pub(super) fn doubt_idleness(&mut self) {
+    pub(super) fn flag_inactive_controller(&mut self) {
         let reacts_without_watch = self.follows_nothing() && !self.exercise.is_empty();
         let is_exercised = self.file.spec.exercise.is_some() || reacts_without_watch;
-        if is_exercised || self.unseen.is_some() || !self.doubts.is_empty() {
+        if is_exercised || self.unseen.is_some() || !self.inconclusive_reasons.is_empty() {
             return;
         }
         let manifests = Manifest::all(&self.file.spec.setup);
@@ -21,7 +21,7 @@ impl Knowledge {
         let Some((workload, _)) = idle.find(|(workload, _)| self.should_watch(workload, &manifests)) else {
             return;
         };
-        self.doubt(format!(
+        self.mark_inconclusive(format!(
             "the workload {} has the permissions of a controller but watches nothing, so nothing shows \
              that it works; verify that it can reach the API server and DNS, or set `spec.exercise` in the \
              Application file",
@@ -104,14 +104,14 @@ spec:
     const WILDCARD: (&str, &str) = ("[widgets]", "['*']");
 
     /// The application after some replacements in its text.
-    fn application(edits: &[(&str, &str)]) -> Knowledge {
+    fn application(edits: &[(&str, &str)]) -> AppModel {
         let text = edits.iter().fold(APPLICATION.to_owned(), |text, (from, to)| text.replace(from, to));
-        Knowledge::of(ApplicationFile::load("a.yaml", &text).unwrap(), Ownership::Own).unwrap()
+        AppModel::of(ApplicationFile::load("a.yaml", &text).unwrap(), Ownership::Own).unwrap()
     }
 
-    fn is_doubted(mut known: Knowledge) -> bool {
-        known.doubt_idleness();
-        known.doubts.iter().any(|reason| reason.contains("operator has the permissions"))
+    fn is_inconclusive(mut known: AppModel) -> bool {
+        known.flag_inactive_controller();
+        known.inconclusive_reasons.iter().any(|reason| reason.contains("operator has the permissions"))
     }
 
     #[test]
@@ -122,40 +122,40 @@ spec:
                 serde_json::from_value(json!({"web": {"http": {"service": "a/web", "port": 80}}})).unwrap();
             known
         };
-        assert!(is_doubted(server(&[])));
-        assert!(is_doubted(server(&[WILDCARD])));
-        assert!(is_doubted(server(&[("Role, name: reader", "ClusterRole, name: cluster-admin")])));
-        assert!(!is_doubted(server(&[("[widgets]", "[pods]")])));
-        assert!(!is_doubted(server(&[WILDCARD, ("kind: Widget", "kind: Certificate")])));
+        assert!(is_inconclusive(server(&[])));
+        assert!(is_inconclusive(server(&[WILDCARD])));
+        assert!(is_inconclusive(server(&[("Role, name: reader", "ClusterRole, name: cluster-admin")])));
+        assert!(!is_inconclusive(server(&[("[widgets]", "[pods]")])));
+        assert!(!is_inconclusive(server(&[WILDCARD, ("kind: Widget", "kind: Certificate")])));
     }
 
     #[test]
-    fn a_working_controller_excuses_an_idle_one_only_with_its_kind_or_its_account() {
+    fn a_working_controller_explains_an_idle_one_only_with_its_kind_or_its_account() {
         let beside = |resource: &str, edits: &[(&str, &str)]| {
             let mut known = application(edits);
             let watched = Watched { count: 1, timeout: None, since: Default::default(), is_standing: true };
             known.workloads[1].1.watches.insert(resource.to_owned(), watched);
             known
         };
-        assert!(is_doubted(beside("pods", &[])));
-        assert!(!is_doubted(beside("widgets", &[])));
-        assert!(!is_doubted(beside("pods", &[("AccountName: helper", "AccountName: operator")])));
-        assert!(!is_doubted(beside("pods", &[("[widgets]", "[secrets]")])));
+        assert!(is_inconclusive(beside("pods", &[])));
+        assert!(!is_inconclusive(beside("widgets", &[])));
+        assert!(!is_inconclusive(beside("pods", &[("AccountName: helper", "AccountName: operator")])));
+        assert!(!is_inconclusive(beside("pods", &[("[widgets]", "[secrets]")])));
     }
 
     #[test]
     fn accounts_and_roles_of_other_namespaces_do_not_count() {
-        assert!(is_doubted(application(&[])));
-        assert!(!is_doubted(application(&[("reader, namespace: a", "reader, namespace: b")])));
-        assert!(!is_doubted(application(&[("name: operator}]", "name: operator, namespace: b}]")])));
+        assert!(is_inconclusive(application(&[])));
+        assert!(!is_inconclusive(application(&[("reader, namespace: a", "reader, namespace: b")])));
+        assert!(!is_inconclusive(application(&[("name: operator}]", "name: operator, namespace: b}]")])));
     }
 
     #[test]
     fn a_local_process_must_watch_if_there_is_a_custom_resource() {
         let mut known = application(&[]);
         known.workloads[0].0 = Workload::local("operator");
-        assert!(is_doubted(known.clone()));
+        assert!(is_inconclusive(known.clone()));
         known.samples.clear();
-        assert!(!is_doubted(known));
+        assert!(!is_inconclusive(known));
     }
 }

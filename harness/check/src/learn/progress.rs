@@ -16,7 +16,7 @@ use recoup_model::{
 use serde_json::Value;
 
 use super::{Stop, Writes, usable};
-use crate::{Knowledge, Lab, Ran};
+use crate::{AppModel, ExperimentRun, TestEnvironment};
 
 const ROUND: Span = Span::seconds(10);
 const MAX_ROUNDS: u32 = 30;
@@ -69,28 +69,28 @@ impl PodTimes {
     }
 }
 
-impl Knowledge {
+impl AppModel {
     /// Adds runs without faults until the operands have stopped changing, and learns how long the operator pauses.
-    pub(super) async fn await_operands<L: Lab>(
+    pub(super) async fn await_operands<L: TestEnvironment>(
         &mut self,
-        runs: &mut Vec<Ran>,
-        lab: &mut L,
+        runs: &mut Vec<ExperimentRun>,
+        environment: &mut L,
     ) -> Result<(), Stop<L::Error>> {
-        let mut times = PodTimes::of(&self.operand_pods(lab).await, Timestamp::now());
+        let mut times = PodTimes::of(&self.operand_pods(environment).await, Timestamp::now());
         for round in 1..=MAX_ROUNDS {
             if times.is_idle {
                 break;
             }
             if round == 1 {
-                lab.say("waiting while the operator starts the pods of its samples");
+                environment.say("waiting while the operator starts the pods of its samples");
             }
             let plan = self.without_faults(&format!("learn/start-{round}"), vec![Step::Wait(Wait(ROUND))]);
-            runs.push(usable(lab.run(plan).await?)?);
-            times = PodTimes::of(&self.operand_pods(lab).await, Timestamp::now());
+            runs.push(usable(environment.run(plan).await?)?);
+            times = PodTimes::of(&self.operand_pods(environment).await, Timestamp::now());
         }
         if !times.pause.is_zero() {
             self.startup = times.duration + times.pause;
-            if !self.reports_progress(lab).await {
+            if !self.reports_progress(environment).await {
                 self.pause = times.pause * 3 / 2;
             }
         }
@@ -98,7 +98,7 @@ impl Knowledge {
     }
 
     /// Allows longer pauses if the first writes of a creation are far apart, for example while keys are generated.
-    pub(super) fn note_latency(&mut self, ran: &Ran) {
+    pub(super) fn note_latency(&mut self, ran: &ExperimentRun) {
         let writes = Writes::of(ran, self);
         for (action, (_, stage)) in ran.exercises().actions(1).enumerate() {
             let first =
@@ -115,7 +115,7 @@ impl Knowledge {
         Step::Wait(Wait(Span(self.startup + MIN_PAUSE)))
     }
 
-    async fn operand_pods<L: Lab>(&self, lab: &mut L) -> Vec<Value> {
+    async fn operand_pods<L: TestEnvironment>(&self, environment: &mut L) -> Vec<Value> {
         let namespaces: BTreeSet<&String> = self
             .samples
             .iter()
@@ -125,7 +125,7 @@ impl Knowledge {
         let mut pods: Vec<Value> = Vec::new();
         for namespace in namespaces {
             let of = Collection { namespace: Some(namespace.clone()), kind: "pods".to_owned() };
-            pods.extend(lab.read(ApiAction::List { of }).await.unwrap_or_default().objects);
+            pods.extend(environment.read(ApiAction::List { of }).await.unwrap_or_default().objects);
         }
         let is_of_operator = |pod: &Value| {
             self.workloads.iter().any(|(workload, _)| {
@@ -137,9 +137,10 @@ impl Knowledge {
     }
 
     /// Whether a sample has a phase or conditions, from which recoup can tell that the operator has finished.
-    async fn reports_progress<L: Lab>(&self, lab: &mut L) -> bool {
+    async fn reports_progress<L: TestEnvironment>(&self, environment: &mut L) -> bool {
         for sample in self.samples.iter().filter(|sample| sample.is_custom) {
-            let read = lab.read(ApiAction::Get { object: sample.object.clone(), part: Part::Whole }).await;
+            let read =
+                environment.read(ApiAction::Get { object: sample.object.clone(), part: Part::Whole }).await;
             let live = read.and_then(|report| report.found.now).unwrap_or_default();
             if ["conditions", "phase", "state"].iter().any(|field| !live["status"][field].is_null()) {
                 return true;

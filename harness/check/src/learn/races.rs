@@ -9,7 +9,7 @@ use recoup_model::{
 };
 
 use crate::{
-    Knowledge, Ran,
+    AppModel, ExperimentRun,
     manifests::{is_cheap, without_group},
 };
 
@@ -33,9 +33,9 @@ fn count_owned(objects: &Listing, owner: &ObjectRef, of: &Collection) -> usize {
         .count()
 }
 
-impl Knowledge {
+impl AppModel {
     /// Notes the races in a run without faults. Each prevents a PASS, and gets a trial that should reproduce it.
-    pub(super) fn note_races(&mut self, ran: &Ran) {
+    pub(super) fn note_races(&mut self, ran: &ExperimentRun) {
         for (action, (listings, _)) in ran.exercises().actions(1).enumerate() {
             // A new object may own startup pods and Jobs that were already deleted for the original.
             let mut kinds = self.written.clone();
@@ -57,7 +57,7 @@ impl Knowledge {
         {
             return;
         }
-        self.doubt(format!(
+        self.mark_inconclusive(format!(
             "without any fault, {copy} owned {found} {}, but the sample that it was copied from owned only \
              {normal}",
             without_group(&of.kind)

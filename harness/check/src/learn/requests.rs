@@ -11,7 +11,7 @@ use recoup_model::{
     time::Offset,
 };
 
-use crate::{Ran, manifests::Workload};
+use crate::{ExperimentRun, manifests::Workload};
 
 /// The requests of consecutive runs.
 #[derive(Default)]
@@ -32,7 +32,7 @@ pub(super) struct Requests<'r> {
 }
 
 impl<'r> Requests<'r> {
-    pub fn of(runs: impl IntoIterator<Item = &'r Ran>) -> Requests<'r> {
+    pub fn of(runs: impl IntoIterator<Item = &'r ExperimentRun>) -> Requests<'r> {
         let mut found = Requests::default();
         for ran in runs {
             found.end = ran.result.ended;
@@ -69,7 +69,11 @@ impl<'r> Requests<'r> {
     }
 
     fn is_pod_of(&self, workload: &Workload, pod: &str) -> bool {
-        workload.object.as_ref().zip(self.controllers.get(pod)).is_none_or(|(wanted, found)| wanted == *found)
+        workload
+            .object
+            .as_ref()
+            .zip(self.controllers.get(pod))
+            .is_none_or(|(expected, found)| expected == *found)
     }
 
     /// The requests of `workload`, in the order in which they were sent.

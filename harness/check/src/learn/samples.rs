@@ -14,7 +14,7 @@ use crate::manifests::{Manifest, as_requested, without_group};
 /// The built-in kinds whose copies are input for a controller, rather than a second installation of it.
 const INPUTS: [&str; 5] = ["ConfigMap", "Secret", "Ingress", "Job", "PersistentVolumeClaim"];
 /// The maximum number of fields to try patching on a singleton.
-const MOST_PATCHES: usize = 3;
+const MAX_PATCHES: usize = 3;
 
 /// An object of the manifests.
 #[derive(Clone, Debug)]
@@ -96,7 +96,7 @@ impl Sample {
             changes.retain(|change| {
                 !matches!(change.purpose, Purpose::Grow | Purpose::Unset) && !change.is_in_list()
             });
-            for change in changes.iter().take(MOST_PATCHES) {
+            for change in changes.iter().take(MAX_PATCHES) {
                 ways.push(
                     [&change.new, &change.old]
                         .map(|value| patching(&self.object, change.patch(value)))

@@ -3,13 +3,13 @@
 use std::time::Duration;
 
 use recoup_model::{
-    result::{ExperimentResult, Kind, Measure, Verdict},
+    result::{ExperimentResult, Measure, ReasonKind, Verdict},
     streams::{StreamSpec, Streams},
     suite::{Assertion, Gap},
     time::Span,
 };
 
-use crate::{Knowledge, Lab, catalogue::restart_of, knowledge::RESTART};
+use crate::{AppModel, TestEnvironment, app_model::RESTART, catalogue::restart_of};
 
 /// A candidate may fail for this long after the installation.
 const STARTING: Duration = Duration::from_secs(15);
@@ -18,7 +18,7 @@ const LONGEST_START: Span = Span::seconds(150);
 /// The seconds that the kubelet's restart backoff and a probe period may add to the startup time.
 const BACK_OFF: u64 = 15;
 
-impl Knowledge {
+impl AppModel {
     /// Returns the streams of the Application file and all candidate streams.
     pub(super) fn streams_to_try(&self) -> Streams {
         let mut streams = self.streams.clone();
@@ -37,7 +37,7 @@ impl Knowledge {
     /// Keeps, for each port, the first candidate stream that had no outage after startup.
     pub(super) fn choose_streams(&mut self, result: &ExperimentResult) {
         let started = result.started.plus(STARTING);
-        let answers = |name: &str| {
+        let responses = |name: &str| {
             let mut parts =
                 result.streams.iter().filter(|part| part.name.split('/').next() == Some(name)).peekable();
             parts.peek().is_some()
@@ -48,7 +48,8 @@ impl Knowledge {
         };
         for candidates in std::mem::take(&mut self.candidates) {
             let mut ways = candidates.ways.into_iter().enumerate();
-            if let Some((_, way)) = ways.find(|(number, _)| answers(&format!("{}-{number}", candidates.name)))
+            if let Some((_, way)) =
+                ways.find(|(number, _)| responses(&format!("{}-{number}", candidates.name)))
             {
                 self.streams.insert(candidates.name, way);
             }
@@ -57,7 +58,10 @@ impl Knowledge {
 
     /// Measures the downtime of a restart on a healthy cluster, unless the Application file sets a limit.
     /// Trials that kill containers then allow that downtime plus [`BACK_OFF`].
-    pub(super) async fn time_restart<L: Lab>(&mut self, lab: &mut L) -> Result<(), L::Error> {
+    pub(super) async fn time_restart<L: TestEnvironment>(
+        &mut self,
+        environment: &mut L,
+    ) -> Result<(), L::Error> {
         let stated = self.file.spec.assertions.iter().filter_map(|assertion| match assertion {
             Assertion::Gap(gap) => gap.restart,
             _ => None,
@@ -69,20 +73,20 @@ impl Knowledge {
         if self.served().next().is_none() || self.workloads.iter().any(|(workload, _)| workload.is_local) {
             return Ok(());
         }
-        lab.say("restarting the application's containers to measure their startup time");
+        environment.say("restarting the application's containers to measure their startup time");
         let steps = self.workloads.iter().map(|(workload, _)| restart_of(workload)).collect();
         let mut plan = self.plan("learn/restart".to_owned(), steps, self.streams.clone());
         plan.hypothesis = format!("{} serves again after a restart.", self.name());
         plan.assertions =
             self.served().map(|stream| Assertion::Gap(Gap::at_most(stream, LONGEST_START))).collect();
         plan.observe = LONGEST_START;
-        let result = lab.run(self.screening(plan, false)).await?.result;
+        let result = environment.run(self.first_pass(plan, false)).await?.result;
         if result.verdict > Verdict::Skipped {
             // The restart trial will report the failure.
-            lab.reinstall("the application did not recover from a restart");
+            environment.reinstall("the application did not recover from a restart");
             return Ok(());
         }
-        let gaps = result.assertions.iter().filter(|assertion| assertion.kind() == Kind::Gap);
+        let gaps = result.assertions.iter().filter(|assertion| assertion.kind() == ReasonKind::Gap);
         let outages = gaps.filter_map(|gap| match gap.measure? {
             Measure::Measured { value, .. } => Some(value),
             _ => None,

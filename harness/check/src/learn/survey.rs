@@ -8,12 +8,12 @@ use recoup_model::{
     time::Span,
 };
 
-use super::{fields::FieldChange, objection, requests::Requests, samples::patching, variations::Target};
-use crate::{Knowledge, Lab, Ran};
+use super::{failure_reason, fields::FieldChange, requests::Requests, samples::patching, variations::Target};
+use crate::{AppModel, ExperimentRun, TestEnvironment};
 
 /// The verbs and resources that some actions make the application write.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reach(BTreeSet<Write>);
+pub(crate) struct WriteCoverage(BTreeSet<Write>);
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Write {
@@ -23,13 +23,13 @@ struct Write {
     follows_change: bool,
 }
 
-impl Reach {
+impl WriteCoverage {
     /// Whether `self` contains a write that `other` lacks.
-    pub fn exceeds(&self, other: &Reach) -> bool {
+    pub fn exceeds(&self, other: &WriteCoverage) -> bool {
         !self.0.is_subset(&other.0)
     }
 
-    pub fn add(&mut self, other: Reach) {
+    pub fn add(&mut self, other: WriteCoverage) {
         self.0.extend(other.0);
     }
 }
@@ -43,12 +43,12 @@ pub(crate) fn verb_of(action: &ExerciseAction) -> &'static str {
     }
 }
 
-impl Knowledge {
+impl AppModel {
     /// The writes of the learned exercise.
-    pub(crate) fn reach(&self) -> Reach {
+    pub(crate) fn reach(&self) -> WriteCoverage {
         let writes =
             self.behaviours().flat_map(|seen| &seen.exercised).filter(|request| request.kind.is_write());
-        Reach(
+        WriteCoverage(
             writes
                 .map(|request| Write {
                     operation: request.kind.operation(),
@@ -59,14 +59,19 @@ impl Knowledge {
     }
 
     /// The writes in `range` of a run of `actions`. Whether a status is written often depends on timing, so that is omitted.
-    pub(super) fn reach_in(&self, ran: &Ran, actions: &[ExerciseAction], range: Range<usize>) -> Reach {
+    pub(super) fn reach_in(
+        &self,
+        ran: &ExperimentRun,
+        actions: &[ExerciseAction],
+        range: Range<usize>,
+    ) -> WriteCoverage {
         let requests = Requests::of([ran]);
         let reactions =
             self.workloads.iter().flat_map(|(workload, seen)| seen.reactions(workload, &requests));
         let writes = reactions.filter(|(action, exchange)| {
             range.contains(action) && exchange.request.is_write() && exchange.request.subresource != "status"
         });
-        Reach(
+        WriteCoverage(
             writes
                 .map(|(action, exchange)| Write {
                     operation: exchange.request.kind(),
@@ -90,13 +95,13 @@ impl Knowledge {
 
     /// Applies and reverts each change in one quick run, and returns the set to which each belongs. If the run fails, the
     /// result has only the changes before the failure.
-    pub(super) async fn survey<L: Lab>(
+    pub(super) async fn survey<L: TestEnvironment>(
         &self,
         target: Target<'_>,
         changes: &[FieldChange],
-        lab: &mut L,
+        environment: &mut L,
     ) -> Result<Vec<TrialSet>, L::Error> {
-        lab.say(&format!(
+        environment.say(&format!(
             "testing {} changes to {} to find those that trigger new API requests",
             changes.len(),
             target.object()
@@ -109,13 +114,13 @@ impl Knowledge {
         });
         let all = target.variation("survey", String::new(), own.collect());
         let mut plan = self.exercising(&format!("learn/{}", all.name), all.actions.clone());
-        plan.screening.iter_mut().for_each(|screening| screening.quiet = Span(self.time_to_reconcile()));
-        let ran = lab.run(plan).await?;
-        if objection(&ran).is_some() || !target.is_copy {
-            lab.reinstall("a sample was modified");
+        plan.first_pass.iter_mut().for_each(|first_pass| first_pass.quiet = Span(self.time_to_reconcile()));
+        let ran = environment.run(plan).await?;
+        if failure_reason(&ran).is_some() || !target.is_copy {
+            environment.reinstall("a sample was modified");
         }
         let done = ran.exercises().actions(1).count();
-        let mut reached = Reach::default();
+        let mut reached = WriteCoverage::default();
         let set_of = |start: usize| {
             let reach = self.reach_in(&ran, &all.actions, start..start + 2);
             let set = if reach.exceeds(&reached) { TrialSet::Required } else { TrialSet::Extended };

@@ -15,53 +15,55 @@ use recoup_model::{
     time::Span,
 };
 
-use super::{Behaviour, RequestKind, Stop, exercise::collection_of, requests::Requests, usable};
-use crate::{Knowledge, Lab, Ran, manifests::without_group};
+use super::{Behaviour, RequestType, Stop, exercise::collection_of, requests::Requests, usable};
+use crate::{AppModel, ExperimentRun, TestEnvironment, manifests::without_group};
 
 /// The kinds that hold data and settings.
 const STORES: [&str; 3] = ["secrets", "configmaps", "persistentvolumeclaims"];
 /// The kinds whose objects come, go and change with the pods.
-const FLEETING: [&str; 7] = ["pods", "jobs", "endpoints", "endpointslices", "nodes", "leases", "events"];
+const EPHEMERAL_KINDS: [&str; 7] =
+    ["pods", "jobs", "endpoints", "endpointslices", "nodes", "leases", "events"];
 
 /// The listings of a run's assertion `unchanged`.
-pub(super) fn listings(ran: &Ran) -> impl Iterator<Item = &Listing> {
+pub(super) fn listings(ran: &ExperimentRun) -> impl Iterator<Item = &Listing> {
     ran.records.iter().filter_map(|record| match &record.event {
         Event::ObjectsListed { objects, .. } => Some(objects),
         _ => None,
     })
 }
 
-impl Knowledge {
+impl AppModel {
     pub(crate) fn untouched_assertion(&self, within: Span) -> Option<Assertion> {
         Some(Assertion::Unchanged(Unchanged { within, ..self.untouched.clone()? }))
     }
 
     /// Selects the collections to compare: the [`STORES`] in the application's namespaces, and the kinds that
     /// the exercise or the application writes. Collections that recoup cannot list are skipped.
-    pub(super) async fn choose_untouched<L: Lab>(&mut self, lab: &mut L) {
+    pub(super) async fn choose_untouched<L: TestEnvironment>(&mut self, environment: &mut L) {
         let acted_on: Vec<ObjectRef> =
             self.exercise.iter().chain(&self.proposal).filter_map(ExerciseAction::object).collect();
-        let mut wanted: BTreeSet<Collection> =
+        let mut expected: BTreeSet<Collection> =
             acted_on.iter().map(Collection::of).chain(self.written.clone()).collect();
         let mut namespaces: BTreeSet<String> =
-            wanted.iter().filter_map(|collection| collection.namespace.clone()).collect();
+            expected.iter().filter_map(|collection| collection.namespace.clone()).collect();
         namespaces.extend(self.workloads.iter().map(|(workload, _)| workload.pods.namespace.clone()));
         // A local process has no namespace.
         namespaces.remove("");
         for namespace in namespaces {
-            wanted.extend(
+            expected.extend(
                 STORES.map(|kind| Collection { namespace: Some(namespace.clone()), kind: kind.to_owned() }),
             );
         }
         // The children of a deleted sample are recreated, possibly under different names.
         if self.exercise.iter().any(|action| action.brought_back().is_some()) {
-            wanted.retain(|collection| !self.written.contains(collection));
+            expected.retain(|collection| !self.written.contains(collection));
         }
         let mut of = Vec::new();
-        for collection in
-            wanted.into_iter().filter(|collection| !FLEETING.contains(&without_group(&collection.kind)))
+        for collection in expected
+            .into_iter()
+            .filter(|collection| !EPHEMERAL_KINDS.contains(&without_group(&collection.kind)))
         {
-            let listed = lab.read(ApiAction::List { of: collection.clone() }).await;
+            let listed = environment.read(ApiAction::List { of: collection.clone() }).await;
             if listed.is_some_and(|report| !report.objects.is_empty()) {
                 of.push(collection);
             }
@@ -71,21 +73,24 @@ impl Knowledge {
     }
 
     /// Observes an application without an exercise until each periodic request has occurred once more.
-    pub(super) async fn observe_untouched<L: Lab>(&self, lab: &mut L) -> Result<Ran, Stop<L::Error>> {
+    pub(super) async fn observe_untouched<L: TestEnvironment>(
+        &self,
+        environment: &mut L,
+    ) -> Result<ExperimentRun, Stop<L::Error>> {
         let pauses =
-            self.behaviours().flat_map(|seen| seen.regular.values()).map(|rhythm| Span(rhythm.pause));
+            self.behaviours().flat_map(|seen| seen.regular.values()).map(|cadence| Span(cadence.pause));
         let wait = pauses.fold(Span::seconds(3), Span::max);
-        usable(lab.run(self.without_faults("learn/objects", vec![Step::Wait(Wait(wait))])).await?)
+        usable(environment.run(self.without_faults("learn/objects", vec![Step::Wait(Wait(wait))])).await?)
     }
 
     /// Exempts the objects that the application writes periodically, and those that changed in runs without
     /// faults.
-    pub(super) fn except_what_varies(&mut self, runs: &[Ran], requests: &Requests<'_>) {
+    pub(super) fn except_what_varies(&mut self, runs: &[ExperimentRun], requests: &Requests<'_>) {
         let mut varying = Vec::new();
         for write in
             requests.all().filter(|exchange| exchange.request.is_write() && !exchange.request.name.is_empty())
         {
-            if self.behaviours().any(|seen: &Behaviour| seen.regular.contains_key(&RequestKind::of(write))) {
+            if self.behaviours().any(|seen: &Behaviour| seen.regular.contains_key(&RequestType::of(write))) {
                 let Collection { namespace, kind } = collection_of(&write.request);
                 varying.push(ObjectRef { namespace, kind, name: write.request.name.clone() });
             }
@@ -97,7 +102,7 @@ impl Knowledge {
     }
 
     /// Exempts the objects that differ between the listings of `runs`. Returns whether there were any.
-    pub(super) fn except_changes(&mut self, runs: &[Ran]) -> bool {
+    pub(super) fn except_changes(&mut self, runs: &[ExperimentRun]) -> bool {
         let Some(untouched) = &self.untouched else { return false };
         let all: Vec<&Listing> = runs.iter().flat_map(listings).collect();
         let differences: Vec<Difference> =
@@ -119,7 +124,7 @@ impl Knowledge {
 
     /// Lists the objects that are named after a copy and outlived it, such as the PVC of an additional
     /// replica. The next copy adopts them, so the application may change them.
-    pub(crate) async fn leftovers<L: Lab>(&self, lab: &mut L) -> Vec<ObjectRef> {
+    pub(crate) async fn leftovers<L: TestEnvironment>(&self, environment: &mut L) -> Vec<ObjectRef> {
         let copies: Vec<ObjectRef> = self
             .exercise
             .iter()
@@ -128,7 +133,8 @@ impl Knowledge {
             .collect();
         let mut found: Vec<ObjectRef> = Vec::new();
         for of in self.untouched.iter().flat_map(|untouched| &untouched.of) {
-            let listed = lab.read(ApiAction::List { of: of.clone() }).await.unwrap_or_default().objects;
+            let listed =
+                environment.read(ApiAction::List { of: of.clone() }).await.unwrap_or_default().objects;
             let names = listed.iter().filter_map(|object| object["metadata"]["name"].as_str());
             let of_copies = names.filter(|name| {
                 copies.iter().any(|copy| copy.name.ends_with("-copy") && name.contains(&copy.name))

@@ -22,14 +22,14 @@ use super::{
     samples::{deleting, patching},
 };
 use crate::{
-    Knowledge, Lab, Ownership,
+    AppModel, Ownership, TestEnvironment,
     manifests::{Manifest, spec_schema, without_group},
 };
 
 /// The maximum number of variations per sample and purpose.
-const MOST_ALIKE: usize = 3;
+const MAX_ALIKE: usize = 3;
 /// The maximum number of changes per sample that are validated with a server-side dry run.
-const MOST_DRY_RUNS: usize = 120;
+const MAX_DRY_RUNS: usize = 120;
 /// The maximum number of changes per sample and purpose in a survey.
 const MAX_SURVEYED: usize = 10;
 
@@ -111,14 +111,14 @@ fn short(object: &ObjectRef) -> String {
     format!("{}/{}", without_group(&object.kind), object.name)
 }
 
-impl Knowledge {
+impl AppModel {
     /// Returns the variations of the exercised samples. Each type of variation comes once before any type
     /// comes twice.
     /// Only resources for which `is_selected` holds get a survey of their fields.
-    pub(crate) async fn variations<L: Lab>(
+    pub(crate) async fn variations<L: TestEnvironment>(
         &self,
         is_selected: impl Fn(&str) -> bool,
-        lab: &mut L,
+        environment: &mut L,
     ) -> Result<Vec<Variation>, L::Error> {
         if self.ownership == Ownership::Foreign || self.unseen.is_some() || self.only_admits {
             return Ok(Vec::new());
@@ -137,11 +137,12 @@ impl Knowledge {
             if creation.is_none() && !is_singleton {
                 continue;
             }
-            let read = lab.read(ApiAction::Get { object: sample.object.clone(), part: Part::Whole }).await;
+            let read =
+                environment.read(ApiAction::Get { object: sample.object.clone(), part: Part::Whole }).await;
             let Some(live) = read.and_then(|report| report.found.now) else { continue };
             let target =
                 Target { sample, is_copy: creation.is_some_and(|action| action.brought_back().is_none()) };
-            groups.extend(self.of_fields(target, &live, is_selected(sample.resource()), lab).await?);
+            groups.extend(self.of_fields(target, &live, is_selected(sample.resource()), environment).await?);
             let title = format!("deleting and recreating {}", short(&target.object()));
             if target.is_copy {
                 groups.push(vec![target.variation(
@@ -162,12 +163,12 @@ impl Knowledge {
     }
 
     /// The changes that the API server and the webhooks accept, grouped by their purposes.
-    async fn of_fields<L: Lab>(
+    async fn of_fields<L: TestEnvironment>(
         &self,
         target: Target<'_>,
         live: &Value,
         may_survey: bool,
-        lab: &mut L,
+        environment: &mut L,
     ) -> Result<Vec<Vec<Variation>>, L::Error> {
         let sample = target.sample;
         let manifests = Manifest::all(&self.file.spec.setup);
@@ -177,12 +178,12 @@ impl Knowledge {
             let alike = accepted.iter().filter(|other| other.purpose == change.purpose).count();
             // A change to the original must be revertible with a merge patch.
             let is_possible = target.is_copy || !(change.purpose == Purpose::Grow || change.is_in_list());
-            if !is_possible || alike == MAX_SURVEYED || dry_runs == MOST_DRY_RUNS {
+            if !is_possible || alike == MAX_SURVEYED || dry_runs == MAX_DRY_RUNS {
                 continue;
             }
             dry_runs += 1;
             let patch = PatchObject { object: sample.object.clone(), with: change.patch(&change.new) };
-            let after = lab.read(patch.request(true)).await.and_then(|report| report.found.after);
+            let after = environment.read(patch.request(true)).await.and_then(|report| report.found.after);
             if after.is_some_and(|after| after["spec"] != live["spec"]) {
                 accepted.push(change);
             }
@@ -191,14 +192,16 @@ impl Knowledge {
         let first_surveyed = accepted.partition_point(|change| change.purpose < Purpose::Switch);
         let mut sets: Vec<Option<TrialSet>> = vec![None; first_surveyed];
         if may_survey && self.pause <= SLOW_RECONCILE && accepted.len() - first_surveyed > 1 {
-            sets.extend(self.survey(target, &accepted[first_surveyed..], lab).await?.into_iter().map(Some));
+            sets.extend(
+                self.survey(target, &accepted[first_surveyed..], environment).await?.into_iter().map(Some),
+            );
         }
         let mut sets = sets.into_iter();
         let mut groups: Vec<Vec<Variation>> = Vec::new();
         for alike in accepted.chunk_by(|change, next| change.purpose == next.purpose) {
             let kept = alike.iter().enumerate().filter_map(|(index, change)| {
                 let set = sets.next().flatten();
-                (index < MOST_ALIKE || set == Some(TrialSet::Required))
+                (index < MAX_ALIKE || set == Some(TrialSet::Required))
                     .then(|| Variation { set: set.unwrap_or_default(), ..of_field(target, change) })
             });
             groups.push(kept.collect());
@@ -235,7 +238,7 @@ impl Knowledge {
                 ));
             }
         }
-        [deletions, changes].map(|group| group.into_iter().take(MOST_ALIKE).collect())
+        [deletions, changes].map(|group| group.into_iter().take(MAX_ALIKE).collect())
     }
 
     /// Returns variations that edit the ConfigMaps and Secrets that `sample` references.
@@ -253,7 +256,7 @@ impl Knowledge {
                 input.editing()?,
             ))
         };
-        self.samples.iter().filter(is_input).filter_map(editing).take(MOST_ALIKE).collect()
+        self.samples.iter().filter(is_input).filter_map(editing).take(MAX_ALIKE).collect()
     }
 
     pub(super) fn watches(&self, resource: &str) -> bool {

@@ -4,32 +4,33 @@ use std::time::Duration;
 
 use recoup_model::{cluster::digest::Digest, faults::ExerciseAction};
 
-use super::{Reach, Stop, Variation, exercise::refused_request, objection, requests::Requests};
-use crate::{Knowledge, Lab, Ran, manifests::is_resource};
+use super::{Stop, Variation, WriteCoverage, exercise::rejected_request, failure_reason, requests::Requests};
+use crate::{AppModel, ExperimentRun, TestEnvironment, manifests::is_resource};
 
-impl Knowledge {
+impl AppModel {
     /// Returns the model with `variation` as its exercise. [`Stop::Problem`] skips only this variation.
     /// Returns `None` after the first run if `is_needed` rejects the variation's writes.
-    pub(crate) async fn learn_variation<L: Lab>(
+    pub(crate) async fn learn_variation<L: TestEnvironment>(
         &mut self,
         variation: &Variation,
-        is_needed: impl Fn(&Reach) -> bool,
-        lab: &mut L,
-    ) -> Result<Option<(Knowledge, Reach)>, Stop<L::Error>> {
+        is_needed: impl Fn(&WriteCoverage) -> bool,
+        environment: &mut L,
+    ) -> Result<Option<(AppModel, WriteCoverage)>, Stop<L::Error>> {
         let mut varied = self.clone();
         varied.exercise.clone_from(&variation.actions);
         varied.variation = Some(variation.clone());
         varied.untouched = None;
         varied.content.clear();
         varied.races.clear();
-        let first =
-            lab.run(varied.exercising(&varied.learning_id("trying"), variation.actions.clone())).await?;
-        if let Some(why) = objection(&first) {
-            lab.reinstall("an exercise failed");
+        let first = environment
+            .run(varied.exercising(&varied.learning_id("trying"), variation.actions.clone()))
+            .await?;
+        if let Some(why) = failure_reason(&first) {
+            environment.reinstall("an exercise failed");
             return Err(Stop::Problem(format!("without any fault, {why}")));
         }
-        if let Some(why) = self.unfitness_of(variation, &first) {
-            return Err(Stop::Problem(refused_request(&first).unwrap_or_else(|| why.to_owned())));
+        if let Some(why) = self.why_variation_unusable(variation, &first) {
+            return Err(Stop::Problem(rejected_request(&first).unwrap_or_else(|| why.to_owned())));
         }
         let reach = self.reach_in(&first, &variation.actions, variation.own.clone());
         if !is_needed(&reach) {
@@ -38,11 +39,11 @@ impl Knowledge {
         varied.written.extend(self.written_in(&first));
         // Reuse the first run if it listed all written kinds, because it shows what differs on first use.
         let earlier = if varied.written == self.written { vec![first] } else { Vec::new() };
-        let learned = varied.learn_consequences(earlier, lab).await;
+        let learned = varied.learn_consequences(earlier, environment).await;
         // A duplicate without a fault prevents a PASS, even if the variation turns out to be unusable.
-        self.doubts.clone_from(&varied.doubts);
-        let runs = learned.inspect_err(|_| lab.reinstall("an exercise failed"))?;
-        varied.choose_untouched(lab).await;
+        self.inconclusive_reasons.clone_from(&varied.inconclusive_reasons);
+        let runs = learned.inspect_err(|_| environment.reinstall("an exercise failed"))?;
+        varied.choose_untouched(environment).await;
         varied.except(self.untouched.iter().flat_map(|untouched| untouched.except.clone()).collect());
         varied.except_what_varies(&runs, &Requests::of(&runs));
         Ok(Some((varied, reach)))
@@ -53,7 +54,7 @@ impl Knowledge {
         Duration::from_secs(20) + self.reaction * 8
     }
 
-    fn unfitness_of(&self, variation: &Variation, ran: &Ran) -> Option<&'static str> {
+    fn why_variation_unusable(&self, variation: &Variation, ran: &ExperimentRun) -> Option<&'static str> {
         let object = variation.actions.first().and_then(ExerciseAction::object)?;
         // Many controllers record every change in the status, which alone is not a reaction.
         let writes_others = self.written.iter().any(|collection| collection.kind != object.kind);

@@ -4,20 +4,20 @@ use std::collections::BTreeMap;
 
 use recoup_model::record::request::Exchange;
 
-use super::{RequestKind, requests::Requests};
-use crate::{Knowledge, Ran};
+use super::{RequestType, requests::Requests};
+use crate::{AppModel, ExperimentRun};
 
 /// The writes by action index, in the order in which they were sent. Failed writes are included.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Writes(BTreeMap<usize, Vec<Exchange>>);
 
 impl Writes {
-    pub fn of(ran: &Ran, known: &Knowledge) -> Writes {
+    pub fn of(ran: &ExperimentRun, known: &AppModel) -> Writes {
         let requests = Requests::of([ran]);
         let mut writes = Writes::default();
         for exchange in requests.all() {
             let is_regular =
-                known.behaviours().any(|seen| seen.regular.contains_key(&RequestKind::of(exchange)));
+                known.behaviours().any(|seen| seen.regular.contains_key(&RequestType::of(exchange)));
             if exchange.request.is_write()
                 && !exchange.request.is_bookkeeping()
                 && !is_regular

@@ -1,7 +1,7 @@
 //! Confirms findings. A symptom must appear again on a fresh installation, and must not appear without the
 //! fault.
 
-use recoup_judge::HarmKind;
+use recoup_judge::SymptomKind;
 use recoup_model::{
     faults::Difference,
     plan::Plan,
@@ -11,28 +11,28 @@ use recoup_model::{
 
 use super::{
     explanation::{compare_writes, log_lines},
-    job::Job,
-    naming::NamedHarm,
-    outcome::Outcome,
-    schedule::Suspicion,
+    job::CheckWorker,
+    naming::NamedSymptom,
+    outcome::TrialVerdict,
+    schedule::PendingConfirmation,
     story,
 };
 use crate::{
-    Lab, Ran,
+    ExperimentRun, TestEnvironment,
+    app_model::{is_about, with_short_names},
     files::suite_text,
-    knowledge::{is_about, with_short_names},
     learn::Control,
     trial::Trial,
 };
 
 /// The maximum number of confirmation runs per trial.
-const MOST_CONFIRMATIONS: u32 = 3;
+const MAX_CONFIRMATIONS: u32 = 3;
 /// An unconfirmed symptom is dropped after this many confirmation runs without it.
 const CLEARED: u32 = 2;
 
 /// A symptom that was seen once and is not confirmed yet.
-struct Suspect {
-    harm: NamedHarm,
+struct UnconfirmedSymptom {
+    symptom: NamedSymptom,
     /// The number of confirmation runs that did not show the symptom.
     absent: u32,
     /// Whether a run without the fault also showed the symptom.
@@ -49,86 +49,86 @@ enum Confirmation {
     Undecided(String),
 }
 
-fn evidence_of(harms: &[NamedHarm]) -> String {
-    let mut all: Vec<String> = harms.iter().map(NamedHarm::evidence).collect();
+fn evidence_of(symptoms: &[NamedSymptom]) -> String {
+    let mut all: Vec<String> = symptoms.iter().map(NamedSymptom::evidence).collect();
     all.dedup();
     all.join("; ")
 }
 
-impl<L: Lab> Job<'_, L> {
+impl<L: TestEnvironment> CheckWorker<'_, L> {
     /// Records the symptoms of a first pass that belong to known findings, and queues the others for
     /// confirmation. Returns a reason if the first pass must be repeated.
-    pub(super) fn suspect(
+    pub(super) fn unconfirmed(
         &self,
         trial: &Trial,
-        harms: Vec<NamedHarm>,
+        symptoms: Vec<NamedSymptom>,
         open: Option<String>,
-        ran: &Ran,
+        ran: &ExperimentRun,
     ) -> Option<String> {
         let experiment = ran.result.id.clone();
-        let needs_reference = trial.differs_only_in_content(ran, self.board.borrow().known_for(trial));
+        let needs_reference = trial.differs_only_in_content(ran, self.state.borrow().known_for(trial));
         let trial = &Trial { needs_reference, ..trial.clone() };
         let mut findings = Vec::new();
-        for harm in &harms {
-            let draft = self.draft(trial, harm, &experiment);
-            if !self.file_if_known(trial, harm, &draft) {
+        for symptom in &symptoms {
+            let draft = self.draft(trial, symptom, &experiment);
+            if !self.file_if_known(trial, symptom, &draft) {
                 if findings.is_empty() {
-                    self.lab.say(&format!("  unconfirmed finding: {}", draft.evidence));
+                    self.environment.say(&format!("  unconfirmed finding: {}", draft.evidence));
                 }
                 findings.push(draft.name);
             }
         }
-        self.board.borrow_mut().schedule.postpone(&trial.cause);
-        let suspicion = Suspicion { trial: trial.clone(), harms, findings, experiment, open };
-        if suspicion.findings.is_empty() {
-            return self.conclude_harmful(&suspicion);
+        self.state.borrow_mut().schedule.postpone(&trial.cause);
+        let pending = PendingConfirmation { trial: trial.clone(), symptoms, findings, experiment, open };
+        if pending.findings.is_empty() {
+            return self.conclude_failed(&pending);
         }
         self.conclude(
             trial,
             TrialOutcome::Undecided,
-            format!("{}; no confirmation run completed", evidence_of(&suspicion.harms)),
+            format!("{}; no confirmation run completed", evidence_of(&pending.symptoms)),
         );
-        self.board.borrow_mut().schedule.add(suspicion);
+        self.state.borrow_mut().schedule.add(pending);
         None
     }
 
     /// Records a failed trial. If all its findings are accepted and another condition was inconclusive, the
     /// trial is undecided instead, and the reason is returned.
-    fn conclude_harmful(&self, suspicion: &Suspicion) -> Option<String> {
-        let trial = &suspicion.trial;
-        let is_accepted = self.board.borrow().findings.accepts(trial);
-        if is_accepted && let Some(why) = &suspicion.open {
+    fn conclude_failed(&self, pending: &PendingConfirmation) -> Option<String> {
+        let trial = &pending.trial;
+        let is_accepted = self.state.borrow().findings.accepts(trial);
+        if is_accepted && let Some(why) = &pending.open {
             self.conclude(trial, TrialOutcome::Undecided, why);
             return Some(why.clone());
         }
-        self.conclude(trial, TrialOutcome::Harmful, evidence_of(&suspicion.harms));
+        self.conclude(trial, TrialOutcome::Failed, evidence_of(&pending.symptoms));
         None
     }
 
     /// Repeats a trial until each symptom is confirmed as a finding or dropped.
-    pub(super) async fn confirm(&mut self, suspicion: Suspicion) -> Result<(), L::Error> {
-        let trial = &suspicion.trial;
-        self.known = self.board.borrow().known_for(trial).clone();
-        let evidence = evidence_of(&suspicion.harms);
-        let confirmation = self.repeat(&suspicion).await?;
-        let has_finding = self.board.borrow().findings.has(trial);
-        let fails_check = !self.board.borrow().findings.accepts(trial);
+    pub(super) async fn confirm(&mut self, pending: PendingConfirmation) -> Result<(), L::Error> {
+        let trial = &pending.trial;
+        self.known = self.state.borrow().known_for(trial).clone();
+        let evidence = evidence_of(&pending.symptoms);
+        let confirmation = self.repeat(&pending).await?;
+        let has_finding = self.state.borrow().findings.has(trial);
+        let fails_check = !self.state.borrow().findings.accepts(trial);
         match confirmation {
             Confirmation::Undecided(reason) => {
-                self.lab.say(&format!("  undecided: {reason}"));
+                self.environment.say(&format!("  undecided: {reason}"));
                 self.conclude(trial, TrialOutcome::Undecided, format!("{evidence}; {reason}"));
-                self.board.borrow_mut().undecided.insert(trial.name.clone(), suspicion);
+                self.state.borrow_mut().undecided.insert(trial.name.clone(), pending);
             }
             Confirmation::Flaky(detail) if !fails_check => {
-                self.lab.say(&format!("  flaky: {detail}"));
+                self.environment.say(&format!("  flaky: {detail}"));
                 self.conclude(trial, TrialOutcome::NotRepeated, detail);
             }
-            _ if has_finding => drop(self.conclude_harmful(&suspicion)),
+            _ if has_finding => drop(self.conclude_failed(&pending)),
             _ => {
-                self.lab.say("  not a finding: the symptom also occurs without the fault");
+                self.environment.say("  not a finding: the symptom also occurs without the fault");
                 self.conclude(
                     trial,
-                    TrialOutcome::Harmless,
+                    TrialOutcome::Passed,
                     format!("{evidence}; this also occurs without the fault"),
                 );
             }
@@ -137,91 +137,102 @@ impl<L: Lab> Job<'_, L> {
     }
 
     /// Executes the confirmation runs and records the findings.
-    async fn repeat(&mut self, suspicion: &Suspicion) -> Result<Confirmation, L::Error> {
-        let trial = &suspicion.trial;
+    async fn repeat(&mut self, pending: &PendingConfirmation) -> Result<Confirmation, L::Error> {
+        let trial = &pending.trial;
         let mut waived = Vec::new();
         // Another job may have confirmed these symptoms by now.
-        let unknown = self.unknown(trial, suspicion.harms.clone(), &suspicion.experiment, &mut waived);
-        let mut suspects: Vec<Suspect> =
-            unknown.into_iter().map(|harm| Suspect { harm, absent: 0, is_explained: false }).collect();
-        if suspects.is_empty() {
+        let unknown = self.unknown(trial, pending.symptoms.clone(), &pending.experiment, &mut waived);
+        let mut unconfirmed_symptoms: Vec<UnconfirmedSymptom> = unknown
+            .into_iter()
+            .map(|symptom| UnconfirmedSymptom { symptom, absent: 0, is_explained: false })
+            .collect();
+        if unconfirmed_symptoms.is_empty() {
             return Ok(Confirmation::Decided);
         }
-        self.lab.reinstall("a confirmation run needs a fresh installation");
-        let mut obstacle = "the confirmation runs showed different symptoms".to_owned();
+        self.environment.reinstall("a confirmation run needs a fresh installation");
+        let mut failure_reason = "the confirmation runs showed different symptoms".to_owned();
         let mut confirmation = Confirmation::Decided;
-        for _ in 0..MOST_CONFIRMATIONS {
-            self.lab.say(&format!("confirmation run: {}", trial.fault));
-            let id = self.board.borrow_mut().new_id(&format!("repeat/{}", trial.name));
+        for _ in 0..MAX_CONFIRMATIONS {
+            self.environment.say(&format!("confirmation run: {}", trial.fault));
+            let id = self.state.borrow_mut().new_id(&format!("repeat/{}", trial.name));
             let plan = without(trial.experiment(id, &self.known), &waived);
             let (outcome, ran) = self.run(plan.clone()).await?;
-            let (mut harms, open) = match outcome {
-                Outcome::Harmless => (Vec::new(), None),
-                Outcome::Harmed { harms, open } => (harms, open),
-                Outcome::Missed { why } | Outcome::NoResult { why, .. } | Outcome::Skipped { why } => {
-                    (Vec::new(), Some(why))
-                }
+            let (mut symptoms, open) = match outcome {
+                TrialVerdict::Passed => (Vec::new(), None),
+                TrialVerdict::Failed { symptoms, open } => (symptoms, open),
+                TrialVerdict::Missed { why }
+                | TrialVerdict::NoResult { why, .. }
+                | TrialVerdict::Skipped { why } => (Vec::new(), Some(why)),
             };
             if trial.needs_reference {
                 let varying = self.known.varying_content(&ran);
-                let varies = |harm: &NamedHarm| matches!(&harm.kind, HarmKind::Objects { difference: Difference::Field { object, path, .. }, .. } if varying.contains(&(object.clone(), path.clone())));
-                harms.retain(|harm| !varies(harm));
-                suspects.iter_mut().for_each(|suspect| suspect.is_explained |= varies(&suspect.harm));
+                let varies = |symptom: &NamedSymptom| matches!(&symptom.kind, SymptomKind::Objects { difference: Difference::Field { object, path, .. }, .. } if varying.contains(&(object.clone(), path.clone())));
+                symptoms.retain(|symptom| !varies(symptom));
+                unconfirmed_symptoms
+                    .iter_mut()
+                    .for_each(|unconfirmed| unconfirmed.is_explained |= varies(&unconfirmed.symptom));
                 self.known.forget_content(&varying);
-                self.board.borrow_mut().forget_content(&varying);
+                self.state.borrow_mut().forget_content(&varying);
             }
             match open {
-                Some(why) => obstacle = format!("the confirmation run was inconclusive: {why}"),
-                None => suspects.iter_mut().for_each(|suspect| suspect.absent += 1),
+                Some(why) => failure_reason = format!("the confirmation run was inconclusive: {why}"),
+                None => unconfirmed_symptoms.iter_mut().for_each(|unconfirmed| unconfirmed.absent += 1),
             }
-            for harm in self.unknown(trial, harms, &plan.id, &mut waived) {
+            for symptom in self.unknown(trial, symptoms, &plan.id, &mut waived) {
                 // This may be another symptom of the finding that this run just confirmed.
-                if self.file_if_known(trial, &harm, &self.draft(trial, &harm, &plan.id)) {
+                if self.file_if_known(trial, &symptom, &self.draft(trial, &symptom, &plan.id)) {
                     continue;
                 }
-                let Some(index) = suspects.iter().position(|suspect| suspect.harm.name == harm.name) else {
-                    suspects.push(Suspect { harm, absent: 0, is_explained: false });
+                let Some(index) = unconfirmed_symptoms
+                    .iter()
+                    .position(|unconfirmed| unconfirmed.symptom.name == symptom.name)
+                else {
+                    unconfirmed_symptoms.push(UnconfirmedSymptom { symptom, absent: 0, is_explained: false });
                     continue;
                 };
-                match self.control(trial, &harm, &ran).await? {
+                match self.control(trial, &symptom, &ran).await? {
                     Control::Holds => {
-                        suspects.remove(index);
-                        self.add_finding(trial, &harm, &plan, &ran)?;
+                        unconfirmed_symptoms.remove(index);
+                        self.add_finding(trial, &symptom, &plan, &ran)?;
                     }
                     // The next confirmation run ignores this difference, which may reveal other symptoms.
                     Control::Varies => {
-                        suspects[index].absent = CLEARED - 1;
-                        suspects[index].is_explained = true;
-                        self.board.borrow_mut().correct(&self.known);
+                        unconfirmed_symptoms[index].absent = CLEARED - 1;
+                        unconfirmed_symptoms[index].is_explained = true;
+                        self.state.borrow_mut().correct(&self.known);
                     }
                     Control::Fails(why) => {
-                        self.lab.reinstall("the application failed without a fault");
-                        self.board.borrow_mut().unreliable.extend(trial.variation.clone());
+                        self.environment.reinstall("the application failed without a fault");
+                        self.state.borrow_mut().unreliable.extend(trial.variation.clone());
                         return Ok(Confirmation::Undecided(format!(
                             "the control run without the fault also failed: {why}"
                         )));
                     }
                 }
             }
-            suspects.retain(|suspect| {
-                !self.file_if_known(trial, &suspect.harm, &self.draft(trial, &suspect.harm, &plan.id))
+            unconfirmed_symptoms.retain(|unconfirmed| {
+                !self.file_if_known(
+                    trial,
+                    &unconfirmed.symptom,
+                    &self.draft(trial, &unconfirmed.symptom, &plan.id),
+                )
             });
-            let cleared: Vec<Suspect> =
-                suspects.extract_if(.., |suspect| suspect.absent >= CLEARED).collect();
-            if let Some(suspect) = cleared.iter().find(|suspect| !suspect.is_explained) {
-                let draft = self.draft(trial, &suspect.harm, &plan.id);
+            let cleared: Vec<UnconfirmedSymptom> =
+                unconfirmed_symptoms.extract_if(.., |unconfirmed| unconfirmed.absent >= CLEARED).collect();
+            if let Some(unconfirmed) = cleared.iter().find(|unconfirmed| !unconfirmed.is_explained) {
+                let draft = self.draft(trial, &unconfirmed.symptom, &plan.id);
                 confirmation = Confirmation::Flaky(format!(
                     "{} occurred in 1 of {} runs: {}",
                     draft.name,
-                    suspect.absent + 1,
+                    unconfirmed.absent + 1,
                     draft.evidence
                 ));
             }
-            if suspects.is_empty() {
+            if unconfirmed_symptoms.is_empty() {
                 return Ok(confirmation);
             }
         }
-        Ok(Confirmation::Undecided(obstacle))
+        Ok(Confirmation::Undecided(failure_reason))
     }
 
     /// Checks whether a symptom also appears without the fault.
@@ -231,21 +242,21 @@ impl<L: Lab> Job<'_, L> {
     async fn control(
         &mut self,
         trial: &Trial,
-        harm: &NamedHarm,
-        confirmation: &Ran,
+        symptom: &NamedSymptom,
+        confirmation: &ExperimentRun,
     ) -> Result<Control, L::Error> {
         let is_wrong_work =
-            matches!(&harm.kind, HarmKind::Objects { difference, .. } if !difference.may_be_lateness());
+            matches!(&symptom.kind, SymptomKind::Objects { difference, .. } if !difference.may_be_lateness());
         if is_wrong_work
-            && (trial.race.is_some() || self.board.borrow().controlled.contains(&trial.variation))
+            && (trial.race.is_some() || self.state.borrow().controlled.contains(&trial.variation))
         {
             return Ok(Control::Holds);
         }
         let lasted = confirmation.result.ended.since(confirmation.result.started);
-        let id = self.board.borrow_mut().new_id(&format!("control/{}-{}", trial.name, harm.name));
-        let control = self.known.control(&id, &harm.kind, lasted, self.lab).await?;
+        let id = self.state.borrow_mut().new_id(&format!("control/{}-{}", trial.name, symptom.name));
+        let control = self.known.control(&id, &symptom.kind, lasted, self.environment).await?;
         if is_wrong_work && matches!(control, Control::Holds) {
-            self.board.borrow_mut().controlled.push(trial.variation.clone());
+            self.state.borrow_mut().controlled.push(trial.variation.clone());
         }
         Ok(control)
     }
@@ -256,34 +267,36 @@ impl<L: Lab> Job<'_, L> {
     fn unknown(
         &self,
         trial: &Trial,
-        mut harms: Vec<NamedHarm>,
+        mut symptoms: Vec<NamedSymptom>,
         experiment: &str,
         waived: &mut Vec<Assertion>,
-    ) -> Vec<NamedHarm> {
-        harms.retain(|harm| {
-            let draft = self.draft(trial, harm, experiment);
+    ) -> Vec<NamedSymptom> {
+        symptoms.retain(|symptom| {
+            let draft = self.draft(trial, symptom, experiment);
             if draft.accepted {
                 // `unchanged` is never waived, because it detects many different symptoms.
-                let own =
-                    harm.assertions.iter().filter(|assertion| !matches!(assertion, Assertion::Unchanged(_)));
+                let own = symptom
+                    .assertions
+                    .iter()
+                    .filter(|assertion| !matches!(assertion, Assertion::Unchanged(_)));
                 waived.extend(own.cloned());
             }
-            !self.file_if_known(trial, harm, &draft)
+            !self.file_if_known(trial, symptom, &draft)
         });
-        harms
+        symptoms
     }
 
-    fn draft(&self, trial: &Trial, harm: &NamedHarm, experiment: &str) -> Finding {
-        let mut draft = self.board.borrow().findings.draft(trial, harm, experiment);
+    fn draft(&self, trial: &Trial, symptom: &NamedSymptom, experiment: &str) -> Finding {
+        let mut draft = self.state.borrow().findings.draft(trial, symptom, experiment);
         draft.sentence = with_short_names(&draft.sentence, &self.known);
         draft.evidence = with_short_names(&draft.evidence, &self.known);
         draft
     }
 
-    fn file_if_known(&self, trial: &Trial, harm: &NamedHarm, draft: &Finding) -> bool {
-        let is_known = self.board.borrow().findings.is_known(trial, harm, draft);
-        if is_known && self.board.borrow_mut().findings.file(trial, harm, draft.clone()) {
-            self.lab.say(&format!("  known finding: {}, triggered by {}", draft.name, trial.fault));
+    fn file_if_known(&self, trial: &Trial, symptom: &NamedSymptom, draft: &Finding) -> bool {
+        let is_known = self.state.borrow().findings.is_known(trial, symptom, draft);
+        if is_known && self.state.borrow_mut().findings.file(trial, symptom, draft.clone()) {
+            self.environment.say(&format!("  known finding: {}, triggered by {}", draft.name, trial.fault));
         }
         is_known
     }
@@ -291,25 +304,26 @@ impl<L: Lab> Job<'_, L> {
     fn add_finding(
         &mut self,
         trial: &Trial,
-        harm: &NamedHarm,
+        symptom: &NamedSymptom,
         plan: &Plan,
-        ran: &Ran,
+        ran: &ExperimentRun,
     ) -> Result<(), L::Error> {
-        let mut finding = self.draft(trial, harm, &plan.id);
-        finding.writes = compare_writes(trial, &harm.kind, ran, &self.known);
-        let description = self.board.borrow().findings.headlines.describe_symptom(trial, harm);
-        finding.steps = story::steps(trial, harm, &description, ran, &self.known);
+        let mut finding = self.draft(trial, symptom, &plan.id);
+        finding.writes = compare_writes(trial, &symptom.kind, ran, &self.known);
+        let description = self.state.borrow().findings.headlines.describe_symptom(trial, symptom);
+        finding.steps = story::steps(trial, symptom, &description, ran, &self.known);
         finding.log = log_lines(ran);
         let replay = Plan {
             id: format!("{}/{}", self.known.name(), finding.name),
-            setup: self.lab.setup(),
+            setup: self.environment.setup(),
             ..plan.clone()
         };
-        let path =
-            self.lab.keep(&finding.name, &format!("# {}\n{}", finding.sentence, suite_text(&replay)))?;
-        finding.replay = self.lab.command(&path);
-        self.lab.say(&format!("  finding: {}", finding.name));
-        self.board.borrow_mut().findings.file(trial, harm, finding);
+        let path = self
+            .environment
+            .keep(&finding.name, &format!("# {}\n{}", finding.sentence, suite_text(&replay)))?;
+        finding.replay = self.environment.command(&path);
+        self.environment.say(&format!("  finding: {}", finding.name));
+        self.state.borrow_mut().findings.file(trial, symptom, finding);
         Ok(())
     }
 }

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use recoup_judge::HarmKind;
+use recoup_judge::SymptomKind;
 use recoup_model::{
     record::{
         event::{Event, Phase},
@@ -13,41 +13,46 @@ use recoup_model::{
 };
 
 use crate::{
-    Knowledge, Ran,
-    knowledge::with_short_names,
+    AppModel, ExperimentRun,
+    app_model::with_short_names,
     learn::{Writes, reports_error},
     trial::Trial,
 };
 
 /// The maximum number of rows per action.
-const MOST_ROWS: usize = 10;
+const MAX_ROWS: usize = 10;
 /// The maximum number of identical rows shown before the first difference.
 const COMMON_ROWS: usize = 3;
-const MOST_LINES: usize = 4;
+const MAX_LINES: usize = 4;
 
 /// The index of the action after which a symptom was seen.
-pub(super) fn failed_action(harm: &HarmKind) -> Option<usize> {
-    match harm {
-        HarmKind::Objects { action, .. } => Some(*action),
-        HarmKind::Excess { limit } => Some(limit.in_action? as usize - 1),
+pub(super) fn failed_action(symptom: &SymptomKind) -> Option<usize> {
+    match symptom {
+        SymptomKind::Objects { action, .. } => Some(*action),
+        SymptomKind::Excess { limit } => Some(limit.in_action? as usize - 1),
         _ => None,
     }
 }
 
 /// Compares the writes of the action with the fault and of the action with the symptom. The result is empty
 /// if the symptom is not tied to an action.
-pub(super) fn compare_writes(trial: &Trial, harm: &HarmKind, ran: &Ran, known: &Knowledge) -> Vec<WritePair> {
+pub(super) fn compare_writes(
+    trial: &Trial,
+    symptom: &SymptomKind,
+    ran: &ExperimentRun,
+    known: &AppModel,
+) -> Vec<WritePair> {
     let index = |number: u32| number as usize - 1;
-    let harmed = failed_action(harm);
+    let failed_index = failed_action(symptom);
     // The actions of a trial's own exercise would be counted too.
     let has_own_exercise = trial.has_own_exercise() || trial.needs_reference;
     let Some(usual) = known.usual_writes.last() else { return Vec::new() };
-    if harmed.is_none() || has_own_exercise {
+    if failed_index.is_none() || has_own_exercise {
         return Vec::new();
     }
     let faulty = Writes::of(ran, known);
     let mut pairs = Vec::new();
-    for action in BTreeSet::from_iter(harmed.into_iter().chain(trial.action().map(index))) {
+    for action in BTreeSet::from_iter(failed_index.into_iter().chain(trial.action().map(index))) {
         // A trial may repeat the exercise.
         let in_exercise = action % known.exercise.len();
         let title = with_short_names(&known.exercise[in_exercise].title(), known);
@@ -68,7 +73,7 @@ fn side_by_side(action: &str, usual: &[String], faulty: &[String]) -> Vec<WriteP
         without_fault: usual.get(row).cloned().unwrap_or_default(),
         with_fault: faulty.get(row).cloned().unwrap_or_default(),
     };
-    (common.saturating_sub(COMMON_ROWS)..usual.len().max(faulty.len())).take(MOST_ROWS).map(pair).collect()
+    (common.saturating_sub(COMMON_ROWS)..usual.len().max(faulty.len())).take(MAX_ROWS).map(pair).collect()
 }
 
 /// A line for each series of equal writes.
@@ -92,7 +97,7 @@ fn describe(write: &Exchange) -> String {
 }
 
 /// Returns the first errors and warnings that the application logged after the fault.
-pub(super) fn log_lines(ran: &Ran) -> Vec<String> {
+pub(super) fn log_lines(ran: &ExperimentRun) -> Vec<String> {
     let mut clients = BTreeSet::new();
     let mut fault = None;
     for record in &ran.records {
@@ -108,6 +113,6 @@ pub(super) fn log_lines(ran: &Ran) -> Vec<String> {
         .flat_map(|excerpt| &excerpt.lines)
         .filter(|(at, line)| Some(*at) >= fault && reports_error(line))
         .map(|(_, line)| line.clone())
-        .take(MOST_LINES)
+        .take(MAX_LINES)
         .collect()
 }

@@ -2,7 +2,7 @@
 //!
 //! Object names, durations and the user's actions appear only in the finding's numbered steps.
 
-use recoup_judge::HarmKind;
+use recoup_judge::SymptomKind;
 use recoup_model::{
     cluster::request::AnyOf,
     faults::{Answer, Difference},
@@ -11,11 +11,11 @@ use recoup_model::{
 
 use super::{
     kind_names::KindNames,
-    naming::{NamedHarm, is_of_deletions},
+    naming::{NamedSymptom, is_of_deletions},
 };
 use crate::{
     manifests::Manifest,
-    trial::{FaultKind, Trial},
+    trial::{FaultType, Trial},
 };
 
 /// Writes the headlines for one application.
@@ -31,32 +31,32 @@ impl Headlines {
     }
 
     /// For example, `shop creates a duplicate Job when it restarts with a stale cache.`
-    pub fn headline(&self, trial: &Trial, symptom: &NamedHarm) -> String {
+    pub fn headline(&self, trial: &Trial, symptom: &NamedSymptom) -> String {
         format!("{} when {}.", self.describe_symptom(trial, symptom), self.describe_trigger(trial))
     }
 
     /// Says what the application does wrong, as a clause with the application as its subject.
-    pub fn describe_symptom(&self, trial: &Trial, symptom: &NamedHarm) -> String {
+    pub fn describe_symptom(&self, trial: &Trial, symptom: &NamedSymptom) -> String {
         let predicate: String = match &symptom.kind {
-            HarmKind::TwoLeaders => "has two active leaders".to_owned(),
-            HarmKind::RetryStorm => "retries without backoff".to_owned(),
-            HarmKind::NotReady => "is left with unready pods or custom resources".to_owned(),
-            HarmKind::Outage => "has a user-facing outage".to_owned(),
-            HarmKind::LostWatch { resource } => {
+            SymptomKind::TwoLeaders => "has two active leaders".to_owned(),
+            SymptomKind::RetryStorm => "retries without backoff".to_owned(),
+            SymptomKind::NotReady => "is left with unready pods or custom resources".to_owned(),
+            SymptomKind::Outage => "has a user-facing outage".to_owned(),
+            SymptomKind::LostWatch { resource } => {
                 format!("does not reopen its {} watch", self.kinds.singular(resource))
             }
-            HarmKind::StoppedRequest { request } => format!("stops sending `{request}`"),
-            HarmKind::WebhookDown => "stops serving a webhook".to_owned(),
-            HarmKind::Panic => "panics".to_owned(),
-            HarmKind::Excess { limit } => self.describe_excess(limit, &symptom.controller),
-            HarmKind::Other { assertion } => format!("fails the assertion `{assertion}`"),
-            HarmKind::Untouched { difference: Difference::Field { object, .. } } => {
+            SymptomKind::StoppedRequest { request } => format!("stops sending `{request}`"),
+            SymptomKind::WebhookDown => "stops serving a webhook".to_owned(),
+            SymptomKind::Panic => "panics".to_owned(),
+            SymptomKind::Excess { limit } => self.describe_excess(limit, &symptom.controller),
+            SymptomKind::Other { assertion } => format!("fails the assertion `{assertion}`"),
+            SymptomKind::Untouched { difference: Difference::Field { object, .. } } => {
                 format!("unexpectedly modifies {}", self.kinds.with_article(&object.kind))
             }
-            HarmKind::Untouched { difference: Difference::Missing { object } } => {
+            SymptomKind::Untouched { difference: Difference::Missing { object } } => {
                 format!("unexpectedly deletes {}", self.kinds.with_article(&object.kind))
             }
-            HarmKind::Objects { difference, .. } | HarmKind::Untouched { difference } => {
+            SymptomKind::Objects { difference, .. } | SymptomKind::Untouched { difference } => {
                 self.describe_difference(trial, difference)
             }
         };
@@ -84,7 +84,7 @@ impl Headlines {
                 format!("leaves {} stuck in deletion", one(&object.kind))
             }
             Difference::Count { of, wanted: 0, .. } => format!("leaks {}", one(&of.kind)),
-            Difference::Count { of, found, wanted } if found.len() > *wanted => {
+            Difference::Count { of, found, wanted: expected } if found.len() > *expected => {
                 format!("creates a duplicate {}", self.kinds.singular(&of.kind))
             }
             Difference::Count { of, .. } => format!("fails to create {}", one(&of.kind)),
@@ -110,30 +110,30 @@ impl Headlines {
         });
         let with_status = status.map(|code| format!(" with HTTP {code}")).unwrap_or_default();
         match trial.kind {
-            FaultKind::FailedRequest => format!("{request} fails{with_status}"),
-            FaultKind::LastingErrors => format!("{request} keeps failing"),
-            FaultKind::SlowRequest if status.is_some() => format!("{request} times out"),
-            FaultKind::SlowRequest => format!("{request} is slow"),
-            FaultKind::LostAnswer => format!("{request} succeeds but the response is lost"),
-            FaultKind::LateAnswer => format!("the response to {request} arrives after the watch event"),
-            FaultKind::CrashAfterWrite => format!("it crashes right after {request}"),
-            FaultKind::BrokenWatch => format!("{watch} disconnects"),
-            FaultKind::WatchError => format!("reconnecting {watch} fails{with_status}"),
-            FaultKind::LastingWatchErrors => format!("reconnecting {watch} keeps failing"),
-            FaultKind::ExpiredWatch => format!("{watch} expires with 410 Gone"),
-            FaultKind::LateEvents => format!("{watch} lags behind"),
-            FaultKind::SilentWatch => format!("{watch} stalls"),
-            FaultKind::DeadConnections => "its API server connections are silently dropped".to_owned(),
-            FaultKind::MissedChange => "it misses a change during a crash".to_owned(),
-            FaultKind::Restart => "it restarts".to_owned(),
-            FaultKind::OldView => "it restarts with a stale cache".to_owned(),
-            FaultKind::RestartWithoutApi => "it restarts during an API server outage".to_owned(),
-            FaultKind::ApiOutage => "the API server is temporarily unavailable".to_owned(),
-            FaultKind::LeaderLoss if status.is_some() => "the leader cannot renew its lease".to_owned(),
-            FaultKind::LeaderLoss if trial.rules().next().is_some() => "the leader crashes".to_owned(),
-            FaultKind::LeaderLoss => "a replica crashes".to_owned(),
-            FaultKind::Drain => "its node is drained".to_owned(),
-            FaultKind::Pair => format!("a watch disconnects and {request} is interrupted"),
+            FaultType::FailedRequest => format!("{request} fails{with_status}"),
+            FaultType::SustainedErrors => format!("{request} keeps failing"),
+            FaultType::SlowRequest if status.is_some() => format!("{request} times out"),
+            FaultType::SlowRequest => format!("{request} is slow"),
+            FaultType::LostResponse => format!("{request} succeeds but the response is lost"),
+            FaultType::LateResponse => format!("the response to {request} arrives after the watch event"),
+            FaultType::CrashAfterWrite => format!("it crashes right after {request}"),
+            FaultType::BrokenWatch => format!("{watch} disconnects"),
+            FaultType::WatchError => format!("reconnecting {watch} fails{with_status}"),
+            FaultType::SustainedWatchErrors => format!("reconnecting {watch} keeps failing"),
+            FaultType::ExpiredWatch => format!("{watch} expires with 410 Gone"),
+            FaultType::LateEvents => format!("{watch} lags behind"),
+            FaultType::SilentWatch => format!("{watch} stalls"),
+            FaultType::DeadConnections => "its API server connections are silently dropped".to_owned(),
+            FaultType::MissedChange => "it misses a change during a crash".to_owned(),
+            FaultType::Restart => "it restarts".to_owned(),
+            FaultType::StaleCache => "it restarts with a stale cache".to_owned(),
+            FaultType::RestartWithoutApi => "it restarts during an API server outage".to_owned(),
+            FaultType::ApiOutage => "the API server is temporarily unavailable".to_owned(),
+            FaultType::LeaderLoss if status.is_some() => "the leader cannot renew its lease".to_owned(),
+            FaultType::LeaderLoss if trial.rules().next().is_some() => "the leader crashes".to_owned(),
+            FaultType::LeaderLoss => "a replica crashes".to_owned(),
+            FaultType::Drain => "its node is drained".to_owned(),
+            FaultType::Pair => format!("a watch disconnects and {request} is interrupted"),
         }
     }
 
@@ -166,7 +166,7 @@ mod tests {
 
     use super::*;
 
-    fn headline(kind: HarmKind, fault: FaultKind, steps: Vec<Step>) -> String {
+    fn headline(kind: SymptomKind, fault: FaultType, steps: Vec<Step>) -> String {
         let crd: Value = json!({
             "apiVersion": "apiextensions.k8s.io/v1",
             "kind": "CustomResourceDefinition",
@@ -174,7 +174,7 @@ mod tests {
             "spec": {"names": {"plural": "redis", "kind": "Redis"}},
         });
         let setup: SetupStep = serde_json::from_value(json!({"apply": {"objects": [crd]}})).unwrap();
-        let symptom = NamedHarm {
+        let symptom = NamedSymptom {
             name: String::new(),
             kind,
             evidence: Vec::new(),
@@ -190,7 +190,7 @@ mod tests {
         let matching: Value = json!({"verb": "delete", "resource": "persistentvolumeclaims"});
         let limit = AtMost { matching: serde_json::from_value(matching).unwrap(), count: 0, in_action: None };
         assert_eq!(
-            headline(HarmKind::Excess { limit }, FaultKind::OldView, Vec::new()),
+            headline(SymptomKind::Excess { limit }, FaultType::StaleCache, Vec::new()),
             "shop deletes the PVC of a live Redis when it restarts with a stale cache."
         );
     }
@@ -207,7 +207,7 @@ mod tests {
             let rule: Value = json!({"of": {"namespace": "a", "deployment": "shop"}, "match": matching});
             let steps = vec![Step::Requests(serde_json::from_value(rule).unwrap())];
             assert_eq!(
-                headline(HarmKind::Panic, FaultKind::SlowRequest, steps),
+                headline(SymptomKind::Panic, FaultType::SlowRequest, steps),
                 format!("shop panics when {request} is slow.")
             );
         }

@@ -4,32 +4,32 @@ use std::{cell::RefCell, time::Duration};
 
 use recoup_model::{
     plan::Plan,
-    result::{BEFORE_ANY_FAULT, Kind, Measure, TrialOutcome, TrialSet},
+    result::{BEFORE_ANY_FAULT, Measure, ReasonKind, TrialOutcome, TrialSet},
     time::Span,
 };
 
 use super::{
-    board::{Board, Conclusion},
-    outcome::Outcome,
+    outcome::TrialVerdict,
     schedule::Task,
+    state::{Conclusion, SearchState},
 };
 use crate::{
-    Knowledge, Lab, Ran,
+    AppModel, ExperimentRun, TestEnvironment,
     catalogue::NOTICED,
-    trial::{FaultKind, Miss, Trial},
+    trial::{FaultType, Miss, Trial},
 };
 
 /// The extra observation time when a trial is repeated because the next trial found the application broken.
 const AFTERMATH: Span = Span::seconds(30);
 /// The recovery timeout of a quick trial that will probably only reproduce a known finding.
-const SHORT_PATIENCE: Duration = Duration::from_secs(20);
+const SHORT_RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A worker that runs trials on one cluster. `--jobs` sets the number of workers.
-pub(super) struct Job<'a, L> {
-    pub lab: &'a mut L,
-    pub board: &'a RefCell<Board>,
+pub(super) struct CheckWorker<'a, L> {
+    pub environment: &'a mut L,
+    pub state: &'a RefCell<SearchState>,
     /// A copy of the shared application model, taken at the start of the current task.
-    pub known: Knowledge,
+    pub known: AppModel,
     /// The job's number, counted from 1. Job 1 ran the learning phase.
     number: usize,
     /// Whether the exercise has run on this job's installation.
@@ -38,160 +38,166 @@ pub(super) struct Job<'a, L> {
     pub previous: Option<Trial>,
 }
 
-impl<'a, L: Lab> Job<'a, L> {
-    pub fn new(number: usize, lab: &'a mut L, board: &'a RefCell<Board>) -> Job<'a, L> {
-        let known = board.borrow().known.clone();
-        Job { lab, board, known, number, is_warm: number == 1, previous: None }
+impl<'a, L: TestEnvironment> CheckWorker<'a, L> {
+    pub fn new(number: usize, environment: &'a mut L, state: &'a RefCell<SearchState>) -> CheckWorker<'a, L> {
+        let known = state.borrow().known.clone();
+        CheckWorker { environment, state, known, number, is_warm: number == 1, previous: None }
     }
 
     /// Runs tasks until none are left. After an error, the other jobs stop when their current tasks finish.
     pub async fn work(&mut self) -> Result<(), L::Error> {
         loop {
-            let task = self.board.borrow_mut().next_task(self.number, self.lab.elapsed());
+            let task = self.state.borrow_mut().next_task(self.number, self.environment.elapsed());
             let ended = match task {
-                Task::Screen(trial) => self.begin().try_trial(&trial).await,
-                Task::Confirm(suspicion) => self.confirm(suspicion).await,
+                Task::FirstPass(trial) => self.begin().try_trial(&trial).await,
+                Task::Confirm(pending) => self.confirm(pending).await,
                 Task::Vary(variation) => self.begin().vary(&variation).await,
                 Task::Wait => {
-                    self.lab.pause().await;
+                    self.environment.pause().await;
                     continue;
                 }
                 Task::End => return Ok(()),
             };
-            let mut board = self.board.borrow_mut();
-            board.add_remarks(&self.known);
-            ended.inspect_err(|_| board.schedule.stop())?;
+            let mut state = self.state.borrow_mut();
+            state.add_remarks(&self.known);
+            ended.inspect_err(|_| state.schedule.stop())?;
         }
     }
 
     /// Retries the inconclusive trials after the other jobs have finished, because those may have caused CPU
     /// contention. Past the time limit, it continues only while the check can still pass.
     pub async fn retry_alone(&mut self) -> Result<(), L::Error> {
-        let open = self.board.borrow().open.clone();
+        let open = self.state.borrow().open.clone();
         let mut has_helped = true;
         for trial in open {
-            let has_time = !self.board.borrow().left(self.lab.elapsed()).is_zero();
+            let has_time = !self.state.borrow().left(self.environment.elapsed()).is_zero();
             let may_pass =
-                has_helped && self.board.borrow().findings.all.iter().all(|finding| finding.accepted);
+                has_helped && self.state.borrow().findings.all.iter().all(|finding| finding.accepted);
             if !has_time && !may_pass {
                 break;
             }
-            self.lab.say(&format!("retrying without parallel jobs: {}", trial.fault));
-            let suspicion = self.board.borrow_mut().undecided.remove(&trial.name);
-            match suspicion {
-                Some(suspicion) => self.confirm(suspicion).await?,
-                None => self.begin().screen(&trial, &["alone"]).await?,
+            self.environment.say(&format!("retrying without parallel jobs: {}", trial.fault));
+            let pending = self.state.borrow_mut().undecided.remove(&trial.name);
+            match pending {
+                Some(pending) => self.confirm(pending).await?,
+                None => self.begin().first_pass_with_retries(&trial, &["alone"]).await?,
             }
-            self.board.borrow_mut().add_remarks(&self.known);
+            self.state.borrow_mut().add_remarks(&self.known);
             self.work().await?;
-            has_helped &= self.board.borrow().open.iter().all(|open| open.name != trial.name);
+            has_helped &= self.state.borrow().open.iter().all(|open| open.name != trial.name);
         }
         Ok(())
     }
 
     fn begin(&mut self) -> &mut Self {
-        self.known = self.board.borrow().known.clone();
+        self.known = self.state.borrow().known.clone();
         self
     }
 
     pub fn conclude(&self, trial: &Trial, outcome: TrialOutcome, detail: impl Into<String>) {
-        self.board.borrow_mut().conclude(trial, Conclusion::new(outcome, detail));
+        self.state.borrow_mut().conclude(trial, Conclusion::new(outcome, detail));
     }
 
     /// Runs a plan, and requests a reinstallation if the plan may have broken the application.
-    pub async fn run(&mut self, plan: Plan) -> Result<(Outcome, Ran), L::Error> {
+    pub async fn run(&mut self, plan: Plan) -> Result<(TrialVerdict, ExperimentRun), L::Error> {
         self.previous = None;
-        let ran = self.lab.run(plan).await?;
-        let outcome = Outcome::of(&ran);
-        if matches!(outcome, Outcome::Harmed { .. } | Outcome::NoResult { .. }) {
-            self.lab.reinstall("the previous trial may have broken the application");
+        let ran = self.environment.run(plan).await?;
+        let outcome = TrialVerdict::of(&ran);
+        if matches!(outcome, TrialVerdict::Failed { .. } | TrialVerdict::NoResult { .. }) {
+            self.environment.reinstall("the previous trial may have broken the application");
         }
         Ok((outcome, ran))
     }
 
     /// Exercises a fresh installation once without a fault.
     pub async fn warm_up(&mut self) -> Result<(), L::Error> {
-        if self.lab.will_install() || !self.is_warm {
-            let id = self.board.borrow_mut().new_id("learn/warm-up");
-            let varying = self.known.warm_up(&id, self.lab).await?;
-            self.board.borrow_mut().forget_content(&varying);
+        if self.environment.will_install() || !self.is_warm {
+            let id = self.state.borrow_mut().new_id("learn/warm-up");
+            let varying = self.known.warm_up(&id, self.environment).await?;
+            self.state.borrow_mut().forget_content(&varying);
             self.is_warm = true;
         }
         Ok(())
     }
 
-    async fn run_screening(&mut self, trial: &Trial, area: &str) -> Result<(Outcome, Ran), L::Error> {
+    async fn run_first_pass(
+        &mut self,
+        trial: &Trial,
+        area: &str,
+    ) -> Result<(TrialVerdict, ExperimentRun), L::Error> {
         self.warm_up().await?;
         let mut trial = trial.clone();
-        if !trial.is_long() && self.board.borrow().findings.has_failure_like(&trial) {
-            trial.patience = SHORT_PATIENCE.max(trial.lasts * 2);
+        if !trial.is_long() && self.state.borrow().findings.has_failure_like(&trial) {
+            trial.recovery_timeout = SHORT_RECOVERY_TIMEOUT.max(trial.lasts * 2);
         }
-        let plan = trial.screening(format!("{area}/{}", trial.name), self.board.borrow().known_for(&trial));
+        let plan = trial.first_pass(format!("{area}/{}", trial.name), self.state.borrow().known_for(&trial));
         self.run(plan).await
     }
 
     async fn try_trial(&mut self, trial: &Trial) -> Result<(), L::Error> {
-        let refusal = self.board.borrow().refusal(trial);
-        if let Some((why, set)) = refusal {
+        let skip_reason = self.state.borrow().skip_reason(trial);
+        if let Some((why, set)) = skip_reason {
             self.conclude(&Trial { set, ..trial.clone() }, TrialOutcome::NotTried, why);
             return Ok(());
         }
         self.conclude(trial, TrialOutcome::NotTried, super::ENDED_EARLY);
-        self.lab.show(self.board.borrow().progress(trial, self.lab.elapsed()));
-        self.screen(trial, &["check", "again"]).await
+        self.environment.show(self.state.borrow().progress(trial, self.environment.elapsed()));
+        self.first_pass_with_retries(trial, &["check", "again"]).await
     }
 
     /// Repeats the first pass of a trial until it has a result. `areas` holds the id prefix of each attempt.
-    async fn screen(&mut self, trial: &Trial, areas: &[&str]) -> Result<(), L::Error> {
+    async fn first_pass_with_retries(&mut self, trial: &Trial, areas: &[&str]) -> Result<(), L::Error> {
         let inapplicable = Trial { set: TrialSet::Inapplicable, ..trial.clone() };
         for area in areas {
             let previous = self.previous.take();
-            let (outcome, ran) = self.run_screening(trial, area).await?;
+            let (outcome, ran) = self.run_first_pass(trial, area).await?;
             let (outcome, why) = match (outcome, trial.may_miss) {
-                (Outcome::Harmless, _) => {
+                (TrialVerdict::Passed, _) => {
                     self.advise_on_timeouts(trial, &ran);
                     self.previous = Some(trial.clone());
                     self.conclude(
                         trial,
-                        TrialOutcome::Harmless,
+                        TrialOutcome::Passed,
                         if *area == "check" { "" } else { "passed when it was retried" },
                     );
                     break;
                 }
                 // The proxy has worked on this cluster before, so this is a failure of recoup.
-                (Outcome::Skipped { why }, _) if ran.has_started && trial.rules().next().is_some() => {
+                (TrialVerdict::Skipped { why }, _) if ran.has_started && trial.rules().next().is_some() => {
                     (TrialOutcome::Unmeasured, why)
                 }
-                (Outcome::Skipped { why }, _) => {
+                (TrialVerdict::Skipped { why }, _) => {
                     self.conclude(trial, TrialOutcome::NotTried, why);
                     break;
                 }
-                (Outcome::Missed { .. }, Some(Miss::Always(why))) => {
-                    self.board.borrow_mut().schedule.require(&trial.members);
+                (TrialVerdict::Missed { .. }, Some(Miss::Always(why))) => {
+                    self.state.borrow_mut().schedule.require(&trial.members);
                     self.conclude(&inapplicable, TrialOutcome::NotTried, why);
                     break;
                 }
-                (Outcome::Missed { .. }, Some(Miss::Sometimes(why))) => {
+                (TrialVerdict::Missed { .. }, Some(Miss::Sometimes(why))) => {
                     self.conclude(&inapplicable, TrialOutcome::NotTried, why);
                     continue;
                 }
-                (Outcome::Missed { why }, None) => {
-                    self.lab.reinstall("the application did not send an expected request");
+                (TrialVerdict::Missed { why }, None) => {
+                    self.environment.reinstall("the application did not send an expected request");
                     (TrialOutcome::Unmeasured, why)
                 }
-                (Outcome::NoResult { why, is_before_fault }, _) => {
+                (TrialVerdict::NoResult { why, is_before_fault }, _) => {
                     if is_before_fault && let Some(previous) = previous {
                         let was_broken = why.contains(BEFORE_ANY_FAULT) || !ran.result.seen().is_empty();
-                        self.look_for_late_harm(previous, &why, was_broken).await?;
+                        self.look_for_delayed_symptom(previous, &why, was_broken).await?;
                     }
                     (TrialOutcome::Unmeasured, why)
                 }
-                (Outcome::Harmed { harms, open }, _) => match self.suspect(trial, harms, open, &ran) {
-                    Some(why) => (TrialOutcome::Undecided, why),
-                    None => break,
-                },
+                (TrialVerdict::Failed { symptoms, open }, _) => {
+                    match self.unconfirmed(trial, symptoms, open, &ran) {
+                        Some(why) => (TrialOutcome::Undecided, why),
+                        None => break,
+                    }
+                }
             };
-            self.lab.say(&format!("  no result: {why}"));
+            self.environment.say(&format!("  no result: {why}"));
             self.conclude(trial, outcome, why);
         }
         Ok(())
@@ -199,16 +205,17 @@ impl<'a, L: Lab> Job<'a, L> {
 
     /// Repeats `trial` with a longer observation, because the application was broken before the next fault.
     /// If `was_broken` is false, recoup itself may have failed instead.
-    pub async fn look_for_late_harm(
+    pub async fn look_for_delayed_symptom(
         &mut self,
         trial: Trial,
         why: &str,
         was_broken: bool,
     ) -> Result<(), L::Error> {
-        self.lab.say(&format!("  repeating the previous trial with a longer observation: {why}"));
+        self.environment.say(&format!("  repeating the previous trial with a longer observation: {why}"));
         let longer = Trial { aftermath: Some(AFTERMATH), ..trial };
-        if let (Outcome::Harmed { harms, open }, ran) = self.run_screening(&longer, "longer").await? {
-            self.suspect(&longer, harms, open, &ran);
+        if let (TrialVerdict::Failed { symptoms, open }, ran) = self.run_first_pass(&longer, "longer").await?
+        {
+            self.unconfirmed(&longer, symptoms, open, &ran);
         } else if was_broken {
             self.conclude(
                 &longer,
@@ -220,14 +227,16 @@ impl<'a, L: Lab> Job<'a, L> {
     }
 
     /// A client that waits for its watch's timeout recovers by design, but much later than it could.
-    fn advise_on_timeouts(&mut self, trial: &Trial, ran: &Ran) {
-        let resumed = ran.result.assertions.iter().filter(|assertion| assertion.kind() == Kind::Resumes);
+    fn advise_on_timeouts(&mut self, trial: &Trial, ran: &ExperimentRun) {
+        let resumed =
+            ran.result.assertions.iter().filter(|assertion| assertion.kind() == ReasonKind::Resumes);
         let times = resumed.filter_map(|assertion| match assertion.measure? {
             Measure::Measured { value, .. } => Some(value),
             _ => None,
         });
         let longest = times.max().unwrap_or_default();
-        if trial.kind == FaultKind::DeadConnections && trial.patience > NOTICED && longest.0 > NOTICED {
+        if trial.kind == FaultType::DeadConnections && trial.recovery_timeout > NOTICED && longest.0 > NOTICED
+        {
             self.known.advice.push(format!(
                 "after {}, the application took {longest} to recover, because it waited for its watches to \
                  time out; set a shorter `timeoutSeconds` (in kube-rs, `watcher::Config::timeout`)",

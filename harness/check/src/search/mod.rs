@@ -1,7 +1,6 @@
 //! Schedules the trials, repeats those that fail, and groups their symptoms. The verdicts come from the
 //! judge.
 
-mod board;
 mod confirm;
 mod explanation;
 mod findings;
@@ -13,6 +12,7 @@ mod naming;
 mod outcome;
 mod schedule;
 mod selection;
+mod state;
 mod story;
 mod vary;
 
@@ -20,7 +20,7 @@ use std::{cell::RefCell, time::Duration};
 
 use futures::future::{join, join_all};
 use recoup_model::{
-    figure::count,
+    humanize::count,
     plan::{Plan, shard::Shard},
     result::{CheckResult, CheckTrial, TrialOutcome, TrialSet},
     time::Span,
@@ -28,11 +28,11 @@ use recoup_model::{
 
 pub use self::selection::misspelled_type;
 use self::{
-    board::{Board, Conclusion, variation_entry},
-    job::Job,
+    job::CheckWorker,
+    state::{Conclusion, SearchState, variation_entry},
 };
 use crate::{
-    Knowledge, Lab,
+    AppModel, TestEnvironment,
     catalogue::trials,
     learn::{Stop, Variation, last_errors},
 };
@@ -59,35 +59,35 @@ pub struct Limits {
 #[derive(Debug)]
 pub struct Check {
     limits: Limits,
-    board: RefCell<Board>,
+    state: RefCell<SearchState>,
     /// The partial result. [`Check::finish`] adds the trials and findings.
     result: CheckResult,
 }
 
 impl Check {
     /// A check that has not begun.
-    pub fn new(known: Knowledge, limits: Limits) -> Check {
+    pub fn new(known: AppModel, limits: Limits) -> Check {
         let result = CheckResult { application: known.name().to_owned(), ..CheckResult::default() };
-        let mut board = Board::new(known, limits.time.unwrap_or(DEFAULT_TIMEOUT));
-        board.schedule.runs_extended = limits.time.is_some() || !limits.only.is_empty();
-        Check { board: RefCell::new(board), limits, result }
+        let mut state = SearchState::new(known, limits.time.unwrap_or(DEFAULT_TIMEOUT));
+        state.schedule.runs_extended = limits.time.is_some() || !limits.only.is_empty();
+        Check { state: RefCell::new(state), limits, result }
     }
 
     /// Returns a plan that only installs the application. Additional jobs run it while the first job learns.
     pub fn installation(&self, job: usize) -> Plan {
-        self.board.borrow().known.installation(&format!("learn/installation-{job}"))
+        self.state.borrow().known.installation(&format!("learn/installation-{job}"))
     }
 
     /// Learns what the application does, and plans its trials.
-    pub async fn plan<L: Lab>(&mut self, lab: &mut L) -> Result<(), L::Error> {
-        let known = &mut self.board.get_mut().known;
-        let learned = known.learn(lab).await;
-        if matches!(learned, Err(Stop::Problem(_))) || !known.doubts.is_empty() {
-            self.result.last_errors = last_errors(&lab.logs().await);
+    pub async fn plan<L: TestEnvironment>(&mut self, environment: &mut L) -> Result<(), L::Error> {
+        let known = &mut self.state.get_mut().known;
+        let learned = known.learn(environment).await;
+        if matches!(learned, Err(Stop::Problem(_))) || !known.inconclusive_reasons.is_empty() {
+            self.result.last_errors = last_errors(&environment.logs().await);
         }
         match learned {
             Ok(()) => {}
-            Err(Stop::Lab(error)) => return Err(error),
+            Err(Stop::TestEnvironment(error)) => return Err(error),
             Err(Stop::Problem(why)) => {
                 self.result.problem = Some(why);
                 return Ok(());
@@ -95,8 +95,12 @@ impl Check {
         }
         self.result.learned = known.sentences();
         self.result.caveats = known.coverage_gaps();
-        self.result.learned.iter().chain(&known.doubts).for_each(|sentence| lab.say(sentence));
-        self.result.file = lab.keep(known.name(), &known.application_text(&lab.setup()))?;
+        self.result
+            .learned
+            .iter()
+            .chain(&known.inconclusive_reasons)
+            .for_each(|sentence| environment.say(sentence));
+        self.result.file = environment.keep(known.name(), &known.application_text(&environment.setup()))?;
         let only = &self.limits.only;
         let is_selected = |resource: &str| {
             only.is_empty()
@@ -107,8 +111,8 @@ impl Check {
                             .any(|sort| word.starts_with(&format!("{resource}-{sort}")))
                 })
         };
-        let variations = known.variations(is_selected, lab).await?;
-        self.note_what_is_left_out();
+        let variations = known.variations(is_selected, environment).await?;
+        self.note_untested();
         self.select_trials(&variations);
         self.select_variations(variations);
         Ok(())
@@ -116,25 +120,25 @@ impl Check {
 
     fn select_variations(&mut self, mut variations: Vec<Variation>) {
         let Limits { shard, only, .. } = &self.limits;
-        let board = self.board.get_mut();
-        board.only.clone_from(only);
+        let state = self.state.get_mut();
+        state.only.clone_from(only);
         variations.retain(|variation| shard.is_none_or(|shard| selection::has_name(shard, &variation.name)));
         for variation in variations {
             if only.is_empty() || only.iter().any(|word| selection::is_of_variation(word, &variation)) {
-                board.schedule.variations.push(variation);
+                state.schedule.variations.push(variation);
             } else {
-                board.trials.push(variation_entry(&variation, selection::LEFT_OUT));
+                state.trials.push(variation_entry(&variation, selection::EXCLUDED_BY_ONLY));
             }
         }
     }
 
     fn select_trials(&mut self, variations: &[Variation]) {
         let Limits { seed, shard, only, .. } = &self.limits;
-        let board = self.board.get_mut();
-        let mut trials = trials(&board.known, *seed);
+        let state = self.state.get_mut();
+        let mut trials = trials(&state.known, *seed);
         let selectable = trials.partition_point(|trial| trial.pruned.is_none());
-        board.required.select(&mut trials[..selectable]);
-        board.reached = board.known.reach();
+        state.required.select(&mut trials[..selectable]);
+        state.reached = state.known.reach();
         if let Some(shard) = shard {
             selection::keep_shard(&mut trials, *shard);
         }
@@ -150,21 +154,21 @@ impl Check {
             ));
         }
         for trial in selection::keep_only(&mut trials, only) {
-            board.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, selection::LEFT_OUT));
+            state.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, selection::EXCLUDED_BY_ONLY));
         }
 
-        board.schedule.waiting = trials;
+        state.schedule.waiting = trials;
     }
 
     /// Returns the pending trials and variations in order, or `None` if the check cannot continue.
     pub fn waiting(&self) -> Option<Vec<CheckTrial>> {
-        let board = self.board.borrow();
-        let listed = board
+        let state = self.state.borrow();
+        let listed = state
             .schedule
             .waiting
             .iter()
             .map(|trial| Conclusion::new(TrialOutcome::NotTried, "").entry(trial));
-        let variations = board.schedule.variations.iter().map(|variation| variation_entry(variation, ""));
+        let variations = state.schedule.variations.iter().map(|variation| variation_entry(variation, ""));
         let mut all: Vec<CheckTrial> = listed.chain(variations).collect();
         all.sort_by_key(|trial| trial.set);
         self.result.problem.is_none().then_some(all)
@@ -174,7 +178,7 @@ impl Check {
     ///
     /// `first` is the environment that ran [`Check::plan`]. Each of `further` joins when its future resolves.
     /// After an error, [`Check::finish`] still returns the findings so far.
-    pub async fn search<'l, L: Lab + 'l>(
+    pub async fn search<'l, L: TestEnvironment + 'l>(
         &mut self,
         first: &mut L,
         further: Vec<impl Future<Output = Option<&'l mut L>>>,
@@ -184,20 +188,20 @@ impl Check {
             return Ok(());
         }
         let has_further = !further.is_empty();
-        self.board.get_mut().schedule.jobs = 1 + further.len();
+        self.state.get_mut().schedule.jobs = 1 + further.len();
         first.say(&self.describe_estimate(first.elapsed()));
-        let board = &self.board;
-        let mut first = Job::new(1, first, board);
-        let further = (2..).zip(further).map(|(number, lab)| async move {
-            match lab.await {
-                Some(lab) => Job::new(number, lab, board).work().await,
+        let state = &self.state;
+        let mut first = CheckWorker::new(1, first, state);
+        let further = (2..).zip(further).map(|(number, environment)| async move {
+            match environment.await {
+                Some(environment) => CheckWorker::new(number, environment, state).work().await,
                 None => Ok(()),
             }
         });
         // An error must not cancel the other jobs, because each job has to undo its faults.
         let (ended, others) = join(first.work(), join_all(further)).await;
         others.into_iter().fold(ended, Result::and)?;
-        self.board.borrow_mut().give_up_waiting("");
+        self.state.borrow_mut().give_up_waiting("");
         if has_further {
             first.retry_alone().await?;
         }
@@ -205,8 +209,8 @@ impl Check {
     }
 
     fn describe_estimate(&self, elapsed: Duration) -> String {
-        let board = self.board.borrow();
-        let schedule = &board.schedule;
+        let state = self.state.borrow();
+        let schedule = &state.schedule;
         let required = schedule.waiting.iter().filter(|trial| trial.set == TrialSet::Required).count();
         let variations =
             schedule.variations.iter().filter(|variation| variation.set == TrialSet::Required).count();
@@ -215,8 +219,8 @@ impl Check {
         } else {
             String::new()
         };
-        let estimate = schedule.estimate(&board.known);
-        let limit = if estimate > board.left(elapsed) { ", which exceeds the time limit" } else { "" };
+        let estimate = schedule.estimate(&state.known);
+        let limit = if estimate > state.left(elapsed) { ", which exceeds the time limit" } else { "" };
         format!(
             "{} to run{more}; estimated time: {} min{limit}",
             count(required, "required trial"),
@@ -227,17 +231,17 @@ impl Check {
     /// Returns the result, including the trials that did not run. `problem` is the error that stopped the
     /// check, if any.
     pub fn finish(self, took: Duration, problem: Option<String>) -> CheckResult {
-        let mut board = self.board.into_inner();
-        board.give_up_waiting(ENDED_EARLY);
+        let mut state = self.state.into_inner();
+        state.give_up_waiting(ENDED_EARLY);
         let mut result = CheckResult {
-            learned: [self.result.learned, board.sentences_on_variations()].concat(),
+            learned: [self.result.learned, state.sentences_on_variations()].concat(),
             took: Span::seconds(took.as_secs()),
-            problem: self.result.problem.or(problem).or_else(|| board.unused_word()),
-            caveats: [board.known.caveats(), self.result.caveats].concat(),
-            doubts: board.known.doubts,
-            advice: board.known.advice,
-            findings: board.findings.all,
-            trials: board.trials,
+            problem: self.result.problem.or(problem).or_else(|| state.unused_word()),
+            caveats: [state.known.caveats(), self.result.caveats].concat(),
+            inconclusive_reasons: state.known.inconclusive_reasons,
+            advice: state.known.advice,
+            findings: state.findings.all,
+            trials: state.trials,
             ..self.result
         };
         if self.limits.time.is_none() && result.missing().any(|trial| trial.detail.is_empty()) {
@@ -250,8 +254,8 @@ impl Check {
     }
 
     /// Adds advice about what the trials do not cover.
-    fn note_what_is_left_out(&mut self) {
-        let known = &mut self.board.get_mut().known;
+    fn note_untested(&mut self) {
+        let known = &mut self.state.get_mut().known;
         if let Some(first) = known.proposal.first() {
             known.advice.push(format!(
                 "recoup did not create this cluster, so it did not modify your objects. It only proposed \

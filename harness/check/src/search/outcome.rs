@@ -1,20 +1,20 @@
 //! What the verdict on a trial means for the check.
 
-use recoup_model::result::{Kind, Verdict};
+use recoup_model::result::{ReasonKind, Verdict};
 
 use super::{
     explanation::failed_action,
-    naming::{NamedHarm, named},
+    naming::{NamedSymptom, named},
 };
-use crate::Ran;
+use crate::ExperimentRun;
 
 /// The result of one run of a trial.
 #[derive(Debug)]
-pub(super) enum Outcome {
+pub(super) enum TrialVerdict {
     /// The experiment passed.
-    Harmless,
+    Passed,
     /// The application showed symptoms. `open` describes another condition that was inconclusive.
-    Harmed { harms: Vec<NamedHarm>, open: Option<String> },
+    Failed { symptoms: Vec<NamedSymptom>, open: Option<String> },
     /// The application worked, but the fault matched no request.
     Missed { why: String },
     /// The experiment was inconclusive, or the cluster itself failed.
@@ -23,33 +23,34 @@ pub(super) enum Outcome {
     Skipped { why: String },
 }
 
-impl Outcome {
-    pub fn of(ran: &Ran) -> Outcome {
+impl TrialVerdict {
+    pub fn of(ran: &ExperimentRun) -> TrialVerdict {
         let result = &ran.result;
         match result.verdict {
-            Verdict::Pass => Outcome::Harmless,
-            Verdict::Skipped => Outcome::Skipped { why: ran.reason() },
-            Verdict::Fail if !ran.harms.is_empty() => {
+            Verdict::Pass => TrialVerdict::Passed,
+            Verdict::Skipped => TrialVerdict::Skipped { why: ran.reason() },
+            Verdict::Fail if !ran.symptoms.is_empty() => {
                 let open = result
                     .typed_reasons()
                     .into_iter()
                     .find(|reason| reason.ground.verdict == Verdict::Inconclusive);
-                let mut harms = named(&ran.harms);
-                for harm in &mut harms {
-                    harm.controller = failed_action(&harm.kind)
+                let mut symptoms = named(&ran.symptoms);
+                for symptom in &mut symptoms {
+                    symptom.controller = failed_action(&symptom.kind)
                         .and_then(|index| ran.kind_of_action(index))
                         .unwrap_or_default();
                 }
-                Outcome::Harmed { harms, open: open.map(|reason| reason.text) }
+                TrialVerdict::Failed { symptoms, open: open.map(|reason| reason.text) }
             }
             Verdict::Inconclusive if result.has_missed() && result.seen().is_empty() => {
-                Outcome::Missed { why: ran.reason() }
+                TrialVerdict::Missed { why: ran.reason() }
             }
             Verdict::Fail | Verdict::Inconclusive => {
-                let has_hit =
+                let took_effect =
                     result.faults.iter().flat_map(|fault| &fault.evidence).any(|(_, is_shown, _)| *is_shown);
-                let is_machine = result.grounds.iter().any(|ground| ground.topic.kind == Kind::BusyMachine);
-                Outcome::NoResult { why: ran.reason(), is_before_fault: !has_hit && !is_machine }
+                let is_contended =
+                    result.grounds.iter().any(|ground| ground.topic.kind == ReasonKind::BusyMachine);
+                TrialVerdict::NoResult { why: ran.reason(), is_before_fault: !took_effect && !is_contended }
             }
         }
     }

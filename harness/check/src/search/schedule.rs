@@ -8,11 +8,11 @@ use std::{
 
 use recoup_model::result::TrialSet;
 
-use super::naming::NamedHarm;
+use super::naming::NamedSymptom;
 use crate::{
-    Knowledge,
+    AppModel,
     learn::Variation,
-    trial::{Downtime, FaultKind, Trial},
+    trial::{Downtime, FaultType, Trial},
 };
 
 /// The number of trials that each variation runs before the next variation is learned.
@@ -20,9 +20,9 @@ const FIRST_TRIALS: usize = 2;
 
 /// A failed first pass that needs a confirmation run.
 #[derive(Debug)]
-pub(super) struct Suspicion {
+pub(super) struct PendingConfirmation {
     pub trial: Trial,
-    pub harms: Vec<NamedHarm>,
+    pub symptoms: Vec<NamedSymptom>,
     /// The names of the new findings, if the symptoms are confirmed.
     pub findings: Vec<String>,
     /// The experiment id of the first pass.
@@ -33,8 +33,8 @@ pub(super) struct Suspicion {
 
 /// What a job does next.
 pub(super) enum Task {
-    Screen(Trial),
-    Confirm(Suspicion),
+    FirstPass(Trial),
+    Confirm(PendingConfirmation),
     Vary(Variation),
     /// The remaining work depends on another job's current task.
     Wait,
@@ -62,14 +62,14 @@ pub(super) struct Schedule {
     pub runs_extended: bool,
     /// The number of trials that have been assigned to jobs.
     pub started: usize,
-    suspicions: Vec<Suspicion>,
+    pending_confirmations: Vec<PendingConfirmation>,
     /// The current task of each job, by job number.
     taken: BTreeMap<usize, Taken>,
-    begun: BTreeSet<FaultKind>,
+    begun: BTreeSet<FaultType>,
     /// The number of trials that have begun, by variation.
     turns: BTreeMap<String, usize>,
     /// The causes of failed trials. Other trials with these causes run last.
-    harmful: BTreeSet<String>,
+    failed_causes: BTreeSet<String>,
     /// The main exercise and the variations take turns.
     is_turn_of_variations: bool,
     /// The jobs whose last trial left the application in backoff, which a restart resets.
@@ -81,7 +81,7 @@ pub(super) struct Schedule {
 impl Schedule {
     /// Marks the current task of `job` as finished and returns its next task. `left` is the time remaining
     /// for trials.
-    pub fn next(&mut self, job: usize, known: &Knowledge, left: Duration) -> Task {
+    pub fn next(&mut self, job: usize, known: &AppModel, left: Duration) -> Task {
         self.taken.remove(&job);
         if self.is_stopped {
             return Task::End;
@@ -96,12 +96,12 @@ impl Schedule {
         });
         let index = choice.and_then(|trial| self.index_of_first_part(trial));
         if (!is_new_kind || self.can_spare_job())
-            && let Some(suspicion) = self.take_suspicion()
+            && let Some(pending) = self.take_confirmation()
         {
-            let taken = Taken { trial: suspicion.trial.name.clone(), findings: suspicion.findings.clone() };
+            let taken = Taken { trial: pending.trial.name.clone(), findings: pending.findings.clone() };
             self.taken.insert(job, taken);
             self.has_confirmed = true;
-            return Task::Confirm(suspicion);
+            return Task::Confirm(pending);
         }
         self.variations.sort_by_key(|variation| variation.set);
         let is_due = |variation: &Variation| match next_set {
@@ -132,7 +132,7 @@ impl Schedule {
         }
         self.is_turn_of_variations = trial.variation.is_none();
         self.taken.insert(job, Taken { trial: trial.name.clone(), findings: Vec::new() });
-        Task::Screen(trial)
+        Task::FirstPass(trial)
     }
 
     fn includes(&self, set: TrialSet) -> bool {
@@ -153,7 +153,7 @@ impl Schedule {
     ///
     /// The required set comes first, and every fault type runs once before any type runs twice. The first job
     /// starts with the quick, CPU-intensive trials, while the other jobs take those that mostly wait.
-    fn choose(&self, job: usize, known: &Knowledge, left: Duration) -> Option<&Trial> {
+    fn choose(&self, job: usize, known: &AppModel, left: Duration) -> Option<&Trial> {
         let possible = self.runnable().filter(|trial| {
             trial.estimate(known) <= left && !trial.parts.iter().any(|part| self.is_under_way(part))
         });
@@ -165,7 +165,7 @@ impl Schedule {
                 self.in_backoff.contains(&job) && trial.downtime != Downtime::Restart,
                 self.is_deferred(job, trial),
                 self.begun.contains(&trial.kind),
-                self.harmful.contains(&trial.cause),
+                self.failed_causes.contains(&trial.cause),
                 is_out_of_turn,
                 self.turns_of(trial),
                 Reverse(wait),
@@ -181,8 +181,10 @@ impl Schedule {
     /// Whether a learned variation has yet to run its [`FIRST_TRIALS`], which delays learning the next
     /// variation.
     fn has_first_trials(&self, set: TrialSet) -> bool {
-        let mut promising =
-            self.waiting.iter().filter(|trial| trial.set == set && !self.harmful.contains(&trial.cause));
+        let mut promising = self
+            .waiting
+            .iter()
+            .filter(|trial| trial.set == set && !self.failed_causes.contains(&trial.cause));
         promising.any(|trial| self.turns_of(trial).is_some_and(|turns| turns < FIRST_TRIALS))
     }
 
@@ -195,7 +197,7 @@ impl Schedule {
 
     fn is_under_way(&self, trial: &str) -> bool {
         self.taken.values().any(|taken| taken.trial == trial)
-            || self.suspicions.iter().any(|suspicion| suspicion.trial.name == trial)
+            || self.pending_confirmations.iter().any(|pending| pending.trial.name == trial)
     }
 
     /// Whether a job can start a confirmation run. The first one starts immediately. Later ones must leave a
@@ -206,10 +208,11 @@ impl Schedule {
     }
 
     /// Takes the next unconfirmed finding that no other job is confirming.
-    fn take_suspicion(&mut self) -> Option<Suspicion> {
+    fn take_confirmation(&mut self) -> Option<PendingConfirmation> {
         let is_taken = |name: &String| self.taken.values().any(|taken| taken.findings.contains(name));
-        let index = self.suspicions.iter().position(|suspicion| !suspicion.findings.iter().any(is_taken))?;
-        Some(self.suspicions.remove(index))
+        let index =
+            self.pending_confirmations.iter().position(|pending| !pending.findings.iter().any(is_taken))?;
+        Some(self.pending_confirmations.remove(index))
     }
 
     /// Adds these trials to the required set.
@@ -218,13 +221,13 @@ impl Schedule {
         self.waiting.extend(trials.iter().map(|trial| Trial { set: TrialSet::Required, ..trial.clone() }));
     }
 
-    pub fn add(&mut self, suspicion: Suspicion) {
-        self.suspicions.push(suspicion);
+    pub fn add(&mut self, pending: PendingConfirmation) {
+        self.pending_confirmations.push(pending);
     }
 
     /// Moves the trials with `cause` to the end, because one of them already failed.
     pub fn postpone(&mut self, cause: &str) {
-        self.harmful.insert(cause.to_owned());
+        self.failed_causes.insert(cause.to_owned());
     }
 
     /// Stops assigning tasks.
@@ -234,11 +237,11 @@ impl Schedule {
 
     /// The number of trials in progress.
     pub fn under_way(&self) -> usize {
-        self.taken.len() + self.suspicions.len()
+        self.taken.len() + self.pending_confirmations.len()
     }
 
     /// The estimated time that the jobs need for the pending trials.
-    pub fn estimate(&self, known: &Knowledge) -> Duration {
+    pub fn estimate(&self, known: &AppModel) -> Duration {
         let all: Duration = self.runnable().map(|trial| trial.estimate(known)).sum();
         let variations = self.variations.iter().filter(|variation| self.includes(variation.set)).count();
         // All trials of a variation take about three times as long as learning it. Most add little to the required set.

@@ -6,12 +6,12 @@ use recoup_model::{hash::stable, plan::shard::Shard, result::CheckTrial, suite::
 
 use crate::{
     learn::Variation,
-    trial::{FaultKind, Trial},
+    trial::{FaultType, Trial},
 };
 
 /// The `--only` value that selects all variations.
 pub(super) const VARIATIONS: &str = "variations";
-pub(super) const LEFT_OUT: &str = "--only excludes them";
+pub(super) const EXCLUDED_BY_ONLY: &str = "--only excludes them";
 
 /// Keeps only the trials of `shard`.
 ///
@@ -34,7 +34,7 @@ pub fn misspelled_type(word: &str) -> Option<String> {
     const TRIALS: [&str; 3] = ["restart", "drain", "restart-without-api"];
     const MAX_TYPOS: usize = 2;
     let word = slug(word);
-    let names = FaultKind::ALL.map(FaultKind::title).into_iter().chain(TRIALS).chain([VARIATIONS]);
+    let names = FaultType::ALL.map(FaultType::title).into_iter().chain(TRIALS).chain([VARIATIONS]);
     // The name of a workload may come first.
     if names.clone().flat_map(spellings).any(|name| word == name || word.ends_with(&format!("-{name}"))) {
         return None;
@@ -95,17 +95,17 @@ pub(super) fn keep_only(trials: &mut Vec<Trial>, words: &[String]) -> Vec<Trial>
 mod tests {
     use super::*;
 
-    fn selected_types(word: &str) -> Vec<FaultKind> {
+    fn selected_types(word: &str) -> Vec<FaultType> {
         let trial =
-            |kind: FaultKind| Trial::new(kind, "a".to_owned(), String::new(), String::new(), Vec::new());
-        FaultKind::ALL.into_iter().filter(|kind| is_selected_by(&trial(*kind), word)).collect()
+            |kind: FaultType| Trial::new(kind, "a".to_owned(), String::new(), String::new(), Vec::new());
+        FaultType::ALL.into_iter().filter(|kind| is_selected_by(&trial(*kind), word)).collect()
     }
 
     #[test]
     fn both_spellings_select_exactly_their_fault_type() {
-        assert_eq!(spellings(FaultKind::LostAnswer.title())[0], "lost-responses");
-        assert_eq!(spellings(FaultKind::OldView.title()), ["stale-caches", "outdated-lists"]);
-        for kind in FaultKind::ALL {
+        assert_eq!(spellings(FaultType::LostResponse.title())[0], "lost-responses");
+        assert_eq!(spellings(FaultType::StaleCache.title()), ["stale-caches", "outdated-lists"]);
+        for kind in FaultType::ALL {
             for word in spellings(kind.title()) {
                 assert_eq!(selected_types(&word), [kind], "{word}");
                 assert_eq!(misspelled_type(&word), None, "{word}");

@@ -3,8 +3,8 @@
 
 use recoup_model::{faults::ExerciseAction, record::request::Exchange};
 
-use super::{explanation::failed_action, naming::NamedHarm};
-use crate::{Knowledge, Ran, knowledge::with_short_names, learn::Writes, trial::Trial};
+use super::{explanation::failed_action, naming::NamedSymptom};
+use crate::{AppModel, ExperimentRun, app_model::with_short_names, learn::Writes, trial::Trial};
 
 /// The maximum number of requests listed in a step.
 const MAX_REQUESTS: usize = 3;
@@ -12,13 +12,13 @@ const MAX_REQUESTS: usize = 3;
 /// Returns the steps of the confirmation run `ran`, each as a sentence. `description` describes the symptom.
 pub(super) fn steps(
     trial: &Trial,
-    harm: &NamedHarm,
+    symptom: &NamedSymptom,
     description: &str,
-    ran: &Ran,
-    known: &Knowledge,
+    ran: &ExperimentRun,
+    known: &AppModel,
 ) -> Vec<String> {
     let fault_action = trial.action().filter(|_| !trial.has_own_exercise()).map(|number| number as usize - 1);
-    let failed = failed_action(&harm.kind).filter(|_| !known.exercise.is_empty());
+    let failed = failed_action(&symptom.kind).filter(|_| !known.exercise.is_empty());
     let injection = format!("recoup injects {}.", trial.injected());
     let mut steps: Vec<String> = Vec::from_iter(fault_action.is_none().then(|| injection.clone()));
     if let Some(last) = fault_action.max(failed) {
@@ -39,7 +39,7 @@ pub(super) fn steps(
         .filter(|_| !trial.has_own_exercise())
         .and_then(|action| describe_reaction(trial, action, ran, known));
     steps.push(reaction.unwrap_or_else(|| format!("Then {description}.")));
-    steps.push(format!("Result: {}.", harm.evidence()));
+    steps.push(format!("Result: {}.", symptom.evidence()));
     steps.iter().map(|step| with_short_names(step, known)).collect()
 }
 
@@ -53,7 +53,7 @@ fn describe_action(action: &ExerciseAction) -> String {
 }
 
 /// Compares the successful writes after an action with those of the runs without faults.
-fn describe_reaction(trial: &Trial, action: usize, ran: &Ran, known: &Knowledge) -> Option<String> {
+fn describe_reaction(trial: &Trial, action: usize, ran: &ExperimentRun, known: &AppModel) -> Option<String> {
     let name = known.name();
     let length = known.exercise.len();
     let usual = known.usual_writes.last()?.in_action(action % length);

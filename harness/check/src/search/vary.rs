@@ -3,85 +3,85 @@
 use recoup_model::result::{TrialOutcome, TrialSet};
 
 use super::{
-    board::{Board, Conclusion},
-    job::Job,
-    selection::{LEFT_OUT, is_of_variation, is_selected_by, keep_only},
+    job::CheckWorker,
+    selection::{EXCLUDED_BY_ONLY, is_of_variation, is_selected_by, keep_only},
+    state::{Conclusion, SearchState},
 };
 use crate::{
-    Knowledge, Lab,
+    AppModel, TestEnvironment,
     catalogue::trials_of_variation,
-    learn::{Reach, Stop, Variation},
+    learn::{Stop, Variation, WriteCoverage},
 };
 
-impl<L: Lab> Job<'_, L> {
+impl<L: TestEnvironment> CheckWorker<'_, L> {
     pub(super) async fn vary(&mut self, variation: &Variation) -> Result<(), L::Error> {
         self.warm_up().await?;
-        self.lab.say(&format!("testing whether the application reacts to {}", variation.title));
+        self.environment.say(&format!("testing whether the application reacts to {}", variation.title));
         let previous = self.previous.take();
-        let board = self.board;
-        let is_needed = |reach: &Reach| {
-            let board = board.borrow();
+        let state = self.state;
+        let is_needed = |reach: &WriteCoverage| {
+            let state = state.borrow();
             variation.set == TrialSet::Extended
-                || !board.only.is_empty()
-                || board.is_required(variation, reach)
+                || !state.only.is_empty()
+                || state.is_required(variation, reach)
         };
-        let mut learned = self.known.learn_variation(variation, is_needed, self.lab).await;
+        let mut learned = self.known.learn_variation(variation, is_needed, self.environment).await;
         // The variation itself may have broken the installation.
-        let is_own_failure = self.lab.will_install();
+        let is_own_failure = self.environment.will_install();
         if let Err(Stop::Problem(why)) = &learned
             && let Some(previous) = previous
             && !self.still_works().await?
         {
-            self.look_for_late_harm(previous, why, !is_own_failure).await?;
+            self.look_for_delayed_symptom(previous, why, !is_own_failure).await?;
             self.warm_up().await?;
-            learned = self.known.learn_variation(variation, is_needed, self.lab).await;
+            learned = self.known.learn_variation(variation, is_needed, self.environment).await;
         }
-        let leftovers = self.known.leftovers(self.lab).await;
+        let leftovers = self.known.leftovers(self.environment).await;
         match learned {
-            Ok(Some((varied, reach))) => board.borrow_mut().add_variation(variation, varied, reach),
+            Ok(Some((varied, reach))) => state.borrow_mut().add_variation(variation, varied, reach),
             Ok(None) => {
-                self.lab.say("  variation not required: it triggers no new API requests");
-                board
+                self.environment.say("  variation not required: it triggers no new API requests");
+                state
                     .borrow_mut()
                     .schedule
                     .variations
                     .push(Variation { set: TrialSet::Extended, ..variation.clone() });
             }
             Err(Stop::Problem(why)) => {
-                self.lab.say(&format!("  variation skipped: {why}"));
-                self.board
+                self.environment.say(&format!("  variation skipped: {why}"));
+                self.state
                     .borrow_mut()
-                    .unfit
+                    .unusable
                     .push(format!("{} was not tested with faults, because {why}", variation.title));
             }
-            Err(Stop::Lab(error)) => return Err(error),
+            Err(Stop::TestEnvironment(error)) => return Err(error),
         }
-        board.borrow_mut().except(leftovers);
+        state.borrow_mut().except(leftovers);
         Ok(())
     }
 
     /// True if the installation is still in use, and the main exercise goes as expected on it.
     async fn still_works(&mut self) -> Result<bool, L::Error> {
-        if self.lab.will_install() {
+        if self.environment.will_install() {
             return Ok(false);
         }
-        let id = self.board.borrow_mut().new_id("control/exercise");
-        let ran = self.lab.run(self.known.exercising(&id, self.known.exercise.clone())).await?;
-        if !ran.harms.is_empty() {
-            self.lab.reinstall("the previous trial may have broken the application");
+        let id = self.state.borrow_mut().new_id("control/exercise");
+        let ran = self.environment.run(self.known.exercising(&id, self.known.exercise.clone())).await?;
+        if !ran.symptoms.is_empty() {
+            self.environment.reinstall("the previous trial may have broken the application");
         }
-        Ok(ran.harms.is_empty())
+        Ok(ran.symptoms.is_empty())
     }
 }
 
-impl Board {
-    fn is_required(&self, variation: &Variation, reach: &Reach) -> bool {
+impl SearchState {
+    fn is_required(&self, variation: &Variation, reach: &WriteCoverage) -> bool {
         let mut learned = self.varied.values().flat_map(|varied| &varied.variation);
         variation.set == TrialSet::Required
             && (reach.exceeds(&self.reached) || learned.all(|other| other.sort != variation.sort))
     }
 
-    fn add_variation(&mut self, variation: &Variation, varied: Knowledge, reach: Reach) {
+    fn add_variation(&mut self, variation: &Variation, varied: AppModel, reach: WriteCoverage) {
         // An operator that writes nothing but a status must still get faults during a change.
         let has_new_writes = reach.exceeds(&self.reached) || varied.written.len() == 1;
         let mut trials = trials_of_variation(&varied, variation, has_new_writes);
@@ -94,7 +94,7 @@ impl Board {
             *self.used_words.entry(word.clone()).or_default() |= is_used;
         }
         for trial in keep_only(&mut trials, &self.only) {
-            self.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, LEFT_OUT));
+            self.conclude(&trial, Conclusion::new(TrialOutcome::NotTried, EXCLUDED_BY_ONLY));
         }
 
         self.schedule.waiting.extend(trials);
@@ -113,7 +113,7 @@ impl Board {
     pub fn sentences_on_variations(&self) -> Vec<String> {
         let learned = self.varied.values().flat_map(|varied| &varied.variation);
         let titles: Vec<&str> = learned.map(|variation| variation.title.as_str()).collect();
-        let mut all = self.unfit.clone();
+        let mut all = self.unusable.clone();
         if !titles.is_empty() {
             all.insert(0, format!("the application also reacts to {}", titles.join(", to ")));
         }

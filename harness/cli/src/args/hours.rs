@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn mistakes_are_refused() {
+    fn mistakes_are_rejected() {
         assert!(["9", "9-9", "9:60-10", "9-25"].iter().all(|text| text.parse::<Hours>().is_err()));
         assert!("mo".parse::<Days>().is_err());
         assert_eq!("Sat-Mon,wednesday".parse::<Days>().unwrap().to_string(), "mon,wed,sat,sun");

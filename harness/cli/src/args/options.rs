@@ -46,7 +46,7 @@ pub struct ClusterArgs {
 
 impl ClusterArgs {
     /// Describes the cluster to create for `profile` with these options.
-    pub fn wanted(&self, profile: &str) -> Result<ClusterRequest> {
+    pub fn cluster_request(&self, profile: &str) -> Result<ClusterRequest> {
         Ok(ClusterRequest {
             image: self.image.clone(),
             version: self.kubernetes.clone(),

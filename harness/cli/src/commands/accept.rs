@@ -148,8 +148,9 @@ fn known_plans(file: &AcceptanceFile, folder: Option<&Path>) -> Result<Vec<Plan>
     let own = if let Some(folder) = folder {
         load_files(&included.iter().map(|name| folder.join(name)).collect::<Vec<PathBuf>>())?
     } else {
-        let suites =
-            recoup_suites::ACCEPTANCE.iter().filter(|(name, _)| included.iter().any(|wanted| wanted == name));
+        let suites = recoup_suites::ACCEPTANCE
+            .iter()
+            .filter(|(name, _)| included.iter().any(|requested| requested == name));
         let plans = suites.map(|(name, text)| from_suite::load(name, text));
         plans.collect::<Result<Vec<_>, _>>()?.concat()
     };
@@ -161,8 +162,8 @@ fn known_plans(file: &AcceptanceFile, folder: Option<&Path>) -> Result<Vec<Plan>
 
 /// The experiments that the questions refer to, in the order of `known`.
 fn choose_plans(name: &str, file: &AcceptanceFile, known: &[Plan]) -> Result<Vec<Plan>, CliError> {
-    let wanted: BTreeSet<&String> = file.spec.questions.iter().flat_map(|one| &one.experiments).collect();
-    if let Some(unknown) = wanted.iter().find(|one| !known.iter().any(|plan| selects(one, &plan.id))) {
+    let requested: BTreeSet<&String> = file.spec.questions.iter().flat_map(|one| &one.experiments).collect();
+    if let Some(unknown) = requested.iter().find(|one| !known.iter().any(|plan| selects(one, &plan.id))) {
         let message = format!("{name}: there is no experiment {unknown:?}");
         let help = format!(
             "`{}` lists the built-in experiments; list your own suite files under `include`",
@@ -170,7 +171,7 @@ fn choose_plans(name: &str, file: &AcceptanceFile, known: &[Plan]) -> Result<Vec
         );
         return Err(CliError::new(Exit::Usage, message, help));
     }
-    let chosen = known.iter().filter(|plan| wanted.iter().any(|one| selects(one, &plan.id)));
+    let chosen = known.iter().filter(|plan| requested.iter().any(|one| selects(one, &plan.id)));
     Ok(chosen.cloned().collect())
 }
 

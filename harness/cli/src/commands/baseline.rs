@@ -4,9 +4,9 @@ use std::path::Path;
 
 use anyhow::{Result, bail};
 use recoup_model::{
-    figure::count,
+    humanize::count,
     trials::{
-        baseline::{Baseline, Derived, LEAST_TRIALS, derive, shows_doubling},
+        baseline::{Baseline, DerivedBaseline, MIN_REPETITIONS, derive, shows_doubling},
         simulated,
     },
 };
@@ -21,13 +21,13 @@ use crate::{
 
 pub fn baseline(args: &args::Baseline) -> Result<Exit> {
     let runs = read_distinct(&args.runs.dir, &args.which)?;
-    let Derived { baseline, left_out } = derive(&runs).map_err(|error| {
+    let DerivedBaseline { baseline, omitted } = derive(&runs).map_err(|error| {
         CliError::new(Exit::Usage, error.to_string(), "pass only runs on the same type of cluster")
     })?;
-    left_out.iter().for_each(|what| tell(&format!("OMITTED  {what}")));
+    omitted.iter().for_each(|what| tell(&format!("OMITTED  {what}")));
     if baseline.experiments.is_empty() {
         let help = format!(
-            "run experiments with milestones, and with --repeat {LEAST_TRIALS} or more; nothing was written"
+            "run experiments with milestones, and with --repeat {MIN_REPETITIONS} or more; nothing was written"
         );
         bail!(CliError::new(Exit::Usage, "no limit could be derived for any milestone", help));
     }
@@ -44,7 +44,7 @@ pub fn baseline(args: &args::Baseline) -> Result<Exit> {
         "{mark}{} in {experiments}; {tight} of them would detect a recovery that takes twice the median",
         count(all, "limit")
     ));
-    Ok(if left_out.is_empty() { Exit::Passed } else { Exit::Inconclusive })
+    Ok(if omitted.is_empty() { Exit::Passed } else { Exit::Inconclusive })
 }
 
 fn write(out: &Path, baseline: &Baseline) -> Result<()> {

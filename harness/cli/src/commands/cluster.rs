@@ -20,7 +20,7 @@ pub fn cluster(args: &args::Cluster) -> Result<()> {
         let text = match args {
             args::Cluster::Up { profile, kind_config, creation } => {
                 let profile = kind_config.profile().or_else(|| profile.clone()).unwrap_or_default();
-                up(&*provider, &creation.wanted(&profile)?).await?
+                up(&*provider, &creation.cluster_request(&profile)?).await?
             }
             args::Cluster::List => list(&*provider).await?,
             args::Cluster::Down { name } => {
@@ -33,15 +33,15 @@ pub fn cluster(args: &args::Cluster) -> Result<()> {
     })
 }
 
-async fn up(provider: &dyn Provider, wanted: &ClusterRequest) -> Result<String> {
-    provider.usable(wanted).await?;
-    let name = &wanted.name;
+async fn up(provider: &dyn Provider, requested: &ClusterRequest) -> Result<String> {
+    provider.usable(requested).await?;
+    let name = &requested.name;
     let _lock = lock(provider, name).await?;
-    let (cluster, created) = provider.obtain(wanted, &|message| tell(&message)).await?;
+    let (cluster, created) = provider.obtain(requested, &|message| tell(&message)).await?;
     let how = if created { "was created" } else { "already exists" };
     let version = &cluster.fingerprint().kubernetes;
     let down = Remedy::cluster_down(name);
-    let state = match wanted.profile.has_own_pod_network() {
+    let state = match requested.profile.has_own_pod_network() {
         true => "its nodes will become Ready when you install your pod network",
         false => "is healthy",
     };

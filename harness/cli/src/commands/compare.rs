@@ -80,9 +80,9 @@ fn blind_spot(pair: &Pair, before: &[&ExperimentResult], tests: u32) -> Option<S
         return Some("there are too few repetitions to detect a difference; increase --repeat".to_owned());
     }
     let mut measured = before.iter().flat_map(|trial| &trial.milestones);
-    let left_out = measured.find(|one| {
+    let omitted = measured.find(|one| {
         let is_compared = pair.milestones.iter().any(|change| change.name == one.milestone.name);
         one.milestone.decides() && matches!(one.measure, Measure::Measured { .. }) && !is_compared
     });
-    left_out.map(|one| format!("{} was not compared", one.milestone.name))
+    omitted.map(|one| format!("{} was not compared", one.milestone.name))
 }

@@ -27,7 +27,7 @@ const DOCKERFILE: &str = "scripts/container/Dockerfile";
 /// current directory, the runs directory and recoup's environment variables. Returns only on failure.
 pub fn replace_process(image: &str, runs: &Path) -> Result<Infallible> {
     let here = env::current_dir()?;
-    let found = ask_docker(&["image", "ls", "--quiet", image])?;
+    let found = docker_output(&["image", "ls", "--quiet", image])?;
     // Docker would try to pull a missing image, but only a name of the form `owner/name` can be in a registry.
     if found.as_deref() == Some("") && !image.contains('/') && !build(image)? {
         let message = format!("there is no image {image} on this host");
@@ -73,7 +73,7 @@ pub fn replace_process(image: &str, runs: &Path) -> Result<Infallible> {
 
 /// Whether the local Docker has the image.
 pub fn has_image(image: &str) -> bool {
-    matches!(ask_docker(&["image", "inspect", "--format={{.Id}}", "--", image]), Ok(Some(_)))
+    matches!(docker_output(&["image", "inspect", "--format={{.Id}}", "--", image]), Ok(Some(_)))
 }
 
 /// Builds the image. Returns false if this directory is not a checkout of recoup, or if the build fails.
@@ -89,7 +89,7 @@ fn build(image: &str) -> Result<bool> {
 }
 
 /// The output of a `docker` command. `None` if it fails: the next call then shows why.
-fn ask_docker(arguments: &[&str]) -> Result<Option<String>> {
+fn docker_output(arguments: &[&str]) -> Result<Option<String>> {
     let output = Command::new("docker").args(arguments).output().context("docker")?;
     let text = String::from_utf8_lossy(&output.stdout).trim().to_owned();
     Ok(output.status.success().then_some(text))

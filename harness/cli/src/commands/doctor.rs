@@ -15,10 +15,10 @@ use crate::{args, commands::plan::read_cluster, exit::Exit, output::advise};
 
 pub fn doctor(args: &args::Doctor) -> Result<Exit> {
     // The profile of most experiments.
-    let wanted = args.creation.wanted(args.kind_config.profile().as_deref().unwrap_or("ha"))?;
+    let requested = args.creation.cluster_request(args.kind_config.profile().as_deref().unwrap_or("ha"))?;
     let runtime = runtime::real_time()?;
     let by_kubeconfig = args.kubeconfig.is_some() || args.context.is_some();
-    let mut checks = if by_kubeconfig { Vec::new() } else { runtime.block_on(kind::doctor(&wanted)) };
+    let mut checks = if by_kubeconfig { Vec::new() } else { runtime.block_on(kind::doctor(&requested)) };
     let is_usable = |checks: &[Check]| checks.iter().all(|check| check.ok || !check.required);
     let has_kind = is_usable(&checks);
     if by_kubeconfig || args.adopt.is_some() {
@@ -78,9 +78,13 @@ async fn find_certificates(args: &args::Doctor, by_kubeconfig: bool) -> Result<V
         let options = KubeconfigOptions { file: args.kubeconfig.clone(), context: args.context.clone() };
         return Ok(read_certificates(&options).await?);
     }
-    let source =
-        read_cluster(args.adopt.as_ref(), &args.creation, ProviderKind::Kind, args.creation.wanted("ha")?)
-            .await?;
+    let source = read_cluster(
+        args.adopt.as_ref(),
+        &args.creation,
+        ProviderKind::Kind,
+        args.creation.cluster_request("ha")?,
+    )
+    .await?;
     Ok(source.settings.certificates)
 }
 

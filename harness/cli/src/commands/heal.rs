@@ -79,18 +79,18 @@ pub fn heal(args: &args::Heal) -> Result<Exit> {
     if left == 0 {
         return Ok(Exit::Passed);
     }
-    let message = format!("{} could not be undone", recoup_model::figure::count(left, "change"));
+    let message = format!("{} could not be undone", recoup_model::humanize::count(left, "change"));
     let again = Remedy::Heal(Some(runs.clone()));
-    let help = again_with(&drivers.refused())
+    let help = again_with(&drivers.rejected())
         .unwrap_or_else(|| format!("fix the problems above, then run `{again}` again"));
     Err(CliError::new(Exit::Unhealed, message, help).into())
 }
 
 /// Suggests a command that allows the drivers which this process denied. `None` if no driver was denied.
-fn again_with(refused: &[String]) -> Option<String> {
+fn again_with(rejected: &[String]) -> Option<String> {
     let given = env::args_os().map(|word| quoted(&word.to_string_lossy()));
     let words = given.skip_while(|word| word != "heal").skip(1);
-    let words: Vec<String> = words.chain(refused.iter().map(|path| driver::option(path))).collect();
+    let words: Vec<String> = words.chain(rejected.iter().map(|path| driver::option(path))).collect();
     let again = format!("{} {}", Remedy::Heal(None), words.join(" "));
-    (!refused.is_empty()).then(|| format!("if you trust the drivers above, run `{again}`"))
+    (!rejected.is_empty()).then(|| format!("if you trust the drivers above, run `{again}`"))
 }

@@ -2,7 +2,7 @@
 
 use anyhow::{Result, bail};
 use recoup_import::{Options, translate};
-use recoup_model::figure::count;
+use recoup_model::humanize::count;
 
 use crate::{
     args,

@@ -109,13 +109,13 @@ fn choose(args: &args::RunOptions, options: Options, plans: Vec<Plan>) -> Result
     let plans = options.schedule(plans)?;
     let runner = Runner::choose(options, &plans)?;
     if runner.selected().kind.simulated() {
-        refuse_real_options(args.adopt.as_ref(), &args.creation, &Remedy::Run(RunOn::Kind))?;
+        reject_real_cluster_options(args.adopt.as_ref(), &args.creation, &Remedy::Run(RunOn::Kind))?;
     }
     Ok((runner, plans))
 }
 
 /// Rejects options that do not apply to a simulated cluster.
-pub fn refuse_real_options(
+pub fn reject_real_cluster_options(
     adopt: Option<&String>,
     creation: &args::ClusterArgs,
     instead: &Remedy,
@@ -129,12 +129,12 @@ pub fn refuse_real_options(
 
 /// Completes the record of a job other than the first, and cleans up. The reports of the first job include its results.
 pub async fn finish_further_job(run: Run) -> Result<()> {
-    run.finish().await.tear_down(say, name_kept).await?;
+    run.finish().await.tear_down(say, report_retained_cluster).await?;
     Ok(())
 }
 
 /// Tells the user how to delete a cluster that the run created and kept.
-pub fn name_kept(name: &str, what: Discarded) {
+pub fn report_retained_cluster(name: &str, what: Discarded) {
     if what == Discarded::Complete {
         say(&format!(
             "cluster {name} is kept for the next run; to delete it: {}",

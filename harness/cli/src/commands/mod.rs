@@ -120,12 +120,12 @@ fn run_command(command: Command) -> Result<Exit> {
 /// Writes library diagnostics to stderr; RECOUP_LOG=debug shows more. A separate thread writes the log file until the
 /// returned guard is dropped.
 fn init_diagnostics(log: Option<&Path>) -> Result<Option<WorkerGuard>> {
-    let wanted = std::env::var("RECOUP_LOG").ok().and_then(|wanted| wanted.parse().ok());
+    let requested = std::env::var("RECOUP_LOG").ok().and_then(|requested| requested.parse().ok());
     // kube logs each failed request, which its caller reports or expects.
     let usual = Targets::new()
         .with_default(LevelFilter::ERROR)
         .with_target("kube_client::client::builder", LevelFilter::OFF);
-    let filter = wanted.unwrap_or(usual);
+    let filter = requested.unwrap_or(usual);
     let lines = tracing_subscriber::fmt::layer().with_ansi(false).with_writer(Diagnostics::default);
     let log = log.map(|path| {
         let file =

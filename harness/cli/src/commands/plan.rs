@@ -19,19 +19,19 @@ use recoup_model::{
         configuration::Configuration,
         topology::{NodeRole, ProviderKind},
     },
-    figure::count,
+    humanize::count,
     plan::{
         ResolvedPlan,
         predict::{DEFAULT_MINOR, Prediction, unpredicted},
         requirements::{Requirements, requirements},
     },
     remedy::Remedy,
-    streams::Kind,
+    streams::StreamType,
     suite::{Milestone, Routing, Within},
 };
 
 use super::{
-    launch::{self, refuse_real_options},
+    launch::{self, reject_real_cluster_options},
     run::{Rerun, choose},
 };
 use crate::{
@@ -82,7 +82,7 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
                 args.adopt.as_ref(),
                 &args.creation,
                 kind,
-                of_run.wanted(&plan.profile)?,
+                of_run.cluster_request(&plan.profile)?,
             ))?
         } else {
             use_defaults(&profile)
@@ -162,8 +162,8 @@ async fn read_by_kubeconfig(args: &args::RunOptions, context: &str, profile: &st
     let kubeconfig = KubeconfigOptions { file: args.kubeconfig.clone(), context: Some(context.to_owned()) };
     // Without node agents, because they would have to be deployed first.
     let provider = ExistingProvider::new(kubeconfig, args.workload_image.clone(), false);
-    let wanted = args.creation.wanted(profile)?;
-    let (cluster, _) = provider.obtain(&wanted, &|message| tell(&message)).await?;
+    let requested = args.creation.cluster_request(profile)?;
+    let (cluster, _) = provider.obtain(&requested, &|message| tell(&message)).await?;
     let origin = format!("read from context {context}, Kubernetes {}", cluster.fingerprint().kubernetes);
     Ok(Source { origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
 }
@@ -173,39 +173,39 @@ pub async fn read_cluster(
     adopt: Option<&String>,
     creation: &args::ClusterArgs,
     kind: ProviderKind,
-    mut wanted: ClusterRequest,
+    mut requested: ClusterRequest,
 ) -> Result<Source> {
     if kind.simulated() {
-        refuse_real_options(adopt, creation, &Remedy::PlanOfKind)?;
+        reject_real_cluster_options(adopt, creation, &Remedy::PlanOfKind)?;
     }
     if let Some(name) = adopt {
-        wanted.name = name.clone();
-        wanted.adopt = true;
+        requested.name = name.clone();
+        requested.adopt = true;
     }
     let provider = provider(kind);
     // A simulated cluster is created on demand, and exists only in this process.
     if !kind.simulated() {
-        match provider.nodes(&wanted.name).await {
-            Err(ClusterError::NoSuchCluster(_)) => return Err(no_such_cluster(&wanted).into()),
+        match provider.nodes(&requested.name).await {
+            Err(ClusterError::NoSuchCluster(_)) => return Err(no_such_cluster(&requested).into()),
             found => drop(found?),
         }
         // Reject the same clusters as a run would.
-        provider.usable(&wanted).await?;
+        provider.usable(&requested).await?;
         // Adopt the cluster so that it is never replaced, and do not create it if it disappears now.
-        wanted.adopt = true;
-        wanted.creation =
+        requested.adopt = true;
+        requested.creation =
             ClusterCreation::new("plan", |name| async { Err(ClusterError::NoSuchCluster(name)) });
     }
-    let (cluster, _) = provider.obtain(&wanted, &|message| tell(&message)).await?;
+    let (cluster, _) = provider.obtain(&requested, &|message| tell(&message)).await?;
     let found = cluster.fingerprint();
     let sort = if kind.simulated() { "SIMULATED" } else { "kind" };
     let origin = format!("read from {sort} cluster {}, Kubernetes {}", found.cluster, found.kubernetes);
     Ok(Source { origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
 }
 
-fn no_such_cluster(wanted: &ClusterRequest) -> CliError {
-    let name = &wanted.name;
-    let profile = &wanted.profile.name;
+fn no_such_cluster(requested: &ClusterRequest) -> CliError {
+    let name = &requested.name;
+    let profile = &requested.profile.name;
     let named = (*name != format!("recoup-{profile}")).then(|| name.clone());
     let up = Remedy::ClusterUp { profile: profile.clone(), name: named };
     let message = format!("there is no kind cluster {name:?} to read settings from");
@@ -314,7 +314,7 @@ fn describe_plan(
     }
     plan.setup.iter().for_each(|step| line("setup", step.describe()));
     for (name, stream) in &plan.declared {
-        let what = stream.kind().map(Kind::describe).unwrap_or_default();
+        let what = stream.kind().map(StreamType::describe).unwrap_or_default();
         line("stream", format!("{name}: every {}, {what}", stream.rate().period));
     }
     let (least, most) = describe::duration(plan);

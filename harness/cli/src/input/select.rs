@@ -42,32 +42,32 @@ pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
     let (incidents, known): (Vec<Plan>, Vec<Plan>) = with_unsafe()?.into_iter().partition(is_unsafe);
     let mut plans: Vec<Plan> = Vec::new();
     let mut files = Vec::new();
-    for wanted in suites {
-        let named = incidents.iter().filter(|plan| plan.id == *wanted);
+    for requested in suites {
+        let named = incidents.iter().filter(|plan| plan.id == *requested);
         let matching: Vec<&Plan> =
-            known.iter().filter(|plan| selects(wanted, &plan.id)).chain(named).collect();
-        let path = Path::new(wanted);
-        if !matching.is_empty() && !looks_like_path(wanted) {
+            known.iter().filter(|plan| selects(requested, &plan.id)).chain(named).collect();
+        let path = Path::new(requested);
+        if !matching.is_empty() && !looks_like_path(requested) {
             // A directory of that name may hold anything, such as the data of etcd.
             let own = if path.is_dir() { find_suite_files(path).unwrap_or_default() } else { Vec::new() };
-            if !own.is_empty() && wanted.ends_with('/') {
-                let name = wanted.trim_end_matches('/');
+            if !own.is_empty() && requested.ends_with('/') {
+                let name = requested.trim_end_matches('/');
                 terminal().say(&format!(
-                    "note: {wanted} selects your directory; to select the built-in experiments, pass {name}"
+                    "note: {requested} selects your directory; to select the built-in experiments, pass {name}"
                 ));
                 files.extend(own);
                 continue;
             }
             if !own.is_empty() {
                 terminal().say(&format!(
-                    "note: {wanted} selects built-in experiments; to select your directory, pass {wanted}/"
+                    "note: {requested} selects built-in experiments; to select your directory, pass {requested}/"
                 ));
             }
             plans.extend(matching.into_iter().cloned());
         } else if path.exists() {
             files.extend(require_suite_files(path)?);
         } else {
-            return Err(unknown(wanted, &known).into());
+            return Err(unknown(requested, &known).into());
         }
     }
     for (file, own) in load_by_file(&files)? {
@@ -107,10 +107,11 @@ pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
 }
 
 /// The suite files that an argument selects. Empty if the argument selects built-in experiments.
-pub fn files_named(wanted: &str) -> Result<Vec<PathBuf>> {
-    let is_built_in = !looks_like_path(wanted) && with_unsafe()?.iter().any(|plan| selects(wanted, &plan.id));
-    let path = Path::new(wanted);
-    if !path.exists() || is_built_in && !wanted.ends_with('/') {
+pub fn files_named(requested: &str) -> Result<Vec<PathBuf>> {
+    let is_built_in =
+        !looks_like_path(requested) && with_unsafe()?.iter().any(|plan| selects(requested, &plan.id));
+    let path = Path::new(requested);
+    if !path.exists() || is_built_in && !requested.ends_with('/') {
         Ok(Vec::new())
     } else {
         find_suite_files(path)
@@ -118,40 +119,40 @@ pub fn files_named(wanted: &str) -> Result<Vec<PathBuf>> {
 }
 
 /// `etcd` selects built-in experiments even if a directory has that name. `./etcd` selects the directory.
-fn looks_like_path(wanted: &str) -> bool {
-    wanted.starts_with(['.', '/']) || has_extension(Path::new(wanted), &["yaml", "yml", "json"])
+fn looks_like_path(requested: &str) -> bool {
+    requested.starts_with(['.', '/']) || has_extension(Path::new(requested), &["yaml", "yml", "json"])
 }
 
 fn has_extension(path: &Path, known: &[&str]) -> bool {
     path.extension().is_some_and(|extension| known.iter().any(|one| extension.eq_ignore_ascii_case(one)))
 }
 
-fn unknown(wanted: &str, known: &[Plan]) -> CliError {
+fn unknown(requested: &str, known: &[Plan]) -> CliError {
     let mut help =
         format!("`{}` shows all experiments; the name of a suite file ends in .yaml", Remedy::List);
-    if looks_like_path(wanted) {
-        return CliError::new(Exit::Usage, format!("{wanted}: there is no such file or directory"), help);
+    if looks_like_path(requested) {
+        return CliError::new(Exit::Usage, format!("{requested}: there is no such file or directory"), help);
     }
-    let similar = similar_ids(wanted.trim_end_matches('/'), known);
+    let similar = similar_ids(requested.trim_end_matches('/'), known);
     if !similar.is_empty() {
         help = format!("similar experiments: {}", similar.join(", "));
     }
-    CliError::new(Exit::Usage, format!("{wanted:?} is neither an experiment nor a suite file"), help)
+    CliError::new(Exit::Usage, format!("{requested:?} is neither an experiment nor a suite file"), help)
 }
 
 /// Suggests up to three IDs or ID prefixes for a mistyped argument.
-fn similar_ids<'a>(wanted: &str, known: &'a [Plan]) -> Vec<&'a str> {
+fn similar_ids<'a>(requested: &str, known: &'a [Plan]) -> Vec<&'a str> {
     let ids = known.iter().map(|plan| plan.id.as_str());
-    let containing: Vec<&str> = ids.clone().filter(|id| id.contains(wanted)).take(3).collect();
+    let containing: Vec<&str> = ids.clone().filter(|id| id.contains(requested)).take(3).collect();
     if !containing.is_empty() {
         return containing;
     }
     let beginnings = ids.clone().flat_map(|id| id.match_indices('/').map(move |(end, _)| &id[..end]));
-    let mistyped = similar(wanted, beginnings.chain(ids.clone()).collect::<BTreeSet<&str>>());
+    let mistyped = similar(requested, beginnings.chain(ids.clone()).collect::<BTreeSet<&str>>());
     if !mistyped.is_empty() {
         return mistyped;
     }
-    nearest(wanted, ids.filter(|id| id.split('/').any(|part| wanted.split('/').any(|one| one == part))))
+    nearest(requested, ids.filter(|id| id.split('/').any(|part| requested.split('/').any(|one| one == part))))
 }
 
 /// As [`find_suite_files`], but a directory without any is an error.

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::{Result, bail};
 use recoup_model::{
     action::StaticPod,
-    figure::count,
+    humanize::count,
     plan::{Plan, ResolvedPlan, predict::Prediction, shard::Shard},
 };
 

@@ -61,8 +61,9 @@ fn has_marks(lines: &[&str]) -> bool {
         let is_inline = rest.first().is_some_and(|line| line.contains('{'));
         (block(lines), if is_inline { inline(rest) } else { block(rest.get(1..).unwrap_or_default()) })
     };
-    let value =
-        |wanted: &str| top.iter().find(|(key, _)| key.eq_ignore_ascii_case(wanted)).map_or("", |one| one.1);
+    let value = |requested: &str| {
+        top.iter().find(|(key, _)| key.eq_ignore_ascii_case(requested)).map_or("", |one| one.1)
+    };
     let group = value("apiVersion").split('/').next().unwrap_or_default();
     let kind = value("kind");
     // Some CRDs also have the kind `Experiment`. Their group must contain a dot: see
@@ -72,7 +73,7 @@ fn has_marks(lines: &[&str]) -> bool {
     let is_like =
         |given: &str, known: &str| given.len() + 2 >= known.len() && !similar(given, [known]).is_empty();
     let has_fields =
-        ["hypothesis", "variants"].iter().all(|wanted| spec.iter().any(|(key, _)| key == wanted));
+        ["hypothesis", "variants"].iter().all(|requested| spec.iter().any(|(key, _)| key == requested));
     has_fields
         || !is_foreign && is_like(kind, "Experiment")
         || !is_foreign && is_like(group, "recoup") && !OTHER_KINDS.contains(&kind)

@@ -132,9 +132,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let settings = Settings { runs: dir.path().join("runs"), ..Settings::default() };
         let first = wait_for_turn(&settings).unwrap();
-        let impatient = Settings { runs: settings.runs.clone(), ..Settings::default() };
-        impatient.cancel.cancel();
-        assert!(wait_for_turn(&impatient).is_err());
+        let cancelled = Settings { runs: settings.runs.clone(), ..Settings::default() };
+        cancelled.cancel.cancel();
+        assert!(wait_for_turn(&cancelled).is_err());
         let second = thread::spawn(move || wait_for_turn(&settings));
         drop(first);
         second.join().unwrap().unwrap();

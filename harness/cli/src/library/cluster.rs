@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Defaults, Error, Experiment, Fault, Proxied, Reaper, environment,
-    worker::{Job, Ready, UndoneSteps, work},
+    worker::{Ready, RunRequest, UndoneSteps, work},
 };
 use crate::output::tell;
 
@@ -70,18 +70,18 @@ impl Cluster {
         let ((tell_ready, ready), (jobs, queue)) = (oneshot::channel(), mpsc::channel());
         let (tell_ended, ended) = oneshot::channel::<()>();
         let undone = UndoneSteps::default();
-        let wanted = profile.to_owned();
+        let requested = profile.to_owned();
         let noted = Arc::clone(&undone);
         let thread = thread::Builder::new().name("recoup".into()).spawn(move || {
             let _running = tell_ended;
-            work(&options, &wanted, noted, tell_ready, &queue)
+            work(&options, &requested, noted, tell_ready, &queue)
         });
         let thread = Some(thread.map_err(|error| Error::of_run(&error.into()))?);
         let worker = Worker { jobs: Some(jobs), abort: cancel.child_token(), undone, ended, thread };
         // If this future is dropped, stop the worker from waiting for the cluster.
-        let unwanted = cancel.drop_guard();
+        let unexpected = cancel.drop_guard();
         let ready = ready.await;
-        unwanted.disarm();
+        unexpected.disarm();
         let ready = ready.map_err(|_| Error::ended())??;
         Ok(Cluster {
             ready,
@@ -177,7 +177,7 @@ impl Cluster {
 
 /// The test's handle to the thread that runs [`work`].
 struct Worker {
-    jobs: Option<mpsc::Sender<Job>>,
+    jobs: Option<mpsc::Sender<RunRequest>>,
     /// Aborts every experiment.
     abort: CancellationToken,
     undone: UndoneSteps,

@@ -155,11 +155,11 @@ mod tests {
     }
 
     #[test]
-    fn a_mistake_is_reported_with_its_text_and_a_cure() {
+    fn a_mistake_is_reported_with_its_text_and_a_fix() {
         let mistyped = plan("pase: {on: worker, for: 5s}").unwrap_err().to_string();
         assert!(mistyped.contains("- pase: {on") && mistyped.contains("`pause`"), "{mistyped}");
-        for harmless in [Experiment::new(), "wait: 1s".into()] {
-            assert!(matches!(plan(harmless), Err(Error::Invalid(_))));
+        for without_fault in [Experiment::new(), "wait: 1s".into()] {
+            assert!(matches!(plan(without_fault), Err(Error::Invalid(_))));
         }
     }
 }

@@ -9,7 +9,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     Error, Outcome,
-    worker::{Job, UndoneSteps},
+    worker::{RunRequest, UndoneSteps},
 };
 
 /// The faults of an experiment, in effect until they are undone or their `for` has elapsed.
@@ -31,7 +31,7 @@ impl<'a> Fault<'a> {
     /// Sends a plan to the worker, and waits until its faults are in effect.
     pub(super) async fn inject(
         plan: Plan,
-        jobs: &mpsc::Sender<Job>,
+        jobs: &mpsc::Sender<RunRequest>,
         remote: RemoteControl,
         undone: &'a UndoneSteps,
     ) -> Result<Fault<'a>, Error> {
@@ -39,7 +39,7 @@ impl<'a> Fault<'a> {
         let timed = (1..).zip(&plan.steps).filter(|(_, step)| step.duration().is_some());
         let last_timed = timed.map(|(number, _)| number).last();
         let ((tell_outcome, outcome), (is_running, running)) = (oneshot::channel(), mpsc::channel());
-        let job = Job {
+        let job = RunRequest {
             plan,
             remote: remote.clone(),
             released: released.clone(),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use recoup_clusters::select::SelectedProvider;
-use recoup_engine::{Conducted, Settings};
+use recoup_engine::{Execution, Settings};
 use recoup_model::{plan::Plan, result::Verdict};
 use recoup_runner::{Prepared, Runner};
 
@@ -19,7 +19,7 @@ use crate::output::terminal::terminal;
 
 /// The outcome of an experiment as a test result.
 #[derive(Debug)]
-pub enum Ended {
+pub enum TestStatus {
     /// The experiment passed.
     Passed,
     /// The experiment cannot run on this cluster, for the given reason.
@@ -29,7 +29,7 @@ pub enum Ended {
 }
 
 /// The session, started with the first experiment.
-pub struct Live {
+pub struct TestSession {
     settings: Settings,
     ignore_busy: bool,
     built_in: bool,
@@ -40,13 +40,13 @@ pub struct Live {
     tested: bool,
 }
 
-impl Live {
+impl TestSession {
     /// Reads the environment variables, and selects the provider for the first plan. Does not touch a
     /// cluster.
     ///
     /// # Errors
     /// If a variable has an invalid value, or an experiment needs a command that is not allowed.
-    pub fn from_env(plans: &[Plan], defaults: &Defaults) -> Result<Live> {
+    pub fn from_env(plans: &[Plan], defaults: &Defaults) -> Result<TestSession> {
         let options = environment::options(defaults, this_program)?;
         let ignore_busy = environment::ignores_busy()?;
         let plans = options.prepare(plans.to_vec()).map_err(environment::reworded)?;
@@ -54,7 +54,7 @@ impl Live {
         let chosen = choose(&options, &plans)?;
         let settings = options.settings;
         let built_in = defaults.built_in;
-        Ok(Live { settings, ignore_busy, built_in, chosen, plans, active_run: None, tested: false })
+        Ok(TestSession { settings, ignore_busy, built_in, chosen, plans, active_run: None, tested: false })
     }
 
     /// The settings for new runs.
@@ -72,21 +72,21 @@ impl Live {
     }
 
     /// Runs the experiment with that id on the shared cluster of its profile.
-    pub fn run(&mut self, id: &str) -> Ended {
+    pub fn run(&mut self, id: &str) -> TestStatus {
         if self.settings().cancel.is_cancelled() {
-            return Ended::Failed("INCONCLUSIVE: interrupted before it began".into());
+            return TestStatus::Failed("INCONCLUSIVE: interrupted before it began".into());
         }
         let ended = self
             .try_run(id)
-            .unwrap_or_else(|error| Ended::Failed(format!("INCONCLUSIVE: {}", describe(&error))));
-        self.tested |= !matches!(ended, Ended::Skipped(_));
+            .unwrap_or_else(|error| TestStatus::Failed(format!("INCONCLUSIVE: {}", describe(&error))));
+        self.tested |= !matches!(ended, TestStatus::Skipped(_));
         ended
     }
 
-    fn try_run(&mut self, id: &str) -> Result<Ended> {
+    fn try_run(&mut self, id: &str) -> Result<TestStatus> {
         let runner = match &self.chosen {
             Ok(runner) => runner,
-            Err(missing) => return Ok(Ended::Failed(missing.to_string())),
+            Err(missing) => return Ok(TestStatus::Failed(missing.to_string())),
         };
         let plan = self.plans.iter().find(|plan| plan.id == id).context("the experiment was not selected")?;
         let active_run = match self.active_run.take() {
@@ -97,21 +97,21 @@ impl Live {
         let ran = runtime.block_on(run.experiment(plan, None));
         let dir = run.dir();
         let result = match ran? {
-            Conducted::Ran(result) => *result,
-            Conducted::Skipped { why: reason } if self.built_in => return Ok(Ended::Skipped(reason)),
+            Execution::Ran(result) => *result,
+            Execution::Skipped { why: reason } if self.built_in => return Ok(TestStatus::Skipped(reason)),
             // As with `recoup run DIR`, skipping a user's own experiment must not count as a pass.
-            Conducted::Skipped { why: reason } => {
-                return Ok(Ended::Failed(format!("SKIPPED, so nothing was measured: {reason}")));
+            Execution::Skipped { why: reason } => {
+                return Ok(TestStatus::Failed(format!("SKIPPED, so nothing was measured: {reason}")));
             }
         };
         let busy = result.spoiled() && result.machine.is_some_and(|machine| machine.was_contended());
         Ok(match result.verdict {
-            Verdict::Pass => Ended::Passed,
+            Verdict::Pass => TestStatus::Passed,
             _ if busy && self.ignore_busy => {
                 terminal().say(&explain(&result, dir));
-                Ended::Skipped("the host was too busy in every attempt".to_owned())
+                TestStatus::Skipped("the host was too busy in every attempt".to_owned())
             }
-            _ => Ended::Failed(explain(&result, dir)),
+            _ => TestStatus::Failed(explain(&result, dir)),
         })
     }
 

@@ -18,7 +18,7 @@ pub use environment::Defaults;
 pub use error::Error;
 pub use experiment::Experiment;
 pub use fault::Fault;
-pub use live::{Ended, Live};
+pub use live::{TestSession, TestStatus};
 pub use outcome::{Outcome, explain};
 pub use proxied::Proxied;
 pub use reaper::{Reaper, reap_if_asked};

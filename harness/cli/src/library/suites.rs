@@ -10,7 +10,7 @@ use anyhow::{Result, ensure};
 use libtest_mimic::{Arguments, Completion, Failed, Trial};
 use recoup_model::plan::Plan;
 
-use super::{Defaults, Ended, Live, environment, error::describe, reap_if_asked};
+use super::{Defaults, TestSession, TestStatus, environment, error::describe, reap_if_asked};
 use crate::{
     input::{
         baseline,
@@ -106,7 +106,7 @@ fn run(arguments: &Arguments, plans: &[Plan], defaults: &Defaults) -> Result<Exi
         // Do not contact Docker: listing tests must neither depend on it nor wait for it.
         return Ok(libtest_mimic::run(arguments, trials().collect()).exit_code());
     }
-    let live = Live::from_env(&selected, defaults)?;
+    let live = TestSession::from_env(&selected, defaults)?;
     let warning = live.chosen().ok().and_then(|chosen| chosen.warning());
     if let Ok(chosen) = live.chosen() {
         tell(&chosen.to_string());
@@ -119,22 +119,22 @@ fn run(arguments: &Arguments, plans: &[Plan], defaults: &Defaults) -> Result<Exi
     };
     let conclusion = libtest_mimic::run(arguments, trials().map(mark).collect());
     let live = shared.lock().unwrap_or_else(PoisonError::into_inner).take();
-    live.map(Live::finish).transpose()?;
+    live.map(TestSession::finish).transpose()?;
     if let Some(warning) = warning {
         tell(&warning);
     }
     Ok(conclusion.exit_code())
 }
 
-fn trial(plan: &Plan, live: Arc<Mutex<Option<Live>>>, defaults: &Defaults) -> Trial {
+fn trial(plan: &Plan, live: Arc<Mutex<Option<TestSession>>>, defaults: &Defaults) -> Trial {
     let id = plan.id.clone();
     let trial = Trial::ignorable_test(id.replace('/', "::"), move || {
         // A poisoned lock is safe to use: the session heals the cluster before it uses it.
         let mut live = live.lock().unwrap_or_else(PoisonError::into_inner);
         match live.as_mut().map(|live| live.run(&id)) {
-            Some(Ended::Passed) => Ok(Completion::Completed),
-            Some(Ended::Skipped(reason)) => Ok(Completion::ignored_with(reason)),
-            Some(Ended::Failed(text)) => Err(Failed::from(text)),
+            Some(TestStatus::Passed) => Ok(Completion::Completed),
+            Some(TestStatus::Skipped(reason)) => Ok(Completion::ignored_with(reason)),
+            Some(TestStatus::Failed(text)) => Err(Failed::from(text)),
             None => Err(Failed::from("the session is over")),
         }
     });

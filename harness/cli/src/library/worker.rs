@@ -12,7 +12,7 @@ use std::{
 
 use anyhow::Result;
 use recoup_clusters::{ClusterError, cluster::kube};
-use recoup_engine::{Conducted, Listener, RemoteControl};
+use recoup_engine::{Execution, Listener, RemoteControl};
 use recoup_model::{plan::Plan, record::event::Event};
 use recoup_runner::{Options, Prepared};
 use tokio::{runtime::Handle, sync::oneshot};
@@ -38,7 +38,7 @@ pub struct Ready {
 }
 
 /// An experiment to run.
-pub struct Job {
+pub struct RunRequest {
     pub plan: Plan,
     pub remote: RemoteControl,
     /// Cancelled when the test no longer acts during the faults.
@@ -55,7 +55,7 @@ pub fn work(
     profile: &str,
     undone: UndoneSteps,
     ready: oneshot::Sender<Result<Ready, Error>>,
-    jobs: &Receiver<Job>,
+    jobs: &Receiver<RunRequest>,
 ) -> Result<()> {
     // Sending fails only if the test has stopped waiting.
     let (mut active, stand_in) = match start(options, profile, undone) {
@@ -72,7 +72,7 @@ pub fn work(
     });
     ready.send(connected.map_err(|error| Error::of_run(&error))).ok();
     for job in jobs {
-        let outcome = carry_out(options, &mut active, &job);
+        let outcome = run_request(options, &mut active, &job);
         job.outcome.send(outcome).ok();
         drop(job.running);
     }
@@ -102,8 +102,8 @@ fn start(options: &Options, profile: &str, undone: UndoneSteps) -> Result<(Activ
     Ok((ActiveRun::start(&runner, &[], listener, false).map_err(|error| Error::of_run(&error))?, stand_in))
 }
 
-fn carry_out(options: &Options, active: &mut ActiveRun, job: &Job) -> Result<Outcome, Error> {
-    let (Job { remote, released, .. }, ActiveRun { run, runtime, .. }) = (job, active);
+fn run_request(options: &Options, active: &mut ActiveRun, job: &RunRequest) -> Result<Outcome, Error> {
+    let (RunRequest { remote, released, .. }, ActiveRun { run, runtime, .. }) = (job, active);
     let plan = prepare(options, job.plan.clone())?;
     let ran = runtime.block_on(async {
         if run.provider().kind().simulated() {
@@ -112,8 +112,8 @@ fn carry_out(options: &Options, active: &mut ActiveRun, job: &Job) -> Result<Out
         run.experiment(&plan, Some(remote.clone())).await
     });
     match ran.map_err(|error| Error::of_run(&error.into()))? {
-        Conducted::Ran(result) => Ok(Outcome { result, dir: run.dir().to_owned() }),
-        Conducted::Skipped { why } => Err(Error::Skipped(why)),
+        Execution::Ran(result) => Ok(Outcome { result, dir: run.dir().to_owned() }),
+        Execution::Skipped { why } => Err(Error::Skipped(why)),
     }
 }
 

@@ -6,7 +6,7 @@ use std::{
 };
 
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
-use recoup_model::figure;
+use recoup_model::humanize;
 use recoup_report::printable;
 
 /// What the bars show.
@@ -57,10 +57,10 @@ impl Bars {
         self.run.set_message(printable(id));
         let mut text = String::new();
         if let Some((phase, length)) = &status.phase {
-            text += &format!("{phase} {}", figure::duration(Duration::from_secs(length.as_secs())));
+            text += &format!("{phase} {}", humanize::duration(Duration::from_secs(length.as_secs())));
         }
         for (name, length) in &status.outages {
-            text += &format!(" | failing: {name} {}", figure::duration(*length));
+            text += &format!(" | failing: {name} {}", humanize::duration(*length));
         }
         self.phase.set_message(printable(&text));
         self.phase.tick();

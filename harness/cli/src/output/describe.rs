@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use recoup_model::{
     faults::Step,
-    figure,
+    humanize,
     plan::{Plan, ResolvedPlan},
     suite::{Assertion, MeshChange, Milestone, Side, When, Window, Within},
     time::Span,
@@ -196,7 +196,7 @@ pub fn durations(plans: &[ResolvedPlan]) -> String {
 pub fn about(length: Duration) -> String {
     let seconds = length.as_secs();
     let rounded = if seconds >= 120 { (seconds + 30) / 60 * 60 } else { seconds };
-    figure::duration(Duration::from_secs(rounded))
+    humanize::duration(Duration::from_secs(rounded))
 }
 
 /// Joins multi-line text from a suite file into one line.

@@ -119,9 +119,9 @@ impl StreamMetrics {
 
     /// Replaces the set of running streams.
     pub fn begin(&self, streams: &[Stream]) {
-        let answering = |stream: &Stream| Outage { period: stream.rate.period.0, ..Outage::default() };
+        let responding = |stream: &Stream| Outage { period: stream.rate.period.0, ..Outage::default() };
         let mut running = self.streams();
-        *running = streams.iter().map(|stream| (stream.name.clone(), answering(stream))).collect();
+        *running = streams.iter().map(|stream| (stream.name.clone(), responding(stream))).collect();
         self.outages.reset();
         for Stream { name, .. } in streams {
             self.responses.with_label_values(&[name]);
@@ -172,7 +172,8 @@ impl StreamMetrics {
     /// How long each stream failed within the last `window`. Each failed attempt counts as one period.
     pub fn failed_within(&self, window: Duration) -> Vec<(String, Duration)> {
         let failed = |outage: &Outage| {
-            let now = outage.detector.last_answered().max(outage.failed.front().copied()).unwrap_or_default();
+            let now =
+                outage.detector.last_responded().max(outage.failed.front().copied()).unwrap_or_default();
             outage.period * outage.failed.iter().filter(|sent| now.since(**sent) < window).count() as u32
         };
         self.streams().iter().map(|(name, outage)| (name.clone(), failed(outage))).collect()
@@ -196,12 +197,12 @@ impl StreamMetrics {
                 continue;
             };
             let metrics = Arc::clone(&self);
-            let answer = service_fn(move |_: Request<Incoming>| {
+            let reply = service_fn(move |_: Request<Incoming>| {
                 let mut response = Response::new(metrics.text());
                 response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(TEXT_FORMAT));
                 async { Ok::<_, Infallible>(response) }
             });
-            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(connection), answer));
+            tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(connection), reply));
         }
     }
 }
@@ -253,17 +254,17 @@ mod tests {
         let mut connection = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
         tokio::spawn(Arc::clone(&metrics).serve(listener));
         connection.write_all(b"GET /metrics HTTP/1.1\r\nHost: x\r\nConnection: close\r\n\r\n").await.unwrap();
-        let mut answer = String::new();
-        connection.read_to_string(&mut answer).await.unwrap();
-        assert!(answer.contains("content-type: text/plain; version=0.0.4"), "{answer}");
+        let mut reply = String::new();
+        connection.read_to_string(&mut reply).await.unwrap();
+        assert!(reply.contains("content-type: text/plain; version=0.0.4"), "{reply}");
         for line in [
             "recoup_requests_total{outcome=\"answered\",stream=\"converge\"} 2\n",
             "recoup_requests_total{outcome=\"failed\",stream=\"converge\"} 1\n",
             "recoup_requests_total{outcome=\"lost by recoup\",stream=\"converge\"} 1\n",
             "recoup_response_seconds_sum{stream=\"converge\"} 0.5\n",
         ] {
-            assert!(answer.contains(line), "{line} is not in {answer}");
+            assert!(reply.contains(line), "{line} is not in {reply}");
         }
-        assert!(!answer.contains("recoup_outage_seconds{stream=\"converge\"} 0\n"), "{answer}");
+        assert!(!reply.contains("recoup_outage_seconds{stream=\"converge\"} 0\n"), "{reply}");
     }
 }

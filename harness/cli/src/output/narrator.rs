@@ -8,7 +8,7 @@ use std::{
 use recoup_judge::analysis::outage_detector::{Edge, OpenOutage, OutageDetector};
 use recoup_model::{
     cluster::observation::{Failure, NodeState, Observed, holder_node},
-    figure::{self, count},
+    humanize::{self, count},
     plan::ResolvedPlan,
     record::event::{Event, Phase, Record, Sample, Stage, WatchEvent},
     result::Verdict,
@@ -39,11 +39,11 @@ pub struct Narrator {
     counts: HashMap<String, (u32, Offset)>,
     states: BTreeMap<String, String>,
     members: HashMap<String, String>,
-    deletion_refused: bool,
+    deletion_rejected: bool,
     /// The steps whose proxy rule has matched a request or connection.
     hit: HashSet<u32>,
     /// The streams that have responded. Tracked only for plans without faults.
-    answering: HashSet<String>,
+    responding: HashSet<String>,
 }
 
 impl Narrator {
@@ -115,7 +115,7 @@ impl Narrator {
                 format!("a new process ({}) has been running on {node} since {seen}", process.id.pid)
             }
             Event::Undone { node, action, .. } => format!("undone: {}", action.name_on(node)),
-            Event::RuleHit(hit) if self.hit.insert(hit.step) => {
+            Event::RuleMatch(hit) if self.hit.insert(hit.step) => {
                 let what =
                     hit.request.as_ref().map_or_else(|| "a connection".to_owned(), |one| format!("`{one}`"));
                 format!("step {}: the first match was {what} from {}", hit.step, hit.by.title())
@@ -123,7 +123,7 @@ impl Narrator {
             Event::RelayLost { node } => format!("the relay on {node} exited"),
             Event::LoadStarted { step, .. } => format!("step {step}: the load started"),
             Event::LoadEnded { step, .. } => format!("step {step}: the load stopped"),
-            Event::DeletionAnswered { pods, refused, .. } => {
+            Event::DeletionResponse { pods, refused, .. } => {
                 return self.describe_deletion(pods, refused.as_ref());
             }
             Event::PodsReplaced { step, .. } => format!("step {step}: as many pods are ready as before"),
@@ -181,7 +181,7 @@ impl Narrator {
         let title = self.title(&plan.id, plan.trial);
         let line = match plan.earlier.len() {
             0 => format!("{title}: {}", join_lines(&plan.hypothesis)),
-            earlier if plan.suspects() > 0 => {
+            earlier if plan.unconfirmed_regressions() > 0 => {
                 format!("{title}: attempt {}, because it was slower than its baseline", earlier + 1)
             }
             earlier => format!("{title}: attempt {}, after an inconclusive one", earlier + 1),
@@ -204,7 +204,7 @@ impl Narrator {
         let pods = pods.join(", ");
         match refused {
             None => vec![format!("the API server accepted the deletion of {pods}")],
-            Some(_) if std::mem::replace(&mut self.deletion_refused, true) => Vec::new(),
+            Some(_) if std::mem::replace(&mut self.deletion_rejected, true) => Vec::new(),
             Some(failure) => {
                 vec![format!("the API server has not accepted the deletion of {pods} yet: {failure}")]
             }
@@ -243,11 +243,11 @@ impl Narrator {
                 lines.push(describe_outage(&name, &out));
             }
             (None, None)
-                if only_observes && detector.open().is_none() && self.answering.insert(name.clone()) =>
+                if only_observes && detector.open().is_none() && self.responding.insert(name.clone()) =>
             {
                 lines.push(format!(
                     "{name} responded in {}",
-                    figure::duration(sample.done.since(sample.sent))
+                    humanize::duration(sample.done.since(sample.sent))
                 ));
             }
             _ => {}
@@ -334,7 +334,7 @@ fn describe_outage(name: &str, out: &OpenOutage) -> String {
     let failed = count(out.failed, "failed attempt");
     match out.back {
         Some(back) => {
-            let gap = figure::duration(back.since(out.from));
+            let gap = humanize::duration(back.since(out.from));
             format!("{name} recovered after {gap} ({failed})")
         }
         None => format!("{name} has been failing since {} ({failed})", out.from),

@@ -65,11 +65,11 @@ impl Overview {
             Event::ClusterProgress { message } | Event::Note { message } => {
                 let is_warning = message.get(..7).is_some_and(|word| word.eq_ignore_ascii_case("warning"));
                 let is_preparation = message.split_once(": ").is_some_and(|(id, _)| self.ids.contains(id));
-                let is_wanted = is_warning
+                let is_selected = is_warning
                     || message.starts_with("setup: ")
                     || message.starts_with("application: ")
                     || !self.running && !is_preparation;
-                if is_wanted && self.said.insert(message.clone()) { all } else { Vec::new() }
+                if is_selected && self.said.insert(message.clone()) { all } else { Vec::new() }
             }
             // A retry connects again.
             Event::ClusterReady { fingerprint, created, .. } => {

@@ -13,7 +13,7 @@ use std::{
     time::Duration,
 };
 
-use recoup_model::figure::count;
+use recoup_model::humanize::count;
 use recoup_report::printable;
 
 use super::print::{is_verbose, with_program};
@@ -28,17 +28,17 @@ const END_LIMIT: Duration = Duration::from_secs(2);
 
 /// The terminal of this process.
 pub struct Terminal {
-    jobs: Sender<Job>,
+    messages: Sender<OutputMessage>,
     /// The number of messages queued so far. `done` is the number written.
     sent: AtomicUsize,
     done: AtomicUsize,
     /// The number of lines dropped since the last queued line.
-    left_out: AtomicUsize,
+    dropped: AtomicUsize,
     /// The value of `done` when a wait for the terminal last timed out.
     stuck_at: AtomicUsize,
 }
 
-enum Job {
+enum OutputMessage {
     Line(String),
     Status(Status),
     EndBars,
@@ -64,11 +64,11 @@ pub fn say_reports(paths: &[PathBuf]) {
 
 pub fn terminal() -> &'static Terminal {
     static TERMINAL: LazyLock<Terminal> = LazyLock::new(|| {
-        let (new, jobs) = Terminal::new();
+        let (new, messages) = Terminal::new();
         let is_done = || {
             terminal().done.fetch_add(1, Relaxed);
         };
-        let writing = move || write_all(&jobs, Bars::new().as_ref(), &mut io::stderr(), is_done);
+        let writing = move || write_all(&messages, Bars::new().as_ref(), &mut io::stderr(), is_done);
         // If the thread cannot be spawned, the queue is closed, and `say` writes directly.
         thread::Builder::new().name("terminal".into()).spawn(writing).ok();
         new
@@ -77,15 +77,15 @@ pub fn terminal() -> &'static Terminal {
 }
 
 impl Terminal {
-    fn new() -> (Terminal, Receiver<Job>) {
-        let (jobs, queue) = channel();
-        let [sent, done, left_out] = [const { AtomicUsize::new(0) }; 3];
-        (Terminal { jobs, sent, done, left_out, stuck_at: AtomicUsize::new(usize::MAX) }, queue)
+    fn new() -> (Terminal, Receiver<OutputMessage>) {
+        let (messages, queue) = channel();
+        let [sent, done, dropped] = [const { AtomicUsize::new(0) }; 3];
+        (Terminal { messages, sent, done, dropped, stuck_at: AtomicUsize::new(usize::MAX) }, queue)
     }
 
-    fn send(&self, job: Job) {
+    fn send(&self, message: OutputMessage) {
         self.sent.fetch_add(1, Relaxed);
-        if let Err(SendError(Job::Line(line))) = self.jobs.send(job) {
+        if let Err(SendError(OutputMessage::Line(line))) = self.messages.send(message) {
             writeln!(io::stderr(), "{line}").ok();
         }
     }
@@ -97,35 +97,35 @@ impl Terminal {
     /// Writes a line, as [`printable`] text. Never blocks.
     pub fn say(&self, text: &str) {
         if self.waiting() >= LINES {
-            self.left_out.fetch_add(1, Relaxed);
+            self.dropped.fetch_add(1, Relaxed);
         } else {
-            self.count_left_out();
-            self.send(Job::Line(printable(&with_program(text))));
+            self.report_dropped();
+            self.send(OutputMessage::Line(printable(&with_program(text))));
         }
     }
 
-    fn count_left_out(&self) {
-        let left_out = self.left_out.swap(0, Relaxed);
-        if left_out > 0 {
-            let lines = count(left_out, "line");
-            self.send(Job::Line(format!("… {lines} omitted, because the terminal was too slow")));
+    fn report_dropped(&self) {
+        let dropped = self.dropped.swap(0, Relaxed);
+        if dropped > 0 {
+            let lines = count(dropped, "line");
+            self.send(OutputMessage::Line(format!("… {lines} omitted, because the terminal was too slow")));
         }
     }
 
     /// Draws the progress bars, unless stderr is not a terminal or is lagging.
     pub fn show(&self, status: Status) {
         if self.waiting() < LAGGING {
-            self.send(Job::Status(status));
+            self.send(OutputMessage::Status(status));
         }
     }
 
     /// Removes the progress bars, and waits up to [`END_LIMIT`] until everything is written. Does not wait again for a terminal
     /// that has read nothing since the last time.
     pub fn finish(&self) {
-        self.count_left_out();
-        self.send(Job::EndBars);
+        self.report_dropped();
+        self.send(OutputMessage::EndBars);
         let (done, flushed) = channel();
-        self.send(Job::Flush(done));
+        self.send(OutputMessage::Flush(done));
         let is_stuck = self.stuck_at.load(Relaxed) == self.done.load(Relaxed);
         if !is_stuck && flushed.recv_timeout(END_LIMIT).is_err() {
             self.stuck_at.store(self.done.load(Relaxed), Relaxed);
@@ -133,16 +133,23 @@ impl Terminal {
     }
 }
 
-fn write_all(jobs: &Receiver<Job>, bars: Option<&Bars>, to: &mut impl Write, is_done: impl Fn()) {
-    for job in jobs {
+fn write_all(
+    messages: &Receiver<OutputMessage>,
+    bars: Option<&Bars>,
+    to: &mut impl Write,
+    is_done: impl Fn(),
+) {
+    for message in messages {
         // Ignore write errors: the command continues even if stderr is closed.
-        match (job, bars) {
-            (Job::Line(line), Some(bars)) => bars.write_line(&line).unwrap_or_default(),
-            (Job::Line(line), None) => to.write_all(format!("{line}\n").as_bytes()).unwrap_or_default(),
-            (Job::Status(status), Some(bars)) => bars.show(&status),
-            (Job::EndBars, Some(bars)) => bars.clear(),
-            (Job::Flush(flushed), _) => flushed.send(()).unwrap_or_default(),
-            (Job::Status(_) | Job::EndBars, None) => {}
+        match (message, bars) {
+            (OutputMessage::Line(line), Some(bars)) => bars.write_line(&line).unwrap_or_default(),
+            (OutputMessage::Line(line), None) => {
+                to.write_all(format!("{line}\n").as_bytes()).unwrap_or_default()
+            }
+            (OutputMessage::Status(status), Some(bars)) => bars.show(&status),
+            (OutputMessage::EndBars, Some(bars)) => bars.clear(),
+            (OutputMessage::Flush(flushed), _) => flushed.send(()).unwrap_or_default(),
+            (OutputMessage::Status(_) | OutputMessage::EndBars, None) => {}
         }
         is_done();
     }
@@ -169,15 +176,15 @@ mod tests {
 
     #[test]
     fn dropped_lines_are_replaced_by_their_count() {
-        let (terminal, jobs) = Terminal::new();
+        let (terminal, messages) = Terminal::new();
         (0..LINES + 12).for_each(|number| terminal.say(&number.to_string()));
         // The terminal reads again.
-        jobs.iter().take(LINES - 2).for_each(drop);
+        messages.iter().take(LINES - 2).for_each(drop);
         terminal.done.fetch_add(LINES - 2, Relaxed);
         terminal.say("last");
         drop(terminal);
         let mut text = Vec::new();
-        write_all(&jobs, None, &mut text, || {});
+        write_all(&messages, None, &mut text, || {});
         let expected = "4094\n4095\n… 12 lines omitted, because the terminal was too slow\nlast\n";
         assert_eq!(String::from_utf8(text).unwrap(), expected);
     }

@@ -66,8 +66,8 @@ fn write_sums(bundle: &Path) {
 
 #[test]
 fn a_bundle_verifies_and_any_change_to_it_is_reported() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     fs::write(dir.join("x.yaml"), FILE.replace("  questions:", "  include: [o.yaml]\n  questions:")).unwrap();
     fs::write(dir.join("o.yaml"), OPERATION).unwrap();
     let accept = ["accept", "x.yaml", "--out", "bundle", "--cluster", "sim", "--seed", "1"];
@@ -106,8 +106,8 @@ fn a_bundle_verifies_and_any_change_to_it_is_reported() {
 
 #[test]
 fn tampering_is_detected_from_the_record_despite_new_checksums() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     let questions =
         FILE.split("  - question: Does the provider").next().unwrap().replace("repeats: 2", "repeats: 1");
     fs::write(dir.join("x.yaml"), questions).unwrap();
@@ -123,8 +123,8 @@ fn tampering_is_detected_from_the_record_despite_new_checksums() {
 
     let answer = manipulated(|dir| edit(&dir.join("README.md"), "| yes |", "| NO |"));
     assert_eq!(answer, (1, "README.md does not match the record\n".to_owned()));
-    let figure = manipulated(|dir| edit(&dir.join("results.json"), "\"attempts\":", "\"attempts\":1"));
-    assert_eq!(figure, (1, "results.json does not match the record\n".to_owned()));
+    let measurement = manipulated(|dir| edit(&dir.join("results.json"), "\"attempts\":", "\"attempts\":1"));
+    assert_eq!(measurement, (1, "results.json does not match the record\n".to_owned()));
     let verdict =
         manipulated(|dir| edit(&dir.join("results.json"), "\"verdict\":\"pass\"", "\"verdict\":\"fail\""));
     let id = "scheduler/lease-expiry/kill";
@@ -146,8 +146,8 @@ fn tampering_is_detected_from_the_record_despite_new_checksums() {
 
 #[test]
 fn the_operations_of_a_driver_are_listed_before_any_experiment_runs() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     fs::write(dir.join("o.yaml"), OPERATION).unwrap();
     write_script(dir, "other", r#"test "$1" = describe && echo restart"#);
     write_script(dir, "broken", "echo no credentials >&2; exit 3");
@@ -163,8 +163,8 @@ fn the_operations_of_a_driver_are_listed_before_any_experiment_runs() {
 
 #[test]
 fn an_invalid_acceptance_file_is_rejected_with_the_error_location() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     fs::write(dir.join("x.yaml"), FILE).unwrap();
     let accept = ["accept", "x.yaml", "--out", "bundle", "--cluster", "sim"];
     let (code, _, err) = run_recoup(dir, &accept);
@@ -185,15 +185,15 @@ fn an_invalid_acceptance_file_is_rejected_with_the_error_location() {
 
 #[test]
 fn a_cluster_without_faults_meets_the_slos_of_managed_offerings() {
-    let lab = tempfile::tempdir().unwrap();
+    let workspace = tempfile::tempdir().unwrap();
     let suites = concat!(env!("CARGO_MANIFEST_DIR"), "/../../suites/acceptance/provider");
     let questions = format!(
         "  include: [{suites}/steady.yaml]\n  questions:\n  - question: A?\n    experiments: [provider/steady]\n  \
          - question: B?\n    experiments: [slo/pod-start]\n"
     );
     let product = FILE.split("  target:").next().unwrap();
-    fs::write(lab.path().join("x.yaml"), product.to_owned() + &questions).unwrap();
+    fs::write(workspace.path().join("x.yaml"), product.to_owned() + &questions).unwrap();
     let accept = ["accept", "x.yaml", "--out", "bundle", "--cluster", "sim", "--seed", "1"];
-    let (code, out, err) = run_recoup(lab.path(), &accept);
+    let (code, out, err) = run_recoup(workspace.path(), &accept);
     assert!(code == 0 && out.contains("\nyes           A?\nyes           B?\n"), "{out}{err}");
 }

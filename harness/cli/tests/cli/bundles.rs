@@ -110,13 +110,13 @@ fn checksums_do_not_make_other_files_part_of_a_bundle() {
 #[test]
 fn only_regular_files_are_read_and_within_limits() {
     for name in ["README.md", "SHA256SUMS", "events.jsonl.zst"] {
-        let refused = (1, format!("{name} is not a regular file\n"));
+        let rejected = (1, format!("{name} is not a regular file\n"));
         let linked = verify(|dir| {
             fs::remove_file(dir.join(name)).unwrap();
             symlink(format!("{SAMPLES}/0dee392d/bundle/{name}"), dir.join(name)).unwrap();
         });
-        assert_eq!(linked, refused);
-        assert_eq!(verify(|dir| shell(dir, &format!("rm {name} && mkfifo {name}"))), refused);
+        assert_eq!(linked, rejected);
+        assert_eq!(verify(|dir| shell(dir, &format!("rm {name} && mkfifo {name}"))), rejected);
     }
     let (code, text) =
         verify(|dir| fs::File::create(dir.join("report.html")).unwrap().set_len(1 << 31).unwrap());

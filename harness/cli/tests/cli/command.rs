@@ -7,10 +7,10 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use super::{answer, api_server, engine, make_old, only_run, read, recoup, run_recoup, write_script};
+use super::{api_server, engine, make_old, only_run, read, recoup, respond, run_recoup, write_script};
 
 /// Expects an exit code, texts on stderr, and no change in the directory.
-fn refused(dir: &Path, args: &[&str], code: i32, says: &[&str]) {
+fn assert_rejected(dir: &Path, args: &[&str], code: i32, says: &[&str]) {
     let before = listing(dir);
     let (got, stdout, stderr) = run_recoup(dir, args);
     assert_eq!(got, code, "recoup {args:?}\n{stdout}{stderr}");
@@ -54,11 +54,11 @@ spec:
 fn wrong_usage_exits_with_2() {
     let dir = tempfile::tempdir().unwrap();
     let here = dir.path();
-    refused(here, &["run", "--frobnicate"], 2, &["--frobnicate"]);
-    refused(here, &["run", "--repeat", "0"], 2, &["--repeat"]);
-    refused(here, &["compare", "yesterday", "today"], 2, &["there is no run yesterday"]);
-    refused(here, &["run", "--cluster", "cloud"], 2, &["expected one of `auto`, `kind`, `sim`"]);
-    refused(
+    assert_rejected(here, &["run", "--frobnicate"], 2, &["--frobnicate"]);
+    assert_rejected(here, &["run", "--repeat", "0"], 2, &["--repeat"]);
+    assert_rejected(here, &["compare", "yesterday", "today"], 2, &["there is no run yesterday"]);
+    assert_rejected(here, &["run", "--cluster", "cloud"], 2, &["expected one of `auto`, `kind`, `sim`"]);
+    assert_rejected(
         here,
         &["run", "etcd/leader-lost"],
         2,
@@ -66,12 +66,12 @@ fn wrong_usage_exits_with_2() {
     );
     let says =
         "help: similar experiments: etcd/leader-loss/kill, etcd/leader-loss/term, etcd/leader-loss/stop\n";
-    refused(here, &["run", "etcd/leader"], 2, &[says]);
-    refused(here, &["run", "./nothing.yaml"], 2, &["no such file"]);
-    refused(here, &["run", "--adopt", "a", "--name", "b"], 2, &["cannot be used with"]);
-    refused(here, &["plan", "--smoke", "kube-proxy"], 2, &["quick set"]);
-    refused(here, &["judge", "yesterday"], 2, &["there is no run yesterday", "help: "]);
-    refused(here, &["cluster", "up", "huge"], 2, &["\"huge\"", "ha-short-lease"]);
+    assert_rejected(here, &["run", "etcd/leader"], 2, &[says]);
+    assert_rejected(here, &["run", "./nothing.yaml"], 2, &["no such file"]);
+    assert_rejected(here, &["run", "--adopt", "a", "--name", "b"], 2, &["cannot be used with"]);
+    assert_rejected(here, &["plan", "--smoke", "kube-proxy"], 2, &["quick set"]);
+    assert_rejected(here, &["judge", "yesterday"], 2, &["there is no run yesterday", "help: "]);
+    assert_rejected(here, &["cluster", "up", "huge"], 2, &["\"huge\"", "ha-short-lease"]);
 }
 
 #[test]
@@ -80,8 +80,8 @@ fn a_bad_suite_file_exits_with_2_and_every_problem_has_a_location() {
     let bad = SUITE.replace("within: 40s", "within: 40").replace("signal: KILL", "sginal: KILL");
     fs::write(dir.path().join("bad.yaml"), bad).unwrap();
     let says = ["bad.yaml:8:", "100ms, 30s or 1m30s", "bad.yaml:12:", "did you mean `signal`", "help: "];
-    refused(dir.path(), &["run", "bad.yaml", "--cluster", "sim"], 2, &says);
-    refused(dir.path(), &["plan", "bad.yaml"], 2, &says);
+    assert_rejected(dir.path(), &["run", "bad.yaml", "--cluster", "sim"], 2, &says);
+    assert_rejected(dir.path(), &["plan", "bad.yaml"], 2, &says);
 }
 
 #[test]
@@ -89,17 +89,17 @@ fn a_suite_with_an_insufficient_profile_exits_with_2() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("small.yaml"), SUITE.replace("profile: ha", "profile: single")).unwrap();
     let says = ["mine/first cannot run on profile \"single\"", "2 control plane nodes", "nothing was run"];
-    refused(dir.path(), &["run", "small.yaml", "--cluster", "sim"], 2, &says);
+    assert_rejected(dir.path(), &["run", "small.yaml", "--cluster", "sim"], 2, &says);
 }
 
 #[test]
 fn an_unresponsive_docker_socket_exits_with_4() {
     let dir = tempfile::tempdir().unwrap();
     let says = ["cannot connect to Docker", "help: "];
-    refused(dir.path(), &["run", "scheduler", "--cluster", "kind"], 4, &says);
-    refused(dir.path(), &["run", "scheduler", "--adopt", "theirs"], 4, &says);
-    refused(dir.path(), &["cluster", "list"], 4, &says);
-    refused(dir.path(), &["cluster", "up", "single"], 4, &says);
+    assert_rejected(dir.path(), &["run", "scheduler", "--cluster", "kind"], 4, &says);
+    assert_rejected(dir.path(), &["run", "scheduler", "--adopt", "theirs"], 4, &says);
+    assert_rejected(dir.path(), &["cluster", "list"], 4, &says);
+    assert_rejected(dir.path(), &["cluster", "up", "single"], 4, &says);
     let (code, stdout, _) = run_recoup(dir.path(), &["doctor"]);
     assert_eq!(code, 4, "{stdout}");
     assert!(stdout.contains("MISSING  docker") && stdout.contains("to fix it: "), "{stdout}");
@@ -158,12 +158,12 @@ fn in_container_builds_the_image_in_a_checkout_and_runs_the_same_command_in_it()
     for (runs, more) in [(".", ""), (&*up, &*more), ("link", &*more)] {
         assert_eq!(run(runs).0, 0);
         let calls = fs::read_to_string(bin.path().join("docker-calls")).unwrap();
-        let wanted = format!(
+        let requested = format!(
             "run --rm --init --interactive --volume /run/user/1000/docker.sock:/var/run/docker.sock \
              --volume {here}:{here}{more} --workdir {here} --env NO_COLOR \
              --env RECOUP_CONTAINER_IMAGE=recoup recoup run --runs {runs} --cluster sim etcd"
         );
-        assert_eq!(calls.lines().last(), Some(&*wanted), "{calls}");
+        assert_eq!(calls.lines().last(), Some(&*requested), "{calls}");
         assert_eq!(calls.matches("build --tag recoup --file scripts/container/Dockerfile .\n").count(), 1);
     }
 }
@@ -171,7 +171,7 @@ fn in_container_builds_the_image_in_a_checkout_and_runs_the_same_command_in_it()
 #[test]
 fn doctor_only_warns_of_a_load_balancer_image_that_kind_will_download() {
     let dir = tempfile::tempdir().unwrap();
-    let docker = engine(dir.path(), |stream| drop(answer(stream)));
+    let docker = engine(dir.path(), |stream| drop(respond(stream)));
     // The kind binary contains the image's name.
     write_script(dir.path(), "kind", "# envoyproxy/envoy:v1.36.2\necho kind v0.33.0 go1.26 linux/amd64");
     let mut doctor = recoup(dir.path(), &["doctor"]);
@@ -185,7 +185,7 @@ fn doctor_only_warns_of_a_load_balancer_image_that_kind_will_download() {
 #[test]
 fn recoup_and_kind_use_the_engine_of_the_selected_docker_context() {
     let dir = tempfile::tempdir().unwrap();
-    let docker = engine(dir.path(), |stream| drop(answer(stream)));
+    let docker = engine(dir.path(), |stream| drop(respond(stream)));
     write_script(dir.path(), "docker", &format!(r#"[ "$1 $2" = "context inspect" ] && echo {docker}"#));
     write_script(dir.path(), "kind", r#"echo "kind v0.33.0+$DOCKER_HOST""#);
     let mut doctor = recoup(dir.path(), &["doctor"]);
@@ -265,18 +265,18 @@ fn a_plan_names_the_source_of_the_settings_behind_its_predictions() {
     ];
     assert!(says.iter().all(|what| other.contains(what)), "{other}");
     assert_eq!(listing(here), before);
-    refused(here, &["plan", "--cluster", "sim", "--adopt", "theirs"], 2, &["need a real cluster"]);
+    assert_rejected(here, &["plan", "--cluster", "sim", "--adopt", "theirs"], 2, &["need a real cluster"]);
     for named in [["--cluster", "kind"], ["--name", "mine"], ["--adopt", "theirs"]] {
-        refused(here, &["plan", named[0], named[1]], 4, &["cannot connect to Docker", "help: "]);
+        assert_rejected(here, &["plan", named[0], named[1]], 4, &["cannot connect to Docker", "help: "]);
     }
 }
 
 #[test]
 fn a_plan_for_a_missing_cluster_exits_with_4_and_does_not_create_it() {
     let dir = tempfile::tempdir().unwrap();
-    let asked = Arc::new(Mutex::new(Vec::new()));
-    let noted = Arc::clone(&asked);
-    let docker = engine(dir.path(), move |stream| noted.lock().unwrap().push(answer(stream)));
+    let requests = Arc::new(Mutex::new(Vec::new()));
+    let noted = Arc::clone(&requests);
+    let docker = engine(dir.path(), move |stream| noted.lock().unwrap().push(respond(stream)));
     for (args, name, makes) in [
         (["--cluster", "kind"], "recoup-ha", "`recoup cluster up ha` creates it"),
         (["--name", "mine"], "mine", "`recoup cluster up ha --name mine` creates it"),
@@ -291,9 +291,9 @@ fn a_plan_for_a_missing_cluster_exits_with_4_and_does_not_create_it() {
         );
         assert_eq!(stdout, "");
     }
-    let asked = asked.lock().unwrap();
-    assert!(asked.iter().any(|line| line.contains("/containers/json")), "{asked:?}");
-    assert!(asked.iter().all(|line| line.starts_with("GET ")), "{asked:?}");
+    let requests = requests.lock().unwrap();
+    assert!(requests.iter().any(|line| line.contains("/containers/json")), "{requests:?}");
+    assert!(requests.iter().all(|line| line.starts_with("GET ")), "{requests:?}");
 }
 
 #[test]
@@ -301,8 +301,8 @@ fn a_plan_for_a_kubeconfig_context_lists_skipped_experiments_and_changes_nothing
     const NODES: &str = r#"{"items": [{"metadata": {"name": "w1"},
         "status": {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}]}}]}"#;
     let dir = tempfile::tempdir().unwrap();
-    let asked = Arc::new(Mutex::new(Vec::new()));
-    let noted = Arc::clone(&asked);
+    let requests = Arc::new(Mutex::new(Vec::new()));
+    let noted = Arc::clone(&requests);
     // This user may see only the nodes.
     let kubeconfig = api_server(move |request| {
         noted.lock().unwrap().push(request.to_owned());
@@ -333,8 +333,8 @@ fn a_plan_for_a_kubeconfig_context_lists_skipped_experiments_and_changes_nothing
     let with = plan(&["--agent-image", "registry.example/recoup"]);
     assert!(!with.contains("would be skipped"), "{with}");
     assert_eq!(listing(dir.path()), before);
-    let asked = asked.lock().unwrap();
-    assert!(!asked.is_empty() && asked.iter().all(|line| line.starts_with("GET ")), "{asked:?}");
+    let requests = requests.lock().unwrap();
+    assert!(!requests.is_empty() && requests.iter().all(|line| line.starts_with("GET ")), "{requests:?}");
 }
 
 #[test]
@@ -361,7 +361,7 @@ fn an_exceeded_budget_exits_with_1_and_fail_fast_skips_the_rest() {
 }
 
 /// Runs one short experiment on the simulation, and returns the run directory.
-fn ran(dir: &Path) -> std::path::PathBuf {
+fn run_short_experiment(dir: &Path) -> std::path::PathBuf {
     fs::write(dir.join("mine.yaml"), SUITE).unwrap();
     let (code, stdout, stderr) = run_recoup(dir, &["run", "mine.yaml", "--seed", "7", "--verbose"]);
     assert_eq!(code, 0, "{stdout}{stderr}");
@@ -384,7 +384,7 @@ fn ran(dir: &Path) -> std::path::PathBuf {
 #[test]
 fn a_run_writes_its_reports_and_judging_it_again_gives_the_same_result() {
     let dir = tempfile::tempdir().unwrap();
-    let run = ran(dir.path());
+    let run = run_short_experiment(dir.path());
     for file in ["events.jsonl.zst", "results.json", "junit.xml", "summary.md", "report.html"] {
         assert!(run.join(file).metadata().unwrap().len() > 100, "{file}");
     }
@@ -427,15 +427,20 @@ fn records_that_cannot_be_read(dir: &Path, good: &Path) {
     let mut damaged = lines.clone();
     damaged[3] = "{\"at\": 5, \"event\": \"nonsense\"}";
     write("damaged", &damaged.join("\n"));
-    refused(dir, &["judge", "damaged"], 6, &["damaged/events.jsonl:4:", "invalid record line", "help: "]);
+    assert_rejected(
+        dir,
+        &["judge", "damaged"],
+        6,
+        &["damaged/events.jsonl:4:", "invalid record line", "help: "],
+    );
     let format = recoup_model::record::event::FORMAT;
     let known = format!("reads formats 1 to {format}");
     write("future", &events.replacen(&format!("\"format\":{format}"), "\"format\":99", 1));
-    refused(dir, &["report", "future"], 6, &["the record's format is 99", &known, "help: "]);
+    assert_rejected(dir, &["report", "future"], 6, &["the record's format is 99", &known, "help: "]);
     write("empty", "");
-    refused(dir, &["judge", "empty"], 6, &["no complete line"]);
+    assert_rejected(dir, &["judge", "empty"], 6, &["no complete line"]);
     fs::create_dir_all(dir.join("recoup-runs/bare")).unwrap();
-    refused(dir, &["judge", "bare"], 7, &["bare/events.jsonl"]);
+    assert_rejected(dir, &["judge", "bare"], 7, &["bare/events.jsonl"]);
 }
 
 #[test]
@@ -449,7 +454,7 @@ fn heal_reports_pending_undos_and_unreadable_undo_logs() {
         )
     };
     fs::write(run.join("ledger.jsonl"), entry("kind")).unwrap();
-    refused(dir.path(), &["heal"], 8, &["could not be undone", "help: "]);
+    assert_rejected(dir.path(), &["heal"], 8, &["could not be undone", "help: "]);
     // A simulated cluster disappears with its process.
     fs::write(run.join("ledger.jsonl"), entry("sim")).unwrap();
     make_old(&run.join("ledger.jsonl"));
@@ -476,7 +481,7 @@ fn heal_reports_pending_undos_and_unreadable_undo_logs() {
 fn an_unwritable_runs_directory_exits_with_7() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("file"), "").unwrap();
-    refused(
+    assert_rejected(
         dir.path(),
         &["run", "scheduler/lease-expiry/kill", "--cluster", "sim", "--runs", "file"],
         7,
@@ -497,7 +502,7 @@ fn log_lines_name_their_step_and_any_experiment_can_use_the_mesh_probe() {
     assert!(acted, "{log}");
     let report = fs::read_to_string(only_run(dir.path()).join("report.html")).unwrap();
     assert!(report.contains("Network between nodes"), "{report}");
-    refused(dir.path(), &["list", "--log", "none/run.log"], 7, &["the log file none/run.log"]);
+    assert_rejected(dir.path(), &["list", "--log", "none/run.log"], 7, &["the log file none/run.log"]);
 }
 
 #[test]

@@ -19,7 +19,7 @@ use super::{
 
 /// Creates a directory with a driver that logs its calls, a suite that uses the driver, and an acceptance
 /// file that includes the suite.
-fn lab() -> TempDir {
+fn workspace() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let driver = r#"echo "$*" >>calls; case "$1" in describe) echo fail-over ;; evidence) exit 1 ;; esac"#;
     write_script(dir.path(), "the driver", driver);
@@ -37,8 +37,8 @@ fn calls(dir: &Path) -> String {
 
 #[test]
 fn a_driver_without_consent_is_rejected_before_anything_runs() {
-    let lab = lab();
-    let dir = lab.path();
+    let workspace = workspace();
+    let dir = workspace.path();
     let questions = fs::read_to_string(dir.join("x.yaml")).unwrap();
     fs::write(dir.join("y.yaml"), questions.replace("  questions:", "  driver: other\n  questions:"))
         .unwrap();
@@ -64,7 +64,7 @@ fn a_driver_without_consent_is_rejected_before_anything_runs() {
 }
 
 /// Writes an untrusted undo log of a killed run. Its only entry calls the driver with `command`.
-fn sent_by_somebody(dir: &Path, command: &str) {
+fn write_untrusted_undo_log(dir: &Path, command: &str) {
     let run = dir.join("sent/dead");
     fs::create_dir_all(&run).unwrap();
     let undo = serde_json::json!({
@@ -79,9 +79,9 @@ fn sent_by_somebody(dir: &Path, command: &str) {
 
 #[test]
 fn heal_runs_the_driver_of_an_undo_log_only_with_the_suggested_flag() {
-    let lab = lab();
-    let dir = lab.path();
-    sent_by_somebody(dir, "undo");
+    let workspace = workspace();
+    let dir = workspace.path();
+    write_untrusted_undo_log(dir, "undo");
     let (code, out, err) = run_recoup(dir, &["heal", "--runs", "sent"]);
     assert!(code == 8 && out.contains("does not allow the driver"), "{code}: {out}{err}");
     assert_eq!(run_recoup(dir, &["heal", "--runs", "sent", "--driver", "other"]).0, 8);
@@ -91,16 +91,16 @@ fn heal_runs_the_driver_of_an_undo_log_only_with_the_suggested_flag() {
     let (code, out, err) = run_recoup(dir, &again);
     assert_eq!((code, &*calls(dir)), (0, "evidence fail-over\nundo fail-over\n"), "{out}{err}");
 
-    sent_by_somebody(dir, "inject");
+    write_untrusted_undo_log(dir, "inject");
     let (code, out, _) = run_recoup(dir, &again);
     assert!(code == 8 && !calls(dir).contains("inject"), "{code}: {out}");
 }
 
 #[test]
 fn the_reaper_runs_a_driver_that_it_was_given() {
-    let lab = lab();
-    let dir = lab.path();
-    sent_by_somebody(dir, "undo");
+    let workspace = workspace();
+    let dir = workspace.path();
+    write_untrusted_undo_log(dir, "undo");
     let mut reaper = recoup(dir, &["reap", "sent/dead", "--driver", "gone", "--driver", "the driver"]);
     let (code, _, err) = read(&reaper.stdin(Stdio::null()).output().unwrap());
     assert!(code == 0 && calls(dir).contains("undo fail-over"), "{code}: {err}");
@@ -108,10 +108,10 @@ fn the_reaper_runs_a_driver_that_it_was_given() {
 
 #[test]
 fn the_simulation_is_rejected_together_with_a_real_cluster() {
-    let lab = lab();
-    let dir = lab.path();
-    let asked = Arc::new(AtomicBool::new(false));
-    let noted = Arc::clone(&asked);
+    let workspace = workspace();
+    let dir = workspace.path();
+    let requested = Arc::new(AtomicBool::new(false));
+    let noted = Arc::clone(&requested);
     let kubeconfig = api_server(move |_| {
         noted.store(true, SeqCst);
         ("403 Forbidden", "{}")
@@ -126,5 +126,5 @@ fn the_simulation_is_rejected_together_with_a_real_cluster() {
             assert!(code == 2 && err.contains("selects the simulation"), "{args:?}: {code}: {err}");
         }
     }
-    assert!(!asked.load(SeqCst) && !dir.join("bundle").exists() && !dir.join("recoup-runs").exists());
+    assert!(!requested.load(SeqCst) && !dir.join("bundle").exists() && !dir.join("recoup-runs").exists());
 }

@@ -9,7 +9,7 @@ use std::{
 
 use super::{
     accept::{FILE, OPERATION},
-    answer, api_server, engine, only_run, read, recoup, run_recoup,
+    api_server, engine, only_run, read, recoup, respond, run_recoup,
 };
 
 const PASSES: &str = "scheduler/lease-expiry/kill";
@@ -24,8 +24,8 @@ fn simulate(dir: &Path, args: &[&str]) -> (i32, String) {
 
 #[test]
 fn a_run_does_not_pass_if_a_selected_experiment_was_skipped() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     fs::write(dir.join("o.yaml"), OPERATION).unwrap();
     for (named, says) in [
         (&[SKIPPED][..], "0 passed"),
@@ -68,14 +68,14 @@ fn a_run_whose_reports_cannot_be_written_exits_with_7() {
 
 #[test]
 fn experiments_missing_from_a_truncated_record_are_inconclusive_in_every_report() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     let missing = "etcd/leader-loss/kill";
     assert_eq!(simulate(dir, &["run", PASSES, missing]).0, 0);
-    let whole = zstd::decode_all(fs::File::open(only_run(dir).join("events.jsonl.zst")).unwrap()).unwrap();
-    let whole = String::from_utf8(whole).unwrap();
-    let finished = whole.find("\"experimentFinished\"").unwrap();
-    let cut = &whole[..=finished + whole[finished..].find('\n').unwrap()];
+    let complete = zstd::decode_all(fs::File::open(only_run(dir).join("events.jsonl.zst")).unwrap()).unwrap();
+    let complete = String::from_utf8(complete).unwrap();
+    let finished = complete.find("\"experimentFinished\"").unwrap();
+    let cut = &complete[..=finished + complete[finished..].find('\n').unwrap()];
     fs::create_dir(dir.join("cut")).unwrap();
     fs::write(dir.join("cut/events.jsonl"), cut).unwrap();
     for (args, expected) in
@@ -95,8 +95,8 @@ fn experiments_missing_from_a_truncated_record_are_inconclusive_in_every_report(
 
 #[test]
 fn experiments_without_a_cluster_are_inconclusive_in_the_record() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     fs::write(dir.join("kubeconfig"), api_server(|_| ("403 Forbidden", "https://a/?b=c says: not you")))
         .unwrap();
     let (code, out, err) =
@@ -109,8 +109,8 @@ fn experiments_without_a_cluster_are_inconclusive_in_the_record() {
 
 #[test]
 fn an_acceptance_needs_a_yes_to_a_required_question() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     let product = FILE.split("  target:").next().unwrap();
     let optional = format!("  - {{question: A, level: should, experiments: [{PASSES}]}}\n");
     let untestable = format!("  - {{question: B, experiments: [{SKIPPED}]}}\n");
@@ -142,7 +142,7 @@ fn doctor_does_not_pass_without_having_checked_a_certificate() {
 #[test]
 fn a_cluster_that_does_not_exist_is_neither_deleted_nor_up() {
     let dir = tempfile::tempdir().unwrap();
-    let docker = engine(dir.path(), |stream| drop(answer(stream)));
+    let docker = engine(dir.path(), |stream| drop(respond(stream)));
     for args in [["cluster", "down", "mistyped"], ["cluster", "up", "single"]] {
         let mut command = recoup(dir.path(), &args);
         let (code, stdout, stderr) =
@@ -153,8 +153,8 @@ fn a_cluster_that_does_not_exist_is_neither_deleted_nor_up() {
 
 #[test]
 fn init_passes_only_if_it_wrote_both_files() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     fs::write(dir.join("schema.json"), "mine").unwrap();
     assert_eq!(run_recoup(dir, &["init"]).0, 2);
     assert_eq!(fs::read_to_string(dir.join("schema.json")).unwrap(), "mine");

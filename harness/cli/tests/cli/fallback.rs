@@ -2,7 +2,7 @@
 
 use std::{fs, os::unix::net::UnixListener, path::Path};
 
-use super::{answer, engine, read, recoup, run_recoup, write_script};
+use super::{engine, read, recoup, respond, run_recoup, write_script};
 
 const QUICK: &str = "controller-manager/lease-expiry/kill";
 
@@ -13,7 +13,7 @@ fn run(dir: &Path, variables: &[(&str, &str)], args: &[&str]) -> (i32, String, S
 }
 
 #[track_caller]
-fn refused(variables: &[(&str, &str)], says: &[&str]) {
+fn assert_rejected(variables: &[(&str, &str)], says: &[&str]) {
     let dir = tempfile::tempdir().unwrap();
     let (code, stdout, stderr) = run(dir.path(), variables, &[]);
     assert_eq!((code, stdout.as_str()), (4, ""), "{variables:?}: {stderr}");
@@ -37,7 +37,7 @@ fn in_ci_missing_docker_exits_with_4_instead_of_simulating() {
             "help: ",
             "recoup run --cluster sim",
         ];
-        refused(&[variable], &says);
+        assert_rejected(&[variable], &says);
     }
     // The simulation is still used if it is requested explicitly.
     for (variables, args) in [
@@ -54,11 +54,11 @@ fn in_ci_missing_docker_exits_with_4_instead_of_simulating() {
 #[test]
 fn podman_is_rejected_by_name() {
     let says = ["KIND_EXPERIMENTAL_PROVIDER is \"podman\"", "supports only Docker"];
-    refused(&[("KIND_EXPERIMENTAL_PROVIDER", "podman"), ("RECOUP_CLUSTER", "kind")], &says);
+    assert_rejected(&[("KIND_EXPERIMENTAL_PROVIDER", "podman"), ("RECOUP_CLUSTER", "kind")], &says);
     let podman = "unix:///run/user/1000/podman/podman.sock";
     let says =
         "the engine is podman (unix:///run/user/1000/podman/podman.sock), and recoup supports only Docker";
-    refused(&[("DOCKER_HOST", podman), ("RECOUP_CLUSTER", "kind")], &[says]);
+    assert_rejected(&[("DOCKER_HOST", podman), ("RECOUP_CLUSTER", "kind")], &[says]);
     let dir = tempfile::tempdir().unwrap();
     let (_, stdout, _) = read(&recoup(dir.path(), &["doctor"]).env("DOCKER_HOST", podman).output().unwrap());
     assert!(stdout.contains(says), "{stdout}");
@@ -67,20 +67,23 @@ fn podman_is_rejected_by_name() {
 #[test]
 fn in_ci_missing_kind_exits_with_4() {
     let dir = tempfile::tempdir().unwrap();
-    let docker = engine(dir.path(), |stream| drop(answer(stream)));
-    refused(&[("DOCKER_HOST", &docker), ("PATH", ""), ("CI", "true")], &["there is no `kind` in the PATH"]);
+    let docker = engine(dir.path(), |stream| drop(respond(stream)));
+    assert_rejected(
+        &[("DOCKER_HOST", &docker), ("PATH", ""), ("CI", "true")],
+        &["there is no `kind` in the PATH"],
+    );
 }
 
 /// Without the agent, recoup could not lock the cluster.
 #[test]
 fn a_node_agent_that_is_not_a_binary_creates_no_cluster() {
     let dir = tempfile::tempdir().unwrap();
-    let docker = engine(dir.path(), |stream| drop(answer(stream)));
+    let docker = engine(dir.path(), |stream| drop(respond(stream)));
     write_script(dir.path(), "kind", "echo kind v0.33.0 go1.26 linux/amd64");
     let path = dir.path().display().to_string();
     let variables =
         [("DOCKER_HOST", &*docker), ("PATH", &*path), ("RECOUP_NODE_BIN", "/dev/null"), ("CI", "true")];
-    refused(&variables, &["RECOUP_NODE_BIN points to a file"]);
+    assert_rejected(&variables, &["RECOUP_NODE_BIN points to a file"]);
     let output = recoup(dir.path(), &["doctor"]).envs(variables).output().unwrap();
     let (code, stdout, _) = read(&output);
     assert!(
@@ -97,7 +100,10 @@ fn a_refused_docker_connection_is_reported_with_the_reason() {
     // The socket file remains, without a listener.
     drop(UnixListener::bind(&socket).unwrap());
     let docker = format!("unix://{}", socket.display());
-    refused(&[("DOCKER_HOST", &docker), ("CI", "true")], &["cannot connect to Docker (Connection refused"]);
+    assert_rejected(
+        &[("DOCKER_HOST", &docker), ("CI", "true")],
+        &["cannot connect to Docker (Connection refused"],
+    );
 }
 
 #[test]

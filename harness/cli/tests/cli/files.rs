@@ -90,8 +90,8 @@ fn a_pipe_is_read_in_any_encoding_and_a_device_is_rejected() {
 #[test]
 fn at_most_three_experiments_are_suggested() {
     let dir = tempfile::tempdir().unwrap();
-    let suggested = |wanted| {
-        let (_, _, err) = run_recoup(dir.path(), &["list", wanted]);
+    let suggested = |requested| {
+        let (_, _, err) = run_recoup(dir.path(), &["list", requested]);
         let names = err.split_once("similar experiments: ").unwrap_or_else(|| panic!("{err}")).1;
         names.trim().split(", ").map(str::to_owned).collect::<Vec<_>>()
     };

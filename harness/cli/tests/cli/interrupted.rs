@@ -76,7 +76,7 @@ fn left_by_a_dead_run(dir: &Path) -> PathBuf {
 }
 
 /// Starts a reaper for the run.
-fn on_watch(dir: &Path, run: &Path) -> Child {
+fn start_reaper(dir: &Path, run: &Path) -> Child {
     let mut command = recoup(dir, &["reap", run.to_str().unwrap()]);
     let mut reaper = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
     let mut line = String::new();
@@ -90,7 +90,7 @@ fn the_reaper_starts_when_the_pipe_closes_and_ignores_signals() {
     let dir = tempfile::tempdir().unwrap();
     let run = left_by_a_dead_run(dir.path());
     let undo_log = || fs::read_to_string(run.join("ledger.jsonl")).unwrap();
-    let mut reaper = on_watch(dir.path(), &run);
+    let mut reaper = start_reaper(dir.path(), &run);
     for signal in ["INT", "TERM", "HUP", "QUIT"] {
         send(signal, &reaper);
     }
@@ -111,7 +111,7 @@ fn the_reaper_starts_when_the_pipe_closes_and_ignores_signals() {
 fn a_dismissed_reaper_does_nothing() {
     let dir = tempfile::tempdir().unwrap();
     let run = left_by_a_dead_run(dir.path());
-    let mut reaper = on_watch(dir.path(), &run);
+    let mut reaper = start_reaper(dir.path(), &run);
     std::io::Write::write_all(&mut reaper.stdin.take().unwrap(), b"end\n").unwrap();
     assert!(reaper.wait().unwrap().success());
     assert!(!fs::read_to_string(run.join("ledger.jsonl")).unwrap().contains("settled"));
@@ -136,15 +136,15 @@ fn lines(record: &[u8]) -> Vec<String> {
 #[cfg(target_os = "linux")]
 #[test]
 fn a_full_disk_during_a_fault_rolls_back_keeps_the_record_and_exits_with_7() {
-    let whole = tempfile::tempdir().unwrap();
-    let (code, stdout, stderr) = read(&run_within(whole.path(), None));
+    let complete = tempfile::tempdir().unwrap();
+    let (code, stdout, stderr) = read(&run_within(complete.path(), None));
     assert_eq!(code, 0, "{stdout}{stderr}");
-    let whole = fs::read(only_run(whole.path()).join(EVENTS)).unwrap();
+    let complete = fs::read(only_run(complete.path()).join(EVENTS)).unwrap();
     // Put the limit halfway between the second fault's evidence and the first undo.
     let until = |event: &str, times: usize| {
-        let all: Vec<usize> = (0..=whole.len() / 512).collect();
+        let all: Vec<usize> = (0..=complete.len() / 512).collect();
         all.partition_point(|blocks| {
-            lines(&whole[..blocks * 512]).iter().filter(|line| line.contains(event)).count() < times
+            lines(&complete[..blocks * 512]).iter().filter(|line| line.contains(event)).count() < times
         })
     };
     let broken = until("\"evidence\"", 2);
@@ -161,10 +161,10 @@ fn a_full_disk_during_a_fault_rolls_back_keeps_the_record_and_exits_with_7() {
     let cut = fs::read(record.join(EVENTS)).unwrap();
     assert_eq!(cut.len(), blocks * 512, "the record must keep every byte that was written");
     // Skip the first line, which contains the run's name.
-    let whole = lines(&whole);
+    let complete = lines(&complete);
     let cut = lines(&cut);
     assert!(cut.iter().filter(|line| line.contains("\"evidence\"")).count() >= 2);
-    assert_eq!(whole[1..cut.len()], cut[1..]);
+    assert_eq!(complete[1..cut.len()], cut[1..]);
     let undo_log = fs::read_to_string(record.join("ledger.jsonl")).unwrap();
     assert_eq!(undo_log.matches("\"armed\"").count(), undo_log.matches("\"done\"").count(), "{undo_log}");
     let (code, stdout, _) = run_recoup(dir.path(), &["heal"]);

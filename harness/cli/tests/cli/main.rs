@@ -31,9 +31,9 @@ mod screen;
 mod several_faults;
 mod shards;
 mod summaries;
-mod unfit;
 #[cfg(target_os = "linux")]
 mod unread;
+mod unusable;
 mod version;
 mod watch;
 
@@ -94,7 +94,7 @@ fn engine(dir: &Path, each: impl Fn(UnixStream) + Send + 'static) -> String {
 
 /// Starts a fake API server without TLS, and returns its kubeconfig. The callback maps a request line to the
 /// status and body of the response.
-fn api_server(answer: impl Fn(&str) -> (&'static str, &'static str) + Send + Sync + 'static) -> String {
+fn api_server(handler: impl Fn(&str) -> (&'static str, &'static str) + Send + Sync + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let kubeconfig = format!(
         "apiVersion: v1\nkind: Config\ncurrent-context: theirs\n\
@@ -102,18 +102,18 @@ fn api_server(answer: impl Fn(&str) -> (&'static str, &'static str) + Send + Syn
          clusters: [{{name: c, cluster: {{server: 'http://{}'}}}}]\nusers: [{{name: u, user: {{token: t}}}}]\n",
         listener.local_addr().unwrap()
     );
-    let answer = Arc::new(answer);
+    let handler = Arc::new(handler);
     thread::spawn(move || {
         for stream in listener.incoming().flatten() {
-            let answer = Arc::clone(&answer);
-            thread::spawn(move || serve(&stream, &*answer));
+            let handler = Arc::clone(&handler);
+            thread::spawn(move || serve(&stream, &*handler));
         }
     });
     kubeconfig
 }
 
 /// Responds to requests until the connection is closed.
-fn serve(mut stream: &TcpStream, answer: impl Fn(&str) -> (&'static str, &'static str)) -> io::Result<()> {
+fn serve(mut stream: &TcpStream, handler: impl Fn(&str) -> (&'static str, &'static str)) -> io::Result<()> {
     let mut reader = BufReader::new(stream);
     loop {
         let mut request = String::new();
@@ -132,7 +132,7 @@ fn serve(mut stream: &TcpStream, answer: impl Fn(&str) -> (&'static str, &'stati
             }
         }
         io::copy(&mut reader.by_ref().take(length), &mut io::sink())?;
-        let (status, body) = answer(&request);
+        let (status, body) = handler(&request);
         let head = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n", body.len());
         stream.write_all(format!("{head}{body}").as_bytes())?;
     }
@@ -147,7 +147,7 @@ fn write_script(dir: &Path, name: &str, script: &str) {
 }
 
 /// Responds to one request like a Docker engine without containers or images, and returns the request line.
-fn answer(mut stream: UnixStream) -> String {
+fn respond(mut stream: UnixStream) -> String {
     let mut request = Vec::new();
     let mut byte = [0];
     while !request.ends_with(b"\r\n\r\n") && stream.read(&mut byte).unwrap_or_default() == 1 {

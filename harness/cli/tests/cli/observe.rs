@@ -30,12 +30,12 @@ impl Api {
     pub fn start(dir: &Path) -> Arc<Api> {
         let api = Arc::new(Api::default());
         let shared = Arc::clone(&api);
-        fs::write(dir.join("kubeconfig"), api_server(move |request| shared.answer(request))).unwrap();
+        fs::write(dir.join("kubeconfig"), api_server(move |request| shared.respond(request))).unwrap();
         api
     }
 
     /// The status and the body for a request's first line.
-    fn answer(&self, request: &str) -> (&'static str, &'static str) {
+    fn respond(&self, request: &str) -> (&'static str, &'static str) {
         self.cleaned.fetch_or(request.starts_with("DELETE"), SeqCst);
         match () {
             () if self.down.load(SeqCst) => ("503 Service Unavailable", r#"{"message": "down"}"#),

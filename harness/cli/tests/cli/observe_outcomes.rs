@@ -14,7 +14,7 @@ use super::{
 const OBSERVE: [&str; 3] = ["observe", "--kubeconfig", "kubeconfig"];
 
 /// A directory with the kubeconfig of a healthy API server.
-fn lab() -> TempDir {
+fn workspace() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     Api::start(dir.path());
     dir
@@ -41,15 +41,15 @@ fn judged(dir: &Path) -> i32 {
 fn a_budget_without_a_stream_covers_the_urls() {
     let down = application("503 Service Unavailable");
     let up = application("200 OK");
-    let (code, said) = observe(lab().path(), &["--for", "2s", "--url", &down, "--max-outage", "300ms"]);
+    let (code, said) = observe(workspace().path(), &["--for", "2s", "--url", &down, "--max-outage", "300ms"]);
     assert!(code == 1 && said.contains("\nFAIL gap url/*: "), "{code}: {said}");
-    let (code, said) = observe(lab().path(), &["--for", "1s", "--url", &up, "--max-outage", "5s"]);
+    let (code, said) = observe(workspace().path(), &["--for", "1s", "--url", &up, "--max-outage", "5s"]);
     assert!(code == 0 && said.contains("\nPASS gap url/*: "), "{code}: {said}");
 }
 
 #[test]
 fn a_url_that_cannot_be_measured_is_rejected() {
-    let dir = lab();
+    let dir = workspace();
     let missing = application("404 Not Found");
     let up = application("200 OK");
     let args = ["--for", "1s", "--url", &up, "--url", &missing, "--max-outage", "5s"];
@@ -62,7 +62,7 @@ fn a_url_that_cannot_be_measured_is_rejected() {
 
 #[test]
 fn a_file_without_budgets_is_rejected() {
-    let dir = lab();
+    let dir = workspace();
     for text in ["", "# - {of: api/read/lb/new, max: 5s}\n", "[]\n", "---\n", "null\n"] {
         fs::write(dir.path().join("budgets.yaml"), text).unwrap();
         let (code, said) = observe(dir.path(), &["--for", "1s", "--budgets", "budgets.yaml"]);
@@ -72,7 +72,7 @@ fn a_file_without_budgets_is_rejected() {
 
 #[test]
 fn an_observation_without_a_result_does_not_pass() {
-    let (code, said) = observe(lab().path(), &["--for", "0s"]);
+    let (code, said) = observe(workspace().path(), &["--for", "0s"]);
     assert!(code == 2 && said.contains("at least one --period"), "{code}: {said}");
     // Requests with credentials that have expired say nothing about the cluster.
     let kubeconfig = api_server(|request| match request.contains("/version") {
@@ -92,7 +92,7 @@ fn an_observation_that_is_cut_short_does_not_pass() {
     for (length, expected, verdict) in
         [(&["--for", "1h"][..], 130, 3), (&["--", "true"], 130, 3), (&[], 0, 0)]
     {
-        let dir = lab();
+        let dir = workspace();
         let mut command =
             recoup(dir.path(), &[&OBSERVE[..], &["--max-outage", "api/write/lb/reused=5s"], length].concat());
         let mut child = command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();
@@ -106,7 +106,7 @@ fn an_observation_that_is_cut_short_does_not_pass() {
 
 #[test]
 fn a_command_that_cannot_be_started_is_rejected() {
-    let dir = lab();
+    let dir = workspace();
     for (command, says) in [
         ("no-such-program", "`no-such-program` does not exist"),
         ("./kubeconfig", "is not executable"),
@@ -134,7 +134,7 @@ fn a_failed_command_gives_its_exit_code_unless_a_budget_is_exceeded() {
             ("mkdir \"$(echo recoup-runs/*)/junit.xml\"", &[], 7, 0),
         ] {
             scope.spawn(move || {
-                let dir = lab();
+                let dir = workspace();
                 write_script(dir.path(), "upgrade", script);
                 let (code, said) = observe(dir.path(), &[budgets, &["--", "./upgrade"]].concat());
                 assert_eq!((code, judged(dir.path())), (expected, verdict), "{script}: {said}");
@@ -146,7 +146,7 @@ fn a_failed_command_gives_its_exit_code_unless_a_budget_is_exceeded() {
 
 #[test]
 fn secrets_in_arguments_and_urls_reach_no_file() {
-    let dir = lab();
+    let dir = workspace();
     write_script(
         dir.path(),
         "login",
@@ -181,7 +181,7 @@ fn a_budget_without_a_stream_covers_declared_streams_and_their_secrets_reach_no_
         0..3 => ("200 OK", "{}"),
         _ => ("500 Internal Server Error", r#"{"message": "bad token s3cret"}"#),
     });
-    let dir = lab();
+    let dir = workspace();
     let url = kubeconfig.split('\'').nth(1).unwrap();
     let stream = format!("shop: {{http: {{url: '{url}', headers: {{Authorization: {{env: SHOP_TOKEN}}}}}}}}");
     fs::write(dir.path().join("streams.yaml"), stream).unwrap();
@@ -208,7 +208,7 @@ fn a_budget_without_a_stream_covers_declared_streams_and_their_secrets_reach_no_
 
 #[test]
 fn a_declared_stream_that_cannot_be_measured_is_rejected() {
-    let dir = lab();
+    let dir = workspace();
     for (stream, why) in [
         (format!("{{http: {{url: '{}'}}}}", application("404 Not Found")), "from this host: 404"),
         ("{dns: web.shop.svc.cluster.local}".to_owned(), "add --workload-image"),

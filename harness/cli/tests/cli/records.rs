@@ -41,8 +41,8 @@ fn expect(dir: &Path, line: &str, code: i32, says: &str) {
 
 #[test]
 fn judge_and_merge_pass_only_complete_runs_in_which_something_passed() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     run(dir, "passed", SUITE, &["--seed", "1"]);
     run(dir, "failed", &SUITE.replace("60s", "1s"), &["--seed", "2"]);
     run(dir, "skipped", include_str!("../../../../suites/etcd/full-disk.yaml"), &[]);
@@ -78,8 +78,8 @@ fn judge_and_merge_pass_only_complete_runs_in_which_something_passed() {
 
 #[test]
 fn judge_and_report_without_a_run_take_the_one_that_began_last() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     expect(dir, "judge", 2, "there is no run in recoup-runs");
     run(dir, "20260202T000000Z-1", &SUITE.replace("60s", "1s"), &[]);
     // The older run has the newer modification time, as it might after a download.
@@ -94,8 +94,8 @@ fn judge_and_report_without_a_run_take_the_one_that_began_last() {
 
 #[test]
 fn fail_on_slower_passes_only_if_a_difference_could_have_been_shown() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     let five = |seed| ["--repeat", "5", "--seed", seed];
     run(dir, "before", SUITE, &five("1"));
     run(dir, "after", SUITE, &five("2"));

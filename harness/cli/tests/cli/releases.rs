@@ -235,7 +235,7 @@ fn former_spellings_of_formats_and_files_mean_the_same() {
 }
 
 /// An experiment that is inconclusive and retried: its probe makes no attempt during the fault.
-pub const SPOILED: &str = "\
+pub const RETRIED_SUITE: &str = "\
 apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: mine/retried}
@@ -251,7 +251,7 @@ spec:
 fn tries_count_the_first_attempt_and_options_come_before_variables() {
     let attempts = |variables: &[(&str, &str)], args: &[&str]| {
         let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("s.yaml"), SPOILED).unwrap();
+        fs::write(dir.path().join("s.yaml"), RETRIED_SUITE).unwrap();
         let mut run = recoup(dir.path(), &["run", "s.yaml", "--cluster", "sim", "--seed", "1", "--verbose"]);
         let (code, _, stderr) = read(&run.args(args).envs(variables.iter().copied()).output().unwrap());
         (code, stderr.matches("mine/retried: INCONCLUSIVE").count())

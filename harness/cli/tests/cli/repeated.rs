@@ -45,8 +45,8 @@ fn repetitions_run_in_rounds_and_are_reported_together(
     // Each repetition must have its own measurements, not a copy of the last repetition's.
     let holder = |e: &serde_json::Value| e["milestones"][0]["measure"]["value"].clone();
     let lease = results["experiments"].as_array().unwrap().iter().filter(|e| e["id"] == TWO[0]);
-    let figures: std::collections::BTreeSet<String> = lease.map(|e| holder(e).to_string()).collect();
-    assert!(figures.len() > 1, "{figures:?}");
+    let measurements: std::collections::BTreeSet<String> = lease.map(|e| holder(e).to_string()).collect();
+    assert!(measurements.len() > 1, "{measurements:?}");
     // Judging the record again gives the same result.
     let (code, judged, stderr) = run_recoup(dir, &["judge", name]);
     assert_eq!(code, 0, "{stderr}");

@@ -2,12 +2,12 @@
 
 use std::fs;
 
-use super::{releases::SPOILED, run_recoup};
+use super::{releases::RETRIED_SUITE, run_recoup};
 
 #[test]
 fn a_passed_experiment_takes_three_lines_and_an_inconclusive_one_six() {
     let dir = tempfile::tempdir().unwrap();
-    fs::write(dir.path().join("retried.yaml"), SPOILED).unwrap();
+    fs::write(dir.path().join("retried.yaml"), RETRIED_SUITE).unwrap();
     let output = |more: &[&str]| {
         let args = ["run", "--cluster", "sim", "--seed", "1", "etcd/leader-loss/kill"];
         let (_, stdout, stderr) = run_recoup(dir.path(), &[&args, more].concat());
@@ -49,8 +49,8 @@ const TEXT: &str = "x \u{1b}[31m\u{7}\u{9b} ##[error]a\n::error::b\r::warning::c
 
 #[test]
 fn text_of_files_and_arguments_stays_text_in_every_command() {
-    let lab = tempfile::tempdir().unwrap();
-    let dir = lab.path();
+    let workspace = tempfile::tempdir().unwrap();
+    let dir = workspace.path();
     let quoted =
         format!("\"{}\"", TEXT.chars().map(|c| format!("\\u{:04x}", u32::from(c))).collect::<String>());
     let suite = format!(

@@ -25,8 +25,8 @@ fn watch(dir: &Path, more: &[&str]) -> (i32, String, String) {
 }
 
 /// Starts a fake HTTP server, and returns its URL.
-fn server(answer: impl Fn(&str) -> (&'static str, &'static str) + Send + Sync + 'static) -> String {
-    api_server(answer).split('\'').nth(1).unwrap().to_owned()
+fn server(response: impl Fn(&str) -> (&'static str, &'static str) + Send + Sync + 'static) -> String {
+    api_server(response).split('\'').nth(1).unwrap().to_owned()
 }
 
 fn rounds(dir: &Path) -> Vec<String> {
@@ -66,9 +66,9 @@ fn a_query_that_fires_or_fails_keeps_a_round_from_beginning_until_it_is_quiet() 
     const FIRES: &str = r#"{"data":{"resultType":"vector","result":[{}]}}"#;
     const QUIET: &str = r#"{"data":{"resultType":"vector","result":[]}}"#;
     let dir = tempfile::tempdir().unwrap();
-    let asked = AtomicUsize::new(0);
+    let requests = AtomicUsize::new(0);
     write_suite(dir.path(), "1m");
-    let url = server(move |_| match asked.fetch_add(1, Relaxed) {
+    let url = server(move |_| match requests.fetch_add(1, Relaxed) {
         0 => ("503 Unavailable", ""),
         1 => ("200 OK", FIRES),
         _ => ("200 OK", QUIET),
@@ -94,14 +94,14 @@ fn a_watch_that_never_may_run_injects_nothing_and_does_not_pass() {
 fn invalid_options_are_rejected_before_any_round() {
     let dir = tempfile::tempdir().unwrap();
     write_suite(dir.path(), "1m");
-    for (more, cure) in [
+    for (more, suggested_fix) in [
         (&["--objective", "own/heal:bak=99% within 5s over 1h"][..], "use one of these milestones: back"),
         (&["--hours", "9-17", "--time-zone", "Europe/Berln"], "Europe/Berlin"),
         (&["--webhook", "hooks.example.com/s3cret"], "http://"),
         (&["--repeat", "2"], "remove --repeat"),
     ] {
         let (code, _, log) = watch(dir.path(), more);
-        assert!(code == 2 && log.contains(cure) && !log.contains("s3cret"), "{log}");
+        assert!(code == 2 && log.contains(suggested_fix) && !log.contains("s3cret"), "{log}");
     }
     assert!(!dir.path().join("recoup-runs").exists());
 }
@@ -121,7 +121,7 @@ fn rounds_count_only_for_their_own_cluster() {
 
 #[test]
 fn a_bad_round_is_offset_only_within_its_window() {
-    for (objective, wanted) in [("100% over 1m", 1), ("50% over 1h", 0)] {
+    for (objective, requested) in [("100% over 1m", 1), ("50% over 1h", 0)] {
         let dir = tempfile::tempdir().unwrap();
         write_suite(dir.path(), "1ms");
         let bad = fs::read_to_string(dir.path().join("heal.yaml")).unwrap().replace("own/heal", "own/bad");
@@ -140,7 +140,7 @@ fn a_bad_round_is_offset_only_within_its_window() {
         let (code, out, log) = run_recoup(dir.path(), &both);
         assert_eq!(
             (code, out.contains("earlier window: MISSED, 0 of 1")),
-            (wanted, wanted == 1),
+            (requested, requested == 1),
             "{out}{log}"
         );
     }

@@ -27,9 +27,9 @@ use super::{
 use crate::{
     context::Context,
     error::ExperimentError,
-    perform::{BRIEFLY, request_with_retries},
-    probing::{following::Following, history},
-    steps::put_in_place,
+    perform::{SHORT_RETRY_TIMEOUT, request_with_retries},
+    probing::{following::RecordFollower, history},
+    steps::apply_change,
     undo::undo_log::SETUP,
 };
 
@@ -98,7 +98,7 @@ async fn place(context: &Context, plan: &ResolvedPlan) -> Result<Placement, Expe
         Ok(nodes) => nodes,
         Err(_) => context.targets(&Target::WorkloadNode, 1).await?,
     };
-    let mut following = Following::new(context, plan);
+    let mut following = RecordFollower::new(context, plan);
     let mut known = following.judge().history().all::<Node>(Resource::Node, context.recorder.clock().now());
     let [.., storage] =
         known.find(|node| node.meta.name == nodes[0]).map(|node| node.allocatable.0).unwrap_or_default();
@@ -138,7 +138,7 @@ async fn create_cluster_objects(
             may_destroy_data: true,
             effects: Vec::new(),
         };
-        put_in_place(context, &patch).await?;
+        apply_change(context, &patch).await?;
     }
     let manifests =
         selected.iter().flat_map(|canary| &canary.install).filter_map(|operation| match operation {
@@ -180,7 +180,7 @@ async fn provide_reusable_namespace(context: &Context) -> Result<bool, Experimen
     let cluster = &*context.cluster;
     let object = ObjectRef::global("Namespace", NAMESPACES[0]);
     let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
-    if let Some(existing) = request_with_retries(cluster, &read, BRIEFLY).await?.found.now {
+    if let Some(existing) = request_with_retries(cluster, &read, SHORT_RETRY_TIMEOUT).await?.found.now {
         let metadata = &existing["metadata"];
         return Ok(metadata["labels"][REUSED] == "true" && metadata["deletionTimestamp"].is_null());
     }
@@ -190,8 +190,12 @@ async fn provide_reusable_namespace(context: &Context) -> Result<bool, Experimen
     }
     let mut manifest = namespace(NAMESPACES[0]);
     manifest["metadata"]["labels"][REUSED] = json!("true");
-    request_with_retries(cluster, &ApiAction::Create { object, manifest, within: Span(BRIEFLY) }, BRIEFLY)
-        .await?;
+    request_with_retries(
+        cluster,
+        &ApiAction::Create { object, manifest, within: Span(SHORT_RETRY_TIMEOUT) },
+        SHORT_RETRY_TIMEOUT,
+    )
+    .await?;
     Ok(true)
 }
 
@@ -211,13 +215,13 @@ async fn create_with_undo(context: &Context, mut manifest: Value) -> Result<(), 
     let is_definition = manifest["kind"] == "CustomResourceDefinition";
     let undo = ApiAction::Remove { object: object.clone(), mark: Some(mark), with_dependents: false };
     context.register_undo(SETUP, "", undo, Duration::ZERO).await?;
-    let creation = ApiAction::Create { object: object.clone(), manifest, within: Span(BRIEFLY) };
+    let creation = ApiAction::Create { object: object.clone(), manifest, within: Span(SHORT_RETRY_TIMEOUT) };
     context.changes.inject(SETUP, "", creation.into()).await?;
     if is_definition {
         request_with_retries(
             &*context.cluster,
             &ApiAction::AwaitReady { objects: vec![object], within: Span(TIMEOUT) },
-            BRIEFLY,
+            SHORT_RETRY_TIMEOUT,
         )
         .await?;
     }
@@ -225,7 +229,7 @@ async fn create_with_undo(context: &Context, mut manifest: Value) -> Result<(), 
 }
 
 async fn await_healthy(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
-    let mut following = Following::new(context, plan);
+    let mut following = RecordFollower::new(context, plan);
     let poll = Poll::new(Duration::from_millis(500), TIMEOUT);
     let mut problem = None;
     // The delay before the first poll lets the watches deliver the last created object.

@@ -29,7 +29,7 @@ use crate::{
     context::Context,
     error::ExperimentError,
     perform::{request_with_retries, retry_after_outage},
-    probing::{following::Following, history::record_entry},
+    probing::{following::RecordFollower, history::record_entry},
 };
 
 /// The timeout of an operation, which may have to outlast an API outage.
@@ -62,12 +62,12 @@ pub(super) async fn run(
         .ok_or_else(|| ExperimentError::Canaries("no canaries are installed".to_owned()))?;
     // Only kind nodes are known to read static pods from kubeadm's manifest directory.
     let has_static_pod = operations.iter().any(|operation| matches!(operation, Operation::StaticPod(_)));
-    if has_static_pod && !context.cluster.fingerprint().provider.shares_machine() {
+    if has_static_pod && !context.cluster.fingerprint().provider.shares_host() {
         context.recorder.note("skipping the canary static-pod, because it needs a kind cluster");
         return Ok(());
     }
     let mut operator =
-        Operator { context, placement: &canaries.placement, following: Following::new(context, plan) };
+        Operator { context, placement: &canaries.placement, following: RecordFollower::new(context, plan) };
     for operation in operations {
         operator.carry_out(operation).await?;
     }
@@ -77,7 +77,7 @@ pub(super) async fn run(
 struct Operator<'a> {
     context: &'a Context,
     placement: &'a Placement,
-    following: Following,
+    following: RecordFollower,
 }
 
 impl Operator<'_> {

@@ -16,7 +16,7 @@ pub(crate) async fn remove_early(context: &Context) {
         return;
     };
     let Context { cluster, changes, .. } = context;
-    if cluster.fingerprint().provider.shares_machine() {
+    if cluster.fingerprint().provider.shares_host() {
         let removal = NodeAction::CanaryStaticPod { manifest: None };
         let _ = changes.apply_setup(&canaries.placement.node, removal).await;
     }

@@ -5,7 +5,7 @@ use std::{sync::Arc, time::Duration};
 use recoup_clusters::{Cluster, ClusterError, ClusterLock};
 use recoup_model::{
     action::ActionReport,
-    actions::{Action, ApiAction, Outcome},
+    actions::{Action, ActionOutput, ApiAction},
     faults::Step,
     record::event::Event,
 };
@@ -14,7 +14,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use super::overlap::{Overlaps, is_covered};
 use crate::{
     error::ExperimentError,
-    perform::{BRIEFLY, PATIENTLY, perform, request_with_retries},
+    perform::{SHORT_RETRY_TIMEOUT, UNDO_RETRY_TIMEOUT, perform, request_with_retries},
     record::recorder::Recorder,
     undo::{
         in_flight::{ANSWER_LIMIT, InFlight, answer_limit},
@@ -95,7 +95,7 @@ impl Changes {
         &self,
         node: &str,
         action: impl Into<Action>,
-    ) -> impl Future<Output = Result<Outcome, ClusterError>> {
+    ) -> impl Future<Output = Result<ActionOutput, ClusterError>> {
         self.in_flight.act(&self.cluster, SETUP, node, action)
     }
 
@@ -108,9 +108,9 @@ impl Changes {
         let experiment = recorder.experiment_number();
         let injecting = self.in_flight.change(node, step, limit, async move {
             let began = recorder.clock().now();
-            let answer = perform(&cluster, &to, &action).await;
-            in_flight.note_answer(&to, step, &answer);
-            let report = answer?.report;
+            let response = perform(&cluster, &to, &action).await;
+            in_flight.note_response(&to, step, &response);
+            let report = response?.report;
             let ended = recorder.clock().now();
             let recorded = Box::new(report.clone());
             if step != SETUP {
@@ -146,14 +146,14 @@ impl Changes {
                 move |undo_log: &UndoLog| undo_log.register_undo(provider, &name, &on, step, undo);
             let entry = undo_log.write_within_limit(register_undo).await?;
             if let Some(note) = entry.note(after).filter(|_| storage == UndoStorage::LogAndCluster) {
-                let answer = match &note {
-                    Action::Api(note) => {
-                        request_with_retries(&*cluster, note, BRIEFLY).await.map(Outcome::from)
-                    }
+                let response = match &note {
+                    Action::Api(note) => request_with_retries(&*cluster, note, SHORT_RETRY_TIMEOUT)
+                        .await
+                        .map(ActionOutput::from),
                     Action::Node(_) | Action::Driver(_) => perform(&cluster, &to, &note).await,
                 };
-                in_flight.note_answer(&to, step, &answer);
-                let report = answer.map_err(ExperimentError::UndoNotNoted)?.report;
+                in_flight.note_response(&to, step, &response);
+                let report = response.map_err(ExperimentError::UndoNotStored)?.report;
                 tracing::debug!(node = to, how = ?report.how, "{}", note.name());
             }
             Ok(entry)
@@ -193,7 +193,7 @@ impl Changes {
         let mut lasted = true;
         if is_covered(entry, &undo_log.pending()) {
             let began = recorder.clock().now();
-            request_with_retries(&**cluster, action, PATIENTLY).await?;
+            request_with_retries(&**cluster, action, UNDO_RETRY_TIMEOUT).await?;
             let step = entry.step;
             let node = entry.node.clone();
             let action = entry.undo.redacted();
@@ -217,7 +217,7 @@ impl Changes {
         // Wait first: an undo that is still being registered is not in the undo log yet.
         self.in_flight.settle().await;
         let undo =
-            |entry, is_api_away| async move { if is_api_away { Ok(false) } else { self.undo(&entry).await } };
+            |entry, is_api_down| async move { if is_api_down { Ok(false) } else { self.undo(&entry).await } };
         let undone = in_order(self.undo_log.pending_in(..=Scope::Step), undo).await.into_iter();
         let problem =
             |entry: Entry, error| format!("the undo failed ({}): {error}", entry.undo.name_on(&entry.node));

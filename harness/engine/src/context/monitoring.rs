@@ -12,7 +12,7 @@ use tokio::task::JoinSet;
 use crate::{
     probing::{
         overhead,
-        probes::{self, Latest},
+        probes::{self, LastResponses},
     },
     record::recorder::Recorder,
 };
@@ -20,7 +20,7 @@ use crate::{
 /// The continuous measurements of an experiment. Clones share the last responses.
 #[derive(Clone)]
 pub struct Monitoring {
-    latest: Latest,
+    latest: LastResponses,
     allows_for_workers: bool,
 }
 
@@ -28,7 +28,7 @@ impl Monitoring {
     /// With `allows_for_workers`, the CPU measurements tell the judge to allow for the CPU use of the run's
     /// other workers.
     pub fn new(allows_for_workers: bool) -> Monitoring {
-        Monitoring { latest: Latest::default(), allows_for_workers }
+        Monitoring { latest: LastResponses::default(), allows_for_workers }
     }
 
     /// Probes `streams` until the returned tasks are shut down. See [`probes::start`].
@@ -43,7 +43,7 @@ impl Monitoring {
 
     /// Records the CPU use of the nodes' host until the returned task is dropped.
     pub fn watch_cpu(&self, cluster: &Arc<dyn Cluster>, recorder: &Recorder) -> JoinSet<()> {
-        overhead::watch_machine(cluster, recorder, self.allows_for_workers)
+        overhead::watch_host(cluster, recorder, self.allows_for_workers)
     }
 
     /// Returns the last successful response of the probe that makes `observation`.

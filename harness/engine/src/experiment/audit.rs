@@ -33,12 +33,12 @@ pub async fn record(cluster: &dyn Cluster, configuration: &Configuration, record
     let baseline =
         records.iter().rfind(|record| matches!(record.event, Event::PhaseStarted { phase: Phase::Baseline }));
     let from = baseline.or(records.first()).map(|record| record.at).unwrap_or_default();
-    let answer = timeout(LIMIT, cluster.component_writes(now.since(from))).await.unwrap_or_else(|_| {
+    let response = timeout(LIMIT, cluster.component_writes(now.since(from))).await.unwrap_or_else(|_| {
         let message = format!("reading the API servers' audit logs timed out after {}", Span(LIMIT));
         Err(Failure::new(FailureClass::Observer, message))
     });
-    let failure = answer.as_ref().err().cloned();
-    let writes = answer.unwrap_or_default().into_iter().map(|write| ComponentWrite {
+    let failure = response.as_ref().err().cloned();
+    let writes = response.unwrap_or_default().into_iter().map(|write| ComponentWrite {
         lease: write.lease,
         node: write.node,
         at: now.minus(write.ago),

@@ -136,14 +136,14 @@ async fn record_processes(context: &Context, plan: &Plan) -> Result<(), Experime
             | Effect::Declared(_) => None,
         });
         let Some(process) = process else { continue };
-        let hit = context.recorder.experiment().into_iter().filter_map(|record| match record.event {
+        let affected = context.recorder.experiment().into_iter().filter_map(|record| match record.event {
             Event::Injected { step, report, .. } if step == number => Some(report.processes),
             _ => None,
         });
-        let hit: Vec<ProcessId> = hit.flatten().map(|process| process.id).collect();
+        let affected: Vec<ProcessId> = affected.flatten().map(|process| process.id).collect();
         for node in context.targeting.targets_of(number) {
             let limit = deadline.saturating_duration_since(Instant::now());
-            let gone = ProcessChange::Gone(hit.clone());
+            let gone = ProcessChange::Gone(affected.clone());
             let processes = context.await_process(&node, process, gone, limit).await?.report.processes;
             context.recorder.record(Event::ProcessesAfterFault { step: number, node, processes });
         }
@@ -154,19 +154,19 @@ async fn record_processes(context: &Context, plan: &Plan) -> Result<(), Experime
 /// Reads all acknowledged writes back through every API server and every etcd member.
 async fn read_back(context: &Context, tries: u32) {
     let cluster = &context.cluster;
-    let record = |through, answer: Result<_, Failure>| {
-        let failure = answer.as_ref().err().cloned();
-        let found = answer.unwrap_or_default();
+    let record = |through, response: Result<_, Failure>| {
+        let failure = response.as_ref().err().cloned();
+        let found = response.unwrap_or_default();
         context.recorder.record(Event::WritesReadBack { through, found, failure });
     };
     let nodes = context.nodes(NodeRole::ControlPlane);
     for endpoint in std::iter::once(Endpoint::Lb).chain(nodes.iter().cloned().map(Endpoint::Node)) {
-        let answer = Poll::retry_times(tries, READ_PERIOD, || cluster.read_back_api(&endpoint)).await;
-        record(read_back_name(&endpoint), answer);
+        let response = Poll::retry_times(tries, READ_PERIOD, || cluster.read_back_api(&endpoint)).await;
+        record(read_back_name(&endpoint), response);
     }
     for member in nodes {
-        let answer = Poll::retry_times(tries, READ_PERIOD, || cluster.read_back_etcd(&member)).await;
-        record(format!("etcd/{member}"), answer);
+        let response = Poll::retry_times(tries, READ_PERIOD, || cluster.read_back_etcd(&member)).await;
+        record(format!("etcd/{member}"), response);
     }
 }
 

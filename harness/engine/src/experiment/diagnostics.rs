@@ -80,14 +80,14 @@ fn components(plan: &ResolvedPlan, result: &ExperimentResult) -> Vec<Component> 
             names.chain(daemons).flat_map(|name| fault.targets.iter().map(move |node| (name, &**node))),
         );
     }
-    all.extend(result.bystanders.iter().filter(|bystander| !bystander.expected).filter_map(|bystander| {
-        match bystander.change {
-            Change::NodeNotReady => Some((Process::Kubelet.program(), &*bystander.who)),
-            Change::LeaderMoves => Some((Process::Etcd.program(), &*bystander.who)),
-            Change::ContainerRestarts => bystander.who.split_once(" on "),
+    all.extend(result.bystanders.iter().filter(|side_effect| !side_effect.expected).filter_map(
+        |side_effect| match side_effect.change {
+            Change::NodeNotReady => Some((Process::Kubelet.program(), &*side_effect.who)),
+            Change::LeaderMoves => Some((Process::Etcd.program(), &*side_effect.who)),
+            Change::ContainerRestarts => side_effect.who.split_once(" on "),
             Change::LeaseMoves => None,
-        }
-    }));
+        },
+    ));
     all.into_iter()
         .take(MOST_COMPONENTS)
         .map(|(name, node)| Component { name: name.to_owned(), node: node.to_owned() })

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use recoup_judge::{LiveJudge, Users};
+use recoup_judge::{LiveJudge, UserImpact};
 use recoup_model::{
-    actions::{Action, ApiAction, Outcome, Part},
+    actions::{Action, ActionOutput, ApiAction, Part},
     faults::{Compare, EvidenceCheck, Reading},
     record::event::Event,
     result::RemarkKind,
@@ -30,13 +30,13 @@ pub async fn end_if_over(context: &Context, repair: &ManualRepair, live: &LiveJu
     let Context { cluster, recorder, faults, .. } = context;
     let early_end = faults.early_end();
     match live.users(recorder.clock().now()) {
-        Users::Served if has_fault(context, repair).await => sleep(LOOK_PERIOD).await,
-        Users::Served if cluster.health().await.is_empty() && !early_end.is_cancelled() => {
+        UserImpact::Served if has_fault(context, repair).await => sleep(LOOK_PERIOD).await,
+        UserImpact::Served if cluster.health().await.is_empty() && !early_end.is_cancelled() => {
             recorder.record(Event::Remarked { kind: RemarkKind::Mended, text: String::new() });
             early_end.cancel();
         }
-        Users::Unaffected => early_end.cancel(),
-        Users::Served | Users::Affected => {}
+        UserImpact::Unaffected => early_end.cancel(),
+        UserImpact::Served | UserImpact::Affected => {}
     }
 }
 
@@ -73,7 +73,7 @@ fn has_fields(object: &Value, fields: &Value) -> bool {
 /// team removed the packet filter rules with their counters.
 async fn still_shows(context: &Context, check: &EvidenceCheck) -> Option<bool> {
     let read = || async {
-        let Outcome { report, api } = perform(&context.cluster, &check.node, &check.read).await.ok()?;
+        let ActionOutput { report, api } = perform(&context.cluster, &check.node, &check.read).await.ok()?;
         Some(Reading { at: context.recorder.clock().now(), report, api })
     };
     let mut earlier = None;

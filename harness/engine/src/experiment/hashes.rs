@@ -45,9 +45,9 @@ pub(crate) async fn record(context: &Context, tries: u32) {
 
 async fn ask(context: &Context, nodes: &[String], revision: i64) -> Hashes {
     let each = nodes.iter().map(|node| async move {
-        let answer =
+        let response =
             context.cluster.observe(&Observation::EtcdHash { member: node.clone(), revision }, ATTEMPT).await;
-        let hash = answer.and_then(|answer| match answer {
+        let hash = response.and_then(|response| match response {
             Observed::Hashed(hash) => Ok(hash),
             _ => Err(Failure::new(FailureClass::Observer, "the response contains no hash")),
         });

@@ -9,7 +9,7 @@ use recoup_model::{
     action::Capability,
     cluster::configuration::Configuration,
     faults::{LONGEST_GRACE, Step},
-    plan::{ResolvedPlan, majority, requirements::requirements, room::lack_of_room},
+    plan::{ResolvedPlan, majority, requirements::requirements, room::missing_capacity},
     record::event::{Event, Phase, Stage},
 };
 use tokio::{
@@ -30,7 +30,9 @@ use crate::{
     error::{EngineError, ExperimentError},
     interception,
     pace::Pace,
-    probing::{application::Tracker, following::Following, history, objects, panics, watchers::Watchers},
+    probing::{
+        application::Tracker, following::RecordFollower, history, objects, panics, watchers::Watchers,
+    },
     record::writer::FLUSH_PERIOD,
     setup,
     signals::unless_cancelled,
@@ -41,7 +43,7 @@ use crate::{
 /// host. Without a steady state, no fault is injected, because the result would be inconclusive.
 const STEADY_LIMIT: Duration = Duration::from_secs(180);
 
-/// Runs an experiment from the first health check to the last. Sets `is_surveyed` once the nodes' first
+/// Runs an experiment from the first health check to the last. Sets `has_snapshots` once the nodes' first
 /// snapshots are recorded.
 pub(super) async fn measure(
     context: &Context,
@@ -49,7 +51,7 @@ pub(super) async fn measure(
     configuration: &Configuration,
     fixture: Fixture,
     snapshots: Option<Snapshots>,
-    is_surveyed: &mut bool,
+    has_snapshots: &mut bool,
 ) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, cancel, .. } = context;
     if let Some(reason) = unobserved_stream(plan, &**cluster, &fixture) {
@@ -63,7 +65,7 @@ pub(super) async fn measure(
     }
     if requirements(plan).workload {
         let closed = unless_cancelled(cancel, cluster.closed_workers()).await?;
-        if let Some(reason) = lack_of_room(plan, &cluster.fingerprint().nodes, &closed) {
+        if let Some(reason) = missing_capacity(plan, &cluster.fingerprint().nodes, &closed) {
             return Err(ExperimentError::Unmet(reason));
         }
     }
@@ -82,7 +84,7 @@ pub(super) async fn measure(
         None => unless_cancelled(cancel, take_snapshots(cluster)).await?,
     };
     leftovers::record(recorder, Stage::Before, snapshots)?;
-    *is_surveyed = true;
+    *has_snapshots = true;
     let history = unless_cancelled(cancel, history::record_experiment(context, plan)).await?;
     let canaries = unless_cancelled(cancel, canaries::install(context, plan)).await??;
     let _observing = unless_cancelled(cancel, interception::observe(context, plan)).await??;
@@ -184,7 +186,7 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan, subject: Sub
     for round in 1.. {
         recorder.record(Event::PhaseStarted { phase: Phase::Baseline });
         sleep(length(round)).await;
-        let mut disturbances = Following::new(context, plan).judge().disturbances();
+        let mut disturbances = RecordFollower::new(context, plan).judge().disturbances();
         // The kubelet's event may have been delayed by an earlier experiment's fault.
         if subject == Subject::Cluster {
             disturbances.extend(context.cluster.stopping_containers().await);
@@ -224,7 +226,7 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
     let longest = plan.steps.iter().map(Step::longest).max().unwrap_or_default();
     let mut background = std::pin::pin!(context.faults.join_background());
     let mut deadline = Instant::now() + longest.0 + plan.observed().0;
-    let mut following = Following::new(context, plan);
+    let mut following = RecordFollower::new(context, plan);
     let latest = deadline + LONGEST_GRACE;
     let period = Pace::of(plan).recovery_period;
     let mut undone = false;

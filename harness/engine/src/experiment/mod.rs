@@ -10,6 +10,6 @@ pub(crate) mod measure;
 pub(crate) mod prepare;
 pub mod requirements;
 pub(crate) mod run;
-pub(crate) mod set_up_failures;
+pub(crate) mod setup_failures;
 
 pub(crate) use run::run;

@@ -34,7 +34,7 @@ pub(super) struct Prepared {
     /// The cluster's settings during the experiment.
     pub(super) configuration: Configuration,
     /// etcd's member list, if the flags were not changed because that could cost etcd its quorum.
-    pub(super) refused: Option<Membership>,
+    pub(super) unsafe_membership: Option<Membership>,
     /// The canary pods. If flags were changed, also the node snapshots from before that change.
     pub(super) ready: Result<(Fixture, Option<Snapshots>), ExperimentError>,
 }
@@ -51,7 +51,7 @@ pub(super) async fn prepare(
     let mut prepared = Prepared {
         backoffs,
         configuration: cluster.configuration().clone(),
-        refused: None,
+        unsafe_membership: None,
         ready: Ok((Fixture::default(), None)),
     };
     if let Err(error) = put_setup(context, plan, provider, shared, Reuse::Independent).await {
@@ -64,7 +64,7 @@ pub(super) async fn prepare(
         // Changing flags restarts etcd's members one at a time, and the others must keep a quorum.
         let members = list_members(context).await;
         if !majority::fits(&members, plan, &cluster.fingerprint().nodes) {
-            prepared.refused = Some(members);
+            prepared.unsafe_membership = Some(members);
             return prepared;
         }
         snapshots = Some(take_snapshots(cluster).await);
@@ -100,7 +100,7 @@ pub(crate) async fn put_setup(
         recorder.note(format!("left by run {}: {healed}", healed.run));
         healed.outcome?;
     }
-    manifests::load(plan, Programs::Refused)
+    manifests::load(plan, Programs::Denied)
         .await
         .map_err(|error| ExperimentError::Setup(error.to_string()))?;
     let application = cluster.application(plan.application());
@@ -111,7 +111,7 @@ pub(crate) async fn put_setup(
     let provided = shared.provide(context, provider, plan, reuse).await;
     if let Some(application) = application {
         context.setup.init_application(|| {
-            if reuse == Reuse::Continuous { shared.screened(application) } else { application }
+            if reuse == Reuse::Continuous { shared.first_pass_view(application) } else { application }
         });
     }
     provided?;

@@ -6,7 +6,7 @@ use recoup_model::{
     cluster::{configuration::Configuration, topology::NodeRole},
     faults::Rebuild,
     plan::{
-        EarlierTry, Plan, ResolvedPlan,
+        EarlierAttempt, Plan, ResolvedPlan,
         predict::{predict, unpredicted},
     },
     record::event::{Event, Phase},
@@ -21,7 +21,7 @@ use super::{
     diagnostics,
     measure::measure,
     prepare::{Prepared, prepare, record_settings},
-    set_up_failures::is_plain,
+    setup_failures::is_plain,
 };
 use crate::{
     context::Context,
@@ -41,7 +41,7 @@ use crate::{
 pub async fn run(
     context: &Context,
     plan: &Plan,
-    earlier: &[EarlierTry],
+    earlier: &[EarlierAttempt],
     provider: &dyn Provider,
     shared: &SharedSetup,
 ) -> Result<ExperimentResult, EngineError> {
@@ -49,7 +49,7 @@ pub async fn run(
     recorder.progress(format!("{}: preparing the canary pods", plan.id));
     let _deadlines = flags::extend_deadlines(context);
     let mut plan = plan.clone();
-    let Prepared { backoffs, configuration, refused, ready } =
+    let Prepared { backoffs, configuration, unsafe_membership, ready } =
         remove_if_cancelled(context, prepare(context, &mut plan, provider, shared)).await?;
     let ready = match ready {
         Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. })) if is_plain(&plan) => {
@@ -65,15 +65,15 @@ pub async fn run(
     for (finding, remedy) in backoffs {
         recorder.record(Event::Precondition { finding, remedy });
     }
-    let mut is_surveyed = false;
-    let mut outcome = match (refused, ready) {
+    let mut has_snapshots = false;
+    let mut outcome = match (unsafe_membership, ready) {
         (Some(members), _) => {
             recorder.record(Event::MembersListed(members));
             Ok(())
         }
 
         (None, Ok((fixture, snapshots))) => {
-            measure(context, &plan, &configuration, fixture, snapshots, &mut is_surveyed).await
+            measure(context, &plan, &configuration, fixture, snapshots, &mut has_snapshots).await
         }
         (None, Err(error)) => Err(error),
     };
@@ -83,7 +83,7 @@ pub async fn run(
     }
     let diagnostics = examine(context, &plan, outcome.is_err()).await;
     let mut outcome = outcome.and(setup::remove(context).await);
-    if is_surveyed {
+    if has_snapshots {
         // Take the snapshots last, after everything was removed.
         outcome = outcome.and(record_last_snapshots(context).await);
     }
@@ -149,7 +149,7 @@ fn resolve(
     resolve_state_checks(&mut plan, cluster);
     let control_planes = fingerprint.with_role(NodeRole::ControlPlane).count();
     let mut plan = ResolvedPlan::from(plan.for_control_planes(control_planes));
-    let processors = fingerprint.provider.shares_machine().then_some(fingerprint.cpus);
+    let processors = fingerprint.provider.shares_host().then_some(fingerprint.cpus);
     plan.resolve_probes(&fingerprint.nodes, unrouted, processors);
     plan.streams.retain(|stream| cluster.observes(&stream.observation));
     plan.streams.extend(streams::streams(&plan.declared, &fingerprint.nodes, unrouted));
@@ -167,8 +167,7 @@ fn resolve_state_checks(plan: &mut Plan, cluster: &dyn Cluster) {
         return;
     }
     state.known_issues.extend_from_slice(known_issues::builtin());
-    if cluster.fingerprint().provider.shares_machine()
-        && cluster.configuration().minor >= canaries::OLDEST_MINOR
+    if cluster.fingerprint().provider.shares_host() && cluster.configuration().minor >= canaries::OLDEST_MINOR
     {
         state.canaries.append(&mut state.optional_canaries);
     }
@@ -223,7 +222,7 @@ pub(crate) async fn unblock_removal(
     result: &ExperimentResult,
     is_aborted: bool,
 ) {
-    if is_aborted || result.verdict == Verdict::Fail || (result.spoiled() && !is_unharmed(result)) {
+    if is_aborted || result.verdict == Verdict::Fail || (result.spoiled() && !is_unaffected(result)) {
         // If this fails, the removal of the setup reports the remaining objects.
         let unblocked = setup::finalizers::unblock(context, plan).await;
         tracing::debug!(?unblocked, "tried to unblock finalizers");
@@ -231,6 +230,6 @@ pub(crate) async fn unblock_removal(
 }
 
 /// True if no fault has taken effect, and no condition has failed.
-fn is_unharmed(result: &ExperimentResult) -> bool {
+fn is_unaffected(result: &ExperimentResult) -> bool {
     result.has_missed() && result.seen().is_empty()
 }

@@ -15,7 +15,7 @@ use recoup_model::{
     action::NodeAction, actions::Action, cluster::client::Client, plan::Plan, record::event::Event,
     result::BEFORE_ANY_FAULT,
 };
-use recoup_proxy::Observing;
+use recoup_proxy::ObserverGuard;
 
 use self::relays::Relays;
 use crate::{context::Context, error::ExperimentError, undo::undo_log::Scope};
@@ -29,22 +29,22 @@ fn clients_in_cluster(plan: &Plan) -> BTreeSet<Client> {
 /// Stops the relays that the plan does not need, and starts relays for the pods of its setup. Call this
 /// before the setup. Returns true if a relay exited unexpectedly, which closed the application's connections.
 pub(crate) async fn prepare(context: &Context, plan: &Plan) -> Result<bool, ExperimentError> {
-    let wanted = clients_in_cluster(plan);
-    let has_own_pods = !wanted.is_empty()
-        && wanted.iter().all(|client| matches!(client, Client::Pods(_)))
+    let requested = clients_in_cluster(plan);
+    let has_own_pods = !requested.is_empty()
+        && requested.iter().all(|client| matches!(client, Client::Pods(_)))
         && (plan.app.is_some() || !plan.setup.is_empty())
         // The relay's packet filter rules depend on the kube-proxy mode.
         && plan.kube_proxy_mode.is_none();
     let mut was_lost = false;
     if let Some(relays) = &*context.interception.0.lock().await {
         was_lost = relays.is_lost();
-        if has_own_pods && !was_lost && relays.clients() == &wanted {
+        if has_own_pods && !was_lost && relays.clients() == &requested {
             return Ok(false);
         }
     }
     stop(context).await?;
     if has_own_pods {
-        let relays = Relays::start(context, &plan.id, wanted).await?;
+        let relays = Relays::start(context, &plan.id, requested).await?;
         *context.interception.0.lock().await = Some(relays);
         context.changes.undo_log().keep_relays(true);
     }
@@ -55,7 +55,7 @@ pub(crate) async fn prepare(context: &Context, plan: &Plan) -> Result<bool, Expe
 ///
 /// # Errors
 /// [`ExperimentError::Unmet`] if the requests cannot be intercepted on this cluster.
-pub(crate) async fn observe(context: &Context, plan: &Plan) -> Result<Observing, ExperimentError> {
+pub(crate) async fn observe(context: &Context, plan: &Plan) -> Result<ObserverGuard, ExperimentError> {
     let has_local_proxy = context.faults.has_local_proxy();
     if plan.proxied().contains(&Client::LOCAL)
         && !has_local_proxy
@@ -70,14 +70,14 @@ pub(crate) async fn observe(context: &Context, plan: &Plan) -> Result<Observing,
     let experiment = recorder.experiment_number();
     let observing =
         context.proxy.observe(move |at| clock.offset(at), move |event| recorder.record_in(experiment, event));
-    let wanted = clients_in_cluster(plan);
-    if wanted.is_empty() {
+    let requested = clients_in_cluster(plan);
+    if requested.is_empty() {
         return Ok(observing);
     }
     let mut running = context.interception.0.lock().await;
     let relays = match &mut *running {
         Some(relays) => relays,
-        none => none.insert(Relays::start(context, &plan.id, wanted).await?),
+        none => none.insert(Relays::start(context, &plan.id, requested).await?),
     };
     if relays.is_lost() {
         return Err(ExperimentError::Setup(

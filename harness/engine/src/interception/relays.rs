@@ -6,7 +6,7 @@ use std::{
 };
 
 use recoup_model::cluster::client::Client;
-use recoup_proxy::{Door, Proof};
+use recoup_proxy::{InterceptionCheck, RelayConnector};
 use tokio::{sync::Mutex, task::JoinSet};
 use tokio_util::sync::CancellationToken;
 
@@ -24,7 +24,7 @@ pub struct Interception(pub(super) Arc<Mutex<Option<Relays>>>);
 pub(super) struct Relays {
     pub clients: Arc<Clients>,
     /// The connector for each relay, by node name.
-    pub doors: BTreeMap<String, Door>,
+    pub connectors: BTreeMap<String, RelayConnector>,
     /// The pods whose connections the relays closed. Emptied once they are recorded.
     pub interrupted: Vec<String>,
     pub is_proven: bool,
@@ -38,7 +38,7 @@ pub(super) struct Relays {
 
 impl Relays {
     pub fn clients(&self) -> &BTreeSet<Client> {
-        &self.clients.wanted
+        &self.clients.requested
     }
 
     pub fn is_lost(&self) -> bool {
@@ -62,21 +62,24 @@ impl Relays {
         let mut is_proven = false;
         let mut failure = None;
         for (uid, pod) in self.clients.pods().into_iter().take(MOST_PROOFS) {
-            let Some(door) = self.doors.get(&pod.node) else { continue };
-            let proof = door.prove(&uid).await.unwrap_or_else(|error| Proof::Failed(error.to_string()));
+            let Some(connector) = self.connectors.get(&pod.node) else { continue };
+            let proof = connector
+                .prove(&uid)
+                .await
+                .unwrap_or_else(|error| InterceptionCheck::Failed(error.to_string()));
             let from = format!("recoup's test connection from {} to the Service `kubernetes`", pod.title());
             match proof {
-                Proof::Intercepted => is_proven = true,
-                Proof::Bypassed => {
+                InterceptionCheck::Intercepted => is_proven = true,
+                InterceptionCheck::Bypassed => {
                     return Err(ExperimentError::Unmet(format!("{from} bypassed the proxy")));
                 }
-                Proof::Failed(why) => {
+                InterceptionCheck::Failed(why) => {
                     failure = Some(format!(
                         "{from} failed ({why}); if the pod has a NetworkPolicy, allow egress to ports \
                          443 and 6443 of the nodes"
                     ));
                 }
-                Proof::NotRunning => {}
+                InterceptionCheck::NotRunning => {}
             }
         }
         self.is_proven = is_proven;

@@ -25,7 +25,7 @@ use super::{
 use crate::{
     context::Context,
     error::ExperimentError,
-    perform::{BRIEFLY, request_with_retries},
+    perform::{SHORT_RETRY_TIMEOUT, request_with_retries},
     setup::flags::{EXTEND_PERIOD, FLAGS_LIFE, extend_deadline},
     undo::undo_log::{Entry, SETUP},
 };
@@ -35,16 +35,16 @@ impl Relays {
     pub async fn start(
         context: &Context,
         id: &str,
-        wanted: BTreeSet<Client>,
+        requested: BTreeSet<Client>,
     ) -> Result<Relays, ExperimentError> {
         // Avoid a reference cycle: `Interception` owns the tasks that hold this context.
         let mut context = context.clone();
         context.interception = Interception::default();
-        let names: Vec<String> = wanted.iter().map(ToString::to_string).collect();
+        let names: Vec<String> = requested.iter().map(ToString::to_string).collect();
         context
             .recorder
             .progress(format!("{id}: routing the API requests of {} through the proxy", names.join(", ")));
-        let clients = Arc::new(Clients::find(Arc::clone(&context.cluster), wanted).await?);
+        let clients = Arc::new(Clients::find(Arc::clone(&context.cluster), requested).await?);
         let service = if clients.has_pods() { Some(api_service(&context).await?) } else { None };
         let identities = Arc::new(identities(&context).await?);
         let processes = clients.processes();
@@ -66,7 +66,7 @@ impl Relays {
         }
         let mut relays = Relays {
             clients,
-            doors: BTreeMap::new(),
+            connectors: BTreeMap::new(),
             interrupted: Vec::new(),
             is_proven: false,
             ending: CancellationToken::new(),
@@ -85,7 +85,7 @@ impl Relays {
     fn serve(&mut self, context: Context, node: String, relay: Relay, identities: Arc<Identities>) {
         let pods = self.clients.pods();
         self.interrupted.extend(relay.interrupted.iter().filter_map(|uid| Some(pods.get(uid)?.name.clone())));
-        self.doors.insert(node.clone(), relay.door.clone());
+        self.connectors.insert(node.clone(), relay.connector.clone());
         let serving = relay.serve(context.proxy.clone(), identities, self.clients.admission(&node));
         let ending = self.ending.clone();
         let lost = self.lost.clone();
@@ -131,10 +131,13 @@ async fn start_relay(
 /// The address at which pods reach the API.
 async fn api_service(context: &Context) -> Result<SocketAddr, ExperimentError> {
     let object = ObjectRef::namespaced("default", "Service", "kubernetes");
-    let found =
-        request_with_retries(&*context.cluster, &ApiAction::Get { object, part: Part::Whole }, BRIEFLY)
-            .await?
-            .found;
+    let found = request_with_retries(
+        &*context.cluster,
+        &ApiAction::Get { object, part: Part::Whole },
+        SHORT_RETRY_TIMEOUT,
+    )
+    .await?
+    .found;
     let address = found.now.and_then(|service| {
         let port = u16::try_from(service["spec"]["ports"][0]["port"].as_u64()?).ok()?;
         Some(SocketAddr::new(service["spec"]["clusterIP"].as_str()?.parse().ok()?, port))
@@ -149,14 +152,14 @@ async fn identities(context: &Context) -> Result<Identities, ExperimentError> {
     let addresses = planes.map(|node| node.address).collect();
     let signing = context.clone();
     let identities =
-        Identities::new(Box::new(move |wanted| Box::pin(sign(signing.clone(), wanted))), addresses);
+        Identities::new(Box::new(move |requested| Box::pin(sign(signing.clone(), requested))), addresses);
     identities.await.map_err(|error| ExperimentError::Setup(error.to_string()))
 }
 
 /// Has a control plane node sign a certificate. Tries each node in turn, because a fault may have stopped
 /// some.
-async fn sign(context: Context, wanted: Reissue) -> Result<Reissued, ProxyError> {
-    let action = NodeAction::CertificateReissue(wanted);
+async fn sign(context: Context, requested: Reissue) -> Result<Reissued, ProxyError> {
+    let action = NodeAction::CertificateReissue(requested);
     let mut why = "the cluster has no control plane node".to_owned();
     for node in context.nodes(NodeRole::ControlPlane) {
         match context.cluster.act(&node, &action).await {

@@ -12,7 +12,7 @@ use futures::{StreamExt, stream::FuturesUnordered};
 use recoup_clusters::{LoadRequest, LoadTarget};
 use recoup_model::{
     cluster::observation::{Failure, FailureClass},
-    plan::load_schedule::{Due, Schedule},
+    plan::load_schedule::{Schedule, ScheduledRequest},
     record::load_slice::Slice,
 };
 use tokio::{
@@ -93,7 +93,7 @@ impl Generator {
 }
 
 impl Running {
-    fn is_sent(&self, due: &Due) -> bool {
+    fn is_sent(&self, due: &ScheduledRequest) -> bool {
         due.slice < self.load.end.load(Ordering::Relaxed)
     }
 
@@ -131,13 +131,13 @@ impl Running {
         }
     }
 
-    async fn send(&self, request: LoadRequest, due: Due) {
+    async fn send(&self, request: LoadRequest, due: ScheduledRequest) {
         let at = self.begin + due.at;
-        let answer = timeout_at(at + self.load.timeout, self.load.target.send(request)).await;
-        let answer =
-            answer.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no response in time")));
+        let response = timeout_at(at + self.load.timeout, self.load.target.send(request)).await;
+        let response =
+            response.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no response in time")));
         self.under_way.fetch_sub(1, Ordering::Relaxed);
-        let ended = answer.map(|()| Instant::now() - at).map_err(|failure| failure.class);
+        let ended = response.map(|()| Instant::now() - at).map_err(|failure| failure.class);
         self.tally.ended(due.slice, due.verb, ended);
     }
 }
@@ -208,7 +208,7 @@ mod tests {
     const NEVER: (Duration, Duration) = (Duration::MAX, Duration::MAX);
 
     #[tokio::test(start_paused = true)]
-    async fn requests_are_sent_on_schedule_regardless_of_the_answers() {
+    async fn requests_are_sent_on_schedule_regardless_of_the_responses() {
         let (totals, slices) = run(100, Duration::from_secs(2), NEVER).await;
         assert_eq!((totals.due, totals.sent, totals.answered), (400, 360, 320), "a tenth is not sent");
         assert_eq!(slices.len(), 4);

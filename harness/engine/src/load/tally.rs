@@ -69,18 +69,18 @@ impl Tally {
     }
 
     /// Counts a completed request, with its latency since it was due or the class of its failure.
-    pub(super) fn ended(&self, slice: usize, verb: LoadVerb, answer: Result<Duration, FailureClass>) {
-        if answer == Err(FailureClass::Observer) {
+    pub(super) fn ended(&self, slice: usize, verb: LoadVerb, response: Result<Duration, FailureClass>) {
+        if response == Err(FailureClass::Observer) {
             // The generator itself failed, so the request was never sent.
             lock(&self.counts).totals.sent -= 1;
             return self.close(slice, |slice| slice.sent -= 1);
         }
-        if answer.is_ok() {
+        if response.is_ok() {
             lock(&self.counts).totals.answered += 1;
         }
         self.close(slice, |slice| {
             let verb = slice.verbs.entry(verb).or_default();
-            match answer {
+            match response {
                 Ok(took) => {
                     verb.answered += 1;
                     verb.times.record(took);
@@ -99,9 +99,9 @@ impl Tally {
         change(slice);
         *open -= 1;
         if *open == 0 {
-            let whole = place.take();
+            let completed = place.take();
             drop(counts);
-            if let Some((slice, _)) = whole {
+            if let Some((slice, _)) = completed {
                 (self.record)(slice);
             }
         }

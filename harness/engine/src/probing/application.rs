@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use futures::future::join;
-use recoup_clusters::{application::Application, kubernetes::is_refusal};
+use recoup_clusters::{application::Application, kubernetes::is_rejection};
 use recoup_judge::analysis::application::History;
 use recoup_model::{
     cluster::application::{ApplicationPod, ApplicationState, PodStatus},
@@ -52,7 +52,7 @@ impl Readings {
             Err(failure) => {
                 if !was_unseen {
                     self.recorder.record(Event::ApplicationUnseen {
-                        forbidden: is_refusal(&failure),
+                        forbidden: is_rejection(&failure),
                         why: failure.message,
                     });
                 }

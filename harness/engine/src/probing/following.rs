@@ -6,17 +6,17 @@ use recoup_model::plan::ResolvedPlan;
 use crate::{context::Context, record::recorder::Recorder};
 
 /// Feeds new records to a [`LiveJudge`].
-pub(crate) struct Following {
+pub(crate) struct RecordFollower {
     recorder: Recorder,
     judge: LiveJudge,
     /// The number of records passed to the judge so far.
     read: usize,
 }
 
-impl Following {
-    pub fn new(context: &Context, plan: &ResolvedPlan) -> Following {
+impl RecordFollower {
+    pub fn new(context: &Context, plan: &ResolvedPlan) -> RecordFollower {
         let judge = LiveJudge::new(plan, context.cluster.fingerprint());
-        Following { recorder: context.recorder.clone(), judge, read: 0 }
+        RecordFollower { recorder: context.recorder.clone(), judge, read: 0 }
     }
 
     /// Passes all new records to the judge, and returns the judge.

@@ -13,7 +13,7 @@ use recoup_model::{
     state::canaries::NAMESPACES,
 };
 
-use super::following::Following;
+use super::following::RecordFollower;
 use crate::{context::Context, record::recorder::Recorder};
 
 /// Longer than the time limit of any rule, including the informers' back-off after an API outage.
@@ -67,7 +67,7 @@ pub(crate) async fn await_convergence(context: &Context, plan: &ResolvedPlan) {
         return;
     }
     let poll = Poll::new(Duration::from_secs(1), CONVERGENCE_TIMEOUT);
-    let mut following = Following::new(context, plan);
+    let mut following = RecordFollower::new(context, plan);
     let mut awaited = || following.judge().awaited_state(context.recorder.clock().now());
     let mut next_report = PROGRESS_PERIOD;
     loop {

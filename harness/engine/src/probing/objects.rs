@@ -18,7 +18,7 @@ use recoup_model::{
 };
 use serde_json::Value;
 
-use super::following::Following;
+use super::following::RecordFollower;
 use crate::{context::Context, error::ExperimentError, perform::retry_after_outage};
 
 /// How long to retry a list. An earlier step may have stopped the API servers, and the kubelet may delay
@@ -84,7 +84,7 @@ pub(crate) async fn list(
 
 async fn list_unchanged(context: &Context, plan: &ResolvedPlan) -> Result<Listing, ExperimentError> {
     let collections = plan.unchanged().flat_map(|settings| settings.of.clone()).collect();
-    let pods = Following::new(context, plan).judge().application().pod_names();
+    let pods = RecordFollower::new(context, plan).judge().application().pod_names();
     list(context, &collections, &pods, &[], Source::List).await
 }
 

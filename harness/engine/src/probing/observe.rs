@@ -18,7 +18,7 @@ use recoup_model::{
 
 use super::{
     overhead,
-    probes::{self, Latest},
+    probes::{self, LastResponses},
 };
 use crate::{
     error::EngineError,
@@ -30,7 +30,7 @@ use crate::{
 };
 
 /// How often events that are already in the file are dropped from memory.
-const KEPT: Duration = Duration::from_secs(10);
+const RETENTION: Duration = Duration::from_secs(10);
 
 /// Probes a cluster until the future `until` completes, then judges the record. `until` may add to the
 /// record.
@@ -54,11 +54,11 @@ pub async fn observe(
     let history = super::history::record(&*observer, &recorder, watched).await;
     recorder.record(Event::PhaseStarted { phase: Phase::Baseline });
     let overhead = overhead::watch(&recorder);
-    let mut probes = probes::start(&plan.streams, &observer, &recorder, Latest::default());
+    let mut probes = probes::start(&plan.streams, &observer, &recorder, LastResponses::default());
     let ended = tokio::select! {
         () = until(&recorder) => Ok(()),
         // Drop written events regularly, so that memory use stays constant.
-        error = recorder.wait_for_write_error(KEPT, || recorder.begin_experiment()) => Err(error),
+        error = recorder.wait_for_write_error(RETENTION, || recorder.begin_experiment()) => Err(error),
     };
     probes.shutdown().await;
     drop((overhead, history));

@@ -40,7 +40,7 @@ pub(crate) fn watch(recorder: &Recorder) -> JoinSet<()> {
 
 /// Records the CPU use of the nodes' host until the returned task is dropped. Does nothing if the provider
 /// cannot measure it.
-pub(crate) fn watch_machine(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_check: bool) -> JoinSet<()> {
+pub(crate) fn watch_host(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_check: bool) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let cluster = Arc::clone(cluster);
     let recorder = recorder.clone();

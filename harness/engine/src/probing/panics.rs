@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use jiff::Timestamp;
-use recoup_clusters::{Poll, kubernetes::is_refusal};
+use recoup_clusters::{Poll, kubernetes::is_rejection};
 use recoup_model::{
     actions::ApiAction,
     cluster::{application::PodStatus, client::Client},
@@ -15,7 +15,7 @@ use recoup_model::{
 use crate::{
     context::Context,
     go_panic::panic_in,
-    perform::{BRIEFLY, request_with_retries},
+    perform::{SHORT_RETRY_TIMEOUT, request_with_retries},
 };
 
 const PERIOD: Duration = Duration::from_millis(500);
@@ -34,21 +34,29 @@ pub(crate) async fn record(context: &Context, plan: &ResolvedPlan, since: Timest
     let Some(application) = context.setup.application() else { return };
     let mut clients = BTreeSet::new();
     for selector in plan.proxied().into_iter().filter_map(|client| client.all_replicas().pods()) {
-        let Ok(listed) =
-            request_with_retries(&*context.cluster, &ApiAction::Pods { of: Some(selector) }, BRIEFLY).await
+        let Ok(listed) = request_with_retries(
+            &*context.cluster,
+            &ApiAction::Pods { of: Some(selector) },
+            SHORT_RETRY_TIMEOUT,
+        )
+        .await
         else {
             return;
         };
         clients.extend(listed.pods.into_iter().map(|pod| pod.state.name));
     }
-    let Ok(state) = Poll::new(PERIOD, BRIEFLY).retry(|| application.state(), is_refusal).await else {
+    let Ok(state) = Poll::new(PERIOD, SHORT_RETRY_TIMEOUT).retry(|| application.state(), is_rejection).await
+    else {
         return;
     };
     for pod in
         state.pods.iter().filter(|pod| clients.contains(&pod.name) && pod.status != PodStatus::Terminating)
     {
         let mut log = ClientLog { pod: pod.title(), ..ClientLog::default() };
-        match Poll::new(PERIOD, BRIEFLY).retry(|| application.log_since(pod, since), is_refusal).await {
+        match Poll::new(PERIOD, SHORT_RETRY_TIMEOUT)
+            .retry(|| application.log_since(pod, since), is_rejection)
+            .await
+        {
             Ok(lines) => log.panic = lines.iter().find_map(|line| panic_in(line)).map(str::to_owned),
             Err(failure) => log.unread = Some(failure.message),
         }

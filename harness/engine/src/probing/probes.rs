@@ -36,9 +36,9 @@ const GRACE: Duration = Duration::from_millis(250);
 /// The last successful response of each stream, by stream name. Steps choose their targets from these
 /// responses while the API is down.
 #[derive(Clone, Default)]
-pub struct Latest(Arc<Mutex<HashMap<String, Observed>>>);
+pub struct LastResponses(Arc<Mutex<HashMap<String, Observed>>>);
 
-impl Latest {
+impl LastResponses {
     /// Returns the last successful response of a stream.
     pub fn get(&self, stream: &str) -> Option<Observed> {
         lock(&self.0).get(stream).cloned()
@@ -64,7 +64,7 @@ pub fn start(
     streams: &[Stream],
     observer: &Arc<dyn Observer>,
     recorder: &Recorder,
-    latest: Latest,
+    latest: LastResponses,
 ) -> JoinSet<()> {
     let mut tasks = JoinSet::new();
     let stalls = Arc::<StallWatch>::default();
@@ -93,7 +93,7 @@ struct Probe {
     stream: Stream,
     observer: Arc<dyn Observer>,
     recorder: Recorder,
-    latest: Latest,
+    latest: LastResponses,
     alarm: Alarm,
     stalls: Arc<StallWatch>,
     /// Whether the last completed attempt failed inside recoup, before reaching its target.
@@ -125,21 +125,22 @@ impl Probe {
         let limit = self.stream.rate.timeout.0;
         let attempt = Attempt { number, timeout: limit };
         let due = clock.offset(due);
-        let mut cut_off = CutOff { probe: Some(&self), due, sent };
+        let mut cut_off = OverdueGuard { probe: Some(&self), due, sent };
         let observing = timeout(limit + GRACE, self.observer.observe(&self.stream.observation, attempt));
-        let (answer, was_resent) = noting_resends(observing).await;
+        let (response, was_resent) = noting_resends(observing).await;
         cut_off.probe = None;
         let done = clock.now();
         if was_resent {
             self.recorder.record(Event::Resent { stream: self.index });
         }
-        let answer =
-            answer.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no response in time")));
-        let is_lost = answer.as_ref().is_err_and(|failure| failure.class == FailureClass::Observer);
+        let response =
+            response.unwrap_or_else(|_| Err(Failure::new(FailureClass::Timeout, "no response in time")));
+        let is_lost = response.as_ref().is_err_and(|failure| failure.class == FailureClass::Observer);
         self.is_blind.store(is_lost, Relaxed);
         // A failure of recoup itself also raises the rate. Otherwise, it would be a large share of a slow
         // stream's few attempts.
-        if (answer.is_err() || done.since(sent) > self.stream.rate.patience()) && !self.stream.reads_metrics()
+        if (response.is_err() || done.since(sent) > self.stream.rate.outage_threshold())
+            && !self.stream.reads_metrics()
         {
             self.alarm.raise();
         }
@@ -147,7 +148,7 @@ impl Probe {
             let sample = Sample { stream: self.index, due, sent, done, observed, failure };
             self.recorder.record(Event::Sample(sample));
         };
-        match answer {
+        match response {
             Ok(observed) => {
                 self.latest.update(&self.stream.name, observed, |observed| record(observed, None))
             }
@@ -157,18 +158,18 @@ impl Probe {
 }
 
 /// Records an attempt as failed if it is already overdue when probing stops.
-struct CutOff<'a> {
+struct OverdueGuard<'a> {
     probe: Option<&'a Probe>,
     due: Offset,
     sent: Offset,
 }
 
-impl Drop for CutOff<'_> {
+impl Drop for OverdueGuard<'_> {
     fn drop(&mut self) {
         let Some(probe) = self.probe else { return };
         let done = probe.recorder.clock().now();
         let rate = &probe.stream.rate;
-        if done.since(self.sent) < rate.patience() {
+        if done.since(self.sent) < rate.outage_threshold() {
             return;
         }
         // If the previous attempt failed inside recoup, this attempt most likely hangs there too. A
@@ -223,8 +224,12 @@ mod tests {
                 Recorder::create(&dir.path().join("events"), Clock::start(), Arc::new(|_| {})).unwrap();
             let observer: Arc<dyn Observer> =
                 Arc::new(Hanging(serde_json::from_value(cluster.clone()).unwrap(), class));
-            let mut probes =
-                start(&[Stream::new(Observation::Pods, rate)], &observer, &recorder, Latest::default());
+            let mut probes = start(
+                &[Stream::new(Observation::Pods, rate)],
+                &observer,
+                &recorder,
+                LastResponses::default(),
+            );
             sleep(Duration::from_millis(3500)).await;
             probes.shutdown().await;
             sleep(GRACE).await;

@@ -23,19 +23,19 @@ struct Row<'a>(
     i64,
     i64,
     i64,
-    #[serde(default, skip_serializing_if = "Answer::is_empty")] Answer<'a>,
+    #[serde(default, skip_serializing_if = "ResponseLine::is_empty")] ResponseLine<'a>,
 );
 
 /// The other fields of a [`Sample`].
 #[derive(Default, Serialize, Deserialize)]
-struct Answer<'a> {
+struct ResponseLine<'a> {
     #[serde(default, rename = "told", skip_serializing_if = "Option::is_none")]
     observed: Option<Cow<'a, Observed>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     failure: Option<Cow<'a, Failure>>,
 }
 
-impl Answer<'_> {
+impl ResponseLine<'_> {
     fn is_empty(&self) -> bool {
         self.observed.is_none() && self.failure.is_none()
     }
@@ -54,7 +54,7 @@ impl Lines {
         let mut line = match &record.event {
             Event::Sample(sample) => {
                 let last = self.due.insert(sample.stream, sample.due).unwrap_or_default();
-                let answer = Answer {
+                let response = ResponseLine {
                     observed: sample.observed.as_ref().map(Cow::Borrowed),
                     failure: sample.failure.as_ref().map(Cow::Borrowed),
                 };
@@ -64,7 +64,7 @@ impl Lines {
                     difference(sample.due, sample.sent),
                     difference(sample.sent, sample.done),
                     difference(sample.done, record.at),
-                    answer,
+                    response,
                 ))?
             }
             _ => record.to_json()?,
@@ -77,14 +77,14 @@ impl Lines {
         if !is_sample(line) {
             return Record::from_json(line);
         }
-        let Row(stream, due, late, took, noted, answer) = serde_json::from_slice(line)?;
+        let Row(stream, due, late, took, noted, response) = serde_json::from_slice(line)?;
         let last = self.due.entry(stream).or_default();
         let due = add(*last, due);
         *last = due;
         let sent = add(due, late);
         let done = add(sent, took);
-        let observed = answer.observed.map(Cow::into_owned);
-        let failure = answer.failure.map(Cow::into_owned);
+        let observed = response.observed.map(Cow::into_owned);
+        let failure = response.failure.map(Cow::into_owned);
         let sample = Sample { stream, due, sent, done, observed, failure };
         Ok(Record { at: add(done, noted), event: Event::Sample(sample) })
     }

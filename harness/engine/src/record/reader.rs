@@ -9,10 +9,10 @@ use std::{
 
 use recoup_judge::run::{RecordError, ResultCollector};
 use recoup_model::{
-    figure, limits,
+    humanize, limits,
     record::event::{Event, FORMAT, Record},
     result::{RunResult, Verdict},
-    trials::merge::add_job,
+    trials::merge::add_worker_results,
 };
 use serde::{Deserialize, de::Error};
 use zstd::Decoder;
@@ -50,10 +50,10 @@ pub enum ReadError {
         source: serde_json::Error,
     },
     /// The line with this number is longer than [`limits::RECORD_LINE_BYTES`].
-    #[error("{0}:{1}: the line is longer than the limit of {limit}", limit = figure::bytes(limits::RECORD_LINE_BYTES))]
+    #[error("{0}:{1}: the line is longer than the limit of {limit}", limit = humanize::bytes(limits::RECORD_LINE_BYTES))]
     LongLine(PathBuf, usize),
     /// The decompressed record is larger than this number of bytes.
-    #[error("{0}: the record is larger than the limit of {limit}", limit = figure::bytes(*.1))]
+    #[error("{0}: the record is larger than the limit of {limit}", limit = humanize::bytes(*.1))]
     Large(PathBuf, u64),
     /// The record's lines contradict each other.
     #[error("{0}: {1}")]
@@ -263,21 +263,21 @@ fn with_jobs(
     run: &Path,
     read_one: impl Fn(&Path) -> Result<Reading, ReadError>,
 ) -> Result<Reading, ReadError> {
-    let mut whole = read_one(run)?;
+    let mut combined = read_one(run)?;
     for dir in job_dirs(run) {
         let job = read_one(&dir)?;
         let folder = dir.strip_prefix(run).unwrap_or(&dir).to_string_lossy();
-        add_job(&mut whole.recorded, job.recorded, &folder);
-        add_job(&mut whole.judged, job.judged, &folder);
-        whole.unjudged.extend(job.unjudged);
-        whole.warnings.extend(job.warnings);
+        add_worker_results(&mut combined.recorded, job.recorded, &folder);
+        add_worker_results(&mut combined.judged, job.judged, &folder);
+        combined.unjudged.extend(job.unjudged);
+        combined.warnings.extend(job.warnings);
     }
-    Ok(whole)
+    Ok(combined)
 }
 
 fn read(mut records: Records, again: bool) -> Result<Reading, ReadError> {
     let path = records.path.clone();
-    let senseless = |error| ReadError::Inconsistent(path.clone(), error);
+    let inconsistent = |error| ReadError::Inconsistent(path.clone(), error);
     let mut recorded = ResultCollector::new(false);
     let mut judged = again.then(|| ResultCollector::new(true));
     let mut open = None;
@@ -293,8 +293,8 @@ fn read(mut records: Records, again: bool) -> Result<Reading, ReadError> {
             Event::RunFinished { .. } => finished = true,
             _ => {}
         }
-        recorded.push(&record).map_err(senseless)?;
-        judged.as_mut().map_or(Ok(()), |judged| judged.push(&record)).map_err(senseless)?;
+        recorded.push(&record).map_err(inconsistent)?;
+        judged.as_mut().map_or(Ok(()), |judged| judged.push(&record)).map_err(inconsistent)?;
     }
     unjudged.extend(open);
     let mut warnings = Vec::new();
@@ -308,8 +308,9 @@ fn read(mut records: Records, again: bool) -> Result<Reading, ReadError> {
     if !finished {
         warnings.push(format!("{}: the run did not end properly; its record is incomplete", path.display()));
     }
-    let recorded = recorded.finish().map_err(senseless)?;
-    let judged = judged.map_or_else(|| Ok(recorded.clone()), ResultCollector::finish).map_err(senseless)?;
+    let recorded = recorded.finish().map_err(inconsistent)?;
+    let judged =
+        judged.map_or_else(|| Ok(recorded.clone()), ResultCollector::finish).map_err(inconsistent)?;
     Ok(Reading { recorded, judged, unjudged, warnings })
 }
 

@@ -62,7 +62,7 @@ pub struct Recorder {
 #[derive(Default)]
 struct Inner {
     /// The records since the last experiment began. Samples are dropped when the experiment finishes.
-    kept: Vec<Record>,
+    records: Vec<Record>,
     /// Incremented whenever an experiment begins or ends.
     number: u64,
     lines: Lines,
@@ -77,7 +77,7 @@ fn is_frequent(event: &Event) -> bool {
             | Event::Watched { news: WatchEvent::Changed { .. }, .. }
             | Event::History { .. }
             | Event::Requested(_)
-            | Event::RuleHit(_)
+            | Event::RuleMatch(_)
             | Event::ClientWatchEnded { .. }
     )
 }
@@ -176,7 +176,7 @@ impl Recorder {
             Ok(line) => self.writer.write(&line, !can_wait),
             Err(error) => tracing::error!(%error, "an event could not be serialised"),
         }
-        inner.kept.push(record.clone());
+        inner.records.push(record.clone());
         drop(inner);
         (self.listener)(&record);
     }
@@ -184,7 +184,7 @@ impl Recorder {
     /// Flushes all events; fails on a write error.
     pub async fn check_written(&self) -> Result<(), EngineError> {
         let writer = Arc::clone(&self.writer);
-        self.or_refused(blocking(move || writer.check_written()).await)
+        self.with_path(blocking(move || writer.check_written()).await)
     }
 
     /// Flushes all events every `period`, and calls `written` each time. Returns the first write error.
@@ -201,17 +201,17 @@ impl Recorder {
     /// Waits until all events are on the disk.
     pub async fn sync(&self) -> Result<(), EngineError> {
         let writer = Arc::clone(&self.writer);
-        self.or_refused(blocking(move || writer.sync()).await)
+        self.with_path(blocking(move || writer.sync()).await)
     }
 
-    fn or_refused(&self, outcome: std::io::Result<()>) -> Result<(), EngineError> {
+    fn with_path(&self, outcome: std::io::Result<()>) -> Result<(), EngineError> {
         outcome.map_err(|error| EngineError::Record(self.path.to_path_buf(), error))
     }
 
     /// Begins an experiment: forgets the events before it.
     pub fn begin_experiment(&self) {
         let mut inner = lock(&self.inner);
-        inner.kept.clear();
+        inner.records.clear();
         inner.number += 1;
     }
 
@@ -228,13 +228,13 @@ impl Recorder {
 
     /// Like [`Recorder::experiment`], without the first `skip` records.
     pub fn experiment_from(&self, skip: usize) -> Vec<Record> {
-        lock(&self.inner).kept.get(skip..).unwrap_or_default().to_vec()
+        lock(&self.inner).records.get(skip..).unwrap_or_default().to_vec()
     }
 
     /// Ends the current experiment: forgets its samples, which are judged by now.
     pub fn end_experiment(&self) {
         let mut inner = lock(&self.inner);
-        inner.kept.retain(|record| !matches!(record.event, Event::Sample(_)));
+        inner.records.retain(|record| !matches!(record.event, Event::Sample(_)));
         inner.number += 1;
     }
 }
@@ -274,9 +274,9 @@ mod tests {
     /// line.
     #[test]
     fn a_file_that_accepts_nothing_for_a_while_gets_everything_later() {
-        let check = |refuses| {
+        let check = |is_nonblocking| {
             let (reader, writer) = std::os::unix::net::UnixStream::pair().unwrap();
-            writer.set_nonblocking(refuses).unwrap();
+            writer.set_nonblocking(is_nonblocking).unwrap();
             let recorder = recorder(File::from(OwnedFd::from(writer)), "a socket that nobody reads");
             let began = std::time::Instant::now();
             for _ in 0..800 {
@@ -285,7 +285,7 @@ mod tests {
                 recorder.record(note(&text));
             }
             assert!(began.elapsed() < Duration::from_secs(5), "{:?}", began.elapsed());
-            assert_eq!(recorder.writer.check_written().is_err(), refuses);
+            assert_eq!(recorder.writer.check_written().is_err(), is_nonblocking);
             let recorded = recorder.experiment().len();
             let reader = BufReader::new(zstd::Decoder::new(reader).unwrap());
             let counting = thread::spawn(move || reader.lines().take(recorded).count());
@@ -332,7 +332,7 @@ mod tests {
             recorder.begin_experiment();
             (0..10).for_each(|_| recorder.record(note("in an experiment")));
             recorder.end_experiment();
-            lock(&recorder.inner).kept.len()
+            lock(&recorder.inner).records.len()
         });
         assert_eq!(held.max(), Some(10));
     }

@@ -50,7 +50,7 @@ struct Queue {
     /// When the current write began to block.
     stuck: Option<Instant>,
     /// The error of the last write, if it failed.
-    refused: Option<Arc<io::Error>>,
+    write_error: Option<Arc<io::Error>>,
     /// The number of syncs requested, and the number completed.
     requested: u64,
     synced: u64,
@@ -65,8 +65,8 @@ impl Queue {
 
     /// Fails if the last write failed, or has been blocked for [`HUNG`].
     fn check(&self) -> io::Result<()> {
-        match (&self.refused, self.stuck.map(|since| since.elapsed())) {
-            (Some(refused), _) => Err(io::Error::new(refused.kind(), Arc::clone(refused))),
+        match (&self.write_error, self.stuck.map(|since| since.elapsed())) {
+            (Some(write_error), _) => Err(io::Error::new(write_error.kind(), Arc::clone(write_error))),
             (None, Some(stuck)) if stuck >= HUNG => Err(hung(stuck)),
             _ => Ok(()),
         }
@@ -100,7 +100,7 @@ impl Writer {
         queue.urgent |= !queue.waiting.is_empty();
         // Do not wait for later lines, which may be held back for batching.
         let mine = queue.handed;
-        self.wait_while(queue, WRITE_LIMIT, |queue| queue.written < mine && queue.refused.is_none()).0
+        self.wait_while(queue, WRITE_LIMIT, |queue| queue.written < mine && queue.write_error.is_none()).0
     }
 
     /// Waits until everything that was queued is on the disk.
@@ -190,7 +190,7 @@ impl Shared {
             }
             queue.synced = sync.unwrap_or(queue.synced);
             queue.ended = closed && (written.is_err() || queue.is_written());
-            queue.refused = written.err().map(Arc::new);
+            queue.write_error = written.err().map(Arc::new);
             self.changed.notify_all();
             if queue.ended {
                 return;
@@ -198,10 +198,10 @@ impl Shared {
         }
     }
 
-    /// Waits until there is work to do. `refused` means that a failed write must be retried.
-    fn wait_for_lines(&self, refused: bool) -> MutexGuard<'_, Queue> {
+    /// Waits until there is work to do. `write_error` means that a failed write must be retried.
+    fn wait_for_lines(&self, write_error: bool) -> MutexGuard<'_, Queue> {
         let can_wait = |queue: &mut Queue| {
-            queue.requested == queue.synced && !queue.closed && (refused || !queue.urgent)
+            queue.requested == queue.synced && !queue.closed && (write_error || !queue.urgent)
         };
         let queue = self.changed.wait_while(lock(&self.queue), |queue| queue.is_written() && can_wait(queue));
         let queue = queue.unwrap_or_else(PoisonError::into_inner);

@@ -18,7 +18,7 @@ use recoup_model::{
 use super::state::{KnownCluster, Session};
 use crate::{
     error::EngineError,
-    experiment::{leftovers::find_remaining_leftovers, set_up_failures::SetUpFailures},
+    experiment::{leftovers::find_remaining_leftovers, setup_failures::SetupFailures},
     signals::unless_cancelled,
     undo::{
         heal::{self, heal_cluster},
@@ -35,7 +35,7 @@ impl Session {
     /// first.
     pub async fn cluster(&mut self, profile: &str) -> Result<Arc<dyn Cluster>, EngineError> {
         let profile = &*self.settings.profile(profile);
-        self.set_up_failures_of(profile).check()?;
+        self.setup_failures_of(profile).check()?;
         if self.current.as_deref() != Some(profile) {
             self.remove_shared().await;
             self.stop_relays().await;
@@ -48,7 +48,7 @@ impl Session {
             None => self
                 .obtain(profile)
                 .await
-                .inspect_err(|error| self.set_up_failures_of(profile).note_error(error))?,
+                .inspect_err(|error| self.setup_failures_of(profile).note_error(error))?,
         };
         let leftovers = self.clusters.get(profile).and_then(|known| known.leftovers.clone());
         if let Some(snapshots) = leftovers.filter(|_| !created) {
@@ -94,7 +94,7 @@ impl Session {
         }
         self.current = None;
         self.clusters.remove(&profile);
-        self.set_up_failures.remove(&profile);
+        self.setup_failures.remove(&profile);
         self.locks.remove(&name);
         self.shared.forget();
         self.stand_ins.set_scope(Scope::Experiment);
@@ -145,8 +145,8 @@ impl Session {
         }
     }
 
-    fn set_up_failures_of(&mut self, profile: &str) -> &mut SetUpFailures {
-        self.set_up_failures.entry(profile.to_owned()).or_default()
+    fn setup_failures_of(&mut self, profile: &str) -> &mut SetupFailures {
+        self.setup_failures.entry(profile.to_owned()).or_default()
     }
 
     /// Marks the cluster for reconnection if nodes have joined or left.
@@ -203,13 +203,13 @@ impl Session {
     /// was created.
     async fn obtain(&mut self, profile: &str) -> Result<(Arc<dyn Cluster>, bool), EngineError> {
         let profile = self.profile(profile)?;
-        let mut wanted = self.settings.request(profile);
+        let mut requested = self.settings.request(profile);
         let undo_log = self.undo_log.clone();
         let kind = self.provider.kind();
         let delete = self.settings.delete;
         let token = ClusterCreation::unique_token(&self.undo_log.run());
         let noted = token.clone();
-        wanted.creation = ClusterCreation::new(token, move |cluster| {
+        requested.creation = ClusterCreation::new(token, move |cluster| {
             let undo_log = undo_log.clone();
             let token = noted.clone();
             async move {
@@ -225,12 +225,12 @@ impl Session {
         self.undo_the_rest().await;
         self.check_undone()?;
         let cancel = self.settings.cancel.clone();
-        let name = &wanted.name;
+        let name = &requested.name;
         unless_cancelled(&cancel, self.lock(name)).await??;
         let mut lock = self.locks.get(name).cloned();
         let own = [self.shared.entries(), self.undo_log.pending_in(Scope::Relay..)].concat();
         let healing =
-            heal_cluster(&self.settings.runs, &*self.provider, name, lock.as_deref(), wanted.adopt, &own);
+            heal_cluster(&self.settings.runs, &*self.provider, name, lock.as_deref(), requested.adopt, &own);
         for message in unless_cancelled(&cancel, healing).await?? {
             self.recorder.note(message);
         }
@@ -239,8 +239,8 @@ impl Session {
         let holder = Holder::this_process(Role::Run, &self.dir);
         let obtaining = async {
             tokio::select! {
-                obtained = self.provider.obtain(&wanted, &progress) => obtained,
-                refused = keep_locked(&*self.provider, name, &holder, &mut lock) => Err(refused),
+                obtained = self.provider.obtain(&requested, &progress) => obtained,
+                lock_error = keep_locked(&*self.provider, name, &holder, &mut lock) => Err(lock_error),
             }
         };
         let obtained = unless_cancelled(&cancel, obtaining).await;

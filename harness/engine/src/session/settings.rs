@@ -21,11 +21,11 @@ pub type ReaperCommand = Arc<dyn Fn(&Path) -> Command + Send + Sync>;
 /// The role of a session in a check or a search. The sessions run in parallel, each on its own cluster, and
 /// produce one combined result.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Job {
+pub enum WorkerRole {
     /// The first worker, which records to the run's directory.
     First,
     /// An additional worker, which records to a subdirectory of the run's directory.
-    Further {
+    Additional {
         /// The run's directory.
         run: PathBuf,
     },
@@ -37,7 +37,7 @@ pub struct Settings {
     /// The parent directory of all runs. The run creates the subdirectory `<started>-<seed>`.
     pub runs: PathBuf,
     /// This session's role, if the run uses several clusters in parallel.
-    pub job: Option<Job>,
+    pub job: Option<WorkerRole>,
     /// Whether this is `recoup check`, whose time limits allow for the CPU use of its other workers.
     pub is_check: bool,
     /// The seed of all random choices.
@@ -81,7 +81,7 @@ pub fn profile_of_file(kind_config: &Path) -> String {
 
 impl Settings {
     /// Describes the cluster that the experiments of a profile need.
-    pub fn wanted(&self, profile: &str) -> Result<ClusterRequest, ClusterError> {
+    pub fn cluster_request(&self, profile: &str) -> Result<ClusterRequest, ClusterError> {
         Ok(self.request(self.load_profile(profile)?))
     }
 

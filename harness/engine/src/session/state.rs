@@ -18,13 +18,13 @@ use recoup_proxy::Proxy;
 use tokio::{task::JoinSet, time::timeout};
 
 use super::{
-    settings::{Job, Settings},
+    settings::{Settings, WorkerRole},
     teardown::{Locks, Teardown},
 };
 use crate::{
     context::{ActiveFaults, Changes, CleanupPolicy, Context, Monitoring, SetupState, Targeting},
     error::EngineError,
-    experiment::set_up_failures::SetUpFailures,
+    experiment::setup_failures::SetupFailures,
     interception::{self, relays::Interception},
     probing::overhead,
     record::{
@@ -56,12 +56,12 @@ pub struct Session {
     /// The clusters used so far, by profile name.
     pub(super) clusters: BTreeMap<String, KnownCluster>,
     /// The setup failures of each cluster, by profile name.
-    pub(super) set_up_failures: BTreeMap<String, SetUpFailures>,
+    pub(super) setup_failures: BTreeMap<String, SetupFailures>,
     pub(super) locks: Locks,
     /// The profile of the cluster that was recorded most recently.
     pub(super) current: Option<String>,
     /// The experiment whose setup stays in place, and the command that removes it.
-    pub(super) kept: Option<(String, Remedy)>,
+    pub(super) retained_setup: Option<(String, Remedy)>,
     /// Set while a library user controls the experiment.
     pub(super) remote: Option<RemoteControl>,
     pub(super) shared: SharedSetup,
@@ -97,8 +97,8 @@ impl Session {
             .iter()
             .try_for_each(|plan| recoup_clusters::kubernetes::check_local_inputs(&plan.declared))?;
         let parent = match &settings.job {
-            Some(Job::Further { run }) => run.join(JOBS),
-            Some(Job::First) | None => settings.runs.clone(),
+            Some(WorkerRole::Additional { run }) => run.join(JOBS),
+            Some(WorkerRole::First) | None => settings.runs.clone(),
         };
         let (dir, recorder) = start_record(&parent, settings.seed, experiments, listener)?;
         let undo_log = UndoLog::open(&dir)?;
@@ -123,10 +123,10 @@ impl Session {
             undo_log,
             profiles: BTreeMap::new(),
             clusters: BTreeMap::new(),
-            set_up_failures: BTreeMap::new(),
+            setup_failures: BTreeMap::new(),
             locks: Locks::new(),
             current: None,
-            kept: None,
+            retained_setup: None,
             overhead,
             reaper,
             in_flight: AbortOnDrop(InFlight::default()),
@@ -259,7 +259,8 @@ impl Session {
     ///
     /// The results are an error if the record cannot be written or read, or faults could not be undone.
     pub async fn finish(mut self) -> (Result<RunResult, EngineError>, Teardown) {
-        let may_stay = self.settings.shared.is_some() && self.kept.is_none() && self.stand_ins.is_empty();
+        let may_stay =
+            self.settings.shared.is_some() && self.retained_setup.is_none() && self.stand_ins.is_empty();
         if !may_stay || !self.shared.hand_over(&self.undo_log).await {
             self.remove_shared().await;
         }
@@ -270,10 +271,18 @@ impl Session {
         let synced = self.recorder.sync().await.and_then(|()| self.check_undone());
         let results = synced.and_then(|()| Ok(read_results(&self.dir)?));
         let clusters = self.clusters.into_values().map(|known| known.handle).collect();
-        let Session { undo_log, provider, reaper, locks, kept, .. } = self;
+        let Session { undo_log, provider, reaper, locks, retained_setup, .. } = self;
         (
             results,
-            Teardown { undo_log, provider, reaper, clusters, locks, keeps_objects: kept.is_some(), kept },
+            Teardown {
+                undo_log,
+                provider,
+                reaper,
+                clusters,
+                locks,
+                keeps_objects: retained_setup.is_some(),
+                retained_setup,
+            },
         )
     }
 }

@@ -25,7 +25,7 @@ pub struct Teardown {
     pub(crate) clusters: Vec<Arc<dyn Cluster>>,
     pub(crate) keeps_objects: bool,
     /// The experiment whose setup stays in place, and the command that removes it.
-    pub(crate) kept: Option<(String, Remedy)>,
+    pub(crate) retained_setup: Option<(String, Remedy)>,
 }
 
 impl Teardown {
@@ -39,16 +39,16 @@ impl Teardown {
     /// they are incomplete or marked for deletion, and stops the reaper. Returns what happened to each
     /// cluster that the run created, by name.
     ///
-    /// If undos are pending, or once `called_off` completes, the remaining work is left to the reaper.
+    /// If undos are pending, or once `cancelled` completes, the remaining work is left to the reaper.
     ///
     /// # Errors
     /// If a cluster cannot be deleted; [`EngineError::Interrupted`] if the teardown was cancelled.
     pub async fn tear_down(
         self,
         progress: Progress<'_>,
-        called_off: impl Future<Output = ()> + Send,
+        cancelled: impl Future<Output = ()> + Send,
     ) -> Result<Vec<(String, Discarded)>, EngineError> {
-        if let Some((id, heal)) = &self.kept {
+        if let Some((id, heal)) = &self.retained_setup {
             progress(format!(
                 "the setup of {id} stays in place until the next run; to remove it, run: {heal}"
             ));
@@ -56,7 +56,7 @@ impl Teardown {
         if !self.undo_log.pending().is_empty() {
             return Ok(Vec::new());
         }
-        let mut called_off = std::pin::pin!(called_off);
+        let mut cancelled = std::pin::pin!(cancelled);
         let withdrawing = async {
             if self.keeps_objects {
                 return;
@@ -84,7 +84,7 @@ impl Teardown {
         tokio::select! {
             biased;
             () = withdrawing => {}
-            () = &mut called_off => {
+            () = &mut cancelled => {
                 progress("objects of this run may be left in clusters that recoup did not create".to_owned());
                 return Err(EngineError::Interrupted);
             }
@@ -93,7 +93,7 @@ impl Teardown {
         for made in self.undo_log.clusters() {
             let name = made.cluster;
             let discarding = async {
-                if made.whole && !made.delete {
+                if made.is_complete && !made.delete {
                     return Ok(Discarded::Complete);
                 }
                 self.provider.discard(&name, &made.token, made.delete, progress).await
@@ -101,7 +101,7 @@ impl Teardown {
             let discarded = tokio::select! {
                 biased;
                 discarded = discarding => discarded?,
-                () = &mut called_off => {
+                () = &mut cancelled => {
                     let down = Remedy::cluster_down(&name);
                     let who = if self.reaper.is_some() { "wait for the reaper, or" } else { "to delete it," };
                     progress(format!("cluster {name} is not deleted yet; {who} run: {down}"));

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use recoup_model::{
-    acceptance::LEFT_OUT,
-    plan::{EarlierTry, Plan},
+    acceptance::FAIL_FAST_PREFIX,
+    plan::{EarlierAttempt, Plan},
     record::event::{Event, Stage},
     result::{ExperimentResult, Verdict},
     trials::repetition::trial_seed,
@@ -19,8 +19,8 @@ use crate::{
         leftovers::find_last_leftovers,
         requirements::{cluster_lacks, profile_lacks},
     },
+    first_pass,
     remote::RemoteControl,
-    screening,
     signals::unless_cancelled,
 };
 
@@ -30,7 +30,7 @@ const HEALTH_PERIOD: Duration = Duration::from_millis(500);
 
 /// Whether an experiment ran or was skipped.
 #[derive(Debug)]
-pub enum Conducted {
+pub enum Execution {
     /// The experiment ran, with this result.
     Ran(Box<ExperimentResult>),
     /// The experiment could not run.
@@ -40,12 +40,12 @@ pub enum Conducted {
     },
 }
 
-impl Conducted {
+impl Execution {
     /// The experiment's verdict.
     pub fn verdict(&self) -> Verdict {
         match self {
-            Conducted::Ran(result) => result.verdict,
-            Conducted::Skipped { .. } => Verdict::Skipped,
+            Execution::Ran(result) => result.verdict,
+            Execution::Skipped { .. } => Verdict::Skipped,
         }
     }
 }
@@ -55,11 +55,12 @@ impl Session {
     ///
     /// # Errors
     /// See [`Session::experiment`].
-    pub async fn run_or_skip(&mut self, plan: &Plan) -> Result<Conducted, EngineError> {
-        if let Some((id, _)) = &self.kept {
-            let reason = format!("{LEFT_OUT}, which --keep-failed implies: the setup of {id} stays in place");
+    pub async fn run_or_skip(&mut self, plan: &Plan) -> Result<Execution, EngineError> {
+        if let Some((id, _)) = &self.retained_setup {
+            let reason =
+                format!("{FAIL_FAST_PREFIX}, which --keep-failed implies: the setup of {id} stays in place");
             self.skip(plan, &reason);
-            return Ok(Conducted::Skipped { why: reason });
+            return Ok(Execution::Skipped { why: reason });
         }
         let mut lacks = Vec::new();
         // The profile says nothing about the nodes of an adopted cluster.
@@ -80,17 +81,17 @@ impl Session {
         if lacks.is_empty() {
             let result = self.experiment(plan).await?;
             if result.verdict != Verdict::Skipped {
-                return Ok(Conducted::Ran(Box::new(result)));
+                return Ok(Execution::Ran(Box::new(result)));
             }
             let unmet = self.recorder.experiment().into_iter().find_map(|record| match record.event {
                 Event::RequirementUnmet { reason } => Some(reason),
                 _ => None,
             });
-            return Ok(unmet.map_or(Conducted::Ran(Box::new(result)), |why| Conducted::Skipped { why }));
+            return Ok(unmet.map_or(Execution::Ran(Box::new(result)), |why| Execution::Skipped { why }));
         }
         let lacks = lacks.join("; ");
         self.skip(plan, &lacks);
-        Ok(Conducted::Skipped { why: lacks })
+        Ok(Execution::Skipped { why: lacks })
     }
 
     /// Like [`Session::run_or_skip`], under remote control. [`crate::Settings::tries`] must be 1, because a
@@ -103,7 +104,7 @@ impl Session {
         &mut self,
         plan: &Plan,
         remote: RemoteControl,
-    ) -> Result<Conducted, EngineError> {
+    ) -> Result<Execution, EngineError> {
         // An aborted experiment has undone its faults, but has not waited for the recovery.
         let cluster = self.cluster(&plan.profile).await?;
         let recovering = async {
@@ -134,16 +135,16 @@ impl Session {
             let started = result.started;
             let reasons = result.reasons.clone();
             let seen = result.seen();
-            earlier.push(EarlierTry { started, reasons, seen });
+            earlier.push(EarlierAttempt { started, reasons, seen });
             let healthy = self.recorder.experiment().iter().any(
                 |record| matches!(&record.event, Event::Health { stage: Stage::After, problems } if problems.is_empty()),
             );
             if let Some(check) = &mut plan.regression {
-                check.suspects.extend(result.suspect.clone());
+                check.unconfirmed_regressions.extend(result.suspect.clone());
             }
-            let spoiled_tries = earlier.len() - plan.suspects();
-            let may_retry = result.suspect.is_some() || spoiled_tries < self.settings.tries as usize;
-            if !may_retry || !result.spoiled() || !healthy || self.kept.is_some() {
+            let invalid_attempts = earlier.len() - plan.unconfirmed_regressions();
+            let may_retry = result.suspect.is_some() || invalid_attempts < self.settings.tries as usize;
+            if !may_retry || !result.spoiled() || !healthy || self.retained_setup.is_some() {
                 return Ok(result);
             }
             match self.cluster(&plan.profile).await {
@@ -160,7 +161,7 @@ impl Session {
     async fn try_experiment(
         &mut self,
         plan: &Plan,
-        earlier: &[EarlierTry],
+        earlier: &[EarlierAttempt],
     ) -> Result<ExperimentResult, EngineError> {
         let cluster = self.cluster(&plan.profile).await?;
         self.check_pod_network(plan, &*cluster).await?;
@@ -168,7 +169,8 @@ impl Session {
         let cancel = self.settings.cancel.clone();
         unless_cancelled(&cancel, self.lock(&cluster.fingerprint().cluster)).await??;
         // An attempt that confirms a regression uses a different seed.
-        let seed = trial_seed(self.settings.seed, &plan.id, plan.trial).wrapping_add(plan.suspects() as u64);
+        let seed = trial_seed(self.settings.seed, &plan.id, plan.trial)
+            .wrapping_add(plan.unconfirmed_regressions() as u64);
         let mut context = self.context(cluster, &plan.steps, seed);
         context.faults = ActiveFaults::new(plan, self.remote.clone());
         if let Some(remote) = &self.remote {
@@ -176,26 +178,26 @@ impl Session {
             context.cancel = remote.abort.clone();
             context.proxy = remote.proxy.clone().unwrap_or_default();
         }
-        let is_screening = plan.screening.is_some();
-        let result = if is_screening {
-            Box::pin(screening::run(&context, plan, &*self.provider, &self.shared)).await
+        let is_first_pass = plan.first_pass.is_some();
+        let result = if is_first_pass {
+            Box::pin(first_pass::run(&context, plan, &*self.provider, &self.shared)).await
         } else {
             experiment::run(&context, plan, earlier, &*self.provider, &self.shared).await
         };
         if context.setup.is_left_in_place() {
-            self.kept = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
+            self.retained_setup = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
         }
         if plan.app.is_none() || self.remote.is_some() {
             self.stop_relays().await;
         }
-        let failures = self.set_up_failures.entry(plan.profile.clone()).or_default();
+        let failures = self.setup_failures.entry(plan.profile.clone()).or_default();
         match &result {
             Ok(_) => failures.note_experiment(plan, &self.recorder.experiment()),
             Err(error) => failures.note_error(error),
         }
         self.undo_the_rest().await;
         if result.as_ref().is_ok_and(|result| result.verdict == Verdict::Inconclusive)
-            && !is_screening
+            && !is_first_pass
             && let Some(known) = self.clusters.get_mut(&plan.profile)
         {
             known.reconnect = true;

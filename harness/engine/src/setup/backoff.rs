@@ -11,7 +11,7 @@ use recoup_clusters::{Attempt, Cluster, Poll};
 use recoup_model::{
     action::{Capability, NodeAction, Unit},
     cluster::observation::{Observation, Observed},
-    figure,
+    humanize,
 };
 use tokio::time::{Instant, sleep};
 
@@ -64,11 +64,11 @@ async fn restart(cluster: &Arc<dyn Cluster>, in_flight: &InFlight, node: &str) -
         if now.is_some() && now != before && is_ready(cluster, node).await {
             return format!(
                 "recoup restarted the kubelet, which recovered after {}",
-                figure::duration(began.elapsed())
+                humanize::duration(began.elapsed())
             );
         }
     }
-    format!("recoup restarted the kubelet, but it did not recover within {}", figure::duration(LIMIT))
+    format!("recoup restarted the kubelet, but it did not recover within {}", humanize::duration(LIMIT))
 }
 
 /// The revision of the last renewal of the node's lease.

@@ -7,7 +7,7 @@ use recoup_model::{actions::ApiAction, cluster::objects::ObjectRef, faults::Step
 
 use crate::{
     context::Context,
-    perform::{BRIEFLY, request_with_retries},
+    perform::{SHORT_RETRY_TIMEOUT, request_with_retries},
     undo::controllers::{remove_finalizers, restart_for_finalizers, with_finalizers},
 };
 
@@ -21,7 +21,8 @@ const PERIOD: Duration = Duration::from_millis(500);
 /// objects that an exercise created, and removes their finalizers if no controller does.
 pub(crate) async fn unblock(context: &Context, plan: &Plan) -> Result<(), ClusterError> {
     let blocked =
-        restart_for_finalizers(&*context.cluster, &context.changes.undo_log().pending(), BRIEFLY).await?;
+        restart_for_finalizers(&*context.cluster, &context.changes.undo_log().pending(), SHORT_RETRY_TIMEOUT)
+            .await?;
     if !blocked.is_empty()
         && let Some(process) = context.setup.stand_ins().process()
     {
@@ -35,10 +36,14 @@ pub(crate) async fn unblock(context: &Context, plan: &Plan) -> Result<(), Cluste
     let is_own_cluster = !context.cluster.fingerprint().profile.is_empty();
     for (object, found) in blocked.iter().filter(|(object, _)| is_own_cluster && exercised.contains(object)) {
         let uid = found["metadata"]["uid"].as_str().unwrap_or_default().to_owned();
-        request_with_retries(&*context.cluster, &ApiAction::Delete { object: object.clone(), uid }, BRIEFLY)
-            .await?;
+        request_with_retries(
+            &*context.cluster,
+            &ApiAction::Delete { object: object.clone(), uid },
+            SHORT_RETRY_TIMEOUT,
+        )
+        .await?;
         let poll = Poll::new(PERIOD, FINALIZED);
-        while with_finalizers(&*context.cluster, object, BRIEFLY).await?.is_some() {
+        while with_finalizers(&*context.cluster, object, SHORT_RETRY_TIMEOUT).await?.is_some() {
             if !poll.again().await {
                 context.recorder.progress(format!(
                     "setup: removing the finalizers of {object}, because no controller removed them"

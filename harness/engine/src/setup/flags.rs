@@ -23,11 +23,11 @@ use tokio::{
 };
 
 use crate::{
-    await_process::Awaited,
+    await_process::ProcessWaitResult,
     context::Context,
     error::ExperimentError,
     signals::unless_cancelled,
-    steps::put_in_place,
+    steps::apply_change,
     undo::undo_log::{Entry, SETUP, Scope},
 };
 
@@ -100,7 +100,7 @@ pub(crate) async fn set(context: &Context, plan: &Plan) -> Result<Configuration,
     }
     if let Some(mode) = plan.kube_proxy_mode {
         context.recorder.progress(format!("{}: changing the mode of kube-proxy to {mode}", plan.id));
-        put_in_place(context, &ProxyModeChange(mode)).await.map_err(ExperimentError::in_setup)?;
+        apply_change(context, &ProxyModeChange(mode)).await.map_err(ExperimentError::in_setup)?;
         require_health(context).await?;
     }
     Ok(context.cluster.configuration_now().await?)
@@ -265,7 +265,7 @@ async fn await_restart(
     pod: StaticPod,
     known: &[ProcessId],
     began: Instant,
-) -> Result<Awaited, ClusterError> {
+) -> Result<ProcessWaitResult, ClusterError> {
     let limit = RESTART_LIMIT.saturating_sub(began.elapsed());
     context.await_process(node, pod.process(), ProcessChange::OtherThan(known.to_vec()), limit).await
 }

@@ -9,8 +9,8 @@ use tokio::{task::JoinSet, time::sleep};
 
 use super::{process::Supervised, stand_ins::StandIn};
 use crate::{
-    context::Context, error::ExperimentError, forwarding::transparent_client, steps::put_in_place,
-    undo::controllers::sign_of_process,
+    context::Context, error::ExperimentError, forwarding::transparent_client, steps::apply_change,
+    undo::controllers::process_marker,
 };
 
 /// The time until a new admission policy takes effect. An API server refreshes its policies every second. See
@@ -24,7 +24,7 @@ pub(super) async fn start_process(
     settings: &LocalProcess,
 ) -> Result<(), ExperimentError> {
     let api = client(context, provider, "process").await?;
-    let sign = sign_of_process();
+    let sign = process_marker();
     let metadata = json!({ "namespace": sign.namespace, "name": sign.name });
     create(context, vec![json!({ "apiVersion": "v1", "kind": sign.kind, "metadata": metadata })]).await?;
     let process = Supervised::start(settings, &context.proxy, api).await?;
@@ -52,7 +52,7 @@ pub(super) async fn simulate_operands(
 }
 
 async fn create(context: &Context, objects: Vec<Value>) -> Result<(), ExperimentError> {
-    put_in_place(context, &Apply { objects, loaded: Some(Vec::new()), ..Apply::of_files(Vec::new()) }).await
+    apply_change(context, &Apply { objects, loaded: Some(Vec::new()), ..Apply::of_files(Vec::new()) }).await
 }
 
 /// Creates an administrator client without retries. Fails unless recoup created the cluster.

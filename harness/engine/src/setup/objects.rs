@@ -19,7 +19,7 @@ use crate::{
     error::ExperimentError,
     interception,
     perform::request_with_retries,
-    steps::put_in_place,
+    steps::apply_change,
     undo::{
         order::in_order,
         undo_log::{Entry, Scope},
@@ -57,7 +57,7 @@ pub(crate) async fn put(
 /// Registers the undo for each field that a `reconcile` stream will change.
 pub(crate) async fn keep_fields(context: &Context, plan: &Plan) -> Result<(), ExperimentError> {
     for (object, field) in plan.changed_fields() {
-        put_in_place(context, &KeepField { object, field }).await.map_err(ExperimentError::in_setup)?;
+        apply_change(context, &KeepField { object, field }).await.map_err(ExperimentError::in_setup)?;
     }
     Ok(())
 }
@@ -86,12 +86,12 @@ async fn install(context: &Context, apply: &Apply) -> Result<(), ExperimentError
     for hook in apply.left_out() {
         recorder.progress(format!("setup: skipping {hook}, a Helm hook that does not run on installation"));
     }
-    with_progress(context, || cluster.activity(), put_in_place(context, apply)).await?;
-    let Some(wanted) = apply.release() else { return Ok(()) };
-    let uninstalls = |undo: &Action| matches!(undo, Action::Api(ApiAction::Uninstall { release, .. }) if *release == wanted);
+    with_progress(context, || cluster.activity(), apply_change(context, apply)).await?;
+    let Some(requested) = apply.release() else { return Ok(()) };
+    let uninstalls = |undo: &Action| matches!(undo, Action::Api(ApiAction::Uninstall { release, .. }) if *release == requested);
     if !changes.undo_log().pending().iter().any(|entry| uninstalls(&entry.undo)) {
         recorder.progress(format!(
-            "setup: {wanted} was applied as manifests, not by Helm, because some of its objects already \
+            "setup: {requested} was applied as manifests, not by Helm, because some of its objects already \
              exist or need a CRD from its templates"
         ));
     }
@@ -131,7 +131,7 @@ pub(crate) async fn remove(context: &Context) -> Result<(), ExperimentError> {
     context.changes.in_flight().settle().await;
     let restored = interception::stop_unless_kept(context).await.and(flags::restore(context).await);
     let entries = context.changes.undo_log().pending_in(Scope::Experiment..Scope::Session);
-    let undone = in_order(entries, |entry, is_api_away| undo_change(context, entry, is_api_away)).await;
+    let undone = in_order(entries, |entry, is_api_down| undo_change(context, entry, is_api_down)).await;
     // Stop the local controllers last, because they may have objects to finalize.
     context.setup.stand_ins().end();
     let removed = undone.into_iter().try_for_each(|(_, outcome)| outcome.map(drop));
@@ -140,12 +140,12 @@ pub(crate) async fn remove(context: &Context) -> Result<(), ExperimentError> {
 
 /// Undoes a change to an object, or removes the canaries' files. If the undo changes a pod template, waits
 /// for the rollout unless the run is cancelled.
-async fn undo_change(context: &Context, entry: Entry, is_api_away: bool) -> Result<bool, ClusterError> {
+async fn undo_change(context: &Context, entry: Entry, is_api_down: bool) -> Result<bool, ClusterError> {
     let Context { cluster, changes, cancel, .. } = context;
     if entry.undo == Action::Node(NodeAction::CanariesRemove) {
         return changes.undo_unrecorded(&entry).await;
     }
-    let (Action::Api(undo), false) = (&entry.undo, is_api_away) else { return Ok(false) };
+    let (Action::Api(undo), false) = (&entry.undo, is_api_down) else { return Ok(false) };
     let undoing = changes.undo_unrecorded(&entry);
     let changed = with_progress(context, || cluster.activity(), undoing).await?;
     if let (ApiAction::Restore { object, change, .. }, true) = (undo, changed)

@@ -8,7 +8,7 @@ use std::{
 };
 
 use jiff::Timestamp;
-use recoup_clusters::{cluster::kube, run_lasting};
+use recoup_clusters::{cluster::kube, run_until_exit};
 use recoup_model::{
     credentials::{Secrets, is_secret_name},
     suite::LocalProcess,
@@ -116,14 +116,14 @@ impl Supervisor {
 
     async fn run_once(&self) -> Result<(), ProxyError> {
         let has_connected = self.has_connected.clone();
-        let door = start_local_proxy(&self.proxy, self.api.clone(), move || has_connected.cancel())?;
+        let endpoint = start_local_proxy(&self.proxy, self.api.clone(), move || has_connected.cancel())?;
         let on_line = |line: &str| self.add_line(line);
         tokio::select! {
-            status = run_lasting(self.command(door.kubeconfig())?, &on_line) => {
+            status = run_until_exit(self.command(endpoint.kubeconfig())?, &on_line) => {
                 let status = status?;
                 self.end(&status.to_string()).await;
             }
-            () = door.killed() => {}
+            () = endpoint.killed() => {}
             () = self.restart.notified() => {}
         }
         Ok(())

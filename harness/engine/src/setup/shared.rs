@@ -24,14 +24,14 @@ use super::{objects, stores};
 use crate::{
     context::Context,
     error::ExperimentError,
-    perform::{PATIENTLY, request_with_retries},
+    perform::{UNDO_RETRY_TIMEOUT, request_with_retries},
     sync::lock,
     undo::undo_log::{Entry, Scope, UndoLog},
 };
 
 /// How long to wait for the application to become healthy. After a kubelet restarts, a pod with a readiness
 /// probe is unready for one probe period.
-const WHOLE_LIMIT: Duration = Duration::from_secs(45);
+const HEALTHY_TIMEOUT: Duration = Duration::from_secs(45);
 const PERIOD: Duration = Duration::from_secs(1);
 const SHARED: Range<Scope> = Scope::Session..Scope::Relay;
 
@@ -59,14 +59,14 @@ struct Installation {
     is_handed_over: bool,
     /// The application, and its healthy state right after the installation.
     whole: Option<(Arc<dyn Application>, ApplicationState)>,
-    aimed_at: BTreeSet<ObjectRef>,
+    target_workloads: BTreeSet<ObjectRef>,
     /// The reason why the application must be reinstalled, if any.
     damage: Option<String>,
     /// Maps pod names to nodes, for the pods that have restarted since their kubelet last did.
     restarted: BTreeMap<String, String>,
     /// The view of the application that all first passes share. A new view could include the pods of the
     /// previous exercise, which may still be terminating.
-    screened: Option<Arc<dyn Application>>,
+    first_pass_view: Option<Arc<dyn Application>>,
 }
 
 impl SharedSetup {
@@ -98,16 +98,16 @@ impl SharedSetup {
 
     /// Returns the view of the application that all first passes on this installation share. The first call
     /// stores `new` as that view.
-    pub(crate) fn screened(&self, new: Arc<dyn Application>) -> Arc<dyn Application> {
+    pub(crate) fn first_pass_view(&self, new: Arc<dyn Application>) -> Arc<dyn Application> {
         match &mut *lock(&self.0) {
-            Some(installed) => Arc::clone(installed.screened.get_or_insert(new)),
+            Some(installed) => Arc::clone(installed.first_pass_view.get_or_insert(new)),
             None => new,
         }
     }
 
     /// Returns the application that first passes observe, if it is installed.
     pub(crate) fn application(&self) -> Option<Arc<dyn Application>> {
-        lock(&self.0).as_ref()?.screened.clone()
+        lock(&self.0).as_ref()?.first_pass_view.clone()
     }
 
     /// Ensures that the plan's application is installed and healthy, and removes any other shared
@@ -125,7 +125,7 @@ impl SharedSetup {
             lock(&self.0).clone().filter(|one| one.name == app.name && one.steps == plan.shared_setup());
         if let Some(installed) = installed {
             let Some(why) = installed.problem(context).await? else {
-                context.targeting.init_workloads(installed.aimed_at);
+                context.targeting.init_workloads(installed.target_workloads);
                 if reuse == Reuse::Independent {
                     objects::spread_images(context, plan).await?;
                 }
@@ -148,7 +148,8 @@ impl SharedSetup {
         objects::put(context, provider, plan, &app.name, plan.shared_setup()).await?;
         let whole = read(context, plan.app_scope()).await;
         let clients = read(context, plan.app_clients()).await.map(|(_, state)| state).unwrap_or_default();
-        let aimed_at = whole.as_ref().map(|(_, state)| state.main_parts(&clients)).unwrap_or_default();
+        let target_workloads =
+            whole.as_ref().map(|(_, state)| state.main_parts(&clients)).unwrap_or_default();
         context.changes.undo_log().set_scope(Scope::Session);
         context.setup.stand_ins().set_scope(Scope::Session);
         *lock(&self.0) = Some(Installation {
@@ -158,10 +159,10 @@ impl SharedSetup {
             entries: context.changes.undo_log().pending_in(SHARED),
             is_handed_over: false,
             whole,
-            aimed_at: context.targeting.init_workloads(aimed_at).clone(),
+            target_workloads: context.targeting.init_workloads(target_workloads).clone(),
             damage: None,
             restarted: BTreeMap::new(),
-            screened: None,
+            first_pass_view: None,
         });
         Ok(())
     }
@@ -180,8 +181,8 @@ impl SharedSetup {
             .iter()
             .find(is_down)
             .map(|stream| format!("its stream {} was still failing", stream.name));
-        let unwhole = result.application.as_ref().filter(|own| own.whole.verdict == Verdict::Fail);
-        let damage = down.or(unwhole.map(|_| "it was not healthy".to_owned()));
+        let unhealthy = result.application.as_ref().filter(|own| own.whole.verdict == Verdict::Fail);
+        let damage = down.or(unhealthy.map(|_| "it was not healthy".to_owned()));
         // If recoup cannot reinstall the application, give it until the next baseline to recover.
         let damage = damage.filter(|_| !installed.entries.is_empty());
         installed.damage =
@@ -240,13 +241,14 @@ impl Installation {
         if self.damage.is_some() {
             return Ok(self.damage.clone());
         }
-        let notes = request_with_retries(&*context.cluster, &ApiAction::Notes, PATIENTLY).await?.notes;
+        let notes =
+            request_with_retries(&*context.cluster, &ApiAction::Notes, UNDO_RETRY_TIMEOUT).await?.notes;
         let is_noted = |entry: &Entry| notes.iter().any(|(id, _)| entry.deadline.as_ref() == Some(id));
         if !self.entries.iter().all(is_noted) {
             return Ok(Some("the application was removed, or its cluster was replaced".to_owned()));
         }
         let Some((application, whole)) = &self.whole else { return Ok(None) };
-        let poll = Poll::new(PERIOD, WHOLE_LIMIT);
+        let poll = Poll::new(PERIOD, HEALTHY_TIMEOUT);
         loop {
             let problem = match application.state().await {
                 Ok(now) => now.less_than(whole),

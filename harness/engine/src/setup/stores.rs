@@ -11,7 +11,7 @@ use recoup_model::{
 
 use crate::{
     context::Context,
-    perform::{BRIEFLY, request_with_retries},
+    perform::{SHORT_RETRY_TIMEOUT, request_with_retries},
 };
 
 /// Deletes the Secrets, ConfigMaps and Leases without an owner that the application created in the namespaces
@@ -34,11 +34,17 @@ pub(super) async fn delete(context: &Context, setup: &[SetupStep]) -> Result<(),
     let api = &*context.cluster;
     for object in created.into_iter().filter(|object| namespaces.contains(&object.namespace)) {
         let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
-        let found = request_with_retries(api, &read, BRIEFLY).await?.found.now.unwrap_or_default();
+        let found =
+            request_with_retries(api, &read, SHORT_RETRY_TIMEOUT).await?.found.now.unwrap_or_default();
         if let Some(uid) = found["metadata"]["uid"].as_str()
             && found["metadata"]["ownerReferences"][0].is_null()
         {
-            request_with_retries(api, &ApiAction::Delete { object, uid: uid.to_owned() }, BRIEFLY).await?;
+            request_with_retries(
+                api,
+                &ApiAction::Delete { object, uid: uid.to_owned() },
+                SHORT_RETRY_TIMEOUT,
+            )
+            .await?;
         }
     }
     Ok(())

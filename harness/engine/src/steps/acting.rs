@@ -9,7 +9,7 @@ use recoup_model::{
 };
 use serde_json::Value;
 
-use super::put_in_place;
+use super::apply_change;
 use crate::{context::Context, error::ExperimentError, perform::request_with_retries};
 
 /// Acts as the application's user during one exercise.
@@ -58,7 +58,7 @@ impl<'a> Actor<'a> {
             ExerciseAction { copy: Some(copy), .. } if is_older && action.brought_back().is_some() => {
                 ApiAction::Create { object, manifest: copy.manifest(&self.deleted), within }
             }
-            _ => return put_in_place(self.context, &Creation { object, action, within }).await,
+            _ => return apply_change(self.context, &Creation { object, action, within }).await,
         };
         request_with_retries(&*self.context.cluster, &request, within.0).await?;
         Ok(())
@@ -79,7 +79,7 @@ impl<'a> Actor<'a> {
             )));
         }
         let deletion = Delete { object, duration: None, may_destroy_data: false, effects: Vec::new() };
-        put_in_place(self.context, &deletion).await
+        apply_change(self.context, &deletion).await
     }
 
     /// Patches a pre-existing object. Registers an undo, unless the patch only reverts earlier patches.
@@ -107,6 +107,6 @@ impl<'a> Actor<'a> {
             may_destroy_data: false,
             effects: Vec::new(),
         };
-        put_in_place(self.context, &change).await
+        apply_change(self.context, &change).await
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use super::{
     exercise,
-    inject::{Hit, inject},
+    inject::{AffectedNode, inject},
     load, procedure, requests, services, slow_requests, wait_for,
 };
 use crate::{
@@ -85,22 +85,26 @@ async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<Next
     if !phases.is_empty() {
         return procedure::run(&running, fault, phases).await;
     }
-    let mut hits = inject(&running, fault, &nodes, announce).await?;
+    let mut affected_nodes = inject(&running, fault, &nodes, announce).await?;
     let ends = fault.effects().iter().find_map(Effect::restarts);
     let Some((process, times, every)) = ends else { return Ok(Next::Step) };
     for _ in 1..times {
-        try_join_all(hits.iter().map(|hit| record_restart(&running, process, hit))).await?;
+        try_join_all(affected_nodes.iter().map(|hit| record_restart(&running, process, hit))).await?;
         sleep(every.0).await;
-        hits = inject(&running, fault, &nodes, |_| ()).await?;
+        affected_nodes = inject(&running, fault, &nodes, |_| ()).await?;
     }
     context.faults.spawn(async move {
-        try_join_all(hits.iter().map(|hit| record_restart(&running, process, hit))).await.map(drop)
+        try_join_all(affected_nodes.iter().map(|hit| record_restart(&running, process, hit))).await.map(drop)
     });
     Ok(Next::Step)
 }
 
 /// Waits until the component runs again, and records the two polls between which it restarted.
-async fn record_restart(step: &StepContext, component: Process, hit: &Hit) -> Result<(), ExperimentError> {
+async fn record_restart(
+    step: &StepContext,
+    component: Process,
+    hit: &AffectedNode,
+) -> Result<(), ExperimentError> {
     let context = &step.context;
     let change = ProcessChange::OtherThan(hit.processes.clone());
     let waiting = context.await_process(&hit.node, component, change, RESTART_LIMIT);

@@ -38,7 +38,7 @@ async fn repeat(
         let sent = context.recorder.clock().now();
         let refused = context.cluster.request(&deletion.request).await.err();
         let is_granted = refused.is_none();
-        context.recorder.record(Event::DeletionAnswered { step, pods: deletion.pods.clone(), sent, refused });
+        context.recorder.record(Event::DeletionResponse { step, pods: deletion.pods.clone(), sent, refused });
         if is_granted {
             if let Some(check) = deletion.gone {
                 record_when(&StepContext { context: context.clone(), step }, check, sent, |step, times| {
@@ -77,9 +77,9 @@ pub(super) fn await_replacement(step: &StepContext, check: EvidenceCheck, since:
 
 /// Builds a step's event from the times of the two readings between which a check first succeeded, or from
 /// `None` if it never did.
-type Outcome = fn(u32, Option<(Offset, Offset)>) -> Option<Event>;
+type EventBuilder = fn(u32, Option<(Offset, Offset)>) -> Option<Event>;
 
-fn record_when(step: &StepContext, check: EvidenceCheck, since: Offset, outcome: Outcome) {
+fn record_when(step: &StepContext, check: EvidenceCheck, since: Offset, build_event: EventBuilder) {
     let running = step.clone();
     step.context.faults.spawn(async move {
         let StepContext { context, step } = &running;
@@ -98,7 +98,7 @@ fn record_when(step: &StepContext, check: EvidenceCheck, since: Offset, outcome:
             }
             sleep(LIST_PERIOD).await;
         }
-        outcome(*step, times).into_iter().for_each(|event| context.recorder.record(event));
+        build_event(*step, times).into_iter().for_each(|event| context.recorder.record(event));
         Ok(())
     });
 }

@@ -8,7 +8,7 @@ use std::{
 use recoup_clusters::ClusterError;
 use recoup_model::{
     action::{ActionReport, NodeAction},
-    actions::{Action, Outcome},
+    actions::{Action, ActionOutput},
     faults::{Compare, EvidenceCheck, Reading},
     record::event::Event,
 };
@@ -24,14 +24,14 @@ const LONGEST_PERIOD: Duration = Duration::from_secs(1);
 
 /// A check that a fault took effect, and the earlier reading that the check compares with, if any.
 #[derive(Clone)]
-pub(super) struct Expected {
+pub(super) struct PreparedCheck {
     pub sign: EvidenceCheck,
     earlier: Arc<Mutex<Option<Reading>>>,
 }
 
-impl Expected {
-    pub fn new(sign: EvidenceCheck) -> Expected {
-        Expected { sign, earlier: Arc::default() }
+impl PreparedCheck {
+    pub fn new(sign: EvidenceCheck) -> PreparedCheck {
+        PreparedCheck { sign, earlier: Arc::default() }
     }
 
     pub fn compare_with(&self, reading: Reading) {
@@ -41,8 +41,8 @@ impl Expected {
 
 impl StepContext {
     /// Prepares an evidence check: takes a reading before the injection if the check compares with one.
-    pub(super) async fn expect(&self, sign: &EvidenceCheck) -> Result<Expected, ClusterError> {
-        let expected = Expected::new(sign.clone());
+    pub(super) async fn expect(&self, sign: &EvidenceCheck) -> Result<PreparedCheck, ClusterError> {
+        let expected = PreparedCheck::new(sign.clone());
         if sign.compare == Compare::Before {
             expected.compare_with(self.read(sign, Duration::ZERO).await?);
         }
@@ -53,7 +53,7 @@ impl StepContext {
     /// for that.
     pub(super) async fn read(&self, sign: &EvidenceCheck, within: Duration) -> Result<Reading, ClusterError> {
         let EvidenceCheck { node, read, .. } = sign;
-        let Outcome { report, api } = match read {
+        let ActionOutput { report, api } = match read {
             Action::Node(NodeAction::AwaitProcess(wait)) => self
                 .context
                 .await_process(node, wait.process, wait.change.clone(), within)
@@ -69,7 +69,7 @@ impl StepContext {
     /// check succeeded. `how` is the mechanism that injected the fault, if there are several.
     pub(super) async fn gather(
         &self,
-        expected: &Expected,
+        expected: &PreparedCheck,
         within: Duration,
         how: Option<&str>,
     ) -> Result<bool, ClusterError> {

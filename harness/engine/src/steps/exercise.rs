@@ -25,16 +25,16 @@ use crate::{
     pace::Pace,
     perform::request_with_retries,
     probing::{
-        following::Following,
+        following::RecordFollower,
         objects::{self, Source},
     },
 };
 
 /// The longest wait for objects that are as expected to become idle. Some objects never stop changing.
-const RESTLESS: Duration = Duration::from_secs(20);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum extension of an action's timeout for the time in which a fault keeps the application from
 /// working.
-const HINDERED: Duration = Duration::from_secs(120);
+const MAX_EXTENSION: Duration = Duration::from_secs(120);
 /// How long to wait for a rule to match a request, which may arrive after the objects are as expected.
 const LATE_REQUEST: Duration = Duration::from_secs(3);
 /// The longest wait for a controller that keeps sending requests after its objects have stopped changing.
@@ -46,7 +46,7 @@ struct Running<'a> {
     exercise: &'a Exercise,
     collections: BTreeSet<Collection>,
     pace: Pace,
-    following: Following,
+    following: RecordFollower,
     /// When the current action began, if it activated a proxy rule.
     rule_began: Option<Offset>,
     steps: &'a [Step],
@@ -65,7 +65,7 @@ pub(super) async fn run(
         exercise,
         collections: exercise.collections(),
         pace: Pace::of(plan),
-        following: Following::new(context, plan),
+        following: RecordFollower::new(context, plan),
         rule_began: None,
         steps: &plan.steps,
     };
@@ -160,10 +160,10 @@ impl Running<'_> {
     async fn note_view(&mut self, action: u32) -> Result<(), ExperimentError> {
         let needs_view = |step: &Step| matches!(step, Step::Requests(rule) if rule.view.is_some() && rule.matching.from_action == Some(action));
         if self.steps.iter().any(needs_view) {
-            let answer =
+            let response =
                 request_with_retries(&*self.context.cluster, &ApiAction::Revision, self.exercise.within.0)
                     .await?;
-            self.context.proxy.set_view(action, answer.revision);
+            self.context.proxy.set_view(action, response.revision);
         }
         Ok(())
     }
@@ -181,9 +181,9 @@ impl Running<'_> {
         let mut last = Listing::new();
         let mut last_look = began;
         let mut last_change = began;
-        let mut last_unfit = began;
+        let mut last_unsettled = began;
         let mut last_progress = began;
-        let mut excused = Duration::ZERO;
+        let mut extension = Duration::ZERO;
         let mut source = Source::Watch;
         loop {
             // Poll less often the longer nothing changes.
@@ -197,11 +197,11 @@ impl Running<'_> {
             let judge = self.following.judge();
             let is_hindered = judge.is_hindered(now);
             if is_hindered {
-                excused = HINDERED.min(excused + now.since(last_look));
+                extension = MAX_EXTENSION.min(extension + now.since(last_look));
             }
-            let awaits_hit = self.rule_began.is_some_and(|at| !judge.has_hit_since(at))
-                && now.since(last_unfit) < LATE_REQUEST;
-            let is_at_rest = !is_hindered && !awaits_hit && !judge.awaits_reaction(now);
+            let awaits_match = self.rule_began.is_some_and(|at| !judge.has_matched_since(at))
+                && now.since(last_unsettled) < LATE_REQUEST;
+            let is_settled = !is_hindered && !awaits_match && !judge.awaits_reaction(now);
             let differences = action.differences(listings);
             if objects != last {
                 last_change = now;
@@ -216,23 +216,25 @@ impl Running<'_> {
                 || action.is_under_way(listings)
                 || !differences.is_empty()
             {
-                last_unfit = now;
+                last_unsettled = now;
             }
             let quiet = self.pace.quiet_after(action, listings);
             // Wait for the controller to finish. Otherwise, the next action would overlap a reconciliation in
             // some runs only.
-            let is_at_work = judge.is_at_work(now) && now.since(last_change) < quiet + FURTHER_WORK;
-            let is_calm = now.since(last_change) >= quiet && !is_at_work;
-            let is_done = now.since(last_unfit) >= quiet && (is_calm || now.since(last_unfit) >= RESTLESS);
+            let is_sending_requests =
+                judge.is_sending_requests(now) && now.since(last_change) < quiet + FURTHER_WORK;
+            let is_calm = now.since(last_change) >= quiet && !is_sending_requests;
+            let is_done =
+                now.since(last_unsettled) >= quiet && (is_calm || now.since(last_unsettled) >= IDLE_TIMEOUT);
             let may_be_lateness = differences.iter().all(Difference::may_be_lateness);
 
             let is_late = now.since(last_progress).max(now.since(began) / self.pace.max_timeouts)
-                >= within.0 + excused
-                && !(may_be_lateness && judge.excuses_wait(began, now, within));
+                >= within.0 + extension
+                && !(may_be_lateness && judge.contention_explains_wait(began, now, within));
             // Stop early only if all differences are permanent, because every remaining difference is
             // reported as a symptom.
             let is_final = !differences.is_empty() && differences.iter().all(Difference::is_final);
-            let is_over = is_late || is_final || (is_at_rest && is_done);
+            let is_over = is_late || is_final || (is_settled && is_done);
             if is_over && source == Source::List {
                 return Ok(objects);
             }

@@ -10,16 +10,16 @@ use recoup_model::{
     time::Offset,
 };
 
-use super::{deletion, evidence::Expected, undo::PendingUndo};
+use super::{deletion, evidence::PreparedCheck, undo::PendingUndo};
 use crate::{
     context::{Context, StepContext},
     error::ExperimentError,
-    perform::{BRIEFLY, is_unanswered, perform, request_with_retries},
+    perform::{SHORT_RETRY_TIMEOUT, lacks_response, perform, request_with_retries},
     undo::undo_log::SETUP,
 };
 
 /// The processes that a fault affected on one node.
-pub(super) struct Hit {
+pub(super) struct AffectedNode {
     pub node: String,
     /// The time just before the injection.
     pub since: Offset,
@@ -32,13 +32,13 @@ struct Prepared {
     /// The processes of the targeted component that were running before the injection.
     processes: Vec<ProcessId>,
     injection: Injection,
-    checks: Vec<Expected>,
-    final_checks: Vec<Expected>,
+    checks: Vec<PreparedCheck>,
+    final_checks: Vec<PreparedCheck>,
 }
 
 /// Applies a change as part of the setup. The change is not recorded, and is undone when the experiment
 /// finishes.
-pub async fn put_in_place(context: &Context, change: &dyn Fault) -> Result<(), ExperimentError> {
+pub async fn apply_change(context: &Context, change: &dyn Fault) -> Result<(), ExperimentError> {
     inject(&StepContext { context: context.clone(), step: SETUP }, change, &[], |_| ()).await.map(drop)
 }
 
@@ -48,8 +48,8 @@ pub async fn read_ahead(context: &Context, steps: &[Step]) {
     let signals =
         steps.iter().skip(1).filter(|step| matches!(step, Step::KillPods(KillPods { signal: Some(_), .. })));
     for read in signals.flat_map(|step| step.fault().reads(&Site::default())).collect::<Vec<_>>() {
-        if let Ok(answer) = context.cluster.request(&read).await {
-            context.targeting.add_prefetched(read, answer);
+        if let Ok(response) = context.cluster.request(&read).await {
+            context.targeting.add_prefetched(read, response);
         }
     }
 }
@@ -61,13 +61,13 @@ pub(super) async fn inject(
     fault: &dyn Fault,
     nodes: &[String],
     announce: impl FnOnce(Vec<String>),
-) -> Result<Vec<Hit>, ExperimentError> {
+) -> Result<Vec<AffectedNode>, ExperimentError> {
     let duration = fault.duration().unwrap_or_default().0;
     let mark = step.context.changes.undo_log().mark(step.step);
     let sites = if nodes.is_empty() { &[String::new()] } else { nodes };
     let mut announce = Some(announce);
     let mut pending = Vec::new();
-    let mut hits = Vec::new();
+    let mut affected_nodes = Vec::new();
     let mut last = Vec::new();
     let mut over = Vec::new();
     for phase in 0..fault.phases() {
@@ -98,11 +98,11 @@ pub(super) async fn inject(
         for check in prepared.into_iter().filter_map(|on| on.injection.replacement) {
             deletion::await_replacement(step, check, since);
         }
-        hits.extend(injected.into_iter().map(|(hit, _)| hit));
+        affected_nodes.extend(injected.into_iter().map(|(hit, _)| hit));
     }
     // A fault without a duration is complete now.
     try_join_all(pending.into_iter().map(PendingUndo::settle)).await?;
-    Ok(hits)
+    Ok(affected_nodes)
 }
 
 /// Registers the undos of an injection sequentially, because the undo log's order determines the order in
@@ -124,7 +124,7 @@ async fn act(
     step: &StepContext,
     on: &Prepared,
     since: Offset,
-) -> Result<(Hit, Option<String>), ExperimentError> {
+) -> Result<(AffectedNode, Option<String>), ExperimentError> {
     let mut processes = on.processes.clone();
     let mut how = None;
     for action in &on.injection.actions {
@@ -142,12 +142,12 @@ async fn act(
         processes.extend(report.processes.into_iter().map(|process| process.id));
         how = report.how.or(how);
     }
-    if let Some(wanted) = &on.injection.deletion {
-        deletion::request(step, wanted.clone()).await?;
+    if let Some(requested) = &on.injection.deletion {
+        deletion::request(step, requested.clone()).await?;
     }
     processes.sort();
     processes.dedup();
-    Ok((Hit { node: on.node.clone(), since, processes }, how))
+    Ok((AffectedNode { node: on.node.clone(), since, processes }, how))
 }
 
 /// Builds the injections for one node, and takes the readings that their evidence checks compare with.
@@ -187,13 +187,13 @@ async fn prepare(
     let mut found = Vec::new();
     for read in fault.reads(&site) {
         let earlier = context.targeting.prefetched(&read);
-        let limit = if earlier.is_some() { Duration::ZERO } else { BRIEFLY };
-        let mut answer = match (request_with_retries(&*context.cluster, &read, limit).await, earlier) {
-            (Err(error), Some(earlier)) if is_unanswered(&error) => earlier,
-            (answer, _) => answer?,
+        let limit = if earlier.is_some() { Duration::ZERO } else { SHORT_RETRY_TIMEOUT };
+        let mut response = match (request_with_retries(&*context.cluster, &read, limit).await, earlier) {
+            (Err(error), Some(earlier)) if lacks_response(&error) => earlier,
+            (response, _) => response?,
         };
-        context.targeting.shuffle(&mut answer.pods);
-        found.push(answer);
+        context.targeting.shuffle(&mut response.pods);
+        found.push(response);
     }
     let mut prepared = Vec::new();
     for (node, injection) in fault
@@ -204,7 +204,7 @@ async fn prepare(
             let loss = application.endangered(hazard).await.unwrap_or_else(|failure| {
                 Some(format!("could not determine whether the step would destroy data: {}", failure.message))
             });
-            loss.map_or(Ok(()), |why| Err(ExperimentError::Refused(step.step, why)))?;
+            loss.map_or(Ok(()), |why| Err(ExperimentError::WouldDestroyData(step.step, why)))?;
         }
         let checks = try_join_all(injection.checks.iter().map(|sign| step.expect(sign))).await?;
         let final_checks = try_join_all(injection.final_checks.iter().map(|sign| step.expect(sign))).await?;

@@ -40,7 +40,7 @@ const NOTICE: Duration = Duration::from_millis(100);
 /// Registers the removal of a load's objects, then creates the objects that it needs.
 pub(super) async fn prepare(
     step: &StepContext,
-    wanted: LoadSettings,
+    requested: LoadSettings,
 ) -> Result<(PendingUndo, Arc<dyn LoadTarget>), ExperimentError> {
     let StepContext { context, step: number } = step;
     let number = *number;
@@ -52,11 +52,11 @@ pub(super) async fn prepare(
     let preparing = context.changes.in_flight().change(&node, number, LOAD_SETUP_TIMEOUT, async move {
         let Context { cluster, cancel, changes, .. } = preparing;
         let in_flight = changes.in_flight();
-        let target = unless_cancelled(&cancel, cluster.load(&wanted)).await.inspect_err(|_| {
+        let target = unless_cancelled(&cancel, cluster.load(&requested)).await.inspect_err(|_| {
             // A request in flight may still create an object.
             in_flight.mark_lost(&on, number);
         })?;
-        in_flight.note_answer(&on, number, &target);
+        in_flight.note_response(&on, number, &target);
         Ok::<_, ExperimentError>(target?)
     });
     Ok((pending, preparing.await?))

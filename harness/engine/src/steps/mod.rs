@@ -19,5 +19,5 @@ mod undo;
 mod wait_for;
 
 pub use begin::{Next, begin};
-pub use inject::{put_in_place, read_ahead};
+pub use inject::{apply_change, read_ahead};
 pub use procedure::trust;

@@ -68,7 +68,7 @@ async fn carry_out(step: &StepContext, node: &str, injection: &Injection) -> Res
 /// Removes the cluster's dirty mark. If that fails, the next run replaces the cluster.
 pub async fn trust(context: &Context) {
     let nodes = context.nodes(NodeRole::ControlPlane);
-    let trusting = nodes.iter().map(|node| context.changes.apply_setup(node, Task::Trust));
+    let trusting = nodes.iter().map(|node| context.changes.apply_setup(node, Task::MarkClean));
     if let Err(error) = try_join_all(trusting).await {
         context.recorder.progress(format!(
             "the cluster is still marked as dirty, so the next run will replace it: {error}"

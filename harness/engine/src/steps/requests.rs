@@ -8,7 +8,7 @@ use recoup_model::{
     plan::Plan,
     record::{
         event::{Event, Record},
-        request::{Exchange, RuleHit},
+        request::{Exchange, RuleMatch},
     },
     time::{Offset, Span},
 };
@@ -19,7 +19,7 @@ use crate::{
     context::Context,
     error::ExperimentError,
     pace::Pace,
-    perform::{BRIEFLY, request_with_retries},
+    perform::{SHORT_RETRY_TIMEOUT, request_with_retries},
 };
 
 pub(super) async fn run(
@@ -36,7 +36,9 @@ pub(super) async fn run(
     }
     let pod = holder(context, &settings.of).await?;
     let revision = match settings.view {
-        Some(_) => request_with_retries(&*context.cluster, &ApiAction::Revision, BRIEFLY).await?.revision,
+        Some(_) => {
+            request_with_retries(&*context.cluster, &ApiAction::Revision, SHORT_RETRY_TIMEOUT).await?.revision
+        }
         None => 0,
     };
     let chosen = pod.as_ref().map(|pod| format!(": {pod}")).unwrap_or_default();
@@ -59,13 +61,13 @@ pub(super) async fn run(
         let records = recorder.experiment();
         let seen = match hits {
             0 => describe_miss(&rule, &records, began, recorder.clock().now()),
-            _ => describe_hits(&rule, &records, hits),
+            _ => describe_matches(&rule, &records, hits),
         };
         let check = format!("the rule matched a {} of {}", settings.noun(), settings.of);
         for node in rule.nodes.iter().map(String::as_str).chain(rule.nodes.is_empty().then_some("")) {
             step.record_evidence(node, &check, hits > 0, seen.clone());
         }
-        if hastens_restart && let Some(hit) = first_hit(&rule, &records) {
+        if hastens_restart && let Some(hit) = first_match(&rule, &records) {
             // A failure here only makes the first pass slower.
             let hastened = hasten_restart(&step.context, &settings.of, &hit.by).await;
             tracing::debug!(?hastened, "tried to speed up the restart");
@@ -82,32 +84,35 @@ async fn holder(context: &Context, client: &Client) -> Result<Option<String>, Ex
     let Some(lock) = of.holder_of.as_deref().and_then(Lock::parse) else { return Ok(None) };
     let mut name = context.proxy.holder(&lock).map(|instance| instance.name);
     if name.is_none() && lock.is_lease() {
-        let mut listed =
-            request_with_retries(&*context.cluster, &ApiAction::Pods { of: Some(of.clone()) }, BRIEFLY)
-                .await?;
+        let mut listed = request_with_retries(
+            &*context.cluster,
+            &ApiAction::Pods { of: Some(of.clone()) },
+            SHORT_RETRY_TIMEOUT,
+        )
+        .await?;
         name = listed.pods.pop().map(|pod| pod.state.name);
     }
     name.map(Some).ok_or_else(|| ExperimentError::NoTarget(format!("{of} was not found")))
 }
 
-fn first_hit<'r>(rule: &Rule, records: &'r [Record]) -> Option<&'r RuleHit> {
+fn first_match<'r>(rule: &Rule, records: &'r [Record]) -> Option<&'r RuleMatch> {
     records.iter().find_map(|record| match &record.event {
-        Event::RuleHit(hit) if hit.step == rule.step => Some(&**hit),
+        Event::RuleMatch(hit) if hit.step == rule.step => Some(&**hit),
         _ => None,
     })
 }
 
-fn describe_hits(rule: &Rule, records: &[Record], hits: u32) -> String {
-    let first = first_hit(rule, records).map(|hit| match &hit.request {
+fn describe_matches(rule: &Rule, records: &[Record], hits: u32) -> String {
+    let first = first_match(rule, records).map(|hit| match &hit.request {
         Some(request) => format!("`{request}` from {}", hit.by.title()),
         None => format!("a connection from {}", hit.by.title()),
     });
-    let wanted = rule.settings.times.filter(|times| *times > hits).map(|times| format!(" of {times}"));
+    let requested = rule.settings.times.filter(|times| *times > hits).map(|times| format!(" of {times}"));
     let which = if hits == 1 { ": " } else { ", first " };
     format!(
         "{}{}{which}{}",
         rule.settings.counted(hits),
-        wanted.unwrap_or_default(),
+        requested.unwrap_or_default(),
         first.unwrap_or_default()
     )
 }

@@ -28,27 +28,31 @@ const MEASUREMENTS: u32 = 9;
 /// host.
 const LOST_AFTER: Duration = Duration::from_secs(10);
 
-pub(super) async fn run(context: &Context, number: u32, wanted: ServicesStep) -> Result<(), ExperimentError> {
-    let step = context.begin_step(number, "services", &[], wanted.describe(""));
+pub(super) async fn run(
+    context: &Context,
+    number: u32,
+    requested: ServicesStep,
+) -> Result<(), ExperimentError> {
+    let step = context.begin_step(number, "services", &[], requested.describe(""));
     let (pending, target) = load::prepare(&step, LoadSettings::small()).await?;
     let clock = context.recorder.clock();
     let begin = Instant::now();
     let began = clock.offset(begin);
     context.recorder.record(Event::LoadStarted { step: number, began, ended: began });
     context.faults.spawn(async move {
-        let limit = begin + wanted.duration.0;
+        let limit = begin + requested.duration.0;
         let mut measured_with = None;
-        let created = timeout_at(limit, create(&step, wanted, &*target, &mut measured_with)).await;
+        let created = timeout_at(limit, create(&step, requested, &*target, &mut measured_with)).await;
         let (effective, seen) = match created {
             Ok(Ok(seen)) => (true, seen),
             Ok(Err(error)) => (false, error.to_string()),
-            Err(_) => (false, describe_timeout(wanted, measured_with)),
+            Err(_) => (false, describe_timeout(requested, measured_with)),
         };
         step.record_evidence("the API servers", "the Services were created", effective, seen);
         let ended = clock.now();
         if let Some(services) = target.services() {
             // Deleting the namespace would also remove them, but only one at a time.
-            let all = wanted.count + MEASUREMENTS * (wanted.parts + 1);
+            let all = requested.count + MEASUREMENTS * (requested.parts + 1);
             let recorder = &step.context.recorder;
             let deleting = Instant::now();
             recorder.progress("deleting the Services".to_owned());
@@ -87,7 +91,7 @@ fn describe_timeout(
 /// consecutive measured Services are unreachable from the same node.
 async fn create(
     step: &StepContext,
-    wanted: ServicesStep,
+    requested: ServicesStep,
     target: &dyn LoadTarget,
     measured_with: &mut Option<u32>,
 ) -> Result<String, ExperimentError> {
@@ -100,18 +104,18 @@ async fn create(
     let recorder = &step.context.recorder;
     let mut measured = Vec::new();
     read_proxies(step, 0).await;
-    for part in 0..=wanted.parts {
-        let services = wanted.count / wanted.parts * part;
+    for part in 0..=requested.parts {
+        let services = requested.count / requested.parts * part;
         let creating = Instant::now();
         // The count includes the Services that were measured.
-        target.create(count..services, wanted.endpoints).await?;
+        target.create(count..services, requested.endpoints).await?;
         took.0 += creating.elapsed();
         if services > count {
             let created = services - count;
             let took = Span(creating.elapsed());
             recorder.progress(format!(
                 "{services} of {} Services exist: creating {created} took {took}",
-                wanted.count
+                requested.count
             ));
         }
         count = count.max(services);
@@ -151,9 +155,9 @@ async fn find_lost(
 ) -> Result<(), ExperimentError> {
     // With many batches, check only a sample: otherwise the time would grow quadratically.
     for (service, before) in measured.iter().step_by(measured.len().div_ceil(45).max(1)) {
-        let had_answered = |node: &String| before.get(node).is_some_and(|time| time.high.is_some());
+        let had_responded = |node: &String| before.get(node).is_some_and(|time| time.high.is_some());
         let mut nodes = target.unanswered(*service, LOST_AFTER).await?;
-        nodes.retain(had_answered);
+        nodes.retain(had_responded);
         if !nodes.is_empty() {
             let lost = Event::ServiceLost { step: step.step, service: *service, services, nodes };
             step.context.recorder.record(lost);

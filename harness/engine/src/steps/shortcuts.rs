@@ -14,7 +14,7 @@ use tokio::time::sleep;
 
 use crate::{
     context::Context,
-    perform::{BRIEFLY, request_with_retries},
+    perform::{SHORT_RETRY_TIMEOUT, request_with_retries},
 };
 
 /// The time that the relay needs to kill a container.
@@ -36,11 +36,16 @@ pub(super) async fn hasten_restart(
     if *client == Client::LOCAL {
         return free_leases(context, killed).await;
     }
-    let mut pods = request_with_retries(api, &ApiAction::Pods { of: client.pods() }, BRIEFLY).await?.pods;
+    let mut pods =
+        request_with_retries(api, &ApiAction::Pods { of: client.pods() }, SHORT_RETRY_TIMEOUT).await?.pods;
     free_leases(context, killed).await?;
     pods.retain(|pod| pod.state.name == killed.name && pod.state.restarts > 0 && pod.controller.is_some());
-    request_with_retries(api, &ApiAction::DeletePods { pods, grace: None, own_grace: false }, BRIEFLY)
-        .await?;
+    request_with_retries(
+        api,
+        &ApiAction::DeletePods { pods, grace: None, own_grace: false },
+        SHORT_RETRY_TIMEOUT,
+    )
+    .await?;
     hasten_readiness(context, client, killed).await
 }
 
@@ -54,7 +59,7 @@ async fn free_leases(context: &Context, killed: &Instance) -> Result<(), Cluster
             kind: PatchKind::Merge,
             dry_run: false,
         };
-        request_with_retries(&*context.cluster, &free, BRIEFLY).await?;
+        request_with_retries(&*context.cluster, &free, SHORT_RETRY_TIMEOUT).await?;
     }
     Ok(())
 }
@@ -66,7 +71,9 @@ async fn hasten_readiness(context: &Context, client: &Client, killed: &Instance)
     let api = &*context.cluster;
     let poll = Poll::new(PROBE_PERIOD, START);
     while poll.again().await {
-        let mut pods = request_with_retries(api, &ApiAction::Pods { of: client.pods() }, BRIEFLY).await?.pods;
+        let mut pods = request_with_retries(api, &ApiAction::Pods { of: client.pods() }, SHORT_RETRY_TIMEOUT)
+            .await?
+            .pods;
         // A pod that had restarted before is being replaced.
         let is_noticed = pods.iter().all(|pod| pod.state.name != killed.name || pod.state.restarts > 0);
         if is_noticed && pods.iter().all(|pod| pod.state.serves()) {
@@ -81,7 +88,7 @@ async fn hasten_readiness(context: &Context, client: &Client, killed: &Instance)
                 kind: PatchKind::Merge,
                 dry_run: false,
             };
-            request_with_retries(api, &touch, BRIEFLY).await?;
+            request_with_retries(api, &touch, SHORT_RETRY_TIMEOUT).await?;
         }
     }
     Ok(())

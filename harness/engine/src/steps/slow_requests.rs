@@ -12,21 +12,22 @@ use crate::{context::Context, error::ExperimentError};
 pub(super) async fn run(
     context: &Context,
     number: u32,
-    wanted: SlowRequestsStep,
+    requested: SlowRequestsStep,
 ) -> Result<(), ExperimentError> {
-    let step = context.begin_step(number, "slowRequests", &[], wanted.describe(""));
+    let step = context.begin_step(number, "slowRequests", &[], requested.describe(""));
     let began = context.recorder.clock().now();
     context.recorder.record(Event::LoadStarted { step: number, began, ended: began });
     context.faults.spawn(async move {
         let Context { cluster, recorder, .. } = &step.context;
-        let sent = timeout(wanted.duration.0, cluster.request_slowly(wanted.count, wanted.takes.0)).await;
+        let sent =
+            timeout(requested.duration.0, cluster.request_slowly(requested.count, requested.takes.0)).await;
         let (effective, seen) = match sent {
             Ok(Ok(requests)) => {
                 recorder.record(Event::SlowRequestsSent { step: number, requests });
                 (requests.given_up == requests.sent, format!("{} of {}", requests.given_up, requests.sent))
             }
             Ok(Err(failure)) => (false, failure.to_string()),
-            Err(_) => (false, format!("some requests received no response within {}", wanted.duration)),
+            Err(_) => (false, format!("some requests received no response within {}", requested.duration)),
         };
         step.record_evidence(
             "the ingress controller",

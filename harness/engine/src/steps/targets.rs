@@ -17,7 +17,7 @@ use recoup_model::{
 use crate::{
     context::Context,
     error::ExperimentError,
-    perform::{BRIEFLY, request_with_retries},
+    perform::{SHORT_RETRY_TIMEOUT, request_with_retries},
 };
 
 /// The timeout of a query. While the API is down, the probes' last response is used.
@@ -51,22 +51,22 @@ impl Context {
             Target::SameAs(step) => self.targeting.targets_of(*step),
             Target::NodeOf(pods) => {
                 let listing = ApiAction::Pods { of: Some(pods.clone()) };
-                let pods = request_with_retries(&*self.cluster, &listing, BRIEFLY).await?.pods;
+                let pods = request_with_retries(&*self.cluster, &listing, SHORT_RETRY_TIMEOUT).await?.pods;
                 self.nodes_of(pods.into_iter().map(|pod| pod.state))
             }
         };
         if let (Target::Worker | Target::WorkloadNode, Some(canaries)) = (target, self.setup.canaries()) {
             found.sort_by_key(|node| *node != canaries.placement.node);
         }
-        let wanted = if target.is_all() { found.len() } else { count as usize };
-        if found.len() < wanted || found.is_empty() {
-            let wanted = wanted.max(1);
+        let requested = if target.is_all() { found.len() } else { count as usize };
+        if found.len() < requested || found.is_empty() {
+            let requested = requested.max(1);
             let found = found.len();
             return Err(ExperimentError::NoTarget(format!(
-                "the step needs {wanted} of '{target}', but recoup found {found}"
+                "the step needs {requested} of '{target}', but recoup found {found}"
             )));
         }
-        found.truncate(wanted);
+        found.truncate(requested);
         Ok(found)
     }
 
@@ -79,7 +79,7 @@ impl Context {
     /// Queries the cluster, and falls back to the probes' last response.
     async fn ask(&self, observation: &Observation) -> Option<Observed> {
         match self.cluster.observe(observation, ATTEMPT).await {
-            Ok(answer) => Some(answer),
+            Ok(response) => Some(response),
             Err(failure) => {
                 tracing::debug!(%failure, stream = observation.stream(), "using the last response");
                 self.monitoring.last_response(observation)

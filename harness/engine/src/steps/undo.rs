@@ -10,7 +10,7 @@ use recoup_model::{
 };
 use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 
-use super::evidence::Expected;
+use super::evidence::PreparedCheck;
 use crate::{context::StepContext, error::ExperimentError, perform::perform, undo::undo_log::Entry};
 
 /// How long before the end of a fault the last readings begin, so that the undo is on time: a reading is a
@@ -78,7 +78,7 @@ impl StepContext {
         &self,
         duration: Duration,
         pending: Vec<PendingUndo>,
-        last: Vec<Expected>,
+        last: Vec<PreparedCheck>,
         over: Vec<EvidenceCheck>,
     ) {
         let (last, over) = if let Some(repair) = self.context.faults.manual_repair() {
@@ -87,7 +87,7 @@ impl StepContext {
         } else {
             (last, over)
         };
-        let (counters, states): (Vec<Expected>, Vec<Expected>) =
+        let (counters, states): (Vec<PreparedCheck>, Vec<PreparedCheck>) =
             last.into_iter().partition(|expected| expected.sign.compare == Compare::Since);
         for expected in &counters {
             let step = self.clone();
@@ -121,12 +121,12 @@ impl StepContext {
             // Check for errors only now, so that a node is undone even if its last reading failed.
             undone.into_iter().collect::<Result<(), _>>()?;
             grown.and(lasted)?;
-            let over: Vec<Expected> = over.into_iter().map(Expected::new).collect();
+            let over: Vec<PreparedCheck> = over.into_iter().map(PreparedCheck::new).collect();
             Ok(step.gather_all(&over, OVER_LIMIT).await?)
         });
     }
 
-    async fn gather_all(&self, checks: &[Expected], within: Duration) -> Result<(), ClusterError> {
+    async fn gather_all(&self, checks: &[PreparedCheck], within: Duration) -> Result<(), ClusterError> {
         let gathered = join_all(checks.iter().map(|expected| self.gather(expected, within, None))).await;
         gathered.into_iter().try_for_each(|shown| shown.map(drop))
     }

@@ -15,18 +15,18 @@ use crate::context::Context;
 
 const PERIOD: Duration = Duration::from_millis(250);
 
-pub(super) async fn wait(context: &Context, plan: &ResolvedPlan, step: u32, wanted: &WaitFor) -> Next {
+pub(super) async fn wait(context: &Context, plan: &ResolvedPlan, step: u32, requested: &WaitFor) -> Next {
     let recorder = &context.recorder;
-    context.begin_step(step, "waitFor", &[], wanted.describe(""));
+    context.begin_step(step, "waitFor", &[], requested.describe(""));
     let began = recorder.clock().now();
-    let deadline = Instant::now() + wanted.within.0 + plan.stable.0;
+    let deadline = Instant::now() + requested.within.0 + plan.stable.0;
     let mut live = LiveJudge::new(plan, context.cluster.fingerprint());
     let mut read = 0;
     loop {
         let records = recorder.experiment_from(read);
         read += records.len();
         records.iter().for_each(|record| live.push(record));
-        if live.has_reached(&wanted.milestone, began, recorder.clock().now()) {
+        if live.has_reached(&requested.milestone, began, recorder.clock().now()) {
             return Next::Step;
         }
         if Instant::now() >= deadline {

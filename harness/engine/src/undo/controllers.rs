@@ -11,7 +11,7 @@ use recoup_model::{
 use serde_json::{Value, json};
 
 use super::undo_log::Entry;
-use crate::perform::{BRIEFLY, request_with_retries, retry_after_outage};
+use crate::perform::{SHORT_RETRY_TIMEOUT, request_with_retries, retry_after_outage};
 
 /// An object that an undo removes.
 struct Removed<'e> {
@@ -33,17 +33,17 @@ fn removed_by(entry: &Entry) -> Vec<Removed<'_>> {
 }
 
 /// If `entries` remove custom resources that have finalizers, restarts the pods of the Deployments that
-/// `entries` also remove. Returns these custom resources. `patience` is how long to retry reading each one.
+/// `entries` also remove. Returns these custom resources. `retry_timeout` is how long to retry reading each one.
 pub(crate) async fn restart_for_finalizers(
     api: &dyn Objects,
     entries: &[Entry],
-    patience: Duration,
+    retry_timeout: Duration,
 ) -> Result<Vec<(ObjectRef, Value)>, ClusterError> {
     let own: Vec<Removed<'_>> = entries.iter().flat_map(removed_by).collect();
     let mut blocked = Vec::new();
     // Select kinds whose API group contains a dot. That covers all custom resources, and some built-in kinds.
     for removed in own.iter().filter(|removed| removed.object.kind.matches('.').count() > 1) {
-        let found = with_finalizers(api, removed.object, patience).await?;
+        let found = with_finalizers(api, removed.object, retry_timeout).await?;
         blocked.extend(found.map(|found| (removed.object.clone(), found)));
     }
     if !blocked.is_empty() {
@@ -55,7 +55,7 @@ pub(crate) async fn restart_for_finalizers(
 }
 
 /// The ConfigMap that marks a setup whose controller is a local process of the run.
-pub(crate) fn sign_of_process() -> ObjectRef {
+pub(crate) fn process_marker() -> ObjectRef {
     ObjectRef::namespaced("kube-public", "ConfigMap", "recoup-process")
 }
 
@@ -65,10 +65,10 @@ pub(crate) fn sign_of_process() -> ObjectRef {
 pub(super) async fn prepare_removal(
     api: &dyn Objects,
     entries: &[Entry],
-    patience: Duration,
+    retry_timeout: Duration,
 ) -> Result<(), ClusterError> {
-    let blocked = restart_for_finalizers(api, entries, patience).await?;
-    if entries.iter().flat_map(removed_by).any(|removed| *removed.object == sign_of_process()) {
+    let blocked = restart_for_finalizers(api, entries, retry_timeout).await?;
+    if entries.iter().flat_map(removed_by).any(|removed| *removed.object == process_marker()) {
         for (object, _) in blocked.iter().filter(|(_, found)| found["metadata"]["labels"][MARK].is_string()) {
             remove_finalizers(api, object).await?;
         }
@@ -84,11 +84,11 @@ pub(crate) async fn remove_finalizers(api: &dyn Objects, object: &ObjectRef) -> 
         kind: PatchKind::Merge,
         dry_run: false,
     };
-    request_with_retries(api, &patch, BRIEFLY).await.map(drop)
+    request_with_retries(api, &patch, SHORT_RETRY_TIMEOUT).await.map(drop)
 }
 
 async fn replace_pods(api: &dyn Objects, deployment: &Removed<'_>) -> Result<(), ClusterError> {
-    let Some(found) = read(api, deployment.object, BRIEFLY).await? else { return Ok(()) };
+    let Some(found) = read(api, deployment.object, SHORT_RETRY_TIMEOUT).await? else { return Ok(()) };
     if deployment.mark.is_some_and(|mark| found["metadata"]["labels"][MARK] != mark) {
         return Ok(());
     }
@@ -97,26 +97,31 @@ async fn replace_pods(api: &dyn Objects, deployment: &Removed<'_>) -> Result<(),
         deployment: Some(deployment.object.name.clone()),
         ..PodSelector::default()
     };
-    let pods = request_with_retries(api, &ApiAction::Pods { of: Some(of) }, BRIEFLY).await?.pods;
-    request_with_retries(api, &ApiAction::DeletePods { pods, grace: None, own_grace: true }, BRIEFLY).await?;
+    let pods = request_with_retries(api, &ApiAction::Pods { of: Some(of) }, SHORT_RETRY_TIMEOUT).await?.pods;
+    request_with_retries(
+        api,
+        &ApiAction::DeletePods { pods, grace: None, own_grace: true },
+        SHORT_RETRY_TIMEOUT,
+    )
+    .await?;
     Ok(())
 }
 
 async fn read(
     api: &dyn Objects,
     object: &ObjectRef,
-    patience: Duration,
+    retry_timeout: Duration,
 ) -> Result<Option<Value>, ClusterError> {
     let get = ApiAction::Get { object: object.clone(), part: Part::Whole };
-    Ok(retry_after_outage(api, &get, patience).await?.found.now)
+    Ok(retry_after_outage(api, &get, retry_timeout).await?.found.now)
 }
 
 /// The object, if it exists and has finalizers.
 pub(crate) async fn with_finalizers(
     api: &dyn Objects,
     object: &ObjectRef,
-    patience: Duration,
+    retry_timeout: Duration,
 ) -> Result<Option<Value>, ClusterError> {
-    let found = read(api, object, patience).await?;
+    let found = read(api, object, retry_timeout).await?;
     Ok(found.filter(|found| !found["metadata"]["finalizers"][0].is_null()))
 }

@@ -20,7 +20,7 @@ use super::{
 };
 use crate::{
     error::EngineError,
-    perform::{PATIENTLY, request_with_retries},
+    perform::{UNDO_RETRY_TIMEOUT, request_with_retries},
 };
 
 /// If an undo log is unchanged for this long, its run has no commands in flight: Docker commands time out
@@ -221,11 +221,14 @@ async fn heal_locked(
     healed.extend(heal_from_nodes(provider, cluster, own).await);
     // The API may need time to recover after an undo on a node. If it stays down, the next experiment checks
     // again.
-    let patience =
-        if healed.iter().any(|one| matches!(one.outcome, Ok(true))) { PATIENTLY } else { Duration::ZERO };
+    let retry_timeout = if healed.iter().any(|one| matches!(one.outcome, Ok(true))) {
+        UNDO_RETRY_TIMEOUT
+    } else {
+        Duration::ZERO
+    };
     let noted = async {
         let api = provider.objects(cluster).await?;
-        let listed = request_with_retries(&*api, &ApiAction::Notes, patience).await?;
+        let listed = request_with_retries(&*api, &ApiAction::Notes, retry_timeout).await?;
         Ok(heal_from_api(provider, cluster, listed.notes, own).await)
     };
     match noted.await {
@@ -259,7 +262,7 @@ pub(crate) async fn heal_from_undo_log(
     let mut entries = undo_log.pending();
     entries.retain(|entry| is_here(entry.provider, &entry.cluster));
     let made = undo_log.clusters().into_iter().find(|made| is_here(made.provider, &made.cluster));
-    if let Some(made) = made.filter(|made| made.delete || !made.whole) {
+    if let Some(made) = made.filter(|made| made.delete || !made.is_complete) {
         let discarding = provider.discard(cluster, &made.token, made.delete, progress);
         let outcome = timeout(DISCARD_LIMIT, discarding).await.unwrap_or_else(|_| {
             Err(ClusterError::TimedOut {
@@ -277,7 +280,7 @@ pub(crate) async fn heal_from_undo_log(
         };
         let done = if gone { std::mem::take(&mut entries) } else { Vec::new() };
         settle(undo_log, done, outcome.is_ok().then_some(cluster)).await;
-        let what = if made.whole { "temporary cluster" } else { "incomplete cluster" };
+        let what = if made.is_complete { "temporary cluster" } else { "incomplete cluster" };
         healed.push(discarded(run.clone(), format!("{what} {cluster}"), outcome));
     }
     for (entry, outcome) in undo_all(Some(undo_log), provider, entries, in_flight).await {
@@ -317,7 +320,7 @@ fn unknown_run(cluster: &str, error: ClusterError) -> Healed {
 }
 
 /// An undo that is stored on a cluster, for runs whose undo log is gone or in another directory.
-struct Noted {
+struct StoredUndo {
     id: String,
     /// The node that stores the undo. Empty if it is stored in the API.
     node: String,
@@ -327,7 +330,7 @@ struct Noted {
 
 /// Runs the undos that are stored on a cluster's nodes, except the caller's `own`.
 async fn heal_from_nodes(provider: &dyn Provider, cluster: &str, own: &[Entry]) -> Vec<Healed> {
-    let noted = |NotedUndo { node, id, note }| Noted {
+    let noted = |NotedUndo { node, id, note }| StoredUndo {
         id,
         node,
         undo: note.map(|note| (note.step, note.undo.into())),
@@ -353,12 +356,12 @@ pub(crate) async fn heal_from_api(
     notes.retain(|(id, _)| own.iter().all(|entry| entry.deadline.as_ref() != Some(id)));
     let noted = notes.into_iter().map(|(id, note)| {
         let undo = note.filter(|note| note.undo.is_undo()).map(|note| (note.step, note.undo.into()));
-        Noted { id, node: String::new(), undo }
+        StoredUndo { id, node: String::new(), undo }
     });
     undo_noted(provider, cluster, noted.collect()).await
 }
 
-async fn undo_noted(provider: &dyn Provider, cluster: &str, mut notes: Vec<Noted>) -> Vec<Healed> {
+async fn undo_noted(provider: &dyn Provider, cluster: &str, mut notes: Vec<StoredUndo>) -> Vec<Healed> {
     // An id consists of the run's name and the entry's number.
     let split = |id: &str| {
         let (run, number) = id.rsplit_once('-').unwrap_or((id, ""));
@@ -367,7 +370,7 @@ async fn undo_noted(provider: &dyn Provider, cluster: &str, mut notes: Vec<Noted
     notes.sort_by_key(|note| std::cmp::Reverse(split(&note.id)));
     let mut healed = Vec::new();
     let mut entries = Vec::new();
-    for (id, Noted { id: name, node, undo }) in (1..).zip(notes) {
+    for (id, StoredUndo { id: name, node, undo }) in (1..).zip(notes) {
         let Some((step, undo)) = undo else {
             let place = if node.is_empty() { "in".to_owned() } else { format!("on {node} of") };
             let what = format!("undo {name} {place} {cluster}");

@@ -12,7 +12,7 @@ use std::{
 
 use recoup_clusters::{Cluster, ClusterError};
 use recoup_model::{
-    actions::{Action, ApiAction, Outcome},
+    actions::{Action, ActionOutput, ApiAction},
     record::event::Event,
 };
 use tokio::{
@@ -27,7 +27,7 @@ use super::{
     undo_log::{Entry, UndoLog},
 };
 use crate::{
-    perform::{PATIENTLY, is_unanswered, perform, request_with_retries},
+    perform::{UNDO_RETRY_TIMEOUT, lacks_response, perform, request_with_retries},
     record::recorder::Recorder,
     sync::{join, lock},
 };
@@ -103,15 +103,15 @@ impl InFlight {
         step: u32,
         node: &str,
         action: impl Into<Action>,
-    ) -> Result<Outcome, ClusterError> {
+    ) -> Result<ActionOutput, ClusterError> {
         let action = action.into();
         let this = self.clone();
         let cluster = Arc::clone(cluster);
         let to = node.to_owned();
         self.change(node, step, answer_limit(&action), async move {
-            let answer = perform(&cluster, &to, &action).await;
-            this.note_answer(&to, step, &answer);
-            answer
+            let response = perform(&cluster, &to, &action).await;
+            this.note_response(&to, step, &response);
+            response
         })
         .await
     }
@@ -128,8 +128,8 @@ impl InFlight {
     }
 
     /// Marks a change as lost if its response does not show whether it was applied.
-    pub fn note_answer<T>(&self, node: &str, step: u32, answer: &Result<T, ClusterError>) {
-        if answer.as_ref().is_err_and(is_lost) {
+    pub fn note_response<T>(&self, node: &str, step: u32, response: &Result<T, ClusterError>) {
+        if response.as_ref().is_err_and(is_lost) {
             self.mark_lost(node, step);
         }
     }
@@ -271,10 +271,10 @@ impl Undo {
         Ok(changed)
     }
 
-    async fn send(&self, action: &Action) -> Result<Outcome, ClusterError> {
+    async fn send(&self, action: &Action) -> Result<ActionOutput, ClusterError> {
         match action {
             Action::Api(action) => {
-                request_with_retries(&*self.cluster, action, PATIENTLY).await.map(Outcome::from)
+                request_with_retries(&*self.cluster, action, UNDO_RETRY_TIMEOUT).await.map(ActionOutput::from)
             }
             Action::Node(_) | Action::Driver(_) => perform(&self.cluster, &self.entry.node, action).await,
         }
@@ -315,7 +315,7 @@ pub(crate) fn answer_limit(action: &Action) -> Duration {
 
 /// True for errors after which it is unknown whether the action was or will be applied.
 fn is_lost(error: &ClusterError) -> bool {
-    is_unanswered(error)
+    lacks_response(error)
         || matches!(
             error,
             ClusterError::TimedOut { .. }
@@ -336,7 +336,7 @@ mod tests {
     use crate::signals::PendingUndos;
 
     #[tokio::test(start_paused = true)]
-    async fn a_missing_answer_is_awaited_until_its_time_limit() {
+    async fn a_missing_response_is_awaited_until_its_time_limit() {
         let in_flight = InFlight::default();
         let waiting = in_flight.clone();
         let change = tokio::spawn(async move { waiting.change("a", 1, ANSWER_LIMIT, pending::<()>()).await });

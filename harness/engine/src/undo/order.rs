@@ -21,7 +21,7 @@ use super::{
     controllers::prepare_removal,
     undo_log::{Entry, SETUP, UndoLog},
 };
-use crate::perform::{PATIENTLY, is_unanswered, request_with_retries};
+use crate::perform::{UNDO_RETRY_TIMEOUT, lacks_response, request_with_retries};
 
 /// A command that a dead harness has sent may still be on its way to the node, so undos are repeated after
 /// this long. A `docker exec` takes 0.1 s, and seconds on a busy host.
@@ -96,7 +96,7 @@ async fn restart_controllers(provider: &dyn Provider, entries: &[Entry]) {
         entries.iter().filter(|entry| entry.step == SETUP && is_removal(entry)).cloned().collect();
     for of_cluster in removals.chunk_by(|entry, next| entry.cluster == next.cluster) {
         if let Ok(api) = provider.objects(&of_cluster[0].cluster).await
-            && let Err(error) = prepare_removal(&*api, of_cluster, PATIENTLY).await
+            && let Err(error) = prepare_removal(&*api, of_cluster, UNDO_RETRY_TIMEOUT).await
         {
             tracing::debug!(%error, "the controllers were not restarted");
         }
@@ -138,9 +138,9 @@ async fn undo_once(
     }
     let clusters = &clusters;
     let is_final = &is_final;
-    let undo = |entry: Entry, is_api_away| async move {
-        let patience = if is_api_away { Duration::ZERO } else { PATIENTLY };
-        match clusters[&entry.cluster].undo(&entry, patience, is_final).await {
+    let undo = |entry: Entry, is_api_down| async move {
+        let retry_timeout = if is_api_down { Duration::ZERO } else { UNDO_RETRY_TIMEOUT };
+        match clusters[&entry.cluster].undo(&entry, retry_timeout, is_final).await {
             // The fault is gone if its node is.
             Err(ClusterError::NoSuchCluster(_) | ClusterError::NoSuchNode(_)) => Ok(false),
             outcome => outcome,
@@ -164,10 +164,10 @@ pub(crate) async fn in_order<F: Future<Output = Result<bool, ClusterError>>>(
     let lanes = lanes.into_values().map(|mut entries| async move {
         keep_rbac_for_last(&mut entries);
         let mut outcomes = Vec::new();
-        let mut is_api_away = false;
+        let mut is_api_down = false;
         for entry in entries {
-            let outcome = undo(entry.clone(), is_api_away).await;
-            is_api_away |= outcome.as_ref().is_err_and(is_unanswered);
+            let outcome = undo(entry.clone(), is_api_down).await;
+            is_api_down |= outcome.as_ref().is_err_and(lacks_response);
             outcomes.push((entry, outcome));
         }
         outcomes
@@ -199,7 +199,7 @@ impl Access<'_> {
     async fn undo(
         &self,
         entry: &Entry,
-        patience: Duration,
+        retry_timeout: Duration,
         is_final: impl Fn(bool) -> bool,
     ) -> Result<bool, ClusterError> {
         // The undo log may come from somebody else, and must not make recoup run anything but undos.
@@ -217,10 +217,10 @@ impl Access<'_> {
         for action in
             former.map_or_else(|| vec![entry.undo.clone()], |all| all.into_iter().map(Action::Api).collect())
         {
-            changed |= self.perform(entry, &action, patience).await?;
+            changed |= self.perform(entry, &action, retry_timeout).await?;
         }
         if let Some(clearing) = entry.clearing().filter(|_| is_final(changed)) {
-            self.perform(entry, &clearing, patience).await?;
+            self.perform(entry, &clearing, retry_timeout).await?;
         }
         Ok(changed)
     }
@@ -229,7 +229,7 @@ impl Access<'_> {
         &self,
         entry: &Entry,
         action: &Action,
-        patience: Duration,
+        retry_timeout: Duration,
     ) -> Result<bool, ClusterError> {
         let Access { provider, cluster, nodes, api } = self;
         let unreached = |what: &str, error| match error {
@@ -253,7 +253,7 @@ impl Access<'_> {
                 Ok(request_with_retries(
                     &**api.map_err(|error| unreached("the API", error))?,
                     action,
-                    patience,
+                    retry_timeout,
                 )
                 .await?
                 .changed)

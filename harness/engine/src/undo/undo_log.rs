@@ -138,7 +138,8 @@ pub struct CreatedCluster {
     pub token: String,
     /// Whether creation has finished. An unfinished cluster is deleted.
     #[serde(default)]
-    pub whole: bool,
+    #[serde(rename = "whole")]
+    pub is_complete: bool,
 }
 
 /// The time limit for a write. A disk that takes longer is treated as failed.
@@ -249,7 +250,7 @@ impl State {
             Line::CreationBegun(creation) => drop(self.clusters.insert(creation.cluster.clone(), creation)),
             Line::Made(name) => {
                 if let Some(cluster) = self.clusters.get_mut(&name) {
-                    cluster.whole = true;
+                    cluster.is_complete = true;
                 }
             }
             Line::Settled(name) => drop(self.clusters.remove(&name)),
@@ -400,7 +401,7 @@ impl UndoLog {
     ) -> Result<(), UndoLogError> {
         let cluster = cluster.into();
         let token = token.into();
-        let creation = CreatedCluster { provider, cluster, delete, token, whole: false };
+        let creation = CreatedCluster { provider, cluster, delete, token, is_complete: false };
         self.append(&mut lock(&self.file), Line::CreationBegun(creation))
     }
 
@@ -462,7 +463,7 @@ impl UndoLog {
 
     /// The clusters, with their providers, on which something is left to do: undos, or a deletion.
     pub fn open_clusters(&self) -> BTreeSet<(ProviderKind, String)> {
-        let made = self.clusters().into_iter().filter(|made| made.delete || !made.whole);
+        let made = self.clusters().into_iter().filter(|made| made.delete || !made.is_complete);
         let made = made.map(|made| (made.provider, made.cluster));
         self.pending().into_iter().map(|entry| (entry.provider, entry.cluster)).chain(made).collect()
     }

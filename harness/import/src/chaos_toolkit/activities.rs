@@ -8,12 +8,12 @@ use super::values::Values;
 use crate::{
     draft::{Check, Fault, Item, Recovery},
     faults::{Pods, header, node_labelled, node_named, one_namespace, own_grace, url, with},
-    source::{Field, Read},
+    source::{Field, FieldResult},
     text::{literal, mapping, scalar, time},
 };
 
 /// The function of chaostoolkit-kubernetes that an activity calls.
-fn function(provider: &Field<'_>) -> Read<String> {
+fn function(provider: &Field<'_>) -> FieldResult<String> {
     provider.skip(&["secrets"]);
     match &*provider.at("type").required()? {
         "python" if provider.at("module").required()?.starts_with("chaosk8s.") => {
@@ -21,18 +21,18 @@ fn function(provider: &Field<'_>) -> Read<String> {
         }
         "python" => Err(provider
             .at("module")
-            .refuse("recoup translates only chaosk8s functions and cannot run Python")),
-        "process" => Err(provider.refuse("recoup does not translate commands")),
-        _ => Err(provider.refuse("recoup translates HTTP requests only in probes")),
+            .reject("recoup translates only chaosk8s functions and cannot run Python")),
+        "process" => Err(provider.reject("recoup does not translate commands")),
+        _ => Err(provider.reject("recoup translates HTTP requests only in probes")),
     }
 }
 
-fn namespace(arguments: &Field<'_>, values: &Values<'_>) -> Read<String> {
+fn namespace(arguments: &Field<'_>, values: &Values<'_>) -> FieldResult<String> {
     let field = arguments.at("ns");
     one_namespace(&field, values.text(&field)?.or(Some("default".to_owned())))
 }
 
-fn pods(arguments: &Field<'_>, values: &Values<'_>) -> Read<Pods> {
+fn pods(arguments: &Field<'_>, values: &Values<'_>) -> FieldResult<Pods> {
     Ok(Pods {
         namespace: namespace(arguments, values)?,
         selector: values.text(&arguments.at("label_selector"))?,
@@ -40,7 +40,7 @@ fn pods(arguments: &Field<'_>, values: &Values<'_>) -> Read<Pods> {
     })
 }
 
-pub fn action(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
+pub fn action(activity: &Field<'_>, values: &Values<'_>) -> FieldResult<Item> {
     let provider = activity.at("provider");
     let arguments = provider.at("arguments");
     let name = || values.required(&arguments.at("name"));
@@ -52,14 +52,14 @@ pub fn action(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
         "scale_deployment" | "scale_microservice" => {
             let replicas = values
                 .count(&arguments.at("replicas"))?
-                .ok_or_else(|| arguments.at("replicas").refuse("this field is required"))?;
+                .ok_or_else(|| arguments.at("replicas").reject("this field is required"))?;
             ("scale", vec![object("deployment")?, ("replicas", replicas.to_string())])
         }
         "delete_deployment" => ("delete", vec![object("deployment")?]),
         "delete_service" | "remove_service_endpoint" => ("delete", vec![object("service")?]),
         "cordon_node" => ("cordon", vec![("on", node(&arguments, values)?)]),
         "drain_nodes" => return drain(&arguments, values),
-        _ => return Err(provider.at("func").refuse("recoup does not translate this function")),
+        _ => return Err(provider.at("func").reject("recoup does not translate this function")),
     };
     Ok(Item::from(Fault { key, fields, ..Fault::default() })
         .differs(true, "recoup undoes this step at the end of the experiment."))
@@ -67,23 +67,23 @@ pub fn action(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
 
 /// Translates the target node of an action. Without `count`, Chaos Toolkit acts on every node that the
 /// selector matches.
-fn node(arguments: &Field<'_>, values: &Values<'_>) -> Read<String> {
+fn node(arguments: &Field<'_>, values: &Values<'_>) -> FieldResult<String> {
     let name = arguments.at("name");
     let labels = arguments.at("label_selector");
     let is_one = values.count(&arguments.at("count"))? == Some(1);
     match values.text(&labels)? {
         None => Ok(node_named(&values.required(&name)?)),
         Some(_) if name.is_given() => {
-            Err(labels.refuse("recoup selects a node by name or by label, but not by both"))
+            Err(labels.reject("recoup selects a node by name or by label, but not by both"))
         }
         Some(selector) if is_one || selector.starts_with("kubernetes.io/hostname=") => {
             node_labelled(&labels, &selector)
         }
-        Some(_) => Err(labels.refuse("a step can target only one node, but this selector may match several")),
+        Some(_) => Err(labels.reject("a step can target only one node, but this selector may match several")),
     }
 }
 
-fn drain(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
+fn drain(arguments: &Field<'_>, values: &Values<'_>) -> FieldResult<Item> {
     let within = arguments.at("timeout").seconds()?.unwrap_or(Duration::from_secs(120));
     let empty_dir =
         if arguments.at("delete_pods_with_local_storage").flag()? == Some(true) { "evict" } else { "keep" };
@@ -100,7 +100,7 @@ fn drain(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
         .differs(true, "recoup retries rejected evictions, and uncordons the node at the end."))
 }
 
-fn terminate(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
+fn terminate(arguments: &Field<'_>, values: &Values<'_>) -> FieldResult<Item> {
     let number = values.count(&arguments.at("qty"))?.unwrap_or(1);
     let is_share = arguments.at("mode").text()?.as_deref() == Some("percentage");
     let is_all = arguments.at("all").flag()? == Some(true);
@@ -120,7 +120,7 @@ fn terminate(arguments: &Field<'_>, values: &Values<'_>) -> Read<Item> {
     ))
 }
 
-pub fn probe(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
+pub fn probe(activity: &Field<'_>, values: &Values<'_>) -> FieldResult<Item> {
     let provider = activity.at("provider");
     let tolerance = activity.at("tolerance");
     let name = activity.at("name").text()?.unwrap_or_default();
@@ -138,22 +138,22 @@ pub fn probe(activity: &Field<'_>, values: &Values<'_>) -> Read<Item> {
             let least = least
                 .count()?
                 .filter(|count| *count > 0)
-                .ok_or_else(|| tolerance.refuse("expected a minimum pod count of at least 1"))?;
+                .ok_or_else(|| tolerance.reject("expected a minimum pod count of at least 1"))?;
             tolerance.take();
             Ok(Item::from(pods(&arguments, values)?.count(&name, least))
                 .differs(true, "recoup counts only ready pods, and treats the count as a minimum."))
         }
         "deployment_available_and_healthy" | "microservice_available_and_healthy" => {
-            Err(provider.at("func").refuse(
+            Err(provider.at("func").reject(
                 "this probe does not specify how many pods must be ready (declare a `pods` stream \
                      instead)",
             ))
         }
-        _ => Err(provider.at("func").refuse("recoup does not translate this function")),
+        _ => Err(provider.at("func").reject("recoup does not translate this function")),
     }
 }
 
-fn http(name: String, provider: &Field<'_>, tolerance: &Field<'_>, values: &Values<'_>) -> Read<Item> {
+fn http(name: String, provider: &Field<'_>, tolerance: &Field<'_>, values: &Values<'_>) -> FieldResult<Item> {
     provider.skip(&["type", "secrets"]);
     let mut differences = vec!["recoup does not follow redirects.".to_owned()];
     let address = values.required(&provider.at("url"))?;
@@ -184,8 +184,11 @@ fn http(name: String, provider: &Field<'_>, tolerance: &Field<'_>, values: &Valu
     let limits = Some(provider.at("timeout").items())
         .filter(|parts| !parts.is_empty())
         .unwrap_or_else(|| vec![provider.at("timeout")]);
-    let timeout =
-        limits.iter().map(Field::seconds).collect::<Read<Option<Vec<_>>>>()?.map(|parts| parts.iter().sum());
+    let timeout = limits
+        .iter()
+        .map(Field::seconds)
+        .collect::<FieldResult<Option<Vec<_>>>>()?
+        .map(|parts| parts.iter().sum());
     differences.extend(timeout.is_none().then(|| {
         "The original request has no timeout. recoup counts a response that takes more than 1 s as an \
          outage."
@@ -194,14 +197,17 @@ fn http(name: String, provider: &Field<'_>, tolerance: &Field<'_>, values: &Valu
     Ok(with(Check { name, kind: "http", settings, timeout, ..Check::default() }, &differences))
 }
 
-fn expectation(tolerance: &Field<'_>, differences: &mut Vec<String>) -> Read<String> {
+fn expectation(tolerance: &Field<'_>, differences: &mut Vec<String>) -> FieldResult<String> {
     let statuses = |list: &Field<'_>| {
-        list.items().iter().map(|one| one.count().map(Option::unwrap_or_default)).collect::<Read<Vec<u32>>>()
+        list.items()
+            .iter()
+            .map(|one| one.count().map(Option::unwrap_or_default))
+            .collect::<FieldResult<Vec<u32>>>()
     };
     let listed = |statuses: Vec<u32>| format!("{{status: {statuses:?}}}");
     let range = |ends: Vec<u32>| match ends[..] {
         [low, high] if low <= high && high - low < 100 => Ok(listed((low..=high).collect())),
-        _ => Err(tolerance.refuse("expected a range of at most 100 status codes")),
+        _ => Err(tolerance.reject("expected a range of at most 100 status codes")),
     };
     match tolerance.value {
         Value::Number(_) => Ok(format!("{{status: {}}}", tolerance.count()?.unwrap_or_default())),
@@ -216,11 +222,11 @@ fn expectation(tolerance: &Field<'_>, differences: &mut Vec<String>) -> Read<Str
         _ if tolerance.value["type"] == "regex" && tolerance.at("target").take() == "body" => {
             let pattern = tolerance.at("pattern").required()?;
             let text = literal(&pattern).filter(|text| *text == pattern).ok_or_else(|| {
-                tolerance.at("pattern").refuse("recoup does not support regular expressions")
+                tolerance.at("pattern").reject("recoup does not support regular expressions")
             })?;
             differences.push("recoup also requires a 2xx status code.".to_owned());
             Ok(mapping(&[("body", scalar(&text))]))
         }
-        _ => Err(tolerance.refuse("recoup can check only the status code and a substring of the body")),
+        _ => Err(tolerance.reject("recoup can check only the status code and a substring of the body")),
     }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{activities, values::Values};
 use crate::{
     draft::{Draft, Item},
-    source::{Field, Read},
+    source::{Field, FieldResult},
 };
 
 pub fn recognizes(root: &Field<'_>) -> bool {
@@ -23,7 +23,7 @@ pub fn translate(root: &Field<'_>, given: &BTreeMap<String, String>) -> Draft {
         if is_probe {
             activity.take();
             draft.untranslated.push(
-                activity.refuse("recoup skips probes in `method`, which only collect data for the journal"),
+                activity.reject("recoup skips probes in `method`, which only collect data for the journal"),
             );
         }
         let translated =
@@ -58,11 +58,11 @@ pub fn translate(root: &Field<'_>, given: &BTreeMap<String, String>) -> Draft {
     draft.close(root)
 }
 
-fn with_pauses(activity: &Field<'_>, item: Item) -> Read<Vec<Item>> {
+fn with_pauses(activity: &Field<'_>, item: Item) -> FieldResult<Vec<Item>> {
     activity.skip(&["type", "name", "secrets"]);
-    let is_beside = activity.at("background").flag()? == Some(true);
+    let is_background = activity.at("background").flag()? == Some(true);
     let item = item.differs(
-        is_beside,
+        is_background,
         "recoup ignores `background`: the next step starts once this step has taken effect.",
     );
     let [before, after] = ["before", "after"].map(|key| activity.at("pauses").at(key).seconds());

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::source::{Field, Read};
+use crate::source::{Field, FieldResult};
 
 /// The sources of variables: the experiment's `configuration` and `secrets`, and `--set`.
 pub struct Values<'a> {
@@ -12,29 +12,30 @@ pub struct Values<'a> {
 
 impl Values<'_> {
     /// Returns the field's string with its variables substituted. Never reads the environment or a secret.
-    pub fn text(&self, field: &Field<'_>) -> Read<Option<String>> {
+    pub fn text(&self, field: &Field<'_>) -> FieldResult<Option<String>> {
         let Some(text) = field.text()? else { return Ok(None) };
         let mut parts = text.split("${");
-        let mut whole = parts.next().unwrap_or_default().to_owned();
+        let mut expanded = parts.next().unwrap_or_default().to_owned();
         for part in parts {
-            let (name, rest) = part.split_once('}').ok_or_else(|| field.refuse("`${` has no closing `}`"))?;
+            let (name, rest) = part.split_once('}').ok_or_else(|| field.reject("`${` has no closing `}`"))?;
             let defined = &self.root.value["configuration"][name];
             let defined = if defined.is_object() { &defined["default"] } else { defined };
             let own = defined
                 .as_str()
                 .map(str::to_owned)
                 .or_else(|| defined.is_number().then(|| defined.to_string()));
-            let unknown =
-                || field.refuse(format!("the variable {name} has no value (add {})", self.lacking(name)));
-            whole += &self.given.get(name).cloned().or(own).ok_or_else(unknown)?;
-            whole += rest;
+            let unknown = || {
+                field.reject(format!("the variable {name} has no value (add {})", self.missing_options(name)))
+            };
+            expanded += &self.given.get(name).cloned().or(own).ok_or_else(unknown)?;
+            expanded += rest;
         }
-        Ok(Some(whole))
+        Ok(Some(expanded))
     }
 
     /// Returns the missing `--set` options: one for `name`, and one for every other variable that has no
     /// value.
-    fn lacking(&self, name: &str) -> String {
+    fn missing_options(&self, name: &str) -> String {
         let defined = self.root.value["configuration"].as_object().into_iter().flatten();
         let others = defined.filter(|(other, value)| {
             value.is_object() && value["default"].is_null() && !self.given.contains_key(*other)
@@ -43,13 +44,13 @@ impl Values<'_> {
         names.iter().map(|name| format!("--set {name}=VALUE")).collect::<Vec<_>>().join(" ")
     }
 
-    pub fn required(&self, field: &Field<'_>) -> Read<String> {
-        self.text(field)?.ok_or_else(|| field.refuse("this field is required"))
+    pub fn required(&self, field: &Field<'_>) -> FieldResult<String> {
+        self.text(field)?.ok_or_else(|| field.reject("this field is required"))
     }
 
-    pub fn count(&self, field: &Field<'_>) -> Read<Option<u32>> {
+    pub fn count(&self, field: &Field<'_>) -> FieldResult<Option<u32>> {
         self.text(field)?
-            .map(|text| text.parse().map_err(|_| field.refuse("expected an integer")))
+            .map(|text| text.parse().map_err(|_| field.reject("expected an integer")))
             .transpose()
     }
 

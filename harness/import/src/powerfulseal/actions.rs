@@ -6,14 +6,14 @@ use super::repeats::Repeats;
 use crate::{
     draft::{Check, Fault, Item},
     faults::{Pods, node_named, on_node, one_namespace, with},
-    source::{Field, Read},
+    source::{Field, FieldResult},
     text::{literal, mapping, scalar},
 };
 
 const NOTHING_FOUND: &str =
     "If nothing matches, PowerfulSeal reports success, but recoup never reports PASS.";
 
-pub fn wait(settings: &Field<'_>) -> Read<Item> {
+pub fn wait(settings: &Field<'_>) -> FieldResult<Item> {
     Ok(settings.at("seconds").seconds()?.unwrap_or_default().into())
 }
 
@@ -26,7 +26,7 @@ enum Sample {
 }
 
 /// Translates the filters of an action, and appends notes on changed behaviour to `differences`.
-fn sample(action: &Field<'_>, repeats: &mut Repeats, differences: &mut Vec<String>) -> Read<Sample> {
+fn sample(action: &Field<'_>, repeats: &mut Repeats, differences: &mut Vec<String>) -> FieldResult<Sample> {
     let mut sample = Sample::All;
     for filter in action.at("filters").items() {
         match filter.only_entry()? {
@@ -37,9 +37,9 @@ fn sample(action: &Field<'_>, repeats: &mut Repeats, differences: &mut Vec<Strin
                     .count()?
                     .map(Sample::Size)
                     .or(ratio)
-                    .ok_or_else(|| field.refuse("`size` or `ratio` is required"))?;
+                    .ok_or_else(|| field.reject("`size` or `ratio` is required"))?;
             }
-            ("randomSample", field) => return Err(field.refuse("recoup supports only one sample per step")),
+            ("randomSample", field) => return Err(field.reject("recoup supports only one sample per step")),
             ("probability", field) => {
                 field.take();
                 differences
@@ -48,7 +48,7 @@ fn sample(action: &Field<'_>, repeats: &mut Repeats, differences: &mut Vec<Strin
             ("dayTime", field) => {
                 let times = times(&field)?;
                 if !repeats.times.is_empty() && repeats.times != times {
-                    return Err(field.refuse(
+                    return Err(field.reject(
                         "recoup uses one schedule for all steps, and an earlier step has a different \
                          schedule",
                     ));
@@ -68,14 +68,14 @@ fn sample(action: &Field<'_>, repeats: &mut Repeats, differences: &mut Vec<Strin
             {
                 field.skip(&["name", "value"]);
             }
-            (_, field) => return Err(field.refuse("recoup does not support this filter")),
+            (_, field) => return Err(field.reject("recoup does not support this filter")),
         }
     }
     Ok(sample)
 }
 
 /// Translates a `dayTime` filter into options of `recoup watch`, using PowerfulSeal's defaults.
-fn times(filter: &Field<'_>) -> Read<Vec<String>> {
+fn times(filter: &Field<'_>) -> FieldResult<Vec<String>> {
     let clock = |key: &str, hour: u32, minute: u32| {
         let time = filter.at(key);
         time.skip(&["second"]);
@@ -86,7 +86,8 @@ fn times(filter: &Field<'_>) -> Read<Vec<String>> {
         ))
     };
     let hours = format!("{}-{}", clock("startTime", 10, 0)?, clock("endTime", 15, 59)?);
-    let days = filter.at("onlyDays").items().iter().map(Field::required).collect::<Read<Vec<_>>>()?.join(",");
+    let days =
+        filter.at("onlyDays").items().iter().map(Field::required).collect::<FieldResult<Vec<_>>>()?.join(",");
     let days = (!days.is_empty()).then(|| ["--days".to_owned(), days]).into_iter().flatten();
     Ok(["--hours".to_owned(), hours]
         .into_iter()
@@ -96,15 +97,15 @@ fn times(filter: &Field<'_>) -> Read<Vec<String>> {
 }
 
 /// Returns the only entry of `matches`, or an error if there is not exactly one.
-fn only_match<'a>(action: &Field<'a>) -> Read<(&'a str, Field<'a>)> {
+fn only_match<'a>(action: &Field<'a>) -> FieldResult<(&'a str, Field<'a>)> {
     match &action.at("matches").items()[..] {
         [only] => only.only_entry(),
-        _ => Err(action.at("matches").refuse("recoup requires exactly one match per step")),
+        _ => Err(action.at("matches").reject("recoup requires exactly one match per step")),
     }
 }
 
 /// Returns how long PowerfulSeal retries a step.
-fn retries(action: &Field<'_>) -> Read<Duration> {
+fn retries(action: &Field<'_>) -> FieldResult<Duration> {
     let by_count = action.at("retries").at("retriesCount");
     let by_time = action.at("retries").at("retriesTimeout");
     let by_time = Some(action.at("retriesTimeout")).filter(Field::is_given).unwrap_or(by_time);
@@ -118,7 +119,7 @@ fn retries(action: &Field<'_>) -> Read<Duration> {
     }))
 }
 
-fn stop(settings: &Field<'_>, target: String) -> Read<Item> {
+fn stop(settings: &Field<'_>, target: String) -> FieldResult<Item> {
     let stays_off = settings.at("autoRestart").flag()? == Some(false);
     settings.skip(&["force"]);
     let item = Item::from(Fault { lasts_to_the_end: true, ..on_node("stopNode", target) });
@@ -127,7 +128,7 @@ fn stop(settings: &Field<'_>, target: String) -> Read<Item> {
     Ok(item.differs(stays_off, "The original leaves the node off. recoup starts it again."))
 }
 
-pub fn on_pods(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
+pub fn on_pods(action: &Field<'_>, repeats: &mut Repeats) -> FieldResult<Vec<Item>> {
     let named = |field: Field<'_>| one_namespace(&field, field.text()?);
     let pods = match only_match(action)? {
         ("namespace", field) => Pods { namespace: named(field)?, ..Pods::default() },
@@ -141,7 +142,7 @@ pub fn on_pods(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
             selector: Some(field.at("selector").required()?),
             deployment: None,
         },
-        (_, field) => return Err(field.refuse("recoup does not support this type of match")),
+        (_, field) => return Err(field.reject("recoup does not support this type of match")),
     };
     let mut differences = vec![NOTHING_FOUND.to_owned()];
     let sample = sample(action, repeats, &mut differences)?;
@@ -178,13 +179,13 @@ pub fn on_pods(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
                 with(stop(&field, mapping(&[("nodeOf", mapping(&pods.fields()))]))?, &differences)
             }
             ("stopHost", field) => {
-                return Err(field.refuse("a step can stop only one node (add a `randomSample` of size 1)"));
+                return Err(field.reject("a step can stop only one node (add a `randomSample` of size 1)"));
             }
             ("checkPodCount", field) if sample == Sample::All => {
                 let count = field.at("count").count()?.filter(|count| *count > 0);
                 let check = pods.count(
                     "count",
-                    count.ok_or_else(|| field.refuse("recoup cannot check for a pod count of 0"))?,
+                    count.ok_or_else(|| field.reject("recoup cannot check for a pod count of 0"))?,
                 );
                 with(Check { retries, ..check }, &differences)
                     .differs(true, "recoup counts only ready pods, and treats the count as a minimum.")
@@ -193,35 +194,35 @@ pub fn on_pods(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
             ("checkPodState", field) if is_counted && field.at("state").take() == "Running" => continue,
             ("checkPodState", field) => {
                 return Err(
-                    field.refuse("recoup can check only the number of running pods (add `checkPodCount`)")
+                    field.reject("recoup can check only the number of running pods (add `checkPodCount`)")
                 );
             }
-            (_, field) => return Err(field.refuse("recoup has no equivalent")),
+            (_, field) => return Err(field.reject("recoup has no equivalent")),
         });
     }
     Ok(items)
 }
 
-pub fn on_nodes(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
+pub fn on_nodes(action: &Field<'_>, repeats: &mut Repeats) -> FieldResult<Vec<Item>> {
     let (_, property) = only_match(action)?;
     let pattern = property.at("value").required()?;
     let mut differences = vec![NOTHING_FOUND.to_owned()];
     let sample = sample(action, repeats, &mut differences)?;
     // PowerfulSeal matches prefixes, ignoring case.
     let text = literal(pattern.trim_end_matches(".*"))
-        .ok_or_else(|| property.at("value").refuse("recoup does not support regular expressions"))?;
+        .ok_or_else(|| property.at("value").reject("recoup does not support regular expressions"))?;
     let target = match &*property.at("name").required()? {
         "az" if sample == Sample::Size(1) => {
             differences
                 .push("recoup reads the zone from the node label topology.kubernetes.io/zone.".to_owned());
             mapping(&[("zone", scalar(&format!("{text}{}", if pattern.ends_with('$') { "" } else { "*" })))])
         }
-        "az" => return Err(action.refuse("a step can stop only one node (add a `randomSample` of size 1)")),
+        "az" => return Err(action.reject("a step can stop only one node (add a `randomSample` of size 1)")),
         "name" if !pattern.ends_with(".*") => {
             differences.push("recoup matches the exact node name, not a prefix.".to_owned());
             node_named(&text)
         }
-        _ => return Err(property.refuse("recoup can select a node only by exact name or by zone")),
+        _ => return Err(property.reject("recoup can select a node only by exact name or by zone")),
     };
     retries(action)?;
     let mut items = Vec::new();
@@ -229,10 +230,10 @@ pub fn on_nodes(action: &Field<'_>, repeats: &mut Repeats) -> Read<Vec<Item>> {
         items.push(match one.only_entry()? {
             ("wait", field) => wait(&field)?,
             ("stop", field) => with(stop(&field, target.clone())?, &differences),
-            ("execute", field) => return Err(field.refuse("recoup does not translate commands")),
+            ("execute", field) => return Err(field.reject("recoup does not translate commands")),
             (_, field) => {
                 return Err(
-                    field.refuse("recoup restarts a stopped node automatically after the step's `for`")
+                    field.reject("recoup restarts a stopped node automatically after the step's `for`")
                 );
             }
         });

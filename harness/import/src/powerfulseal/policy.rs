@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{repeats::Repeats, steps};
 use crate::{
     draft::Draft,
-    source::{Field, Read},
+    source::{Field, FieldResult},
 };
 
 fn is_resource(root: &Field<'_>) -> bool {
@@ -34,7 +34,7 @@ pub fn translate(roots: &[Field<'_>], repeats: &mut Option<Repeats>) -> Vec<Draf
         } else {
             (root.at("scenarios").items(), strategy(&root.at("config")))
         };
-        let refusal = strategy.as_ref().err().cloned();
+        let rejection = strategy.as_ref().err().cloned();
         let mut strategy = strategy.unwrap_or_default();
         strategy.times = repeats.as_ref().map(|earlier| earlier.times.clone()).unwrap_or_default();
         for scenario in scenarios {
@@ -43,7 +43,7 @@ pub fn translate(roots: &[Field<'_>], repeats: &mut Option<Repeats>) -> Vec<Draf
                 ..Draft::new(scenario.at("name").text().ok().flatten(), &scenario)
             };
             scenario.skip(&["description"]);
-            draft.untranslated.extend(refusal.clone());
+            draft.untranslated.extend(rejection.clone());
             draft.differences.extend((!setup.is_empty()).then(|| {
                 "`setup` applies the file's other manifests and creates their namespaces.".to_owned()
             }));
@@ -60,20 +60,20 @@ pub fn translate(roots: &[Field<'_>], repeats: &mut Option<Repeats>) -> Vec<Draf
 /// Returns Namespace objects for the namespaces that `manifests` use but do not create, except `default` and
 /// `kube-system`.
 fn namespaces(manifests: &[Value]) -> Vec<Value> {
-    let is_there = |name: &str| {
+    let exists = |name: &str| {
         ["default", "kube-system"].contains(&name)
             || manifests.iter().any(|one| one["kind"] == "Namespace" && one["metadata"]["name"] == name)
     };
     let named: BTreeSet<&str> =
         manifests.iter().filter_map(|one| one["metadata"]["namespace"].as_str()).collect();
-    let missing = named.into_iter().filter(|name| !is_there(name));
+    let missing = named.into_iter().filter(|name| !exists(name));
     missing
         .map(|name| json!({ "apiVersion": "v1", "kind": "Namespace", "metadata": { "name": name } }))
         .collect()
 }
 
 /// Translates `runStrategy` and `exitStrategy`, using PowerfulSeal's defaults.
-fn strategy(config: &Field<'_>) -> Read<Repeats> {
+fn strategy(config: &Field<'_>) -> FieldResult<Repeats> {
     let run = config.at("runStrategy");
     let min = run.at("minSecondsBetweenRuns").seconds()?.unwrap_or_default();
     let max = run.at("maxSecondsBetweenRuns").seconds()?.unwrap_or(Duration::from_secs(300));

@@ -8,7 +8,7 @@ use super::{actions, repeats::Repeats};
 use crate::{
     draft::{Check, Draft, Fault, Item, Recovery},
     faults::{Pods, header, url, with},
-    source::{Field, Read},
+    source::{Field, FieldResult},
     text::{mapping, scalar, time},
 };
 
@@ -24,7 +24,7 @@ pub fn add(draft: &mut Draft, step: &Field<'_>, repeats: &mut Repeats) {
         "nodeAction" => actions::on_nodes(&settings, repeats),
         _ => Err(step
             .only_entry()
-            .map_or_else(|refusal| refusal, |(_, field)| field.refuse("recoup has no equivalent"))),
+            .map_or_else(|rejection| rejection, |(_, field)| field.reject("recoup has no equivalent"))),
     };
     let actions = settings.at("actions").items();
     let only_checks = !actions.is_empty()
@@ -32,7 +32,7 @@ pub fn add(draft: &mut Draft, step: &Field<'_>, repeats: &mut Repeats) {
     draft.add(step, key != "probeHTTP" && !only_checks, translated);
 }
 
-fn probe(probe: &Field<'_>) -> Read<Item> {
+fn probe(probe: &Field<'_>) -> FieldResult<Item> {
     let path = format!("/{}", probe.at("endpoint").text()?.unwrap_or_default().trim_start_matches('/'));
     let service = probe.at("target").at("service");
     let address = probe.at("target").at("url");
@@ -51,7 +51,7 @@ fn probe(probe: &Field<'_>) -> Read<Item> {
         is_https = service.at("protocol").text()?.as_deref() == Some("https");
         differences.push("recoup sends this request from every worker node.".to_owned());
         check.name = name.clone();
-        check.asks_for = (namespace, Some(name));
+        check.target = (namespace, Some(name));
     } else {
         check
             .settings
@@ -68,7 +68,7 @@ fn probe(probe: &Field<'_>) -> Read<Item> {
             &mut differences,
         ))
     });
-    let headers = headers.collect::<Read<Vec<_>>>()?;
+    let headers = headers.collect::<FieldResult<Vec<_>>>()?;
     let is_insecure = probe.at("insecure").flag()? == Some(true)
         && (is_https || address.value.as_str().is_some_and(|url| url.starts_with("https")));
     differences.extend(method.iter().map(|method| {
@@ -96,11 +96,11 @@ fn probe(probe: &Field<'_>) -> Read<Item> {
     Ok(with(check, &differences))
 }
 
-fn kubectl(settings: &Field<'_>) -> Read<Vec<Item>> {
+fn kubectl(settings: &Field<'_>) -> FieldResult<Vec<Item>> {
     let payload = settings.at("payload");
     let objects = parse_manifests("", &payload.text()?.unwrap_or_default(), check_manifest);
     let objects = objects.map_err(|error| {
-        payload.refuse(error.0.first().map(|one| one.message.clone()).unwrap_or_default())
+        payload.reject(error.0.first().map(|one| one.message.clone()).unwrap_or_default())
     })?;
     let stays = settings.at("autoDelete").flag()? == Some(false);
     // recoup needs no kubectl, and uses the kubeconfig's proxy.
@@ -109,7 +109,7 @@ fn kubectl(settings: &Field<'_>) -> Read<Vec<Item>> {
         _ if objects.is_empty() => Ok(Vec::new()),
         "apply" if objects.iter().any(|object| object["kind"] == "Secret") => {
             Err(payload
-                .refuse("recoup does not copy Secrets into a suite (apply the manifests with `files`)"))
+                .reject("recoup does not copy Secrets into a suite (apply the manifests with `files`)"))
         }
         "apply" => {
             let item = Item::from(Fault { key: "apply", objects, ..Fault::default() });
@@ -131,16 +131,16 @@ fn kubectl(settings: &Field<'_>) -> Read<Vec<Item>> {
                 Item::from(fault).differs(true, "recoup recreates the object at the end of the experiment.")
             })
             .collect()),
-        _ => Err(settings.at("action").refuse("expected `apply` or `delete`")),
+        _ => Err(settings.at("action").reject("expected `apply` or `delete`")),
     }
 }
 
-fn clone(settings: &Field<'_>) -> Read<Item> {
+fn clone(settings: &Field<'_>) -> FieldResult<Item> {
     let source = settings.at("source").at("deployment");
     let namespace = source.at("namespace").required()?;
     let name = source.at("name").required()?;
     let only = |list: Field<'_>| {
-        list.refuse("recoup supports only clones with a single toxiproxy `latency` toxic on one port")
+        list.reject("recoup supports only clones with a single toxiproxy `latency` toxic on one port")
     };
     let mutations = settings.at("mutations");
     let toxics = |mutation: &Field<'_>| mutation.at("toxiproxy").at("toxics").items().len();
@@ -161,7 +161,7 @@ fn clone(settings: &Field<'_>) -> Read<Item> {
         .required()?
         .trim_start_matches("auto")
         .parse()
-        .map_err(|_| proxy.refuse("expected a container port"))?;
+        .map_err(|_| proxy.reject("expected a container port"))?;
     let fields = vec![
         ("deployment", scalar(&format!("{namespace}/{name}"))),
         ("replicas", settings.at("replicas").count()?.unwrap_or(1).to_string()),

@@ -19,12 +19,12 @@ const REACTION: Duration = Duration::from_secs(2);
 /// How long to distrust the pod status after an API outage or a container restart. The kubelet takes up to 10
 /// s to report its pods after an outage, and a crash-looping container looks ready for a moment after each
 /// start.
-const DOUBT: Duration = Duration::from_secs(12);
+const STALE_STATUS: Duration = Duration::from_secs(12);
 /// The minimum time that recoup waits for the application to recover on a healthy cluster.
-const PATIENCE: Duration = Duration::from_secs(120);
+const RECOVERY_TIMEOUT: Duration = Duration::from_secs(120);
 /// The time allowed for a container to become ready after its back-off, and for a StatefulSet to replace an
 /// outdated pod.
-const LAST_CHANCE: Duration = Duration::from_secs(30);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// The kubelet's maximum restart back-off. See `MaxContainerBackOff` in
 /// <https://github.com/kubernetes/kubernetes/blob/master/pkg/kubelet/apis/config/v1beta1/defaults.go>.
 const BACK_OFF: Duration = Duration::from_secs(300);
@@ -45,10 +45,10 @@ pub struct History {
     unready_before: usize,
     is_disturbed: bool,
     /// The reported state may be misleading until this time.
-    in_doubt: Offset,
+    unreliable_until: Offset,
     /// Whether this is the first pass of a trial in a check. The first pass waits less, because later trials
     /// would reveal a crash-looping container.
-    is_screening: bool,
+    is_first_pass: bool,
 }
 
 /// A part of the application whose ready pods are below both its count in the baseline and its desired
@@ -73,24 +73,24 @@ impl History {
                     let earlier = |pod: &ApplicationPod| last.pods.iter().find(|old| old.uid == pod.uid);
                     state.pods.iter().any(|pod| pod.restarts > earlier(pod).map_or(0, |old| old.restarts))
                 };
-                let is_doubtful =
+                let is_unreliable =
                     self.states.last().is_some_and(|(_, last)| last.as_ref().is_none_or(has_restarted));
-                let doubt = match (self.is_screening, is_doubtful) {
+                let settling_time = match (self.is_first_pass, is_unreliable) {
                     (true, false) => Duration::ZERO,
                     (true, true) | (false, false) => REACTION,
-                    (false, true) => DOUBT,
+                    (false, true) => STALE_STATUS,
                 };
-                self.in_doubt = self.in_doubt.max(at.plus(doubt));
+                self.unreliable_until = self.unreliable_until.max(at.plus(settling_time));
                 self.states.push((*at, Some(state.clone())));
             }
             Event::ApplicationUnseen { why, forbidden } => {
                 self.failure = Some((why.clone(), *forbidden));
                 self.states.push((*at, None));
             }
-            Event::ExperimentStarted { plan } => self.is_screening = plan.screening.is_some(),
+            Event::ExperimentStarted { plan } => self.is_first_pass = plan.first_pass.is_some(),
             Event::ApplicationChecked => self.checked = Some(*at),
             // The effects of an undo take a moment to appear in the pod status.
-            Event::Undone { .. } => self.in_doubt = self.in_doubt.max(at.plus(REACTION)),
+            Event::Undone { .. } => self.unreliable_until = self.unreliable_until.max(at.plus(REACTION)),
             Event::PhaseStarted { phase: Phase::Baseline } => self.before.clear(),
             Event::PhaseStarted { phase: Phase::Fault } => self.is_disturbed = true,
             _ => return,
@@ -144,7 +144,8 @@ impl History {
             let runs_on = |old: &ApplicationPod| {
                 after.pods.iter().any(|pod| pod.uid == old.uid && pod.restarts == old.restarts)
             };
-            (from.minus(REACTION)..=shown_by.plus(DOUBT)).contains(&at) && !before.pods.iter().all(runs_on)
+            (from.minus(REACTION)..=shown_by.plus(STALE_STATUS)).contains(&at)
+                && !before.pods.iter().all(runs_on)
         })
     }
 
@@ -161,7 +162,7 @@ impl History {
     /// The parts of the application that have too few ready pods in `state`.
     pub(crate) fn shortfalls<'a>(&self, state: &'a ApplicationState) -> Vec<Shortfall<'a>> {
         let each = state.parts.iter().filter_map(|part| {
-            let needed = part.wanted.unwrap_or(u32::MAX).min(*self.before.get(&part.object)?);
+            let needed = part.desired.unwrap_or(u32::MAX).min(*self.before.get(&part.object)?);
             let others = state.pods_of(&part.object).filter(|pod| pod.status != PodStatus::Ready);
             let pod = others.max_by_key(|pod| (pod.outdated, pod.status.is_unready(), pod.restarts));
             (part.ready < needed).then_some(Shortfall { part, needed, pod })
@@ -180,46 +181,48 @@ impl History {
         })
     }
 
-    fn is_whole(&self, now: Offset) -> bool {
-        now >= self.in_doubt && self.now().is_some_and(|state| self.shortfalls(state).is_empty())
+    fn is_healthy(&self, now: Offset) -> bool {
+        now >= self.unreliable_until && self.now().is_some_and(|state| self.shortfalls(state).is_empty())
     }
 
     /// Whether the application has settled: it is healthy, and no pod is starting or terminating.
-    pub fn is_at_rest(&self, now: Offset) -> bool {
-        !self.is_known() || (self.is_whole(now) && self.has_pods_at_rest(now))
+    pub fn is_settled(&self, now: Offset) -> bool {
+        !self.is_known() || (self.is_healthy(now) && self.has_settled_pods(now))
     }
 
     /// Whether the application's pods have settled, regardless of the status of its custom resources.
-    pub fn has_pods_at_rest(&self, now: Offset) -> bool {
+    pub fn has_settled_pods(&self, now: Offset) -> bool {
         let are_ready = |state: &ApplicationState| {
             let lacks_pods =
                 |shortfall: &Shortfall<'_>| shortfall.part.problem.is_none() || shortfall.pod.is_some();
             unready(state) <= self.unready_before && !self.shortfalls(state).iter().any(lacks_pods)
         };
         !self.is_known()
-            || (now >= self.in_doubt && self.now().is_some_and(are_ready) && !self.has_terminating_pod())
+            || (now >= self.unreliable_until
+                && self.now().is_some_and(are_ready)
+                && !self.has_terminating_pod())
     }
 
     /// Whether the application is healthy, or further waiting is pointless. `since` is the time from which
     /// the cluster has been healthy and free of faults.
     pub fn is_decided(&self, since: Offset, now: Offset) -> bool {
         let waited = now.since(since);
-        if !self.is_known() || self.is_whole(now) || waited >= BACK_OFF + LAST_CHANCE {
+        if !self.is_known() || self.is_healthy(now) || waited >= BACK_OFF + STARTUP_TIMEOUT {
             return true;
         }
-        let Some(state) = self.now() else { return waited >= PATIENCE };
+        let Some(state) = self.now() else { return waited >= RECOVERY_TIMEOUT };
         // Wait until a container that exited during the fault has restarted once on the healthy cluster.
         let had_its_chance = |pod: &ApplicationPod| {
             let own = || self.pods().filter(|(_, one)| one.uid == pod.uid);
             let then = own().take_while(|(at, _)| *at <= since).last().map_or(0, |(_, one)| one.restarts);
             match own().find(|(_, one)| one.restarts > then) {
-                Some((at, _)) => now.since(at) >= LAST_CHANCE,
+                Some((at, _)) => now.since(at) >= STARTUP_TIMEOUT,
                 None => pod.status != PodStatus::BackOff,
             }
         };
         self.shortfalls(state).iter().any(|one| match one.pod {
-            Some(pod) if pod.outdated => waited >= LAST_CHANCE,
-            pod => waited >= PATIENCE && pod.is_none_or(had_its_chance),
+            Some(pod) if pod.outdated => waited >= STARTUP_TIMEOUT,
+            pod => waited >= RECOVERY_TIMEOUT && pod.is_none_or(had_its_chance),
         })
     }
 }

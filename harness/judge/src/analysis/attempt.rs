@@ -9,7 +9,7 @@ use recoup_model::{
 
 /// The result of an attempt.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Outcome {
+pub enum AttemptStatus {
     /// The response arrived in time.
     Good(Arc<Observed>),
     /// The response arrived after the stream's `slow` threshold.
@@ -36,7 +36,7 @@ pub struct Attempt {
     /// ([`Observation::is_sequential`](recoup_model::cluster::observation::Observation::is_sequential)). An
     /// operation has no result while it runs.
     pub operation: bool,
-    pub outcome: Outcome,
+    pub outcome: AttemptStatus,
     /// The error message. Only streams that the suite declares keep it.
     pub error: Option<Arc<str>>,
 }
@@ -73,24 +73,24 @@ impl Attempt {
     /// Whether the attempt timed out only because observation ended. `last` is the latest send time that
     /// leaves enough time for a response.
     pub(crate) fn cut_off(&self, last: Offset) -> bool {
-        self.sent > last && self.outcome == Outcome::Bad(FailureClass::Timeout)
+        self.sent > last && self.outcome == AttemptStatus::Bad(FailureClass::Timeout)
     }
 
     /// Whether the response arrived in time.
     pub fn good(&self) -> bool {
-        matches!(self.outcome, Outcome::Good(_))
+        matches!(self.outcome, AttemptStatus::Good(_))
     }
 
     /// Whether the attempt failed or was slow.
     pub(crate) fn bad(&self) -> bool {
-        matches!(self.outcome, Outcome::Bad(_) | Outcome::Slow(_))
+        matches!(self.outcome, AttemptStatus::Bad(_) | AttemptStatus::Slow(_))
     }
 
     /// The response, even if it was slow.
-    pub fn answer(&self) -> Option<&Observed> {
+    pub fn response(&self) -> Option<&Observed> {
         match &self.outcome {
-            Outcome::Good(answer) | Outcome::Slow(answer) => Some(answer),
-            Outcome::Bad(_) | Outcome::Lost => None,
+            AttemptStatus::Good(response) | AttemptStatus::Slow(response) => Some(response),
+            AttemptStatus::Bad(_) | AttemptStatus::Lost => None,
         }
     }
 }

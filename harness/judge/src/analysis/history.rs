@@ -27,7 +27,7 @@ pub(crate) struct Gap {
 
 /// An entry of a node's journal, on the run's clock.
 #[derive(Clone, Debug)]
-pub(crate) struct Logged {
+pub(crate) struct JournalEvent {
     pub at: Offset,
     pub source: ContainerRef,
     pub event: ContainerEvent,
@@ -44,7 +44,7 @@ pub struct History {
     pub(crate) gaps: BTreeMap<WatchTarget, Vec<Gap>>,
     pub(crate) inspections: BTreeMap<String, Vec<(Offset, NodeInspection)>>,
     /// The journal entries of each pod in chronological order, by the pod UID that its containers see.
-    journals: HashMap<String, Vec<Logged>>,
+    journals: HashMap<String, Vec<JournalEvent>>,
     /// The time and the pod UID of each container that recoup killed.
     pub(crate) crashes: Vec<(Offset, String)>,
     /// When the last `change` step finished.
@@ -71,7 +71,7 @@ impl History {
                 for entry in std::mem::take(&mut inspection.journal) {
                     let at = at.minus(Duration::from_micros(inspection.time.saturating_sub(entry.time)));
                     let journal = self.journals.entry(entry.source.uid.clone()).or_default();
-                    journal.push(Logged { at, source: entry.source, event: entry.event });
+                    journal.push(JournalEvent { at, source: entry.source, event: entry.event });
                 }
                 self.inspections.entry(node.clone()).or_default().push((at, inspection));
             }
@@ -208,12 +208,12 @@ impl History {
     }
 
     /// The journal entries that the containers of a pod wrote.
-    pub(crate) fn journal(&self, pod: Object<'_, Pod>) -> &[Logged] {
+    pub(crate) fn journal(&self, pod: Object<'_, Pod>) -> &[JournalEvent] {
         self.journals.get(pod.runtime_uid()).map_or(&[], Vec::as_slice)
     }
 
     /// The last version of each pod that has logged something, with its journal.
-    pub(crate) fn journals(&self) -> impl Iterator<Item = (Object<'_, Pod>, &[Logged])> {
+    pub(crate) fn journals(&self) -> impl Iterator<Item = (Object<'_, Pod>, &[JournalEvent])> {
         let pods = self.tracks_of(Resource::Pod).filter_map(|track| track.all::<Pod>().next_back());
         pods.map(|pod| (pod, self.journal(pod))).filter(|(_, journal)| !journal.is_empty())
     }

@@ -10,7 +10,7 @@ use recoup_model::{
 };
 
 use super::{
-    attempt::{Attempt, Outcome},
+    attempt::{Attempt, AttemptStatus},
     outage::{outages, outages_since, resolution},
     states,
     timeline::{BoundedTime, MilestoneOutcome, Series, Timeline},
@@ -38,7 +38,7 @@ pub(crate) fn find(timeline: &Timeline, milestone: &Milestone) -> Result<Milesto
         When::Stable(pattern) => slowest(timeline, pattern, since, fault, |series, outages| {
             stable(series, outages, timeline.plan.stable.0)
         }),
-        When::LastWrongAnswer(pattern) => last_wrong_answer(timeline, pattern, step, fault),
+        When::LastWrongAnswer(pattern) => last_wrong_response(timeline, pattern, step, fault),
         When::NewHolder(lease) => states::new_holder(timeline, lease, fault),
         When::NewLeader => states::new_leader(timeline, fault),
         When::NoLeader => states::no_leader(timeline, fault),
@@ -181,7 +181,7 @@ fn stable(series: &Series, outages: &[Outage], window: Duration) -> Option<Bound
 
 /// The time of the last response from a wrong pod. The streams must then have been observed for a full
 /// stability window.
-fn last_wrong_answer(
+fn last_wrong_response(
     timeline: &Timeline,
     pattern: &Pattern,
     step: u32,
@@ -190,7 +190,7 @@ fn last_wrong_answer(
     let matching = timeline.require_from(pattern, step)?;
     let attempts = || matching.iter().flat_map(|series| &series.attempts);
     let wrong = |attempt: &&Attempt| {
-        attempt.outcome == Outcome::Bad(FailureClass::Misrouted) && attempt.sent >= fault.low
+        attempt.outcome == AttemptStatus::Bad(FailureClass::Misrouted) && attempt.sent >= fault.low
     };
     let Some(last) = attempts().filter(wrong).max_by_key(|attempt| attempt.done) else {
         return Ok(not_seen(timeline, &matching, fault));
@@ -230,8 +230,9 @@ fn deleted(timeline: &Timeline, step: u32) -> Result<MilestoneOutcome, MissingDa
     };
     let mut traces = timeline.steps.range(step..).filter(|(n, _)| !kills(**n)).map(|(_, trace)| trace);
     let trace = traces.find(|trace| !trace.deletions.is_empty()).ok_or(MissingData::NoPodRemoval)?;
-    let granted = trace.deletions.values().map(|answers| answers.iter().find(|one| one.refused.is_none()));
+    let granted =
+        trace.deletions.values().map(|responses| responses.iter().find(|one| one.refused.is_none()));
     let last =
         granted.collect::<Option<Vec<_>>>().and_then(|all| all.into_iter().max_by_key(|one| one.time.at));
-    Ok(last.map_or(MilestoneOutcome::Never, |answer| MilestoneOutcome::At(answer.time)))
+    Ok(last.map_or(MilestoneOutcome::Never, |response| MilestoneOutcome::At(response.time)))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use recoup_model::{cluster::observation::Observation, result::Outage, time::Offset};
 
-use super::{attempt::Outcome, observer_stall::prober_node, timeline::Timeline};
+use super::{attempt::AttemptStatus, observer_stall::prober_node, timeline::Timeline};
 
 /// The number of lost attempts that indicates a stalled prober. One or two attempts may be lost in transit.
 const LOST: usize = 3;
@@ -13,7 +13,7 @@ const LOST: usize = 3;
 /// Describes an untargeted node whose prober lost all of its attempts throughout `outage`, if there is such a
 /// node.
 pub(crate) fn stalled_node(timeline: &Timeline, outage: &Outage) -> Option<String> {
-    let hit = timeline.targets();
+    let targeted = timeline.targets();
     let mut lost: BTreeMap<&str, Vec<(Offset, Offset)>> = BTreeMap::new();
     for series in &timeline.series {
         // If the node has no canary pod, pod-to-pod attempts are lost although the prober responds.
@@ -21,11 +21,11 @@ pub(crate) fn stalled_node(timeline: &Timeline, outage: &Outage) -> Option<Strin
             continue;
         }
         let Some(node) = prober_node(&series.stream.observation) else { continue };
-        let attempts = series.attempts.iter().filter(|attempt| attempt.outcome == Outcome::Lost);
+        let attempts = series.attempts.iter().filter(|attempt| attempt.outcome == AttemptStatus::Lost);
         let meanwhile = attempts.filter(|a| a.sent <= outage.end_low && a.done >= outage.from);
         lost.entry(node).or_default().extend(meanwhile.map(|attempt| (attempt.sent, attempt.done)));
     }
-    lost.retain(|node, spans| spans.len() >= LOST && !hit.iter().any(|hit| hit == node));
+    lost.retain(|node, spans| spans.len() >= LOST && !targeted.iter().any(|targeted| targeted == node));
     let (node, spans) = lost.into_iter().find(|(_, spans)| covered(spans, outage.from, outage.end_low))?;
     Some(format!(
         "{node} stalled completely at that time, although no fault targeted it: recoup's prober pod on \

@@ -9,7 +9,7 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-use super::attempt::{Attempt, Outcome};
+use super::attempt::{Attempt, AttemptStatus};
 
 /// The stalls of the recoup process, and the number of attempts that they invalidated.
 #[derive(Clone, Debug, Default)]
@@ -28,15 +28,15 @@ impl Stalls {
     pub(crate) fn apply(&mut self, attempt: &mut Attempt, rate: &Rate) {
         attempt.stalled = self.within(attempt.sent, attempt.done);
         let discard = match &attempt.outcome {
-            Outcome::Slow(_) => rate.slow.is_some_and(|slow| attempt.response_time() <= slow.0),
-            Outcome::Bad(FailureClass::Timeout) => {
+            AttemptStatus::Slow(_) => rate.slow.is_some_and(|slow| attempt.response_time() <= slow.0),
+            AttemptStatus::Bad(FailureClass::Timeout) => {
                 attempt.done.since(attempt.sent) >= rate.timeout.0
                     && attempt.response_time() <= rate.timeout.0 / 2
             }
-            Outcome::Good(_) | Outcome::Bad(_) | Outcome::Lost => false,
+            AttemptStatus::Good(_) | AttemptStatus::Bad(_) | AttemptStatus::Lost => false,
         };
         if discard {
-            attempt.outcome = Outcome::Lost;
+            attempt.outcome = AttemptStatus::Lost;
             self.discarded += 1;
         }
     }

@@ -23,7 +23,7 @@ use std::{cell::LazyCell, collections::BTreeMap, sync::Arc, time::Duration};
 
 use recoup_model::{cluster::observation::FailureClass, result::Outage, time::Offset};
 
-use super::attempt::{Attempt, Outcome};
+use super::attempt::{Attempt, AttemptStatus};
 
 /// A response that takes three median response times plus this margin was delayed by more than connection
 /// setup.
@@ -51,7 +51,8 @@ pub(crate) fn longest_since(attempts: &[Attempt], moment: Offset, end: Offset) -
 
 /// Like [`outages`], but an attempt for which `ends` is true is the last of its outage.
 fn outages_until(attempts: &[Attempt], ends: fn(&Attempt) -> bool) -> Vec<Outage> {
-    let counted: Vec<&Attempt> = attempts.iter().filter(|attempt| attempt.outcome != Outcome::Lost).collect();
+    let counted: Vec<&Attempt> =
+        attempts.iter().filter(|attempt| attempt.outcome != AttemptStatus::Lost).collect();
     let usual = LazyCell::new(|| median(&counted));
     let mut all = Vec::new();
     let mut start = 0;
@@ -69,12 +70,14 @@ fn outages_until(attempts: &[Attempt], ends: fn(&Attempt) -> bool) -> Vec<Outage
 /// threshold is higher. A completed operation always closes its outage, so the durations of consecutive slow
 /// operations are not added up.
 pub fn outages_beyond(attempts: &[Attempt], longest: Duration) -> Vec<Outage> {
-    let completed = |attempt: &Attempt| attempt.operation && attempt.answer().is_some();
+    let completed = |attempt: &Attempt| attempt.operation && attempt.response().is_some();
     if attempts.iter().all(|attempt| !attempt.good() || attempt.response_time() <= longest) {
         return outages_until(attempts, completed);
     }
     let others = with_outcomes(attempts, |attempt| match &attempt.outcome {
-        Outcome::Good(answer) if attempt.response_time() > longest => Outcome::Slow(Arc::clone(answer)),
+        AttemptStatus::Good(response) if attempt.response_time() > longest => {
+            AttemptStatus::Slow(Arc::clone(response))
+        }
         other => other.clone(),
     });
     outages_until(&others, completed)
@@ -82,16 +85,16 @@ pub fn outages_beyond(attempts: &[Attempt], longest: Duration) -> Vec<Outage> {
 
 /// Like [`outages`], but slow responses count as good. Timeouts of attempts that were sent after `last` are
 /// ignored, because the end of observation caused them.
-pub(crate) fn outages_unanswered(attempts: &[Attempt], last: Offset) -> Vec<Outage> {
+pub(crate) fn outages_without_response(attempts: &[Attempt], last: Offset) -> Vec<Outage> {
     let others = with_outcomes(attempts, |attempt| match &attempt.outcome {
-        Outcome::Slow(answer) => Outcome::Good(Arc::clone(answer)),
-        _ if attempt.cut_off(last) => Outcome::Lost,
+        AttemptStatus::Slow(response) => AttemptStatus::Good(Arc::clone(response)),
+        _ if attempt.cut_off(last) => AttemptStatus::Lost,
         other => other.clone(),
     });
     outages(&others)
 }
 
-fn with_outcomes(attempts: &[Attempt], outcome: impl Fn(&Attempt) -> Outcome) -> Vec<Attempt> {
+fn with_outcomes(attempts: &[Attempt], outcome: impl Fn(&Attempt) -> AttemptStatus) -> Vec<Attempt> {
     attempts.iter().map(|attempt| Attempt { outcome: outcome(attempt), ..attempt.clone() }).collect()
 }
 
@@ -106,7 +109,7 @@ fn took(attempt: &Attempt) -> Duration {
 
 /// Whether the attempt was slow or timed out, as opposed to failing immediately.
 fn hung(attempt: &Attempt) -> bool {
-    matches!(attempt.outcome, Outcome::Bad(FailureClass::Timeout) | Outcome::Slow(_))
+    matches!(attempt.outcome, AttemptStatus::Bad(FailureClass::Timeout) | AttemptStatus::Slow(_))
 }
 
 fn middle(a: Offset, b: Offset) -> Offset {
@@ -117,12 +120,12 @@ fn outage(before: &[&Attempt], bad: &[&Attempt], after: &[&Attempt], usual: Dura
     let first = bad.first().map_or(Offset(0), |attempt| attempt.sent);
     // Only an attempt that completed before the first bad attempt was sent proves that the service was still
     // up.
-    let last_good = before.iter().rev().find(|attempt| attempt.done <= first && attempt.answer().is_some());
+    let last_good = before.iter().rev().find(|attempt| attempt.done <= first && attempt.response().is_some());
     let start_low = last_good.map_or(Offset(0), |attempt| attempt.up_until());
     let start_high = bad.iter().map(|attempt| attempt.down_from()).min().unwrap_or(first);
     let end_low = bad.iter().map(|attempt| attempt.down_until()).max().unwrap_or(first).max(start_low);
     // Attempts overlap, so a later attempt may complete first. The last slow response also proves recovery.
-    let mut to = bad.last().filter(|attempt| attempt.answer().is_some()).map(|attempt| attempt.done);
+    let mut to = bad.last().filter(|attempt| attempt.response().is_some()).map(|attempt| attempt.done);
     let mut first_good: Option<&Attempt> = None;
     for attempt in after.iter().take_while(|attempt| attempt.good()) {
         if to.is_some_and(|to| attempt.sent >= to) {
@@ -148,7 +151,7 @@ fn outage(before: &[&Attempt], bad: &[&Attempt], after: &[&Attempt], usual: Dura
     let mut counts: BTreeMap<String, u64> = BTreeMap::new();
     for attempt in bad {
         let reason = match &attempt.outcome {
-            Outcome::Bad(class) => class.to_string(),
+            AttemptStatus::Bad(class) => class.to_string(),
             _ => Outage::SLOW.to_owned(),
         };
         *counts.entry(reason).or_default() += 1;
@@ -175,7 +178,7 @@ fn outage(before: &[&Attempt], bad: &[&Attempt], after: &[&Attempt], usual: Dura
 fn usual_error(bad: &[&Attempt], reason: &str) -> Option<String> {
     let mut counts: BTreeMap<&str, usize> = BTreeMap::new();
     for attempt in bad {
-        if let (Some(error), Outcome::Bad(class)) = (&attempt.error, &attempt.outcome)
+        if let (Some(error), AttemptStatus::Bad(class)) = (&attempt.error, &attempt.outcome)
             && class.to_string() == reason
         {
             *counts.entry(error).or_default() += 1;
@@ -192,8 +195,8 @@ fn likely_end(bad: &[&Attempt], good: Option<&Attempt>, to: Offset, usual: Durat
     // A queued request completes one median response time after the service recovers.
     let back = to.minus(usual);
     let Some(good) = good else { return Some(back) };
-    if answered_together(bad, good, usual) {
-        let late = bad.iter().filter(|one| one.answer().is_some() && one.done >= last.sent.plus(usual));
+    if responded_together(bad, good, usual) {
+        let late = bad.iter().filter(|one| one.response().is_some() && one.done >= last.sent.plus(usual));
         let first = late.map(|one| one.done).min().unwrap_or(to);
         return Some(first.min(to).minus(usual));
     }
@@ -213,13 +216,13 @@ fn likely_end(bad: &[&Attempt], good: Option<&Attempt>, to: Offset, usual: Durat
 /// Whether the late responses arrived together with each other or with the first good response, although the
 /// requests were sent at different times. A recovered service handles its queued requests in any order, which
 /// takes a moment.
-fn answered_together(bad: &[&Attempt], good: &Attempt, usual: Duration) -> bool {
-    let Some((last, before)) = bad.split_last().filter(|(last, _)| last.answer().is_some()) else {
+fn responded_together(bad: &[&Attempt], good: &Attempt, usual: Duration) -> bool {
+    let Some((last, before)) = bad.split_last().filter(|(last, _)| last.response().is_some()) else {
         return false;
     };
     let apart = |one: Offset, other: Offset| one.since(other).max(other.since(one));
     let near = |one: &Attempt, other: &Attempt| {
-        one.answer().is_some() && apart(one.done, other.done) * 2 <= apart(one.sent, other.sent)
+        one.response().is_some() && apart(one.done, other.done) * 2 <= apart(one.sent, other.sent)
     };
     let at_once = last.done <= good.done.plus(usual.max(TOGETHER));
     at_once || near(last, good) || before.last().is_some_and(|one| near(one, last))
@@ -244,7 +247,7 @@ pub fn resolution(attempts: &[Attempt], from: Offset, to: Offset) -> Duration {
 
 /// The longest period between `from` and `to` in which no valid attempt was in flight.
 pub(crate) fn unseen(attempts: &[Attempt], from: Offset, to: Offset) -> Duration {
-    let counted = attempts.iter().filter(|attempt| attempt.outcome != Outcome::Lost);
+    let counted = attempts.iter().filter(|attempt| attempt.outcome != AttemptStatus::Lost);
     let mut longest = Duration::ZERO;
     let mut known = from;
     for attempt in counted.skip_while(|attempt| attempt.done < from).take_while(|attempt| attempt.sent < to) {

@@ -29,7 +29,7 @@ pub enum Edge {
 #[derive(Clone, Debug, Default)]
 pub struct OutageDetector {
     calm: Duration,
-    last_answered: Option<Offset>,
+    last_responded: Option<Offset>,
     open: Option<OpenOutage>,
 }
 
@@ -46,14 +46,14 @@ impl OutageDetector {
     }
 
     /// When the latest successful attempt was sent.
-    pub fn last_answered(&self) -> Option<Offset> {
-        self.last_answered
+    pub fn last_responded(&self) -> Option<Offset> {
+        self.last_responded
     }
 
     /// Adds a sample. Ignores samples that recoup could not measure.
     pub fn push(&mut self, sample: &Sample) -> Option<Edge> {
         // A later attempt may have succeeded while this attempt hung.
-        let is_overtaken = Some(sample.sent) < self.last_answered;
+        let is_overtaken = Some(sample.sent) < self.last_responded;
         match (&sample.failure, &mut self.open) {
             (Some(failure), _) if failure.class == FailureClass::Observer => None,
             (Some(_), None) if is_overtaken => None,
@@ -67,7 +67,7 @@ impl OutageDetector {
                 None
             }
             (None, open) => {
-                self.last_answered = self.last_answered.max(Some(sample.sent));
+                self.last_responded = self.last_responded.max(Some(sample.sent));
                 open.take_if(|open| sample.done.since(*open.back.get_or_insert(sample.done)) >= self.calm)
                     .map(Edge::Ended)
             }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use recoup_model::{
     record::{
         event::{Event, Record},
-        request::{ClientLog, EndedBy, Exchange, RuleHit},
+        request::{ClientLog, EndedBy, Exchange, RuleMatch},
     },
     time::Offset,
 };
@@ -15,7 +15,7 @@ use recoup_model::{
 pub(crate) struct Requests {
     /// Each request with the time of its response, sorted by that time.
     pub(crate) exchanges: Vec<(Offset, Exchange)>,
-    pub(crate) hits: Vec<(Offset, RuleHit)>,
+    pub(crate) hits: Vec<(Offset, RuleMatch)>,
     /// By exchange ID: when a rule first matched the exchange, and the rule's step number.
     pub(crate) hit: BTreeMap<u64, (Offset, u32)>,
     /// By exchange ID: when a watch was closed, and by whom.
@@ -35,7 +35,7 @@ impl Requests {
         let at = record.at;
         match &record.event {
             Event::Requested(exchange) => self.exchanges.push((at, (**exchange).clone())),
-            Event::RuleHit(hit) => {
+            Event::RuleMatch(hit) => {
                 for id in &hit.ids {
                     self.hit.entry(*id).or_insert((at, hit.step));
                 }

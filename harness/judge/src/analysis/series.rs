@@ -10,7 +10,7 @@ use recoup_model::{
 };
 
 use super::{
-    attempt::{Attempt, Outcome},
+    attempt::{Attempt, AttemptStatus},
     observer_stall::Stalls,
 };
 
@@ -47,23 +47,23 @@ impl Series {
     /// were sent.
     pub fn push(&mut self, sample: &Sample, stalls: &mut Stalls) {
         let outcome = match &sample.failure {
-            Some(Failure { class: FailureClass::Observer, .. }) => Outcome::Lost,
+            Some(Failure { class: FailureClass::Observer, .. }) => AttemptStatus::Lost,
             // A failed scrape is only missing data. Other probes show whether the component is down.
-            Some(_) if matches!(self.stream.observation, Observation::Metrics { .. }) => Outcome::Lost,
-            Some(failure) => Outcome::Bad(failure.class),
+            Some(_) if matches!(self.stream.observation, Observation::Metrics { .. }) => AttemptStatus::Lost,
+            Some(failure) => AttemptStatus::Bad(failure.class),
             None => {
-                let answer = match (&sample.observed, &self.last) {
-                    (Some(answer), _) => Arc::new(answer.clone()),
+                let response = match (&sample.observed, &self.last) {
+                    (Some(response), _) => Arc::new(response.clone()),
                     (None, Some(last)) => Arc::clone(last),
                     (None, None) => Arc::new(Observed::Answered),
                 };
-                self.last = Some(Arc::clone(&answer));
+                self.last = Some(Arc::clone(&response));
                 let slow = self.stream.rate.slow.is_some_and(|slow| sample.done.since(sample.sent) > slow.0);
-                if slow { Outcome::Slow(answer) } else { Outcome::Good(answer) }
+                if slow { AttemptStatus::Slow(response) } else { AttemptStatus::Good(response) }
             }
         };
         let Sample { due, sent, done, .. } = *sample;
-        let late = sent.plus(self.stream.rate.patience());
+        let late = sent.plus(self.stream.rate.outage_threshold());
         let operation = self.stream.observation.is_sequential();
         let is_declared = matches!(self.stream.observation, Observation::Declared { .. });
         let error =

@@ -13,7 +13,7 @@ use super::{
         container_lists, declared_leases, lease_holders, leases, member_node, member_nodes, member_statuses,
         node_lists,
     },
-    timeline::{Timeline, answers},
+    timeline::{Timeline, responses},
 };
 
 /// The state of an item that is missing from one list but present in another.
@@ -55,7 +55,7 @@ pub(crate) fn state_rows(timeline: &Timeline) -> Vec<StateRow> {
     }
     for series in &timeline.series {
         let Observation::ApiRead { via, .. } = &series.stream.observation else { continue };
-        let certificates = answers(series).filter_map(|(_, done, answer)| match answer {
+        let certificates = responses(series).filter_map(|(_, done, response)| match response {
             Observed::Identified { certificate } => Some((done, certificate.clone())),
             _ => None,
         });
@@ -115,7 +115,7 @@ fn leaders(timeline: &Timeline) -> Vec<(Offset, String)> {
     let mut last: Vec<Option<Option<&str>>> = vec![None; count];
     let mut values = Vec::new();
     for status in &statuses {
-        last[status.member] = status.answer.map(|(leader, _)| leader);
+        last[status.member] = status.response.map(|(leader, _)| leader);
         let mut votes: BTreeMap<Option<&str>, usize> = BTreeMap::new();
         last.iter().flatten().for_each(|vote| *votes.entry(*vote).or_default() += 1);
         // A member reports no leader while it waits for an election, so any reported leader takes precedence.

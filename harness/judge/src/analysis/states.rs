@@ -8,11 +8,11 @@ use recoup_model::{
     time::Offset,
 };
 
-use super::timeline::{BoundedTime, MilestoneOutcome, Series, Timeline, answers};
+use super::timeline::{BoundedTime, MilestoneOutcome, Series, Timeline, responses};
 use crate::error::MissingData;
 
 /// When a request was sent, when its response arrived, and the content of the response.
-pub(crate) type Answer<T> = (Offset, Offset, T);
+pub(crate) type TimedResponse<T> = (Offset, Offset, T);
 
 /// The streams that read the Leases of the control plane, with the Lease names.
 pub(crate) fn leases(timeline: &Timeline) -> impl Iterator<Item = (&str, &Series)> {
@@ -29,8 +29,8 @@ pub(crate) fn declared_leases(timeline: &Timeline) -> impl Iterator<Item = (&str
 }
 
 /// The holders of the Lease, according to its stream.
-pub(crate) fn lease_holders(series: &Series) -> impl DoubleEndedIterator<Item = Answer<&str>> {
-    answers(series).filter_map(|(sent, done, answer)| match answer {
+pub(crate) fn lease_holders(series: &Series) -> impl DoubleEndedIterator<Item = TimedResponse<&str>> {
+    responses(series).filter_map(|(sent, done, response)| match response {
         Observed::Lease { holder, .. } => Some((sent, done, holder.as_str())),
         _ => None,
     })
@@ -54,10 +54,10 @@ impl Renewal<'_> {
 }
 
 /// Groups the responses of a Lease stream by renewal.
-pub(crate) fn renewals<'t>(answers: impl Iterator<Item = Answer<&'t Observed>>) -> Vec<Renewal<'t>> {
+pub(crate) fn renewals<'t>(responses: impl Iterator<Item = TimedResponse<&'t Observed>>) -> Vec<Renewal<'t>> {
     let mut all: Vec<Renewal<'t>> = Vec::new();
-    for (sent, done, answer) in answers {
-        let Observed::Lease { holder, renewed } = answer else { continue };
+    for (sent, done, response) in responses {
+        let Observed::Lease { holder, renewed } = response else { continue };
         match all.last_mut().filter(|now| now.holder == holder && now.renewed == renewed) {
             Some(now) => now.last = now.last.max(sent),
             None => all.push(Renewal { holder, renewed, first: done, last: sent }),
@@ -71,10 +71,10 @@ pub(crate) fn holders<'t>(
     timeline: &'t Timeline,
     lease: &str,
     fault: BoundedTime,
-) -> Result<(&'t str, Vec<Answer<&'t str>>), MissingData> {
+) -> Result<(&'t str, Vec<TimedResponse<&'t str>>), MissingData> {
     let mut read = leases(timeline).chain(declared_leases(timeline));
     let series = read.find(|(name, _)| *name == lease).map(|(_, series)| series);
-    let all: Vec<Answer<&str>> = series.into_iter().flat_map(lease_holders).collect();
+    let all: Vec<TimedResponse<&str>> = series.into_iter().flat_map(lease_holders).collect();
     let before = all.iter().rfind(|(_, done, holder)| *done <= fault.low && !holder.is_empty());
     let (.., before) = *before.ok_or_else(|| MissingData::NoHolderBefore { lease: lease.to_owned() })?;
     Ok((before, all.into_iter().filter(|(_, done, _)| *done > fault.low).collect()))
@@ -101,7 +101,7 @@ pub(crate) fn members(timeline: &Timeline) -> impl Iterator<Item = (&str, &Serie
 pub(crate) fn member_nodes(timeline: &Timeline) -> BTreeMap<&str, &str> {
     let mut nodes = BTreeMap::new();
     for (node, series) in members(timeline) {
-        nodes.extend(answers(series).filter_map(|(.., answer)| match answer {
+        nodes.extend(responses(series).filter_map(|(.., response)| match response {
             Observed::Member { id, .. } => Some((id.as_str(), node)),
             _ => None,
         }));
@@ -119,7 +119,7 @@ pub(crate) struct MemberStatus<'t> {
     pub(crate) sent: Offset,
     pub(crate) done: Offset,
     /// The leader that the member follows, if any, and the raft term. `None` if the member did not respond.
-    pub(crate) answer: Option<(Option<&'t str>, u64)>,
+    pub(crate) response: Option<(Option<&'t str>, u64)>,
 }
 
 /// The status of all members in the order of arrival, and the number of members.
@@ -132,7 +132,7 @@ pub(crate) fn member_statuses(timeline: &Timeline) -> (usize, Vec<MemberStatus<'
             member,
             sent: a.sent,
             done: a.done,
-            answer: match a.answer() {
+            response: match a.response() {
                 Some(Observed::Member { leader, term, .. }) => Some((leader.as_deref(), *term)),
                 _ => None,
             },
@@ -150,7 +150,7 @@ pub(crate) fn leader_before<'t>(
 ) -> Result<&'t str, MissingData> {
     let mut last = vec![None; count];
     for status in statuses.iter().filter(|status| status.done <= fault.low) {
-        if let Some((leader, _)) = status.answer {
+        if let Some((leader, _)) = status.response {
             last[status.member] = leader;
         }
     }
@@ -165,12 +165,12 @@ pub(crate) fn new_leader(timeline: &Timeline, fault: BoundedTime) -> Result<Mile
     let (count, statuses) = member_statuses(timeline);
     leader_before(count, &statuses, fault)?;
     let before = statuses.iter().filter(|status| status.done <= fault.low);
-    let before = before.filter_map(|status| status.answer.map(|(_, term)| term)).max().unwrap_or_default();
+    let before = before.filter_map(|status| status.response.map(|(_, term)| term)).max().unwrap_or_default();
     let mut follows: Vec<Option<(&str, u64)>> = vec![None; count];
     // Until when each member is known not to have followed a new leader.
     let mut not_yet = vec![fault.low; count];
     for status in statuses.iter().filter(|status| status.done > fault.low) {
-        follows[status.member] = status.answer.and_then(|(leader, term)| Some((leader?, term)));
+        follows[status.member] = status.response.and_then(|(leader, term)| Some((leader?, term)));
         let leader = follows[status.member].filter(|(_, term)| *term > before);
         if leader.is_some() && follows.iter().filter(|other| **other == leader).count() * 2 > count {
             // The election is complete when the last member of a majority follows the leader. The lower bound
@@ -179,7 +179,7 @@ pub(crate) fn new_leader(timeline: &Timeline, fault: BoundedTime) -> Result<Mile
             let low = not_yet.get(count / 2).copied().unwrap_or(fault.low);
             return Ok(MilestoneOutcome::At(BoundedTime { low: low.min(status.done), at: status.done }));
         }
-        if leader.is_none() && status.answer.is_some() {
+        if leader.is_none() && status.response.is_some() {
             not_yet[status.member] = status.sent.max(fault.low);
         }
     }
@@ -196,7 +196,7 @@ pub(crate) fn no_leader(timeline: &Timeline, fault: BoundedTime) -> Result<Miles
     let mut period = Duration::ZERO;
     let mut last = vec![fault.low; count];
     for status in &statuses {
-        knows[status.member] = status.answer.map(|(leader, _)| leader.is_some());
+        knows[status.member] = status.response.map(|(leader, _)| leader.is_some());
         if status.done <= fault.low {
             continue;
         }
@@ -219,30 +219,31 @@ pub(crate) fn caught_up(
     fault: BoundedTime,
     targets: &[String],
 ) -> Result<MilestoneOutcome, MissingData> {
-    let applied = |answer: &Observed| match answer {
+    let applied = |response: &Observed| match response {
         Observed::Member { applied, .. } => Some(*applied),
         _ => None,
     };
-    let hit: Vec<_> = members(timeline).filter(|(node, _)| targets.iter().any(|t| t == node)).collect();
-    if hit.is_empty() {
+    let targeted: Vec<_> = members(timeline).filter(|(node, _)| targets.iter().any(|t| t == node)).collect();
+    if targeted.is_empty() {
         return Err(MissingData::NoTargetMember);
     }
     let mut latest: Option<BoundedTime> = None;
-    for (node, series) in hit {
+    for (node, series) in targeted {
         let Some(lost) = series.attempts.iter().find(|a| a.bad() && a.done >= fault.low) else { continue };
-        let others =
-            || members(timeline).filter(|(other, _)| *other != node).flat_map(|(_, series)| answers(series));
+        let others = || {
+            members(timeline).filter(|(other, _)| *other != node).flat_map(|(_, series)| responses(series))
+        };
         let mut low = lost.sent.max(fault.low);
         let mut found = None;
         for attempt in series.attempts.iter().filter(|attempt| attempt.sent > lost.sent) {
-            if let Some(answer) = attempt.answer() {
+            if let Some(response) = attempt.response() {
                 let seen = others().filter(|(_, done, _)| *done <= attempt.sent);
-                if applied(answer) >= seen.filter_map(|(.., answer)| applied(answer)).max() {
+                if applied(response) >= seen.filter_map(|(.., response)| applied(response)).max() {
                     found = Some(BoundedTime { low, at: attempt.done });
                     break;
                 }
             }
-            if attempt.answer().is_some() || attempt.bad() {
+            if attempt.response().is_some() || attempt.bad() {
                 low = attempt.sent;
             }
         }
@@ -258,28 +259,28 @@ fn lists<'t, T>(
     timeline: &'t Timeline,
     observation: &Observation,
     list: fn(&Observed) -> Option<&Vec<T>>,
-) -> Vec<Answer<&'t [T]>> {
+) -> Vec<TimedResponse<&'t [T]>> {
     let series = timeline.series.iter().find(|series| series.stream.observation == *observation);
-    let answers = series.into_iter().flat_map(answers);
-    answers.filter_map(|(sent, done, answer)| Some((sent, done, list(answer)?.as_slice()))).collect()
+    let responses = series.into_iter().flat_map(responses);
+    responses.filter_map(|(sent, done, response)| Some((sent, done, list(response)?.as_slice()))).collect()
 }
 
-pub(crate) fn node_lists(timeline: &Timeline) -> Vec<Answer<&[NodeState]>> {
-    lists(timeline, &Observation::Nodes, |answer| match answer {
+pub(crate) fn node_lists(timeline: &Timeline) -> Vec<TimedResponse<&[NodeState]>> {
+    lists(timeline, &Observation::Nodes, |response| match response {
         Observed::Nodes(nodes) => Some(nodes),
         _ => None,
     })
 }
 
-pub(crate) fn pod_lists(timeline: &Timeline) -> Vec<Answer<&[PodState]>> {
-    lists(timeline, &Observation::Pods, |answer| match answer {
+pub(crate) fn pod_lists(timeline: &Timeline) -> Vec<TimedResponse<&[PodState]>> {
+    lists(timeline, &Observation::Pods, |response| match response {
         Observed::Pods(pods) => Some(pods),
         _ => None,
     })
 }
 
-pub(crate) fn container_lists(timeline: &Timeline) -> Vec<Answer<&[ContainerState]>> {
-    lists(timeline, &Observation::ControlPlane, |answer| match answer {
+pub(crate) fn container_lists(timeline: &Timeline) -> Vec<TimedResponse<&[ContainerState]>> {
+    lists(timeline, &Observation::ControlPlane, |response| match response {
         Observed::Containers(containers) => Some(containers),
         _ => None,
     })
@@ -287,10 +288,10 @@ pub(crate) fn container_lists(timeline: &Timeline) -> Vec<Answer<&[ContainerStat
 
 /// The time of the first response since `after` that meets the condition. The previous response is the lower
 /// bound.
-fn first<T>(answers: &[Answer<T>], after: Offset, holds: impl Fn(&T) -> bool) -> MilestoneOutcome {
+fn first<T>(responses: &[TimedResponse<T>], after: Offset, holds: impl Fn(&T) -> bool) -> MilestoneOutcome {
     let mut low = after;
-    for (sent, done, answer) in answers.iter().filter(|(_, done, _)| *done > after) {
-        if holds(answer) {
+    for (sent, done, response) in responses.iter().filter(|(_, done, _)| *done > after) {
+        if holds(response) {
             return MilestoneOutcome::At(BoundedTime { low: low.min(*done), at: *done });
         }
         low = low.max(*sent);
@@ -360,9 +361,9 @@ pub(crate) fn replaced(
     }
     let before = pods_before(timeline, fault)?;
     let serves = |pod: &&PodState| pod.serves();
-    let wanted = before.iter().filter(serves).count();
+    let expected = before.iter().filter(serves).count();
     Ok(first(&pod_lists(timeline), fault.low, |pods| {
         let is_new = |pod: &PodState| before.iter().all(|old| old.name != pod.name);
-        pods.iter().filter(serves).count() >= wanted && pods.iter().filter(serves).any(is_new)
+        pods.iter().filter(serves).count() >= expected && pods.iter().filter(serves).any(is_new)
     }))
 }

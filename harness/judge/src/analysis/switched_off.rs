@@ -67,14 +67,14 @@ fn is_replaced(all: &[Series], stops: &[Stop<'_>], series: &Series) -> bool {
 
 /// Whether a pattern for all worker nodes skips this stream. A pattern that selects a specific node, such as
 /// `@target`, never skips it.
-pub(super) fn is_left_out(all: &[Series], stops: &[Stop<'_>], pattern: &Pattern, series: &Series) -> bool {
+pub(super) fn is_skipped(all: &[Series], stops: &[Stop<'_>], pattern: &Pattern, series: &Series) -> bool {
     pattern.0.split_once('/').is_none_or(|(_, node)| node == "*") && is_replaced(all, stops, series)
 }
 
 /// A note that lists the streams that patterns for all worker nodes skip.
 pub(crate) fn describe(all: &[Series], stops: &[Stop<'_>]) -> Option<String> {
-    let left_out = all.iter().filter(|series| is_replaced(all, stops, series));
-    let names: Vec<&str> = left_out.map(|series| series.stream.name.as_str()).collect();
+    let skipped = all.iter().filter(|series| is_replaced(all, stops, series));
+    let names: Vec<&str> = skipped.map(|series| series.stream.name.as_str()).collect();
     (!names.is_empty()).then(|| {
         format!(
             "a fault stopped the worker node that sends {}, so `*` matches only the other worker nodes",

@@ -18,7 +18,7 @@ use recoup_model::{
         event::{ComponentWrite, Event, Phase, Record, RouteTime, SlowRequests, Stage, WatchEvent},
         load_slice::Slice,
         processors::Processors,
-        request::RuleHit,
+        request::RuleMatch,
     },
     result::RemarkKind,
     suite::Pattern,
@@ -38,8 +38,8 @@ use crate::error::MissingData;
 pub use super::series::Series;
 
 /// The responses of a series, each as its request time, response time and content.
-pub(crate) fn answers(series: &Series) -> impl DoubleEndedIterator<Item = (Offset, Offset, &Observed)> {
-    series.attempts.iter().filter_map(|a| a.answer().map(|answer| (a.sent, a.done, answer)))
+pub(crate) fn responses(series: &Series) -> impl DoubleEndedIterator<Item = (Offset, Offset, &Observed)> {
+    series.attempts.iter().filter_map(|a| a.response().map(|response| (a.sent, a.done, response)))
 }
 
 /// A point in time that is known only within bounds.
@@ -79,7 +79,7 @@ pub(crate) struct Injection {
 
 /// The response to a request to delete or evict pods.
 #[derive(Clone, Debug)]
-pub(crate) struct DeletionAnswer {
+pub(crate) struct DeletionResponse {
     /// The times of the request and the response.
     pub(crate) time: BoundedTime,
     pub(crate) refused: Option<Failure>,
@@ -87,7 +87,7 @@ pub(crate) struct DeletionAnswer {
 
 /// The recorded execution of a step.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Trace {
+pub(crate) struct StepTrace {
     pub(crate) description: String,
     pub(crate) targets: Vec<String>,
     pub(crate) started: Offset,
@@ -104,7 +104,7 @@ pub(crate) struct Trace {
     /// The component's processes at the end, by node.
     pub(crate) processes_after: Vec<(String, Vec<ProcessState>)>,
     /// The responses to the step's deletion or eviction requests, by the pods in the request.
-    pub(crate) deletions: BTreeMap<Vec<String>, Vec<DeletionAnswer>>,
+    pub(crate) deletions: BTreeMap<Vec<String>, Vec<DeletionResponse>>,
     /// When killed pods had been replaced.
     pub(crate) replaced: Option<BoundedTime>,
     /// When the evicted or deleted pods had terminated. `None` while recoup still waits for them.
@@ -117,7 +117,7 @@ pub(crate) struct Trace {
     pub(crate) restored: Option<Offset>,
 }
 
-impl Trace {
+impl StepTrace {
     /// The step's target nodes, or a single empty name if the step has none.
     fn sites(&self) -> Vec<String> {
         if self.targets.is_empty() { vec![String::new()] } else { self.targets.clone() }
@@ -144,7 +144,7 @@ pub struct Timeline {
     /// The attempts of each stream.
     pub series: Vec<Series>,
     pub(crate) phases: BTreeMap<Phase, Offset>,
-    pub(crate) steps: BTreeMap<u32, Trace>,
+    pub(crate) steps: BTreeMap<u32, StepTrace>,
     /// Health problems before the fault, or `None` if health was not checked.
     pub(crate) before: Option<Vec<String>>,
     /// Health problems after the undo, or `None` if health was not checked.
@@ -367,11 +367,11 @@ impl Timeline {
             Event::ProcessesAfterFault { step, node, processes } => {
                 self.trace(*step).processes_after.push((node.clone(), processes.clone()));
             }
-            Event::DeletionAnswered { step, pods, sent, refused } => {
+            Event::DeletionResponse { step, pods, sent, refused } => {
                 let trace = self.trace(*step);
-                let answer =
-                    DeletionAnswer { time: BoundedTime { low: *sent, at }, refused: refused.clone() };
-                trace.deletions.entry(pods.clone()).or_default().push(answer);
+                let response =
+                    DeletionResponse { time: BoundedTime { low: *sent, at }, refused: refused.clone() };
+                trace.deletions.entry(pods.clone()).or_default().push(response);
                 if refused.is_none() {
                     let node = String::new();
                     let processes = Vec::new();
@@ -387,7 +387,7 @@ impl Timeline {
             Event::ObjectsListed { stage: Stage::After, objects } => {
                 self.objects_after = Some(objects.clone())
             }
-            Event::RuleHit(hit) => self.add_hit(hit, at),
+            Event::RuleMatch(hit) => self.add_rule_match(hit, at),
             Event::RuleEnded { step } => {
                 let lasts = self.lasts(*step);
                 let trace = self.trace(*step);
@@ -417,7 +417,7 @@ impl Timeline {
 
     /// Records a match of a rule. For a rule with a duration, only the first match counts as an injection.
     /// For other rules, every match does.
-    fn add_hit(&mut self, hit: &RuleHit, at: Offset) {
+    fn add_rule_match(&mut self, hit: &RuleMatch, at: Offset) {
         if !hit.by.namespace.is_empty() && !self.signalled.contains(&hit.by.name) {
             self.signalled.push(hit.by.name.clone());
         }
@@ -429,7 +429,7 @@ impl Timeline {
         }
     }
 
-    fn trace(&mut self, step: u32) -> &mut Trace {
+    fn trace(&mut self, step: u32) -> &mut StepTrace {
         self.steps.entry(step).or_default()
     }
 
@@ -439,7 +439,7 @@ impl Timeline {
     }
 
     /// The steps that inject faults, with their numbers, and with their traces if they have started.
-    pub(crate) fn faults(&self) -> impl Iterator<Item = (u32, &Step, Option<&Trace>)> {
+    pub(crate) fn faults(&self) -> impl Iterator<Item = (u32, &Step, Option<&StepTrace>)> {
         let numbered = (1..).zip(&self.plan.steps);
         numbered.filter(|(_, step)| step.is_fault()).map(|(n, step)| (n, step, self.steps.get(&n)))
     }
@@ -457,7 +457,7 @@ impl Timeline {
     }
 
     /// The steps from which times are measured. A request load that accompanies another fault is excluded.
-    fn decisive(&self) -> impl Iterator<Item = (&Step, Option<&Trace>)> {
+    fn decisive(&self) -> impl Iterator<Item = (&Step, Option<&StepTrace>)> {
         let steps = &self.plan.steps;
         self.faults().filter(|(_, step, _)| counts(steps, step)).map(|(_, step, trace)| (step, trace))
     }
@@ -491,7 +491,7 @@ impl Timeline {
         let fitting =
             self.series.iter().filter(|series| pattern.fits(&series.stream.name, &targets, &others));
         let stops: Vec<Stop<'_>> = self.stops().collect();
-        fitting.filter(|series| !switched_off::is_left_out(&self.series, &stops, pattern, series)).collect()
+        fitting.filter(|series| !switched_off::is_skipped(&self.series, &stops, pattern, series)).collect()
     }
 
     /// Like [`Timeline::matching`], but requires at least one series.
@@ -549,7 +549,7 @@ impl Timeline {
     }
 
     /// True if a fault from which times are measured has a duration.
-    pub(crate) fn has_lasting_fault(&self) -> bool {
+    pub(crate) fn has_sustained_fault(&self) -> bool {
         self.decisive().any(|(step, _)| step.duration().is_some())
     }
 

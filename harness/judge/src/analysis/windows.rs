@@ -77,9 +77,9 @@ pub(crate) fn response_times(series: &Series, span: &WindowSpan) -> WindowResult
     let mut connects = Vec::new();
     let mut failed = 0_usize;
     for attempt in series.attempts.iter().filter(inside) {
-        if let Some(answer) = attempt.answer() {
+        if let Some(response) = attempt.response() {
             times.push(attempt.done.since(attempt.due));
-            if let Observed::Connected { after } = answer {
+            if let Observed::Connected { after } = response {
                 connects.push(*after);
             }
         } else if attempt.bad() {
@@ -92,15 +92,15 @@ pub(crate) fn response_times(series: &Series, span: &WindowSpan) -> WindowResult
         part: span.part,
         answered: times.len() as u64,
         failed: failed as u64,
-        percentiles: percentiles(&times, failed, series.stream.rate.patience()),
+        percentiles: percentiles(&times, failed, series.stream.rate.outage_threshold()),
         connect: connects.get(connects.len() / 2).copied(),
     }
 }
 
 /// The percentiles of the sorted response `times`. Failed attempts count as longer than every response time
-/// and than `patience`.
-fn percentiles(times: &[Duration], failed: usize, patience: Duration) -> Vec<Percentile> {
-    let beyond = times.last().copied().unwrap_or_default().max(patience);
+/// and than `timeout`.
+fn percentiles(times: &[Duration], failed: usize, timeout: Duration) -> Vec<Percentile> {
+    let beyond = times.last().copied().unwrap_or_default().max(timeout);
     let answered = times.iter().map(|time| Value::Exactly(time.as_secs_f64()));
     let failed = std::iter::repeat_n(Value::MoreThan(beyond.as_secs_f64()), failed);
     Percentile::all(&answered.chain(failed).collect::<Vec<_>>())
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_attempt_is_slower_than_any_answer_and_has_no_time() {
+    fn a_failed_attempt_is_slower_than_any_response_and_has_no_time() {
         let times: Vec<Duration> = (1..=95).map(Duration::from_millis).collect();
         let found = percentiles(&times, 5, Duration::from_secs(1));
         let estimates: Vec<(u128, bool)> = found.iter().map(|p| millis(p.estimate)).collect();

@@ -4,14 +4,14 @@
 //!
 //! Evidence is required only where the probes cannot miss it. Each file explains what its probes can miss.
 
-pub(crate) mod hit;
 mod load;
+pub(crate) mod node_fault;
 mod node_lease;
 pub(crate) mod quorum;
 mod roles;
 mod silence;
 
-use hit::Evidence;
+use node_fault::Evidence;
 
 use crate::analysis::timeline::Timeline;
 

@@ -19,10 +19,10 @@ use recoup_model::{
 };
 
 use super::{
-    hit::{Evidence, Hit, SETTLES, hits},
-    quorum::Loss,
+    node_fault::{Evidence, IN_FLIGHT_GRACE, NodeFault, node_faults},
+    quorum::QuorumLoss,
 };
-use crate::analysis::timeline::{Timeline, answers};
+use crate::analysis::timeline::{Timeline, responses};
 
 /// The kubelet renews its Lease after a quarter of `nodeLeaseDurationSeconds` (40 s), plus up to 4 % jitter.
 /// See <https://kubernetes.io/docs/reference/node/node-status/#heartbeats>.
@@ -64,22 +64,22 @@ fn stops_renewal(effect: &Effect, control_plane: bool) -> bool {
     }
 }
 
-pub(crate) fn stopped(timeline: &Timeline, losses: &[Loss]) -> Vec<Evidence> {
+pub(crate) fn stopped(timeline: &Timeline, losses: &[QuorumLoss]) -> Vec<Evidence> {
     let mut all = Vec::new();
-    for hit in hits(timeline) {
-        let control_plane = timeline.control_planes.contains(hit.node);
-        let long = hit.step.duration().is_some_and(|duration| duration.0 >= RENEWAL * 2);
-        let from = hit.since.plus(SETTLES);
-        let to = hit.until.unwrap_or(timeline.ended());
+    for node_fault in node_faults(timeline) {
+        let control_plane = timeline.control_planes.contains(node_fault.node);
+        let long = node_fault.step.duration().is_some_and(|duration| duration.0 >= RENEWAL * 2);
+        let from = node_fault.since.plus(IN_FLIGHT_GRACE);
+        let to = node_fault.until.unwrap_or(timeline.ended());
         let quorum_lost = losses.iter().any(|loss| loss.from < to && loss.to > from);
         if long
-            && hit.step.has(|effect| stops_renewal(effect, control_plane))
+            && node_fault.step.has(|effect| stops_renewal(effect, control_plane))
             && to.since(from) >= RENEWAL
             && !quorum_lost
-            && let Some((held, seen)) = check(timeline, &hit, from, to)
+            && let Some((held, seen)) = check(timeline, &node_fault, from, to)
         {
-            let check = format!("the kubelet on {} stopped renewing its Lease", hit.node);
-            all.push(Evidence { step: hit.number, check, held, seen });
+            let check = format!("the kubelet on {} stopped renewing its Lease", node_fault.node);
+            all.push(Evidence { step: node_fault.number, check, held, seen });
         }
     }
     all
@@ -88,11 +88,16 @@ pub(crate) fn stopped(timeline: &Timeline, losses: &[Loss]) -> Vec<Evidence> {
 /// Checks that the revision stayed the same between `from` and `to`, and changed at another time.
 ///
 /// Returns `None` if the Lease was never read. Without access to etcd, reading it requires RBAC permissions.
-fn check(timeline: &Timeline, hit: &Hit<'_>, from: Offset, to: Offset) -> Option<(bool, String)> {
-    let of_node = |o: &Observation| matches!(o, Observation::NodeLease { node } if node == hit.node);
+fn check(
+    timeline: &Timeline,
+    node_fault: &NodeFault<'_>,
+    from: Offset,
+    to: Offset,
+) -> Option<(bool, String)> {
+    let of_node = |o: &Observation| matches!(o, Observation::NodeLease { node } if node == node_fault.node);
     let series = timeline.series.iter().find(|series| of_node(&series.stream.observation))?;
-    let revisions: Vec<(Offset, Offset, u64)> = answers(series)
-        .filter_map(|(sent, done, answer)| match answer {
+    let revisions: Vec<(Offset, Offset, u64)> = responses(series)
+        .filter_map(|(sent, done, response)| match response {
             Observed::Renewed { revision } => Some((sent, done, *revision)),
             _ => None,
         })
@@ -103,17 +108,17 @@ fn check(timeline: &Timeline, hit: &Hit<'_>, from: Offset, to: Offset) -> Option
     let during: Vec<_> = revisions.iter().filter(|(sent, done, _)| *sent >= from && *done <= to).collect();
     // If one etcd member is down, every third attempt fails. At least half of the scheduled attempts still
     // succeed.
-    let wanted = to.since(from).as_micros() / series.stream.rate.period.0.as_micros().max(1) / 2;
-    if (during.len() as u128) < wanted.max(2) {
+    let expected = to.since(from).as_micros() / series.stream.rate.period.0.as_micros().max(1) / 2;
+    if (during.len() as u128) < expected.max(2) {
         return Some((false, format!("recoup read the Lease only {} times during the fault", during.len())));
     }
     let first = during[0].2;
     if let Some((_, done, other)) = during.iter().find(|(.., revision)| *revision != first) {
-        let later = Span(done.since(hit.began));
+        let later = Span(done.since(node_fault.began));
         let seen = format!("the Lease was renewed (revision {other}) within {later} after the injection");
         return Some((false, seen));
     }
-    let before: Vec<_> = revisions.iter().filter(|(_, done, _)| *done <= hit.began).collect();
+    let before: Vec<_> = revisions.iter().filter(|(_, done, _)| *done <= node_fault.began).collect();
     let renewed_before = before.windows(2).any(|pair| pair[0].2 != pair[1].2);
     let renewed_after = revisions.iter().any(|(_, done, revision)| *done > to && *revision > first);
     let watched = match (before.first(), before.last()) {
@@ -128,6 +133,6 @@ fn check(timeline: &Timeline, hit: &Hit<'_>, from: Offset, to: Offset) -> Option
         ));
     }
     let lasted = Span(to.since(from));
-    let answers = during.len();
-    Some((true, format!("the Lease stayed at revision {first} for {lasted} ({answers} reads)")))
+    let responses = during.len();
+    Some((true, format!("the Lease stayed at revision {first} for {lasted} ({responses} reads)")))
 }

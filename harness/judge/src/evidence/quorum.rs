@@ -17,18 +17,18 @@ use recoup_model::{
     time::Offset,
 };
 
-use super::hit::{Evidence, SETTLES, hits};
+use super::node_fault::{Evidence, IN_FLIGHT_GRACE, node_faults};
 use crate::analysis::{
-    attempt::Outcome,
+    attempt::AttemptStatus,
     timeline::{Series, Timeline},
 };
 
 /// The minimum number of write attempts per stream while quorum is lost.
-const ENOUGH: usize = 10;
+const MIN_SAMPLES: usize = 10;
 
 /// A time during which a majority of the members was down.
 #[derive(Clone, Debug)]
-pub(crate) struct Loss {
+pub(crate) struct QuorumLoss {
     /// The number of the step that stopped the last member that was needed for quorum.
     step: u32,
     pub(crate) from: Offset,
@@ -68,20 +68,20 @@ fn takes_member(effect: &Effect, control_plane: bool) -> bool {
 
 /// The periods in which a majority of the etcd members was down. Killed members that restart automatically do
 /// not count, because the time of their return is unknown.
-pub(crate) fn losses(timeline: &Timeline) -> Vec<Loss> {
+pub(crate) fn losses(timeline: &Timeline) -> Vec<QuorumLoss> {
     // Stops and returns in chronological order. A member that two steps stop is down until both are undone.
     let mut changes: Vec<(Offset, bool, u32, &str)> = Vec::new();
-    for hit in hits(timeline) {
-        let control_plane = timeline.control_planes.contains(hit.node);
-        if hit.step.has(|effect| takes_member(effect, control_plane)) {
-            let until = hit.until.unwrap_or(timeline.ended());
-            changes.push((hit.since, true, hit.number, hit.node));
-            changes.push((until.max(hit.since), false, hit.number, hit.node));
+    for node_fault in node_faults(timeline) {
+        let control_plane = timeline.control_planes.contains(node_fault.node);
+        if node_fault.step.has(|effect| takes_member(effect, control_plane)) {
+            let until = node_fault.until.unwrap_or(timeline.ended());
+            changes.push((node_fault.since, true, node_fault.number, node_fault.node));
+            changes.push((until.max(node_fault.since), false, node_fault.number, node_fault.node));
         }
     }
     changes.sort_by_key(|(at, stopped, ..)| (*at, *stopped));
     let mut stops: BTreeMap<&str, usize> = BTreeMap::new();
-    let mut losses: Vec<Loss> = Vec::new();
+    let mut losses: Vec<QuorumLoss> = Vec::new();
     let mut lost = false;
     for (at, stopped, step, node) in changes {
         let count = stops.entry(node).or_default();
@@ -89,7 +89,7 @@ pub(crate) fn losses(timeline: &Timeline) -> Vec<Loss> {
         let down = stops.values().filter(|count| **count > 0).count();
         let now = down * 2 >= timeline.control_planes.len() && down > 0;
         match (lost, now) {
-            (false, true) => losses.push(Loss { step, from: at, to: timeline.ended() }),
+            (false, true) => losses.push(QuorumLoss { step, from: at, to: timeline.ended() }),
             (true, false) => losses.iter_mut().last().into_iter().for_each(|loss| loss.to = at),
             _ => {}
         }
@@ -98,10 +98,10 @@ pub(crate) fn losses(timeline: &Timeline) -> Vec<Loss> {
     losses
 }
 
-pub(crate) fn lost(timeline: &Timeline, loss: &Loss) -> Evidence {
-    let probes = |wanted: fn(&Observation) -> bool| -> Vec<&Series> {
-        let series = timeline.series.iter().filter(|series| wanted(&series.stream.observation));
-        series.filter(|s| s.attempts.iter().any(|attempt| attempt.outcome != Outcome::Lost)).collect()
+pub(crate) fn lost(timeline: &Timeline, loss: &QuorumLoss) -> Evidence {
+    let probes = |expected: fn(&Observation) -> bool| -> Vec<&Series> {
+        let series = timeline.series.iter().filter(|series| expected(&series.stream.observation));
+        series.filter(|s| s.attempts.iter().any(|attempt| attempt.outcome != AttemptStatus::Lost)).collect()
     };
     let mut series = probes(|observation| matches!(observation, Observation::EtcdPut { .. }));
     if series.is_empty() {
@@ -111,16 +111,16 @@ pub(crate) fn lost(timeline: &Timeline, loss: &Loss) -> Evidence {
     let mut taken = Vec::new();
     let mut few = series.is_empty().then(|| "no probe wrote to the etcd members".to_owned());
     for series in &series {
-        let from = loss.from.plus(SETTLES);
+        let from = loss.from.plus(IN_FLIGHT_GRACE);
         let during = series.attempts.iter().filter(|attempt| attempt.sent >= from && attempt.done <= loss.to);
-        let counted: Vec<_> = during.filter(|attempt| attempt.outcome != Outcome::Lost).collect();
+        let counted: Vec<_> = during.filter(|attempt| attempt.outcome != AttemptStatus::Lost).collect();
         let name = &series.stream.name;
         let count = counted.len();
-        if count < ENOUGH {
+        if count < MIN_SAMPLES {
             few.get_or_insert(format!("{name} made only {count} attempts during the fault"));
         }
         all += count;
-        let acknowledged = counted.iter().filter(|attempt| attempt.answer().is_some()).count();
+        let acknowledged = counted.iter().filter(|attempt| attempt.response().is_some()).count();
         if acknowledged > 0 {
             taken.push(format!("{acknowledged} of {count} writes of {name} were acknowledged"));
         }

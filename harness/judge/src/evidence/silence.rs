@@ -22,7 +22,7 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-use super::hit::{Evidence, Hit, hits};
+use super::node_fault::{Evidence, NodeFault, node_faults};
 use crate::analysis::timeline::{Series, Timeline};
 
 /// A margin for attempts that a busy host sends late.
@@ -32,7 +32,7 @@ const SLACK: Duration = Duration::from_millis(500);
 /// measured time from SIGKILL to ready is 5.7 s.
 const API_SERVER_START: Duration = Duration::from_secs(2);
 
-struct Silenced {
+struct ExpectedOutage {
     process: Process,
     /// Whether requests hang instead of failing with "connection refused".
     hangs: bool,
@@ -40,9 +40,9 @@ struct Silenced {
     lasts: Option<Duration>,
 }
 
-fn silenced(hit: &Hit<'_>) -> Vec<Silenced> {
-    let hold = hit.hold();
-    let of = |process, hangs, lasts| Silenced { process, hangs, lasts };
+fn silenced(node_fault: &NodeFault<'_>) -> Vec<ExpectedOutage> {
+    let hold = node_fault.hold();
+    let of = |process, hangs, lasts| ExpectedOutage { process, hangs, lasts };
     let each = |effect: &Effect| match effect {
         Effect::Hangs { process } => vec![of(*process, true, hold)],
         Effect::Ends { process, .. } => {
@@ -82,11 +82,11 @@ fn silenced(hit: &Hit<'_>) -> Vec<Silenced> {
         | Effect::Maintained { .. }
         | Effect::Declared(_) => Vec::new(),
     };
-    hit.step.fault().effects().iter().flat_map(each).collect()
+    node_fault.step.fault().effects().iter().flat_map(each).collect()
 }
 
 /// Whether the observation sends its requests directly to `process` on `node`.
-fn asks(observation: &Observation, process: Process, node: &str) -> bool {
+fn probes_component(observation: &Observation, process: Process, node: &str) -> bool {
     match observation {
         Observation::ApiRead { via: Endpoint::Node(via), .. }
         | Observation::ApiWrite { via: Endpoint::Node(via), .. } => {
@@ -101,14 +101,16 @@ fn asks(observation: &Observation, process: Process, node: &str) -> bool {
 pub(crate) fn silence(timeline: &Timeline) -> Vec<Evidence> {
     let first = timeline.faults().next().map(|(n, ..)| n);
     let mut all = Vec::new();
-    for hit in hits(timeline) {
-        for silenced in silenced(&hit) {
+    for node_fault in node_faults(timeline) {
+        for silenced in silenced(&node_fault) {
             let streams = timeline.series.iter();
-            let streams = streams.filter(|s| asks(&s.stream.observation, silenced.process, hit.node));
-            let found = check(&streams.collect::<Vec<_>>(), &silenced, &hit, first == Some(hit.number));
+            let streams = streams
+                .filter(|s| probes_component(&s.stream.observation, silenced.process, node_fault.node));
+            let found =
+                check(&streams.collect::<Vec<_>>(), &silenced, &node_fault, first == Some(node_fault.number));
             all.extend(found.map(|(held, seen)| {
-                let check = format!("{} on {} stopped responding", silenced.process, hit.node);
-                Evidence { step: hit.number, check, held, seen }
+                let check = format!("{} on {} stopped responding", silenced.process, node_fault.node);
+                Evidence { step: node_fault.number, check, held, seen }
             }));
         }
     }
@@ -117,38 +119,50 @@ pub(crate) fn silence(timeline: &Timeline) -> Vec<Evidence> {
 
 /// Whether the component stopped responding, and what recoup observed. `None` if no request failed, but the
 /// probes could have missed the outage.
-fn check(streams: &[&Series], silenced: &Silenced, hit: &Hit<'_>, first: bool) -> Option<(bool, String)> {
+fn check(
+    streams: &[&Series],
+    silenced: &ExpectedOutage,
+    node_fault: &NodeFault<'_>,
+    first: bool,
+) -> Option<(bool, String)> {
     let certain = |series: &&&Series| {
         let rate = &series.stream.rate;
-        let least = rate.period.0 + if silenced.hangs { rate.patience() } else { Duration::ZERO } + SLACK;
+        let least =
+            rate.period.0 + if silenced.hangs { rate.outage_threshold() } else { Duration::ZERO } + SLACK;
         silenced.lasts.is_some_and(|lasts| lasts > least)
     };
-    let answered_before = |series: &&&Series| {
-        let before = series.attempts.iter().rev().filter(|a| a.done <= hit.began);
+    let responded_before = |series: &&&Series| {
+        let before = series.attempts.iter().rev().filter(|a| a.done <= node_fault.began);
         before.filter(|a| a.good() || a.bad()).take(1).any(|attempt| attempt.good())
     };
-    let until = hit.until.unwrap_or(Offset(u64::MAX));
+    let until = node_fault.until.unwrap_or(Offset(u64::MAX));
     // A frozen process cannot respond. A response shows that the wrong process was frozen, or that the
     // address is wrong.
-    let frozen = silenced.hangs && hit.until.is_some();
-    let answers = streams.iter().flat_map(|series| &series.attempts).filter(|attempt| {
-        frozen && attempt.answer().is_some() && attempt.sent >= hit.since.plus(SLACK) && attempt.done <= until
+    let frozen = silenced.hangs && node_fault.until.is_some();
+    let responses = streams.iter().flat_map(|series| &series.attempts).filter(|attempt| {
+        frozen
+            && attempt.response().is_some()
+            && attempt.sent >= node_fault.since.plus(SLACK)
+            && attempt.done <= until
     });
-    let answers = answers.count();
-    if answers > 0 {
-        return Some((false, format!("the component responded to {answers} requests during the fault")));
+    let responses = responses.count();
+    if responses > 0 {
+        return Some((false, format!("the component responded to {responses} requests during the fault")));
     }
-    let failed = streams.iter().filter(answered_before).filter_map(|series| {
-        let bad = series.attempts.iter().filter(|a| a.bad() && a.done >= hit.began && a.sent <= until);
+    let failed = streams.iter().filter(responded_before).filter_map(|series| {
+        let bad = series.attempts.iter().filter(|a| a.bad() && a.done >= node_fault.began && a.sent <= until);
         Some((bad.map(|attempt| attempt.done).min()?, series.stream.name.as_str()))
     });
     if let Some((at, name)) = failed.min() {
-        return Some((true, format!("{name} failed {} after the injection", Span(at.since(hit.began)))));
+        return Some((
+            true,
+            format!("{name} failed {} after the injection", Span(at.since(node_fault.began))),
+        ));
     }
     if !streams.iter().any(|series| certain(&series)) {
         return None;
     }
-    if streams.iter().filter(certain).any(|series| answered_before(&series)) {
+    if streams.iter().filter(certain).any(|series| responded_before(&series)) {
         return Some((false, "no request failed after the injection".into()));
     }
     // An earlier step may have stopped the component already, so this is an error only for the first step.

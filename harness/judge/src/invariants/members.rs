@@ -7,7 +7,7 @@
 
 use recoup_model::{
     cluster::membership::{DataHash, Hashes},
-    result::{Kind, Topic},
+    result::{ReasonKind, Topic},
 };
 
 use crate::{
@@ -18,7 +18,7 @@ use crate::{
 
 /// Checks the invariant. Returns `None` if recoup requested no hashes.
 pub(crate) fn invariant(timeline: &Timeline) -> Option<(Topic, Judged)> {
-    timeline.hashes.as_ref().map(|hashes| (Kind::MembersAgree.of(""), check(hashes)))
+    timeline.hashes.as_ref().map(|hashes| (ReasonKind::MembersAgree.of(""), check(hashes)))
 }
 
 fn check(hashes: &Hashes) -> Judged {

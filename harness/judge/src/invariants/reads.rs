@@ -8,13 +8,13 @@ use std::collections::BTreeMap;
 
 use recoup_model::{
     cluster::observation::{Endpoint, Observation, Observed, SLOTS},
-    result::{Kind, Topic},
+    result::{ReasonKind, Topic},
     time::Offset,
 };
 
 use super::writes::declared_losses;
 use crate::{
-    analysis::timeline::{Timeline, answers},
+    analysis::timeline::{Timeline, responses},
     error::MissingData,
     outcome::{Judged, fail, pass},
 };
@@ -23,7 +23,7 @@ use crate::{
 pub(crate) fn invariant(timeline: &Timeline) -> Option<(Topic, Judged)> {
     let mut observations = timeline.series.iter().map(|series| &series.stream.observation);
     let has_reads = observations.any(|one| matches!(one, Observation::ApiReadBack { .. }));
-    has_reads.then(|| (Kind::LinearizableReads.of(""), check(timeline)))
+    has_reads.then(|| (ReasonKind::LinearizableReads.of(""), check(timeline)))
 }
 
 /// The time and sequence number of each acknowledged write that must not be lost, by endpoint and slot.
@@ -32,8 +32,8 @@ fn acknowledged(timeline: &Timeline) -> BTreeMap<(&Endpoint, u64), Vec<(Offset, 
     let mut all = BTreeMap::<_, Vec<_>>::new();
     for series in &timeline.series {
         let Observation::ApiWrite { via, .. } = &series.stream.observation else { continue };
-        for (sent, done, answer) in answers(series) {
-            if let Observed::Acknowledged { number, .. } = answer
+        for (sent, done, response) in responses(series) {
+            if let Observed::Acknowledged { number, .. } = response
                 && !may_be_lost.iter().any(|(from, to)| done >= *from && sent <= *to)
             {
                 all.entry((via, number % SLOTS)).or_default().push((done, *number));
@@ -48,17 +48,17 @@ fn check(timeline: &Timeline) -> Judged {
     let mut checked = 0;
     let mut stale = Vec::new();
     for series in &timeline.series {
-        for (sent, _, answer) in answers(series) {
-            let Observed::Slot { writer, slot, number } = answer else { continue };
+        for (sent, _, response) in responses(series) {
+            let Observed::Slot { writer, slot, number } = response else { continue };
             let before = written.get(&(writer, *slot)).into_iter().flatten().filter(|(done, _)| *done < sent);
-            let Some((done, wanted)) = before.max_by_key(|(_, number)| *number) else { continue };
+            let Some((done, expected)) = before.max_by_key(|(_, number)| *number) else { continue };
             checked += 1;
-            if *number < Some(*wanted) {
+            if *number < Some(*expected) {
                 let name = &series.stream.name;
                 stale.push((
                     sent,
                     format!(
-                        "{name} at {sent} did not return write {wanted}, which {writer} had acknowledged \
+                        "{name} at {sent} did not return write {expected}, which {writer} had acknowledged \
                          at {done}"
                     ),
                 ));

@@ -15,32 +15,32 @@ use std::{
 use recoup_model::{
     cluster::observation::{Failure, Observation, Observed},
     record::event::WatchEvent,
-    result::{Kind, Topic},
+    result::{ReasonKind, Topic},
     time::Offset,
 };
 
 use crate::{
-    analysis::timeline::{Timeline, answers},
+    analysis::timeline::{Timeline, responses},
     error::MissingData,
     outcome::{AssertionOutcome, Judged, fail, inconclusive, pass},
 };
 
 /// The maximum number of revisions that a message lists.
-const NAMED: usize = 5;
+const MAX_LISTED: usize = 5;
 
 /// One result for each watcher, or a single one if there was none.
 pub(crate) fn invariants(timeline: &Timeline) -> Vec<(Topic, Judged)> {
     if timeline.watched.is_empty() {
-        return vec![(Kind::Watch.of(""), Err(MissingData::NoWatcher))];
+        return vec![(ReasonKind::Watch.of(""), Err(MissingData::NoWatcher))];
     }
     if !super::writes::declared_losses(timeline).is_empty() {
-        return vec![(Kind::Watch.of(""), Err(MissingData::RevisionsReused))];
+        return vec![(ReasonKind::Watch.of(""), Err(MissingData::RevisionsReused))];
     }
     let written = written(timeline);
     let each = timeline.watched.iter().map(|(through, news)| {
         let mut watcher = Watcher::default();
         news.iter().for_each(|(at, news)| watcher.receive(*at, news));
-        (Kind::Watch.of(through), watcher.judge(&written))
+        (ReasonKind::Watch.of(through), watcher.judge(&written))
     });
     each.collect()
 }
@@ -50,8 +50,8 @@ fn written(timeline: &Timeline) -> BTreeMap<u64, (Offset, &str)> {
     let mut written = BTreeMap::new();
     for series in &timeline.series {
         if matches!(series.stream.observation, Observation::ApiWrite { .. }) {
-            for (_, done, answer) in answers(series) {
-                if let Observed::Acknowledged { revision: Some(revision), .. } = answer {
+            for (_, done, response) in responses(series) {
+                if let Observed::Acknowledged { revision: Some(revision), .. } = response {
                     written.insert(*revision, (done, series.stream.name.as_str()));
                 }
             }
@@ -238,8 +238,8 @@ impl<'t> Watcher<'t> {
 }
 
 fn list(revisions: &[u64]) -> String {
-    let mut named: Vec<String> = revisions.iter().take(NAMED).map(u64::to_string).collect();
-    if revisions.len() > NAMED {
+    let mut named: Vec<String> = revisions.iter().take(MAX_LISTED).map(u64::to_string).collect();
+    if revisions.len() > MAX_LISTED {
         named.push("…".into());
     }
     named.join(", ")

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use recoup_model::{
     cluster::observation::{Endpoint, Observation, Observed, SLOTS},
     faults::{Declared, Effect},
-    figure,
+    humanize,
     record::event::read_back_name,
     time::Offset,
 };
@@ -17,7 +17,7 @@ use recoup_model::{
 use crate::{
     analysis::{
         states::node_lists,
-        timeline::{Timeline, answers},
+        timeline::{Timeline, responses},
     },
     error::MissingData,
     outcome::{Judged, fail, inconclusive, pass},
@@ -67,7 +67,7 @@ type Slots<'t> = BTreeMap<&'t str, BTreeMap<u64, Slot>>;
 
 /// The writes through one type of endpoint: API servers or etcd members.
 #[derive(Default)]
-struct Kind<'t> {
+struct EndpointWrites<'t> {
     /// The names of the endpoints through which writes are read back.
     through: BTreeSet<String>,
     slots: Slots<'t>,
@@ -82,7 +82,7 @@ struct Kind<'t> {
 pub(crate) fn check(timeline: &Timeline) -> Judged {
     let (during, word) = disruption(timeline);
     let may_be_lost = declared_losses(timeline);
-    let [mut api, mut etcd] = [Kind::default(), Kind::default()];
+    let [mut api, mut etcd] = [EndpointWrites::default(), EndpointWrites::default()];
     for series in &timeline.series {
         let (kind, through, slot): (_, _, fn(u64) -> u64) = match &series.stream.observation {
             Observation::ApiWrite { via, .. } => (&mut api, read_back_name(via), |number| number % SLOTS),
@@ -91,8 +91,8 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
         };
         kind.through.insert(through);
         let slots = kind.slots.entry(series.stream.name.as_str()).or_default();
-        for (sent, done, answer) in answers(series) {
-            if let Observed::Acknowledged { number, .. } = answer
+        for (sent, done, response) in responses(series) {
+            if let Observed::Acknowledged { number, .. } = response
                 && !may_be_lost.iter().any(|(from, to)| done >= *from && sent <= *to)
             {
                 slots.entry(slot(*number)).or_default().add(*number, during.0 <= done && done <= during.1);
@@ -135,7 +135,7 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
     if !lost.is_empty() {
         return fail(format!("acknowledged writes were lost: {}", lost.join("; ")));
     }
-    let restored = match restored_exactly(timeline) {
+    let restored = match count_rollback(timeline) {
         None => String::new(),
         Some(Rollback { writes, survivors: 0 }) => {
             format!("; the restore removed all {writes} writes that followed the snapshot")
@@ -158,7 +158,7 @@ pub(crate) fn check(timeline: &Timeline) -> Judged {
     }
     let overwritten = format!(
         "{}, {} of them {word}, cannot be checked because later writes overwrote them",
-        figure::count(all - there.all, "write"),
+        humanize::count(all - there.all, "write"),
         during - there.during
     );
     if there.all == 0 || (during > 0 && there.during == 0) {
@@ -203,7 +203,7 @@ struct Rollback {
 }
 
 /// Counts the writes that etcd restores had to remove. Returns `None` if there was no restore.
-fn restored_exactly(timeline: &Timeline) -> Option<Rollback> {
+fn count_rollback(timeline: &Timeline) -> Option<Rollback> {
     let restores = timeline.steps.values().filter_map(|trace| Some((trace.saved?.at, trace.restored?)));
     let restores: Vec<(Offset, Offset)> = restores.collect();
     let mut all = 0;
@@ -211,8 +211,8 @@ fn restored_exactly(timeline: &Timeline) -> Option<Rollback> {
     for series in timeline.series.iter().filter(|_| !restores.is_empty()) {
         let slots =
             if matches!(series.stream.observation, Observation::ApiWrite { .. }) { SLOTS } else { u64::MAX };
-        for (sent, done, answer) in answers(series) {
-            let Observed::Acknowledged { number, .. } = answer else { continue };
+        for (sent, done, response) in responses(series) {
+            let Observed::Acknowledged { number, .. } = response else { continue };
             if restores.iter().any(|(saved, restored)| sent > *saved && done < *restored) {
                 let mut read =
                     timeline.read_backs.values().flatten().filter_map(|found| found.get(&series.stream.name));
@@ -240,7 +240,7 @@ fn disruption(timeline: &Timeline) -> ((Offset, Offset), &'static str) {
 fn missing<'t>(
     timeline: &Timeline,
     through: &str,
-    wanted: &Slots<'t>,
+    expected: &Slots<'t>,
     replaced: &mut BTreeSet<(&'t str, u64)>,
 ) -> Result<Vec<String>, MissingData> {
     let read = timeline.read_backs.get(through);
@@ -250,7 +250,7 @@ fn missing<'t>(
         source: failure.clone(),
     })?;
     let mut lost = Vec::new();
-    for (stream, slots) in wanted {
+    for (stream, slots) in expected {
         let found = found.get(*stream);
         let mut missing = Vec::new();
         for (slot, Slot { last, .. }) in slots {
@@ -261,7 +261,7 @@ fn missing<'t>(
             }
         }
         if let Some(first) = missing.iter().min() {
-            let writes: String = figure::count(missing.len(), "write");
+            let writes: String = humanize::count(missing.len(), "write");
             let are: &str = if missing.len() == 1 { "is" } else { "are" };
             lost.push(format!(
                 "{writes} of {stream}, starting with write {first}, {are} missing when read through \

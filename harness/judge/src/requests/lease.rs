@@ -23,7 +23,7 @@ use crate::{
 const START: Duration = Duration::from_secs(10);
 
 /// A period in which a former leader did not hold the lock.
-struct Deposition<'t> {
+struct LeadershipLoss<'t> {
     /// The former leader's last write to the lock, or its first attempt if the record has no such write.
     renewal: &'t Exchange,
     successor: &'t Instance,
@@ -43,21 +43,21 @@ fn of_first_holder<'t>(timeline: &'t Timeline, lock: &Lock) -> Option<&'t Exchan
         Some(Client::Pods(pods)) => pods.holder_of.as_deref().and_then(Lock::parse).as_ref() == Some(lock),
         _ => false,
     };
-    let is_hit =
+    let is_matched =
         |exchange: &Exchange| requests.hit.get(&exchange.id).is_some_and(|(_, step)| is_for_holder(*step));
     let exchanges = requests.exchanges.iter().map(|(_, exchange)| exchange);
     exchanges
-        .filter(|exchange| is_hit(exchange) || is_applied_to(exchange, lock))
+        .filter(|exchange| is_matched(exchange) || is_applied_to(exchange, lock))
         .min_by_key(|exchange| exchange.sent)
-        .filter(|exchange| is_hit(exchange))
+        .filter(|exchange| is_matched(exchange))
 }
 
 /// Finds the periods in which former leaders did not hold the lock.
 ///
 /// Only the leader writes the lock, so an instance has lost it once another instance's write is applied. The
 /// period extends from the response to that write until the former leader acquires the lock again.
-fn depositions<'t>(timeline: &'t Timeline, lock: &Lock) -> Vec<Deposition<'t>> {
-    let mut all: Vec<Deposition<'t>> = Vec::new();
+fn leadership_losses<'t>(timeline: &'t Timeline, lock: &Lock) -> Vec<LeadershipLoss<'t>> {
+    let mut all: Vec<LeadershipLoss<'t>> = Vec::new();
     let mut last = of_first_holder(timeline, lock);
     for (answered, exchange) in &timeline.requests.exchanges {
         if !is_applied_to(exchange, lock) {
@@ -66,10 +66,15 @@ fn depositions<'t>(timeline: &'t Timeline, lock: &Lock) -> Vec<Deposition<'t>> {
         let Some(renewal) = last.replace(exchange).filter(|renewal| renewal.by != exchange.by) else {
             continue;
         };
-        if let Some(own) = all.iter_mut().rfind(|deposition| deposition.renewal.by == exchange.by) {
+        if let Some(own) = all.iter_mut().rfind(|loss| loss.renewal.by == exchange.by) {
             own.until = exchange.sent;
         }
-        all.push(Deposition { renewal, successor: &exchange.by, from: *answered, until: Offset(u64::MAX) });
+        all.push(LeadershipLoss {
+            renewal,
+            successor: &exchange.by,
+            from: *answered,
+            until: Offset(u64::MAX),
+        });
     }
     all
 }
@@ -87,7 +92,7 @@ pub(crate) fn no_writes_without_lease(timeline: &Timeline, lease: &str) -> Judge
     });
     let lock = Lock::parse(&named).ok_or_else(|| MissingData::InvalidLock { name: named.clone() })?;
     let title = lock.title();
-    let depositions = depositions(timeline, &lock);
+    let leadership_losses = leadership_losses(timeline, &lock);
     // Report the last violating write, because it shows how long there were two leaders.
     for (_, write) in
         timeline.requests.exchanges.iter().rev().filter(|(_, exchange)| exchange.request.is_write())
@@ -97,28 +102,27 @@ pub(crate) fn no_writes_without_lease(timeline: &Timeline, lease: &str) -> Judge
         if write.request.is_bookkeeping() || lock.is_subject_of(&write.request) || write.is_about_sender() {
             continue;
         }
-        let violated = depositions.iter().find(|deposition| {
-            deposition.renewal.by == write.by
-                && (deposition.from..deposition.until).contains(&write.sent)
-                && !is_of_new_start(timeline, write, deposition.renewal)
+        let violated = leadership_losses.iter().find(|loss| {
+            loss.renewal.by == write.by
+                && (loss.from..loss.until).contains(&write.sent)
+                && !is_of_new_start(timeline, write, loss.renewal)
         });
-        if let Some(deposition) = violated {
+        if let Some(loss) = violated {
             return fail(format!(
                 "{} sent `{}` {} after {} had acquired {title}",
                 write.by.title(),
                 write.request,
-                Span(write.sent.since(deposition.from)),
-                deposition.successor.title()
+                Span(write.sent.since(loss.from)),
+                loss.successor.title()
             ));
         }
     }
     require_all(timeline)?;
-    if depositions.is_empty() {
+    if leadership_losses.is_empty() {
         return inconclusive(format!(
             "no proxied client took over {title} from another client, so there is no former leader to check"
         ));
     }
-    let former: BTreeSet<String> =
-        depositions.iter().map(|deposition| deposition.renewal.by.title()).collect();
+    let former: BTreeSet<String> = leadership_losses.iter().map(|loss| loss.renewal.by.title()).collect();
     pass(format!("{} wrote nothing after losing {title}", Vec::from_iter(former).join(" and ")))
 }

@@ -1,27 +1,27 @@
 //! Assertions on the API requests of the clients that connect through recoup's proxy.
 
-mod healed;
 mod lease;
 mod resumes;
 mod retries;
+mod transient;
 mod watches;
 
-pub(crate) use healed::{at_most, no_panic};
 pub(crate) use lease::no_writes_without_lease;
 pub(crate) use resumes::{awaits_resumption, awaits_resumption_since, resumes};
 pub(crate) use retries::no_retry_storm;
+pub(crate) use transient::{at_most, no_panic};
 pub(crate) use watches::{awaits_watches, watches_return};
 
 use recoup_model::{
     faults::Effect,
-    result::{Kind, Reason},
+    result::{Reason, ReasonKind},
     time::{Offset, Span},
 };
 
 use crate::{
     analysis::{
         states::{leases, renewals},
-        timeline::{Timeline, answers},
+        timeline::{Timeline, responses},
     },
     error::MissingData,
 };
@@ -36,11 +36,11 @@ pub(crate) fn late_leaders(timeline: &Timeline) -> impl Iterator<Item = Reason> 
     let proxied = timeline.plan.proxied().into_iter().filter_map(|client| Some(client.process()?.program()));
     let proxied: Vec<&str> = proxied.collect();
     leases(timeline).filter(move |(name, _)| proxied.contains(name)).filter_map(|(name, series)| {
-        let before = answers(series).filter(|(_, done, _)| *done < timeline.baseline_end());
+        let before = responses(series).filter(|(_, done, _)| *done < timeline.baseline_end());
         let late = renewals(before).last()?.age();
         (late * 2 >= timeline.grace.get(name).unwrap_or(&GRACE).0).then(|| {
             let text = format!("{name} had not renewed its Lease through the proxy for {}", Span(late));
-            Kind::Unsteady.of(&series.stream.name).spoiled(text)
+            ReasonKind::Unsteady.of(&series.stream.name).spoiled(text)
         })
     })
 }
@@ -53,7 +53,7 @@ pub(crate) fn lost_relays(timeline: &Timeline) -> impl Iterator<Item = Reason> {
         stops.any(|(.., trace)| trace.is_some_and(|trace| trace.targets.contains(node)))
     };
     timeline.requests.lost_relays.iter().filter(move |node| !is_switched_off(node)).map(|node| {
-        Kind::Unrecorded.of("").spoiled(format!(
+        ReasonKind::Unrecorded.of("").spoiled(format!(
             "recoup's relay on {node} exited, so the clients on that node bypassed the proxy"
         ))
     })

@@ -7,17 +7,17 @@ use std::{
 
 use recoup_model::{
     cluster::request::ApiRequest,
-    faults::{Harm, RequestsStep},
+    faults::{RequestFault, RequestsStep},
     record::request::{Exchange, Instance},
     result::{Measure, Verdict},
     suite::Resumes,
     time::{Offset, Span},
 };
 
-use super::{last_release, require_all, watches::HOLDS};
+use super::{last_release, require_all, watches::MIN_WATCH_LIFETIME};
 use crate::{
     analysis::timeline::Timeline,
-    contention::machine_use,
+    contention::host_use,
     error::MissingData,
     outcome::{AssertionOutcome, Judged, pass, undecided},
 };
@@ -41,7 +41,7 @@ struct Absence<'t> {
 struct Watch<'t> {
     exchange: &'t Exchange,
     until: Offset,
-    is_hit: bool,
+    is_matched: bool,
 }
 
 impl Watch<'_> {
@@ -61,17 +61,20 @@ fn matching<'t>(timeline: &'t Timeline, settings: &Resumes) -> impl Iterator<Ite
         .filter(|exchange| exchange.sent <= timeline.ended() && settings.matching.matches(&exchange.request))
 }
 
-/// The matching watches that stayed open for at least [`HOLDS`], or that a rule terminated.
+/// The matching watches that stayed open for at least [`MIN_WATCH_LIFETIME`], or that a rule terminated.
 fn watches<'t>(timeline: &'t Timeline, settings: &Resumes) -> Vec<Watch<'t>> {
     let requests = &timeline.requests;
-    let ends_watch =
-        |step: u32| timeline.plan.rule(step).and_then(RequestsStep::harm).is_some_and(Harm::ends_watch);
+    let ends_watch = |step: u32| {
+        timeline.plan.rule(step).and_then(RequestsStep::harm).is_some_and(RequestFault::ends_watch)
+    };
     let opened = matching(timeline, settings).filter(|exchange| exchange.is_open_watch()).map(|exchange| {
         let hit = requests.hit.get(&exchange.id).filter(|(_, step)| ends_watch(*step)).map(|(at, _)| *at);
         let ended = requests.ends.get(&exchange.id).map(|(at, _)| *at).filter(|at| *at <= timeline.ended());
-        Watch { exchange, until: hit.or(ended).unwrap_or(NEVER), is_hit: hit.is_some() }
+        Watch { exchange, until: hit.or(ended).unwrap_or(NEVER), is_matched: hit.is_some() }
     });
-    opened.filter(|watch| watch.is_hit || watch.until.since(watch.exchange.sent) >= HOLDS).collect()
+    opened
+        .filter(|watch| watch.is_matched || watch.until.since(watch.exchange.sent) >= MIN_WATCH_LIFETIME)
+        .collect()
 }
 
 fn count_different<'a>(watches: impl Iterator<Item = &'a Watch<'a>>) -> usize {
@@ -99,16 +102,17 @@ fn has_ended(timeline: &Timeline, sent: &Exchange) -> bool {
 /// The periods since `from` with too few open watches.
 fn without_watches<'t>(timeline: &'t Timeline, settings: &Resumes, from: Offset) -> Vec<Absence<'t>> {
     let watches = watches(timeline, settings);
-    let mut wanted = settings.count as usize;
+    let mut expected = settings.count as usize;
     if settings.on_demand {
-        let had = watches.iter().filter(|watch| watch.is_hit || watch.is_open_at(timeline.baseline_end()));
-        wanted = wanted.min(count_different(had.filter(|watch| !has_ended(timeline, watch.exchange))));
+        let had =
+            watches.iter().filter(|watch| watch.is_matched || watch.is_open_at(timeline.baseline_end()));
+        expected = expected.min(count_different(had.filter(|watch| !has_ended(timeline, watch.exchange))));
     }
     let changes = watches.iter().flat_map(|watch| [watch.exchange.sent, watch.until]);
     let moments: BTreeSet<Offset> = changes.filter(|at| (from..NEVER).contains(at)).chain([from]).collect();
     let mut absences: Vec<Absence<'t>> = Vec::new();
     for moment in moments {
-        let is_short = count_different(watches.iter().filter(|watch| watch.is_open_at(moment))) < wanted;
+        let is_short = count_different(watches.iter().filter(|watch| watch.is_open_at(moment))) < expected;
         match absences.last_mut().filter(|absence| absence.to == NEVER) {
             Some(absence) if !is_short => absence.to = moment,
             None if is_short => {
@@ -160,11 +164,11 @@ pub(crate) fn awaits_resumption_since(
 ) -> bool {
     let Some(last) = absences(timeline, settings, from).pop() else { return false };
     if last.to != NEVER {
-        return settings.is_of_watches() && now.since(last.to) < HOLDS;
+        return settings.is_of_watches() && now.since(last.to) < MIN_WATCH_LIFETIME;
     }
     let waited = Span(now.since(last.from));
     waited <= settings.within
-        || machine_use(timeline).1.is_some_and(|contention| {
+        || host_use(timeline).1.is_some_and(|contention| {
             contention.explains_application(
                 Measure::Censored { more_than: waited },
                 settings.within,

@@ -48,7 +48,7 @@ pub(crate) fn no_retry_storm(timeline: &Timeline, settings: &NoRetryStorm, fault
     let allowed = u64::from(settings.max.0) * WINDOW.as_secs() / 1000;
     let who = by.title();
     let limit = format!("in {}; {allowed} allowed ({})", Span(WINDOW), settings.max);
-    let times = recoup_model::figure::count(count, "time");
+    let times = recoup_model::humanize::count(count, "time");
     if count as u64 > allowed {
         return fail(format!("{who} retried `{request}` {times} {limit}"));
     }

@@ -7,7 +7,7 @@ use std::{
 
 use recoup_model::{
     cluster::request::ApiRequest,
-    faults::{Harm, RequestsStep},
+    faults::{RequestFault, RequestsStep},
     record::request::{EndedBy, Exchange, Instance},
     result::{Measure, Verdict},
     suite::WatchesReturn,
@@ -24,14 +24,14 @@ use crate::{
 /// The minimum lifetime of a successfully reopened watch. If the server closes a watch sooner, its
 /// `resourceVersion` was too old. See
 /// <https://kubernetes.io/docs/reference/using-api/api-concepts/#efficient-detection-of-changes>.
-pub(super) const HOLDS: Duration = Duration::from_secs(1);
+pub(super) const MIN_WATCH_LIFETIME: Duration = Duration::from_secs(1);
 /// A watch that the server closes more than this long after the last undo is not attributed to the fault.
 /// client-go's watches time out after 5 to 10 minutes anyway; see `defaultMinWatchTimeout` in
 /// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/cache/reflector.go>.
 const AFTERMATH: Duration = Duration::from_secs(2);
 
 /// A watch that a fault terminated.
-struct Loss<'t> {
+struct LostWatch<'t> {
     by: &'t Instance,
     request: &'t ApiRequest,
     /// When the client reopened the watch.
@@ -43,14 +43,16 @@ fn losses<'t>(
     settings: &WatchesReturn,
     fault: Offset,
     undo: Offset,
-) -> Vec<Loss<'t>> {
+) -> Vec<LostWatch<'t>> {
     let requests = &timeline.requests;
     let watches: Vec<&(Offset, Exchange)> =
         requests.exchanges.iter().filter(|(_, one)| one.request.is_watch()).collect();
-    let harm = |step: u32| timeline.plan.rule(step).and_then(RequestsStep::harm);
+    let request_fault = |step: u32| timeline.plan.rule(step).and_then(RequestsStep::harm);
     let mut lost: BTreeMap<(&Instance, &ApiRequest), Offset> = BTreeMap::new();
     let mut gone: BTreeSet<u64> = BTreeSet::new();
-    for (_, hit) in requests.hits.iter().filter(|(_, hit)| harm(hit.step).is_some_and(Harm::ends_watch)) {
+    for (_, hit) in
+        requests.hits.iter().filter(|(_, hit)| request_fault(hit.step).is_some_and(RequestFault::ends_watch))
+    {
         gone.extend(&hit.ids);
     }
     let by_server = |one: &Exchange| requests.ends.get(&one.id).filter(|(_, by)| *by == EndedBy::Server);
@@ -70,7 +72,7 @@ fn losses<'t>(
         .map(|(_, one)| (&one.by, one.request.resource.as_str()))
         .collect();
     let holds = |answered: Offset, one: &Exchange| {
-        let is_brief = by_server(one).is_some_and(|(at, _)| at.since(answered) < HOLDS);
+        let is_brief = by_server(one).is_some_and(|(at, _)| at.since(answered) < MIN_WATCH_LIFETIME);
         one.is_open_watch() && !gone.contains(&one.id) && !is_brief
     };
     let with_return = lost.into_iter().map(|((by, request), at)| {
@@ -85,7 +87,7 @@ fn losses<'t>(
         };
         let back =
             watches.iter().find(|(answered, one)| *answered >= at && holds(*answered, one) && replaces(one));
-        Loss { by, request, back: back.map(|(answered, _)| *answered) }
+        LostWatch { by, request, back: back.map(|(answered, _)| *answered) }
     });
     with_return.collect()
 }
@@ -94,7 +96,7 @@ fn losses<'t>(
 pub(crate) fn awaits_watches(timeline: &Timeline, settings: &WatchesReturn, now: Offset) -> bool {
     let (Some(fault), Some(undo)) = (timeline.fault(), timeline.undo()) else { return true };
     let stable = timeline.plan.stable.0;
-    let is_open = |loss: &Loss<'_>| loss.back.is_none_or(|back| now < back.plus(stable));
+    let is_open = |loss: &LostWatch<'_>| loss.back.is_none_or(|back| now < back.plus(stable));
     now < undo.at.plus(settings.within.0 + stable)
         && losses(timeline, settings, fault.low, undo.at).iter().any(is_open)
 }
@@ -105,7 +107,7 @@ pub(crate) fn watches_return(timeline: &Timeline, settings: &WatchesReturn, faul
     let undo = timeline.undo().ok_or(MissingData::NoFaultEnd)?.at;
     let end = timeline.ended();
     let losses = losses(timeline, settings, fault, undo);
-    let back = |loss: &Loss<'_>| loss.back.filter(|back| *back <= end);
+    let back = |loss: &LostWatch<'_>| loss.back.filter(|back| *back <= end);
     let Some(last) = losses.iter().max_by_key(|loss| back(loss).unwrap_or(Offset(u64::MAX))) else {
         return inconclusive("no fault terminated a watch, so reconnecting was not tested");
     };

@@ -11,7 +11,7 @@ use recoup_model::{
 
 use crate::analysis::{
     states::{leases, renewals},
-    timeline::{Timeline, Trace, answers},
+    timeline::{StepTrace, Timeline, responses},
 };
 
 /// The end of an interval that has not ended.
@@ -42,7 +42,7 @@ pub(super) fn active_faults(timeline: &Timeline) -> Vec<ActiveFault<'_>> {
     let mut all = Vec::new();
     for (number, step, trace) in timeline.faults() {
         let has_missed =
-            |trace: &Trace| trace.injected.is_empty() && timeline.requests.over.contains(&number);
+            |trace: &StepTrace| trace.injected.is_empty() && timeline.requests.over.contains(&number);
         let Some(trace) = trace.filter(|trace| !has_missed(trace)) else { continue };
         for effect in step.fault().effects() {
             let to = if step.duration().is_some() {
@@ -72,7 +72,7 @@ pub(super) fn leaderless(timeline: &Timeline) -> Vec<(Process, Offset, Offset)> 
         let Some(process) = Process::ALL.into_iter().find(|process| process.program() == name) else {
             continue;
         };
-        let renewals = renewals(answers(series));
+        let renewals = renewals(responses(series));
         for (index, renewal) in renewals.iter().enumerate().filter(|(_, one)| one.age() >= MISSED_RENEWALS) {
             all.push((process, renewal.first, renewals.get(index + 1).map_or(OPEN, |next| next.first)));
         }

@@ -14,7 +14,7 @@ use super::{
     rule::{Context, Finding},
     verdict::{is_enforced, unobserved},
 };
-use crate::{LiveJudge, contention::machine_use};
+use crate::{LiveJudge, contention::host_use};
 
 /// A restarted component may damage objects during its first seconds, so the state is watched for this long.
 const AFTER_RECOVERY: Duration = Duration::from_secs(8);
@@ -42,7 +42,7 @@ impl LiveJudge {
 
     /// What the verdict on the state still waits for, or `None` if everything has converged or is overdue.
     pub fn awaited_state(&self, now: Offset) -> Option<String> {
-        let (_, contention) = machine_use(&self.timeline);
+        let (_, contention) = host_use(&self.timeline);
         let cx = Context::new(&self.timeline, contention.as_ref());
         if let Some(reason) = unobserved(&cx, now) {
             return Some(reason);

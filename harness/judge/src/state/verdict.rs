@@ -4,7 +4,9 @@ use std::collections::BTreeSet;
 
 use recoup_model::{
     history::{Ownership, Resource, WatchTarget},
-    result::{AssertionResult, HistoryGap, Kind, Party, Reason, StateResult, StateRow, Verdict, Violation},
+    result::{
+        AssertionResult, HistoryGap, Party, Reason, ReasonKind, StateResult, StateRow, Verdict, Violation,
+    },
     state::canaries::NAMESPACES,
     time::Offset,
     trials::repetition::group,
@@ -163,8 +165,9 @@ pub(crate) fn judge(timeline: &Timeline, contention: Option<&Contention>) -> Jud
     let checks = &timeline.plan.state;
     let party: Option<Party> = parties::cluster(&timeline.plan);
     let reason = |condition: AssertionResult| condition.reason().against(party);
-    let unknown =
-        |subject: String, why: String| reason(AssertionOutcome::unknown(why).named(Kind::State.of(subject)));
+    let unknown = |subject: String, why: String| {
+        reason(AssertionOutcome::unknown(why).named(ReasonKind::State.of(subject)))
+    };
     let mut judgement = Judgement::default();
     if cx.gaps.is_empty() {
         let missing = || unknown(String::new(), "the record has no history of objects".to_owned());
@@ -217,12 +220,12 @@ pub(crate) fn judge(timeline: &Timeline, contention: Option<&Contention>) -> Jud
     let failures = result.violations.iter().filter(|one| one.fails);
     judgement.reasons.splice(
         ..0,
-        failures.map(|one| Kind::State.of(one.rule.to_string()).failed(one.describe()).against(party)),
+        failures.map(|one| ReasonKind::State.of(one.rule.to_string()).failed(one.describe()).against(party)),
     );
     if result.enforced && judgement.reasons.is_empty() {
         judgement
             .reasons
-            .push(Kind::State.of("").reason(Verdict::Pass, None, "no rule failed").against(party));
+            .push(ReasonKind::State.of("").reason(Verdict::Pass, None, "no rule failed").against(party));
     }
     Judgement { result: Some(result), ..judgement }
 }

@@ -4,8 +4,8 @@
 mod api;
 mod change;
 mod driver;
-mod former;
 mod install;
+mod legacy;
 
 pub use api::{ApiAction, ApiNote, ApiReport, Found, MARK, Part, PatchKind, Pod};
 pub use change::{Change, merge_patch};
@@ -33,7 +33,7 @@ pub enum Action {
 
 /// The result of an [`Action`].
 #[derive(Clone, Debug, Default)]
-pub struct Outcome {
+pub struct ActionOutput {
     /// The result of a node action. `changed` is also set for API and driver actions.
     pub report: ActionReport,
     /// The result of an API action.
@@ -106,15 +106,15 @@ impl From<DriverAction> for Action {
     }
 }
 
-impl From<ActionReport> for Outcome {
-    fn from(report: ActionReport) -> Outcome {
-        Outcome { report, api: ApiReport::default() }
+impl From<ActionReport> for ActionOutput {
+    fn from(report: ActionReport) -> ActionOutput {
+        ActionOutput { report, api: ApiReport::default() }
     }
 }
 
-impl From<ApiReport> for Outcome {
-    fn from(api: ApiReport) -> Outcome {
-        Outcome { report: ActionReport { changed: api.changed, ..ActionReport::default() }, api }
+impl From<ApiReport> for ActionOutput {
+    fn from(api: ApiReport) -> ActionOutput {
+        ActionOutput { report: ActionReport { changed: api.changed, ..ActionReport::default() }, api }
     }
 }
 

@@ -40,7 +40,8 @@ pub struct ApplicationPart {
     pub ready: u32,
     /// The desired number of pods. recoup reads it only after the number of ready pods has dropped.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub wanted: Option<u32>,
+    #[serde(rename = "wanted")]
+    pub desired: Option<u32>,
     /// A problem with the object itself, as opposed to its pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub problem: Option<String>,
@@ -122,7 +123,7 @@ impl ApplicationState {
     pub fn less_than(&self, earlier: &ApplicationState) -> Option<String> {
         earlier.parts.iter().find_map(|ApplicationPart { object, ready: before, .. }| {
             let now = self.parts.iter().find(|part| part.object == *object)?;
-            let needed = now.wanted.unwrap_or(u32::MAX).min(*before);
+            let needed = now.desired.unwrap_or(u32::MAX).min(*before);
             (now.ready < needed).then(|| format!("{object} has {} of {needed} ready pods", now.ready))
         })
     }

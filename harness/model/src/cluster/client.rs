@@ -117,10 +117,10 @@ impl Client {
         always.into_iter().chain(needs_kube_proxy.then_some(Capability::KubeProxy)).collect()
     }
 
-    /// Validates the client in the field `at`. `refuse` takes a condition, the field and a message.
-    pub fn check(&self, at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    /// Validates the client in the field `at`. `reject_if` takes a condition, the field and a message.
+    pub fn check(&self, at: &str, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         if let Client::Pods(pods) = self {
-            pods.check(at, refuse);
+            pods.check(at, reject_if);
         }
     }
 }

@@ -16,7 +16,7 @@ use super::{
 
 /// The maximum number of fields in a digest, applied separately to the status, the content and the
 /// annotations.
-const MOST_FIELDS: usize = 200;
+const MAX_FIELDS: usize = 200;
 /// Fields that count or explain attempts. They differ after a fault even if the application recovered.
 const INCIDENTAL: [&str; 5] = ["observedGeneration", "resourceVersion", "uid", "message", "reason"];
 /// The conditions that report readiness.
@@ -117,7 +117,7 @@ impl Digest {
             all.push((IS_OBSERVED.to_owned(), Value::Bool(metadata["generation"] == observed)));
         }
         flatten(&object["status"], ".status", &mut all);
-        all.truncate(MOST_FIELDS);
+        all.truncate(MAX_FIELDS);
         let status_fields = all.len();
         flatten(&metadata["labels"], ".metadata.labels", &mut all);
         for (key, value) in object.as_object().into_iter().flatten() {
@@ -125,10 +125,10 @@ impl Digest {
                 flatten(value, &format!(".{key}"), &mut all);
             }
         }
-        all.truncate(status_fields + MOST_FIELDS);
+        all.truncate(status_fields + MAX_FIELDS);
         let other_fields = all.len();
         flatten(&metadata["annotations"], Digest::ANNOTATIONS, &mut all);
-        all.truncate(other_fields + MOST_FIELDS);
+        all.truncate(other_fields + MAX_FIELDS);
         for (path, value) in &mut all {
             if let Value::String(text) = value {
                 *text = redaction.apply(path, text, object["kind"] == "Secret");
@@ -178,8 +178,8 @@ fn flatten(value: &Value, path: &str, all: &mut Vec<(String, Value)>) {
     match value {
         Value::Null => {}
         Value::Object(fields) => {
-            let lasting = fields.iter().filter(|(key, _)| !INCIDENTAL.contains(&key.as_str()));
-            lasting.for_each(|(key, field)| flatten(field, &format!("{path}.{key}"), all));
+            let compared = fields.iter().filter(|(key, _)| !INCIDENTAL.contains(&key.as_str()));
+            compared.for_each(|(key, field)| flatten(field, &format!("{path}.{key}"), all));
         }
         // Sort the list, because its order rarely matters and a fault may change it.
         Value::Array(items) if !items.is_empty() && items.iter().all(Value::is_string) => {

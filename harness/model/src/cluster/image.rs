@@ -40,7 +40,7 @@ pub fn is_same(image: &str, other: &str) -> bool {
 
 /// Whether `image` matches `name`. A name without a tag matches all tags.
 pub fn is_named(image: &str, name: &str) -> bool {
-    repository(image) == repository(name) && split(name).1.is_none_or(|wanted| wanted == tag(image))
+    repository(image) == repository(name) && split(name).1.is_none_or(|expected| expected == tag(image))
 }
 
 /// A container, or another part of a manifest that has an `image` field.

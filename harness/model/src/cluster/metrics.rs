@@ -6,14 +6,14 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{action::StaticPod, figure};
+use crate::{action::StaticPod, humanize};
 
 /// The key of the process's start time, in microseconds since 1970. It shows restarts, after which counters begin at zero.
 pub const STARTED: &str = "started";
 
 /// How a series is evaluated.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Kind {
+pub enum MetricType {
     /// A gauge. recoup compares its maximum.
     Gauge,
     /// A counter of events that do not happen in a healthy cluster. recoup compares their number.
@@ -44,8 +44,8 @@ impl Unit {
         match self {
             Unit::Count => format!("{value:.0}"),
             Unit::PerSecond => format!("{value:.1}/s"),
-            Unit::Bytes => figure::bytes(value.max(0.0) as u64),
-            Unit::Seconds => figure::seconds(value),
+            Unit::Bytes => humanize::bytes(value.max(0.0) as u64),
+            Unit::Seconds => humanize::seconds(value),
         }
     }
 }
@@ -70,7 +70,7 @@ pub struct Metric {
     /// A short description of what the metric measures.
     pub description: &'static str,
     /// How recoup evaluates the metric.
-    pub kind: Kind,
+    pub kind: MetricType,
     /// The unit of the values.
     pub unit: Unit,
     /// The smallest increase that recoup reports, in `unit`. For counters, it is a number of events.
@@ -121,7 +121,7 @@ macro_rules! metrics {
             component: StaticPod::$component,
             name: $name,
             description: $description,
-            kind: Kind::$kind,
+            kind: MetricType::$kind,
             unit: Unit::$unit,
             floor: $floor,
             sources: &[$(&$alternative),+],
@@ -225,10 +225,10 @@ mod tests {
     fn units_fit_the_kinds() {
         for metric in CATALOGUE {
             let fits = match metric.kind {
-                Kind::Histogram => metric.unit == Unit::Seconds,
-                Kind::Rate => metric.unit == Unit::PerSecond,
-                Kind::Events => metric.unit == Unit::Count,
-                Kind::Gauge => matches!(metric.unit, Unit::Count | Unit::Bytes),
+                MetricType::Histogram => metric.unit == Unit::Seconds,
+                MetricType::Rate => metric.unit == Unit::PerSecond,
+                MetricType::Events => metric.unit == Unit::Count,
+                MetricType::Gauge => matches!(metric.unit, Unit::Count | Unit::Bytes),
             };
             assert!(fits && metric.floor > 0.0, "{metric:?}");
         }

@@ -152,21 +152,25 @@ impl PodSelector {
         labels.chain(self.selector.clone()).collect()
     }
 
-    /// Validates the selector in the field `at`. `refuse` takes a condition, the field and a message.
-    pub fn check(&self, at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        let mut refuse =
-            |condition, field: &str, message| refuse(condition, &format!("{at}{field}"), message);
+    /// Validates the selector in the field `at`. `reject_if` takes a condition, the field and a message.
+    pub fn check(&self, at: &str, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        let mut reject_if =
+            |condition, field: &str, message| reject_if(condition, &format!("{at}{field}"), message);
         let every = "must not be empty: to select every pod in the namespace, omit the field";
-        refuse(self.labels.as_ref().is_some_and(BTreeMap::is_empty), ".labels", every);
-        refuse(self.selector.as_ref().is_some_and(|text| text.trim().is_empty()), ".selector", every);
-        refuse(self.namespace.is_empty() && self.holder_of.is_none(), "", "`namespace` is required");
-        refuse(
+        reject_if(self.labels.as_ref().is_some_and(BTreeMap::is_empty), ".labels", every);
+        reject_if(self.selector.as_ref().is_some_and(|text| text.trim().is_empty()), ".selector", every);
+        reject_if(self.namespace.is_empty() && self.holder_of.is_none(), "", "`namespace` is required");
+        reject_if(
             !self.namespace.is_empty() && !is_name(&self.namespace),
             ".namespace",
             "is not a valid namespace name",
         );
         let named = self.deployment.as_deref().is_none_or(is_name);
-        refuse(!named, ".deployment", "must be only the Deployment's name: put the namespace in `namespace`");
+        reject_if(
+            !named,
+            ".deployment",
+            "must be only the Deployment's name: put the namespace in `namespace`",
+        );
     }
 }
 

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::data_hash::DataHash;
 use crate::{
     action::{Process, StaticPod},
-    figure,
+    humanize,
     time::Span,
 };
 
@@ -434,11 +434,11 @@ pub struct Failure {
 impl Failure {
     /// A failure with its message truncated to 200 characters.
     pub fn new(class: FailureClass, message: impl fmt::Display) -> Failure {
-        Failure::whole(class, message).shortened()
+        Failure::untruncated(class, message).shortened()
     }
 
     /// A failure with a message of any length.
-    pub fn whole(class: FailureClass, message: impl fmt::Display) -> Failure {
+    pub fn untruncated(class: FailureClass, message: impl fmt::Display) -> Failure {
         Failure { class, message: message.to_string(), status: None, cause: None }
     }
 
@@ -455,7 +455,7 @@ impl Failure {
 
     /// Truncates the message to 200 characters, which is the limit for samples.
     pub fn shortened(self) -> Failure {
-        Failure { message: figure::cut(self.message, 200), ..self }
+        Failure { message: humanize::cut(self.message, 200), ..self }
     }
 
     /// The message without the leading HTTP status.

@@ -161,11 +161,11 @@ impl RequestMatch {
             && has(&self.name, &request.name)
     }
 
-    /// Validates the match in the field `at`. `refuse` takes a condition, the field and a message.
-    pub fn check(&self, at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    /// Validates the match in the field `at`. `reject_if` takes a condition, the field and a message.
+    pub fn check(&self, at: &str, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         for (field, any) in self.fields() {
             let (Some(any), at) = (any, format!("{at}.{field}")) else { continue };
-            refuse(
+            reject_if(
                 any.words().is_empty(),
                 &at,
                 "is empty, so no request would match: omit the field to match all requests",
@@ -175,7 +175,7 @@ impl RequestMatch {
             let can_match = any.words().iter().any(|word| mistake_in(field, word).is_none());
             for word in any.words() {
                 if let Some(message) = mistake_in(field, word) {
-                    refuse(!can_match || is_malformed(field, word), &at, &message);
+                    reject_if(!can_match || is_malformed(field, word), &at, &message);
                 }
             }
         }

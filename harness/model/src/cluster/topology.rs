@@ -5,7 +5,7 @@ use std::{fmt, net::IpAddr};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::figure;
+use crate::humanize;
 
 /// The names of the built-in cluster profiles. Each has a file in clusters/profiles.
 pub const PROFILES: &[&str] = &["single", "small", "ha", "ha-short-lease", "ha-hardened"];
@@ -35,7 +35,7 @@ impl ProviderKind {
     }
 
     /// Whether the nodes share the CPUs of the host that runs recoup.
-    pub fn shares_machine(self) -> bool {
+    pub fn shares_host(self) -> bool {
         self == ProviderKind::Kind
     }
 }
@@ -140,7 +140,7 @@ impl Fingerprint {
     /// The node counts, for example `3 control plane nodes, 2 workers`. A managed cluster does not list its
     /// control plane nodes.
     pub fn size(&self) -> String {
-        let of = |role, name| figure::count(self.with_role(role).count(), name);
+        let of = |role, name| humanize::count(self.with_role(role).count(), name);
         let workers = of(NodeRole::Worker, "worker");
         if self.with_role(NodeRole::ControlPlane).next().is_none() {
             return format!("{workers}, control plane nodes not visible");

@@ -28,15 +28,15 @@ impl Fault for ChangeCanaries {
         format!("change the canaries: {}", self.0.join(", "))
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(self.0.is_empty(), "", "needs at least one change, for example [deployment/roll-out]");
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        reject_if(self.0.is_empty(), "", "needs at least one change, for example [deployment/roll-out]");
         for (index, name) in self.0.iter().enumerate().filter(|(_, name)| canaries::change(name).is_none()) {
             let all = canaries::all().iter();
             let valid: Vec<String> = all
                 .flat_map(|(canary, one)| one.changes.keys().map(move |change| format!("{canary}/{change}")))
                 .collect();
             let valid: Vec<&str> = valid.iter().map(String::as_str).collect();
-            refuse(
+            reject_if(
                 true,
                 &format!("[{index}]"),
                 &format!("unknown change {name:?}; {}", choices(name, &valid)),

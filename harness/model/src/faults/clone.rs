@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::{
-    AT_ONCE, Compare, DEADLINE_GRACE, Effect, Evaluation, EvidenceCheck, Fault, Injection, InjectionError,
-    PodSelector, Reading, Site, all,
+    Compare, DEADLINE_GRACE, Effect, Evaluation, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection,
+    InjectionError, PodSelector, Reading, Site, all,
     apply::{create, exists},
     into_shows,
 };
@@ -15,7 +15,7 @@ use crate::{
     actions::{ApiAction, MARK, Part, Pod},
     cluster::objects::{ObjectRef, is_name},
     defaults::{number, seconds},
-    figure,
+    humanize,
     impairment::SlowRule,
     quantity::Percent,
     time::Span,
@@ -113,7 +113,7 @@ impl CloneStep {
         let shows = move |_: Option<&Reading>, now: &Reading| match now.report.round_trips.first() {
             Some(shortest) if *shortest >= delay => Evaluation::Met(String::new()),
             Some(shortest) => {
-                Evaluation::Unmet(format!("a handshake took only {}", figure::duration(shortest.0)))
+                Evaluation::Unmet(format!("a handshake took only {}", humanize::duration(shortest.0)))
             }
             None => Evaluation::Unmet(format!(
                 "no response from {address}; check that `port` is the container port"
@@ -123,7 +123,7 @@ impl CloneStep {
             node: node.to_owned(),
             check: format!("handshakes with {pod} take at least {delay}"),
             read: NodeAction::RoundTrips { to: address.to_string(), times: 2 }.into(),
-            within: AT_ONCE.min(self.duration.0 / 2).max(Duration::from_secs(1)),
+            within: IMMEDIATE_TIMEOUT.min(self.duration.0 / 2).max(Duration::from_secs(1)),
             is_outcome: false,
             compare: Compare::Nothing,
             shows: into_shows(shows),
@@ -159,15 +159,15 @@ impl Fault for CloneStep {
         format!("a copy of Deployment {deployment} with a delay of {delay} on port {port} for {duration}")
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let is_named =
             self.deployment.split_once('/').is_some_and(|(space, name)| is_name(space) && is_name(name));
-        refuse(!is_named, ".deployment", "must have the form NAMESPACE/NAME, for example shop/web");
-        refuse(self.replicas == 0, ".replicas", "must be at least 1");
-        refuse(self.delay.0.is_zero(), ".delay", "must be longer than 0 s");
+        reject_if(!is_named, ".deployment", "must have the form NAMESPACE/NAME, for example shop/web");
+        reject_if(self.replicas == 0, ".replicas", "must be at least 1");
+        reject_if(self.delay.0.is_zero(), ".delay", "must be longer than 0 s");
         let message = format!("must be at most {LONGEST_DELAY}, because TCP retransmits a slower handshake");
-        refuse(self.delay > LONGEST_DELAY, ".delay", &message);
-        refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
+        reject_if(self.delay > LONGEST_DELAY, ".delay", &message);
+        reject_if(self.within.0.is_zero(), ".within", "must be longer than 0 s");
     }
 
     fn phases(&self) -> u32 {

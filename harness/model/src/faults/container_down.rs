@@ -2,7 +2,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    Effect, Fault, Injection, InjectionError, Site, Target, all, capability_of, static_pod::down_signs,
+    Effect, Fault, Injection, InjectionError, Site, Target, all, capability_of,
+    static_pod::not_running_checks,
 };
 use crate::{
     action::{Capability, NodeAction, Process},
@@ -38,9 +39,9 @@ impl Fault for ContainerDown {
         format!("{} on {nodes} killed and kept down for {}", self.process, self.duration)
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let other = !matches!(self.process, Process::KubeProxy | Process::PodNetworkDaemon);
-        refuse(
+        reject_if(
             other,
             ".process",
             "must be kube-proxy or pod-network-daemon; for other components, use `staticPod` or `unit`",
@@ -49,7 +50,7 @@ impl Fault for ContainerDown {
 
     fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let process = self.process;
-        let [first, last] = down_signs(site, process, self.duration);
+        let [first, last] = not_running_checks(site, process, self.duration);
         Ok(Injection {
             undo: all([NodeAction::ContainerRelease { process }]),
             actions: all([NodeAction::ContainerHold { process }]),

@@ -44,7 +44,7 @@ impl Fault for Cordon {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("{nodes} cordoned{}", super::lasting(self.duration))
+        format!("{nodes} cordoned{}", super::duration_suffix(self.duration))
     }
 
     fn reads(&self, site: &Site<'_>) -> Vec<ApiAction> {

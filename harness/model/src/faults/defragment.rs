@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, Fault, Injection, ProcedurePhase, Site, Target, all, procedure::doing};
+use super::{Effect, Fault, Injection, ProcedurePhase, Site, Target, all, procedure::task_injection};
 use crate::{
     action::{Capability, NodeAction, Process},
     impairment::Limit,
@@ -86,17 +86,20 @@ impl Fault for Defragment {
         format!("etcd on {nodes} defragmented {how}{ballast}{rate}")
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let is_outside = self.ballast.is_some_and(|bytes| bytes.0 < 1 << 20 || bytes > MOST);
-        refuse(is_outside, ".ballast", &format!("must be from 1Mi to {MOST}"));
-        refuse(self.write_bytes == Some(Bytes(0)), ".writeBytes", "must be at least 1");
+        reject_if(is_outside, ".ballast", &format!("must be from 1Mi to {MOST}"));
+        reject_if(self.write_bytes == Some(Bytes(0)), ".writeBytes", "must be at least 1");
     }
 
     fn procedure(&self, site: &Site<'_>) -> Vec<ProcedurePhase> {
         let first = || site.hit.iter().take(1);
         let ballast = self.ballast.map(|bytes| {
             let task = Task::WriteBallast { values: bytes.0 >> 20 };
-            let write = |_: &String| Injection { undo: all([NodeAction::EtcdFree]), ..doing([task.clone()]) };
+            let write = |_: &String| Injection {
+                undo: all([NodeAction::EtcdFree]),
+                ..task_injection([task.clone()])
+            };
             ProcedurePhase::on(task.name(), first(), write).then_pause(SETTLE)
         });
         let batches = site.hit.chunks(if self.one_at_a_time { 1 } else { usize::MAX });

@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Hazard, Injection, InjectionError, Site, all,
+    Declared, Effect, EvidenceCheck, Fault, Hazard, IMMEDIATE_TIMEOUT, Injection, InjectionError, Site, all,
     patch::uid, shown,
 };
 use crate::{
@@ -13,7 +13,7 @@ use crate::{
 };
 
 /// Kinds whose deletion also destroys other objects or data, which an undo cannot restore.
-const FOR_GOOD: [&str; 4] =
+const IRREVERSIBLE_KINDS: [&str; 4] =
     ["Namespace", "CustomResourceDefinition", "PersistentVolumeClaim", "PersistentVolume"];
 
 /// `delete:` deletes an object, and recreates it afterwards unless another client already has. The recreated
@@ -49,7 +49,7 @@ impl Fault for Delete {
     }
 
     fn describe(&self, _nodes: &str) -> String {
-        format!("{} deleted{}", self.object, super::lasting(self.duration))
+        format!("{} deleted{}", self.object, super::duration_suffix(self.duration))
     }
 
     fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {
@@ -65,7 +65,7 @@ impl Fault for Delete {
             .as_ref()
             .ok_or_else(|| InjectionError::NotFound(object.clone()))?;
         let kind = now["kind"].as_str().unwrap_or_default();
-        if FOR_GOOD.contains(&kind) {
+        if IRREVERSIBLE_KINDS.contains(&kind) {
             return Err(InjectionError::IrreversibleDeletion { object, kind: kind.to_owned() });
         }
         if kind == "Pod" && now["metadata"]["ownerReferences"].is_array() {
@@ -78,7 +78,7 @@ impl Fault for Delete {
             site.node,
             format!("{object} is deleted"),
             read,
-            AT_ONCE,
+            IMMEDIATE_TIMEOUT,
             move |seen| {
                 let stays = |now: &Value| uid(now) == old && now["metadata"]["deletionTimestamp"].is_null();
                 shown(!seen.found.now.as_ref().is_some_and(stays))

@@ -49,9 +49,9 @@ impl Fault for DeletePods {
         self.reuse_address.then_some(Capability::PodAddresses).into_iter().collect()
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(self.count == 0, ".count", "must be at least 1");
-        refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        reject_if(self.count == 0, ".count", "must be at least 1");
+        reject_if(self.within.0.is_zero(), ".within", "must be longer than 0 s");
     }
 
     /// Uses the pods that the probes last saw, because the API server may be down.

@@ -44,20 +44,20 @@ impl Fault for Disconnect {
         format!("{} on {nodes} disconnected from the API server for {}", self.process, self.duration)
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let serves = matches!(self.process, Process::Etcd | Process::KubeApiserver | Process::Containerd);
-        refuse(serves, ".process", "is not a client of the API server");
+        reject_if(serves, ".process", "is not a client of the API server");
         // The packet filter sees the API server's IP instead of the ClusterIP, and would allow new
         // connections.
         let by_service = self.process == Process::PodNetworkDaemon;
-        refuse(
+        reject_if(
             by_service,
             ".process",
             "connects to the API server through a Service, which this step cannot block",
         );
         let message =
             "must be at least 35s, because an idle connection may send no packets in a shorter time";
-        refuse(self.duration < SHORTEST, ".for", message);
+        reject_if(self.duration < SHORTEST, ".for", message);
     }
 
     fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {

@@ -90,14 +90,14 @@ impl Fault for Drain {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("{nodes} drained{}", super::lasting(self.duration))
+        format!("{nodes} drained{}", super::duration_suffix(self.duration))
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(self.limit().0.is_zero() && self.within.is_some(), ".within", "must be longer than 0 s");
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        reject_if(self.limit().0.is_zero() && self.within.is_some(), ".within", "must be longer than 0 s");
         let longer = self.duration.is_some_and(|duration| self.limit() > duration);
-        refuse(longer, ".within", "must not be longer than `for`: evicted pods could return to the node");
-        self.of.iter().for_each(|of| of.check(".of", refuse));
+        reject_if(longer, ".within", "must not be longer than `for`: evicted pods could return to the node");
+        self.of.iter().for_each(|of| of.check(".of", reject_if));
     }
 
     /// The second phase lists the pods again after the cordon, to include pods that were scheduled in
@@ -121,7 +121,7 @@ impl Fault for Drain {
         if let [_, tried] = site.found {
             return Ok(Injection { hazard, ..cordoning(site).injection(site, tried, "cordoned")? });
         }
-        let gone = Some(EvidenceCheck::of_ending(&pods, None, self.list(site)));
+        let gone = Some(EvidenceCheck::of_termination(&pods, None, self.list(site)));
         let names = Pod::names(&pods);
         let request = ApiAction::Evict { pods };
         let deletion = Some(Deletion { pods: names, request, within: self.limit(), then: None, gone });

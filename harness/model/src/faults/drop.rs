@@ -90,13 +90,13 @@ impl Fault for DropFault {
         format!("{packets} dropped for {}", self.duration)
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(self.on.is_some() == self.between.is_some(), "", "needs either `on` or `between`");
-        refuse(self.one_way && self.between.is_none(), ".oneWay", "needs `between`");
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        reject_if(self.on.is_some() == self.between.is_some(), "", "needs either `on` or `between`");
+        reject_if(self.one_way && self.between.is_none(), ".oneWay", "needs `between`");
         let limited = self.between.is_some() && (self.peers.is_some() || !self.ports.is_empty());
-        refuse(limited, ".between", "drops all packets between the zones: remove `peers` and `ports`");
+        reject_if(limited, ".between", "drops all packets between the zones: remove `peers` and `ports`");
         let same = zones(&self.between).is_some_and(|[one, other]| one == other);
-        refuse(same, ".between", "needs two different zones");
+        reject_if(same, ".between", "needs two different zones");
     }
 
     fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {

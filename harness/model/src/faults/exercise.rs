@@ -16,7 +16,7 @@ use crate::{
         objects::{ObjectRef, is_name},
     },
     defaults::seconds,
-    figure,
+    humanize,
     time::Span,
 };
 
@@ -191,20 +191,20 @@ impl ExerciseAction {
 
     /// Validates actions in the field `at`. The callback takes an error condition, a field path and a
     /// message.
-    pub(crate) fn check_all(all: &[ExerciseAction], at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    pub(crate) fn check_all(all: &[ExerciseAction], at: &str, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let mut own: Vec<ObjectRef> = Vec::new();
         for (n, action) in all.iter().enumerate() {
-            let mut refuse = |condition, field: &str, message: &str| {
-                refuse(condition, &format!("{at}[{n}]{field}"), message)
+            let mut reject_if = |condition, field: &str, message: &str| {
+                reject_if(condition, &format!("{at}[{n}]{field}"), message)
             };
             let ExerciseAction { copy, create, patch, delete, .. } = action;
             let given = [copy.is_some(), create.is_some(), patch.is_some(), delete.is_some()];
             if given.iter().filter(|is| **is).count() != 1 {
-                refuse(true, "", "needs exactly one of `copy`, `create`, `patch` and `delete`");
+                reject_if(true, "", "needs exactly one of `copy`, `create`, `patch` and `delete`");
                 continue;
             }
             if let Some(Err(error)) = create.as_ref().map(check_manifest) {
-                refuse(true, ".create", &error.to_string());
+                reject_if(true, ".create", &error.to_string());
             }
             let deleted = all[..n].last().and_then(|last| last.delete.as_ref());
             let was_created = |object: &ObjectRef| {
@@ -212,16 +212,16 @@ impl ExerciseAction {
                     earlier.brought_back().is_none() && earlier.created().as_ref() == Some(object)
                 })
             };
-            let is_unfit = |copy: &CopyObject| {
+            let has_invalid_name = |copy: &CopyObject| {
                 !is_name(&copy.name)
                     || (copy.name == copy.of.name && (deleted != Some(&copy.of) || was_created(&copy.of)))
             };
-            refuse(
-                copy.as_ref().is_some_and(is_unfit),
+            reject_if(
+                copy.as_ref().is_some_and(has_invalid_name),
                 ".copy.name",
                 "must be a new name, for example a-copy",
             );
-            refuse(
+            reject_if(
                 patch.as_ref().is_some_and(|patch| !patch.with.is_object() && !patch.with.is_array()),
                 ".patch.with",
                 "must be a map, or a list of JSON patch operations",
@@ -244,7 +244,7 @@ impl ExerciseAction {
                     "no earlier action creates {object} or expects it, and the next action does not recreate it"
                 ),
             };
-            refuse(
+            reject_if(
                 !own.contains(&object) && (patch.is_none() || same.is_some()),
                 if patch.is_some() { ".patch.object" } else { ".delete" },
                 &message,
@@ -278,13 +278,13 @@ impl Fault for Exercise {
 
     fn describe(&self, _nodes: &str) -> String {
         let first = self.actions.first().map(ExerciseAction::title).unwrap_or_default();
-        format!("an exercise of {}, beginning with {first}", figure::count(self.actions.len(), "action"))
+        format!("an exercise of {}, beginning with {first}", humanize::count(self.actions.len(), "action"))
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(self.actions.is_empty(), ".actions", "at least one action is needed");
-        refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
-        ExerciseAction::check_all(&self.actions, ".actions", refuse);
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        reject_if(self.actions.is_empty(), ".actions", "at least one action is needed");
+        reject_if(self.within.0.is_zero(), ".within", "must be longer than 0 s");
+        ExerciseAction::check_all(&self.actions, ".actions", reject_if);
     }
 }
 

@@ -210,7 +210,7 @@ impl fmt::Display for Difference {
                 write!(f, "{of} has no new object, but should have {wanted}")
             }
             Difference::Count { of, found, wanted } => {
-                let number = crate::figure::count(found.len(), "new object");
+                let number = crate::humanize::count(found.len(), "new object");
                 write!(f, "{of} has {number} ({}), but should have {wanted}", found.join(", "))
             }
             Difference::Missing { object } => write!(f, "{object} is missing"),

@@ -3,7 +3,7 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target};
+use super::{Effect, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection, InjectionError, Site, Target};
 use crate::{
     action::{Capability, NodeAction, Process, Signal},
     time::Span,
@@ -12,7 +12,7 @@ use crate::{
 /// The timeout for the API server to reload its certificate. Old versions poll the file every minute, and
 /// current ones watch it. See `watchCertKeyFile` in
 /// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/dynamiccertificates/dynamic_serving_content.go>.
-const NOTICED: Duration = Duration::from_secs(65);
+const RELOAD_TIMEOUT: Duration = Duration::from_secs(65);
 
 /// `expireCertificate:` replaces a certificate with a copy that expired an hour ago, signed by the cluster
 /// CA. It restores the original afterwards.
@@ -52,11 +52,11 @@ impl Fault for ExpireCertificate {
         format!("certificate of {} on {nodes} expired for {}", self.of, self.duration)
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let known = matches!(self.of, Process::KubeApiserver | Process::Kubelet | Process::Etcd);
-        refuse(!known, ".of", "must be kube-apiserver, kubelet or etcd");
+        reject_if(!known, ".of", "must be kube-apiserver, kubelet or etcd");
         let worker = matches!(self.on, Target::Worker | Target::WorkloadNode | Target::WorkloadZone);
-        refuse(worker, ".on", "must be a control plane node, because other nodes do not have the CA key");
+        reject_if(worker, ".on", "must be a control plane node, because other nodes do not have the CA key");
     }
 
     fn component(&self) -> Option<Process> {
@@ -74,7 +74,7 @@ impl Fault for ExpireCertificate {
             checks.push(site.gone(
                 process,
                 format!("the {process} process with the valid certificate exited"),
-                AT_ONCE,
+                IMMEDIATE_TIMEOUT,
             ));
         }
         // A kubelet's certificate is checked by API servers only.
@@ -83,7 +83,7 @@ impl Fault for ExpireCertificate {
                 site.node,
                 format!("{process} presents an expired certificate"),
                 NodeAction::CertificateCheck { process },
-                NOTICED.min(self.duration.0),
+                RELOAD_TIMEOUT.min(self.duration.0),
                 |seen| seen.expired == Some(true),
             );
             final_checks.push(

@@ -1,7 +1,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target, all};
+use super::{Effect, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection, InjectionError, Site, Target, all};
 use crate::{
     action::{Capability, NodeAction},
     time::Span,
@@ -9,7 +9,7 @@ use crate::{
 
 /// The timeout for filling etcd on a kind node. It extends the node's undo deadline, so that the node does
 /// not free etcd while recoup is still filling it.
-const FILLING: Span = Span::seconds(120);
+const FILL_TIMEOUT: Span = Span::seconds(120);
 
 /// `fillEtcd:` writes to etcd until its quota is exhausted and it raises the NOSPACE alarm. Afterwards,
 /// recoup deletes the data, compacts and defragments etcd, and disarms the alarm.
@@ -27,7 +27,7 @@ impl Fault for FillEtcd {
     target_and_duration!();
 
     fn set_up(&self) -> Span {
-        FILLING
+        FILL_TIMEOUT
     }
 
     fn effects(&self) -> Vec<Effect> {
@@ -44,12 +44,12 @@ impl Fault for FillEtcd {
 
     fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let alarm = |check: &str, raised: bool| {
-            EvidenceCheck::new(site.node, check, NodeAction::ReadEtcdSpace, AT_ONCE, move |seen| match &seen
-                .space
-            {
-                Some(space) if raised => space.alarms.iter().any(|alarm| alarm == "NOSPACE"),
-                Some(space) => space.alarms.is_empty(),
-                None => false,
+            EvidenceCheck::new(site.node, check, NodeAction::ReadEtcdSpace, IMMEDIATE_TIMEOUT, move |seen| {
+                match &seen.space {
+                    Some(space) if raised => space.alarms.iter().any(|alarm| alarm == "NOSPACE"),
+                    Some(space) => space.alarms.is_empty(),
+                    None => false,
+                }
             })
         };
         Ok(Injection {

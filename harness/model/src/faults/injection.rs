@@ -26,7 +26,7 @@ pub const DEADLINE_GRACE: Duration = Duration::from_secs(15);
 pub const LONGEST_GRACE: Duration = Duration::from_secs(900);
 
 /// The timeout for evidence that should appear immediately. It allows for a busy host.
-pub(super) const AT_ONCE: Duration = Duration::from_secs(5);
+pub(super) const IMMEDIATE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The target node of a fault, and the other inputs for building its [`Injection`].
 #[derive(Clone, Copy, Debug, Default)]
@@ -262,7 +262,7 @@ impl EvidenceCheck {
     }
 
     /// Checks that `list` returns none of `pods`. `grace` defaults to the pods' longest grace period.
-    pub(super) fn of_ending(pods: &[Pod], grace: Option<Span>, list: ApiAction) -> EvidenceCheck {
+    pub(super) fn of_termination(pods: &[Pod], grace: Option<Span>, list: ApiAction) -> EvidenceCheck {
         let grace = grace.or_else(|| pods.iter().map(|pod| pod.grace).max()).unwrap_or_default();
         // Allow extra time, because another fault may disconnect the kubelet from the API server.
         let pods = pods.to_vec();

@@ -2,8 +2,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AT_ONCE, Compare, Effect, EvidenceCheck, Fault, Injection, InjectionError, Reading, Site, Target, all,
-    into_shows, shown,
+    Compare, Effect, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection, InjectionError, Reading, Site,
+    Target, all, into_shows, shown,
 };
 use crate::action::{Capability, NodeAction, ProcessId, Signal};
 
@@ -44,7 +44,7 @@ impl Fault for KillContainer {
             check: "the container's process exited".into(),
             // SIGCONT does not affect a running process, so this only lists the processes.
             read: signal(Signal::Cont).into(),
-            within: AT_ONCE,
+            within: IMMEDIATE_TIMEOUT,
             is_outcome: false,
             compare: Compare::Before,
             shows: into_shows(move |before, now| {

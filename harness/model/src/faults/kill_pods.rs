@@ -4,8 +4,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AT_ONCE, Compare, Deletion, Effect, Evaluation, EvidenceCheck, Fault, Injection, InjectionError,
-    PodSelector, Reading, Site, all, into_shows, shown,
+    Compare, Deletion, Effect, Evaluation, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection,
+    InjectionError, PodSelector, Reading, Site, all, into_shows, shown,
 };
 use crate::{
     action::{Capability, NodeAction, Signal},
@@ -73,7 +73,7 @@ impl KillPods {
         self.grace.is_some() || self.own_grace
     }
 
-    fn hits_holder(&self) -> bool {
+    fn targets_holder(&self) -> bool {
         self.of.as_ref().is_some_and(|of| of.holder_of.is_some())
     }
 
@@ -87,32 +87,35 @@ impl KillPods {
 
     /// Checks that as many pods are ready as before. A signalled pod counts only after a restart, because it
     /// stays Ready until the kubelet notices the exit.
-    fn replacement(&self, hit: &[Pod], before: usize) -> EvidenceCheck {
-        let hit = hit.to_vec();
+    fn replacement(&self, targeted: &[Pod], before: usize) -> EvidenceCheck {
+        let targeted = targeted.to_vec();
         EvidenceCheck::of_api_read(
             "",
             "as many pods are ready as before",
             self.list(),
             REPLACED_LIMIT,
             move |seen| {
-                let is_old =
-                    |pod: &Pod| hit.iter().any(|old| old.is(pod) && pod.state.restarts <= old.state.restarts);
+                let is_old = |pod: &Pod| {
+                    targeted.iter().any(|old| old.is(pod) && pod.state.restarts <= old.state.restarts)
+                };
                 shown(seen.pods.iter().filter(|pod| pod.state.serves() && !is_old(pod)).count() >= before)
             },
         )
     }
 
     fn delete(&self, pods: Vec<Pod>, before: usize) -> Injection {
-        let hit = pods.clone();
+        let targeted = pods.clone();
         let has_grace = self.has_grace();
         let check = if has_grace { "the killed pods are terminating" } else { "the killed pods are gone" };
-        let gone = EvidenceCheck::of_api_read("", check, self.list(), AT_ONCE, move |seen| {
-            let stays = |pod: &&Pod| hit.iter().any(|old| old.is(pod)) && !(has_grace && pod.state.deleting);
+        let gone = EvidenceCheck::of_api_read("", check, self.list(), IMMEDIATE_TIMEOUT, move |seen| {
+            let stays =
+                |pod: &&Pod| targeted.iter().any(|old| old.is(pod)) && !(has_grace && pod.state.deleting);
             let left = seen.pods.iter().filter(stays).count();
-            let seen = format!("{} of {} pods; {before} were ready before", hit.len() - left, hit.len());
+            let seen =
+                format!("{} of {} pods; {before} were ready before", targeted.len() - left, targeted.len());
             if left == 0 { Evaluation::Met(seen) } else { Evaluation::Unmet(seen) }
         });
-        let ended = has_grace.then(|| EvidenceCheck::of_ending(&pods, self.grace, self.list()));
+        let ended = has_grace.then(|| EvidenceCheck::of_termination(&pods, self.grace, self.list()));
         let chosen = Pod::names(&pods);
         let request = ApiAction::DeletePods { pods, grace: self.grace, own_grace: self.own_grace };
         let deletion = Some(Deletion {
@@ -144,7 +147,7 @@ fn send(signal: Signal, pod: &Pod) -> (String, Injection) {
         node: node.clone(),
         check: format!("the processes of {name} {}", if is_stop { "are frozen" } else { "exited" }),
         read: NodeAction::InspectContainers { containers: containers.clone() }.into(),
-        within: if signal == Signal::Term { TERM_LIMIT } else { AT_ONCE },
+        within: if signal == Signal::Term { TERM_LIMIT } else { IMMEDIATE_TIMEOUT },
         is_outcome: false,
         compare: Compare::Before,
         shows: into_shows(shows),
@@ -184,31 +187,35 @@ impl Fault for KillPods {
         let pods =
             format!("{}{}", count.map(|count| format!("{count} of ")).unwrap_or_default(), self.selected());
         match (self.signal, self.grace) {
-            (Some(signal), _) => format!("{signal} to {pods}{}", super::lasting(self.duration)),
+            (Some(signal), _) => format!("{signal} to {pods}{}", super::duration_suffix(self.duration)),
             (None, Some(grace)) => format!("{pods} deleted with a grace period of {grace}"),
             (None, None) if self.own_grace => format!("{pods} deleted with their own grace period"),
             (None, None) => format!("{pods} killed"),
         }
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let given = usize::from(self.count.is_some()) + usize::from(self.share.is_some());
-        refuse(given == 2 || (given == 0 && !self.hits_holder()), "", "needs either `count` or `share`");
-        refuse(self.count == Some(0), ".count", "must be at least 1");
+        reject_if(
+            given == 2 || (given == 0 && !self.targets_holder()),
+            "",
+            "needs either `count` or `share`",
+        );
+        reject_if(self.count == Some(0), ".count", "must be at least 1");
         let outside = self.share.is_some_and(|share| share.0 == 0 || u64::from(share.0) > ALL);
-        refuse(outside, ".share", "must be above 0% and at most 100%");
-        self.of.iter().for_each(|of| of.check(".of", refuse));
-        refuse(
+        reject_if(outside, ".share", "must be above 0% and at most 100%");
+        self.of.iter().for_each(|of| of.check(".of", reject_if));
+        reject_if(
             self.signal.is_some() && self.grace.is_some(),
             ".grace",
             "applies only to a deletion, and cannot be combined with `signal`",
         );
         let is_other = self.signal.is_some() || self.grace.is_some();
-        refuse(self.own_grace && is_other, ".ownGrace", "cannot be combined with `grace` or `signal`");
-        refuse(self.signal == Some(Signal::Cont), ".signal", "must be KILL, TERM or STOP");
+        reject_if(self.own_grace && is_other, ".ownGrace", "cannot be combined with `grace` or `signal`");
+        reject_if(self.signal == Some(Signal::Cont), ".signal", "must be KILL, TERM or STOP");
         let is_stop = self.signal == Some(Signal::Stop);
-        refuse(is_stop && self.duration.is_none(), "", "STOP needs `for`, the duration of the fault");
-        refuse(!is_stop && self.duration.is_some(), ".for", "is only for `signal: STOP`");
+        reject_if(is_stop && self.duration.is_none(), "", "STOP needs `for`, the duration of the fault");
+        reject_if(!is_stop && self.duration.is_some(), ".for", "is only for `signal: STOP`");
     }
 
     fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {

@@ -14,7 +14,7 @@ use crate::{
 };
 
 /// Time limit for the component to be throttled: even an idle one wakes up many times per second.
-const BITES_LIMIT: Duration = Duration::from_secs(15);
+const THROTTLE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// The shortest interval for measuring a rate. The kernel grants I/O in slices of 100 ms, and a reading takes
 /// up to 0.5 s.
@@ -74,10 +74,10 @@ impl Fault for LimitFault {
         format!("{} on {nodes} limited to {} for {}", self.process, self.to, self.duration)
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let to = &self.to;
         let message = "needs at least one of cpu, readIops, writeIops, readBytes, writeBytes and memory";
-        refuse(*to == Limit::default(), ".to", message);
+        reject_if(*to == Limit::default(), ".to", message);
         let numbers = [
             ("cpu", to.cpu.map(|cores| u64::from(cores.0)), LEAST_CPU),
             ("readIops", to.read_iops.map(u64::from), 1),
@@ -89,18 +89,18 @@ impl Fault for LimitFault {
         for (key, number, least) in numbers {
             let small = number.is_some_and(|number| number < least);
             let unit = if key == "cpu" { "m" } else { "" };
-            refuse(small, &format!(".to.{key}"), &format!("must be at least {least}{unit}"));
+            reject_if(small, &format!(".to.{key}"), &format!("must be at least {least}{unit}"));
         }
     }
 
     fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let process = self.process;
         let limit = self.to;
-        let bites = EvidenceCheck {
+        let throttles = EvidenceCheck {
             node: site.node.to_owned(),
             check: format!("the limit throttles {process}"),
             read: NodeAction::LimitCount { process }.into(),
-            within: BITES_LIMIT.min(self.duration.0.mul_f64(0.6)),
+            within: THROTTLE_TIMEOUT.min(self.duration.0.mul_f64(0.6)),
             is_outcome: false,
             compare: Compare::Since,
             shows: into_shows(move |earlier, now| match earlier {
@@ -109,11 +109,12 @@ impl Fault for LimitFault {
             }),
         };
         let in_force = format!("the limit on {process} is active");
-        let in_force = EvidenceCheck::new(site.node, in_force, bites.read.clone(), BITES_LIMIT, |seen| {
-            seen.limited.as_ref().is_some_and(|limited| limited.in_force)
-        });
+        let in_force =
+            EvidenceCheck::new(site.node, in_force, throttles.read.clone(), THROTTLE_TIMEOUT, |seen| {
+                seen.limited.as_ref().is_some_and(|limited| limited.in_force)
+            });
         let (first, last) = match self.slows() {
-            true => (bites, format!("the limit still throttles {process} at the end of the fault")),
+            true => (throttles, format!("the limit still throttles {process} at the end of the fault")),
             false => (in_force, format!("the limit on {process} is still active at the end of the fault")),
         };
         Ok(Injection {

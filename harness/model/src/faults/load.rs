@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The providers' timeout for creating the load's objects and connections (`LOAD_SETUP_TIMEOUT`).
-pub(super) const SET_UP: Span = Span::seconds(90);
+pub(super) const SETUP_TIMEOUT: Span = Span::seconds(90);
 
 /// The maximum total size of the permanent objects: half of the etcd quota in the built-in profiles.
 const MOST_DATA: Bytes = Bytes(128 << 20);
@@ -119,7 +119,7 @@ impl Fault for LoadStep {
     }
 
     fn set_up(&self) -> Span {
-        SET_UP
+        SETUP_TIMEOUT
     }
 
     fn needs_real(&self) -> Option<&'static str> {
@@ -156,33 +156,33 @@ impl Fault for LoadStep {
         )
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        reject_if(
             self.mix.values().all(|weight| *weight == 0),
             ".mix",
             "needs a request type with a weight above 0",
         );
         match (self.rate, self.ramp) {
-            (Some(rate), None) => refuse(rate.0 == 0, ".rate", "must be more than 0/s"),
+            (Some(rate), None) => reject_if(rate.0 == 0, ".rate", "must be more than 0/s"),
             (None, Some(ramp)) => {
                 let grows = ramp.from.0 > 0 && ramp.to > ramp.from;
-                refuse(!grows, ".ramp", "must grow: `from` must be above 0/s, and `to` above `from`");
-                refuse(ramp.steps < 2, ".ramp.steps", "must be at least 2");
+                reject_if(!grows, ".ramp", "must grow: `from` must be above 0/s, and `to` above `from`");
+                reject_if(ramp.steps < 2, ".ramp.steps", "must be at least 2");
                 let short = u64::from(ramp.steps) > self.duration.0.as_secs().max(2);
-                refuse(short, ".ramp.steps", "each step must last at least 1 s");
+                reject_if(short, ".ramp.steps", "each step must last at least 1 s");
             }
-            _ => refuse(true, "", "needs either `rate` or `ramp`"),
+            _ => reject_if(true, "", "needs either `rate` or `ramp`"),
         }
         let objects = u64::from(self.objects.unwrap_or(1));
-        refuse(objects == 0, ".objects", "must be at least 1");
-        refuse(
+        reject_if(objects == 0, ".objects", "must be at least 1");
+        reject_if(
             objects * self.size.0 > MOST_DATA.0,
             ".objects",
             &format!("the objects exceed {MOST_DATA} in total: reduce `objects` or `size`"),
         );
         let is_user = self.user.as_deref().is_none_or(crate::cluster::objects::is_name);
-        refuse(!is_user, ".as", "is not a valid user name: use letters, digits and -._:@");
-        refuse(self.connections == 0, ".connections", "must be at least 1");
-        refuse(self.timeout.0.is_zero(), ".timeout", "must be longer than 0 s");
+        reject_if(!is_user, ".as", "is not a valid user name: use letters, digits and -._:@");
+        reject_if(self.connections == 0, ".connections", "must be at least 1");
+        reject_if(self.timeout.0.is_zero(), ".timeout", "must be longer than 0 s");
     }
 }

@@ -86,10 +86,10 @@ pub use exercise::{CopyObject, Creation, Exercise, ExerciseAction, PatchObject};
 pub use expectation::{Difference, Expectation, Listings};
 pub use expire_certificate::ExpireCertificate;
 pub use fill_etcd::FillEtcd;
-use injection::{AT_ONCE, Evaluation, all, shown};
 pub use injection::{
     Compare, DEADLINE_GRACE, Deletion, EvidenceCheck, Hazard, Injection, LONGEST_GRACE, Reading, Site,
 };
+use injection::{Evaluation, IMMEDIATE_TIMEOUT, all, shown};
 pub use kill_container::KillContainer;
 pub use kill_pods::KillPods;
 pub use limit::LimitFault;
@@ -318,7 +318,7 @@ pub trait Fault: Sync {
 
     /// Validates the settings. The callback takes an error condition, a field path such as `.times` (empty
     /// for the step itself) and a message.
-    fn check(&self, _refuse: &mut dyn FnMut(bool, &str, &str)) {}
+    fn check(&self, _reject_if: &mut dyn FnMut(bool, &str, &str)) {}
 
     /// The component whose processes are needed to build the injection.
     fn component(&self) -> Option<Process> {
@@ -391,8 +391,8 @@ impl Step {
     }
 
     /// Whether any effect of the step matches the predicate.
-    pub fn has(&self, wanted: impl Fn(&Effect) -> bool) -> bool {
-        self.fault().effects().iter().any(wanted)
+    pub fn has(&self, expected: impl Fn(&Effect) -> bool) -> bool {
+        self.fault().effects().iter().any(expected)
     }
 
     /// Returns a copy of the step, after calling `visit` on the Lease name of every `holderOf` pod selector.
@@ -442,7 +442,7 @@ pub fn counts(steps: &[Step], step: &Step) -> bool {
 const OBJECTS: &str = "objects other than recoup's own";
 
 /// A suffix such as ` for 30 s`, or an empty string for a fault without a duration.
-fn lasting(duration: Option<Span>) -> String {
+fn duration_suffix(duration: Option<Span>) -> String {
     duration.map(|duration| format!(" for {duration}")).unwrap_or_default()
 }
 

@@ -49,25 +49,27 @@ impl Fault for Operation {
     }
 
     fn describe(&self, _nodes: &str) -> String {
-        let duration = super::lasting(self.duration);
+        let duration = super::duration_suffix(self.duration);
         format!("vendor operation {}{duration}", self.name)
     }
 
     fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let driver = self.driver.clone().ok_or(InjectionError::MissingDriver)?;
-        let ask = |command| {
+        let driver_action = |command| {
             let driver = driver.clone();
             let name = self.name.clone();
             let within = self.within;
             DriverAction { driver, name, command, within }
         };
         let shows = |check: &str, within| {
-            EvidenceCheck::new(site.node, check, ask(DriverCommand::Evidence), within, |seen| seen.changed)
+            EvidenceCheck::new(site.node, check, driver_action(DriverCommand::Evidence), within, |seen| {
+                seen.changed
+            })
         };
         let last = shows("the vendor's driver reports that the operation is still in effect", Duration::ZERO);
         Ok(Injection {
-            undo: all([ask(DriverCommand::Undo)]),
-            actions: all([ask(DriverCommand::Inject)]),
+            undo: all([driver_action(DriverCommand::Undo)]),
+            actions: all([driver_action(DriverCommand::Inject)]),
             checks: vec![shows("the vendor's driver reports that the operation took effect", self.within.0)],
             final_checks: self.duration.map(|_| last).into_iter().collect(),
             ..Injection::default()

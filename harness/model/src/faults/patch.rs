@@ -3,7 +3,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Hazard, Injection, InjectionError, Site, all, shown,
+    Declared, Effect, EvidenceCheck, Fault, Hazard, IMMEDIATE_TIMEOUT, Injection, InjectionError, Site, all,
+    shown,
 };
 use crate::{
     actions::{ApiAction, ApiReport, Change, Found, Part, PatchKind},
@@ -76,7 +77,7 @@ impl Patching {
             site.node,
             format!("{object} is {state}"),
             read,
-            AT_ONCE,
+            IMMEDIATE_TIMEOUT,
             move |seen| shown(seen.found.now.as_ref().is_some_and(|now| made.is_in(now))),
         );
         Ok(Injection {
@@ -127,13 +128,17 @@ impl Fault for Patch {
     }
 
     fn describe(&self, _nodes: &str) -> String {
-        format!("{} patched{}", self.object, super::lasting(self.duration))
+        format!("{} patched{}", self.object, super::duration_suffix(self.duration))
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let is_list = self.kind == PatchKind::Json;
-        refuse(is_list && !self.with.is_array(), ".with", "must be a list of operations with `type: json`");
-        refuse(!is_list && !self.with.is_object(), ".with", "must be a map; a list needs `type: json`");
+        reject_if(
+            is_list && !self.with.is_array(),
+            ".with",
+            "must be a list of operations with `type: json`",
+        );
+        reject_if(!is_list && !self.with.is_object(), ".with", "must be a map; a list needs `type: json`");
     }
 
     fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {

@@ -1,7 +1,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target, all};
+use super::{Effect, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection, InjectionError, Site, Target, all};
 use crate::{
     action::{Capability, NodeAction},
     time::Span,
@@ -36,7 +36,9 @@ impl Fault for PauseFault {
     fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let check = "the node is paused";
         let paused =
-            EvidenceCheck::new(site.node, check, NodeAction::InspectNode, AT_ONCE, |seen| seen.paused);
+            EvidenceCheck::new(site.node, check, NodeAction::InspectNode, IMMEDIATE_TIMEOUT, |seen| {
+                seen.paused
+            });
         Ok(Injection {
             undo: all([NodeAction::Unpause]),
             actions: all([NodeAction::Pause]),

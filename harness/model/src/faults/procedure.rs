@@ -6,7 +6,7 @@ use super::{EvidenceCheck, Injection, Site, all};
 use crate::{maintenance::Task, time::Span};
 
 /// The time limit for a static pod to serve: the kubelet's file check, its restart back-off, and the start itself.
-pub(super) const BACK_LIMIT: Duration = Duration::from_secs(150);
+pub(super) const RESTART_TIMEOUT: Duration = Duration::from_secs(150);
 
 /// How long an API server may finish in-flight requests after SIGTERM. Its clients move to other servers
 /// immediately.
@@ -54,7 +54,7 @@ impl ProcedurePhase {
 
     /// A phase with one task on each of these nodes.
     pub(super) fn of_task<'a>(nodes: impl IntoIterator<Item = &'a String>, task: &Task) -> ProcedurePhase {
-        ProcedurePhase::on(task.name(), nodes, |_| doing([task.clone()]))
+        ProcedurePhase::on(task.name(), nodes, |_| task_injection([task.clone()]))
     }
 
     /// The same phase with a pause after it.
@@ -64,13 +64,13 @@ impl ProcedurePhase {
 }
 
 /// An injection that runs these tasks, without an undo or evidence checks.
-pub(super) fn doing(tasks: impl IntoIterator<Item = Task>) -> Injection {
+pub(super) fn task_injection(tasks: impl IntoIterator<Item = Task>) -> Injection {
     Injection { actions: all(tasks), ..Injection::default() }
 }
 
 /// Marks the cluster as dirty on the target nodes. This must precede any permanent change.
-pub(super) fn doubt(site: &Site<'_>, why: &str) -> ProcedurePhase {
-    ProcedurePhase::of_task(site.hit, &Task::Doubt { why: why.to_owned() })
+pub(super) fn mark_dirty(site: &Site<'_>, why: &str) -> ProcedurePhase {
+    ProcedurePhase::of_task(site.hit, &Task::MarkDirty { why: why.to_owned() })
 }
 
 /// Copies the first node's shared file to the step's other nodes.
@@ -81,5 +81,5 @@ pub(super) fn share(site: &Site<'_>) -> ProcedurePhase {
 
 /// Evidence that the node's API server is ready.
 pub(super) fn api_ready(node: &str) -> EvidenceCheck {
-    EvidenceCheck::of_task(node, API_READY, Task::CheckApi, BACK_LIMIT).outcome()
+    EvidenceCheck::of_task(node, API_READY, Task::CheckApi, RESTART_TIMEOUT).outcome()
 }

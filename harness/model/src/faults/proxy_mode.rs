@@ -45,7 +45,7 @@ fn patching() -> Patching {
 
 impl ProxyModeChange {
     /// Undoes a change made by release 0.1.0, which recorded neither the DaemonSet's state nor a label.
-    pub(crate) fn former_undo() -> Vec<ApiAction> {
+    pub(crate) fn legacy_undo() -> Vec<ApiAction> {
         let change = Change::between(&reading(OWN), &reading(CHANGED));
         vec![
             ApiAction::Restore { object: patching().object, part: Part::Whole, uid: None, change },

@@ -58,8 +58,8 @@ impl released::Step {
     }
 
     /// Whether any effect of the step matches the predicate.
-    pub fn has(&self, wanted: impl Fn(&Effect) -> bool) -> bool {
-        Step::from(self).has(wanted)
+    pub fn has(&self, expected: impl Fn(&Effect) -> bool) -> bool {
+        Step::from(self).has(expected)
     }
 
     /// The target nodes of the step.

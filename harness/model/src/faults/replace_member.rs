@@ -3,7 +3,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Effect, EvidenceCheck, Fault, Injection, ProcedurePhase, Rebuild, Site, Target, all,
-    procedure::{BACK_LIMIT, REPLACED, doing, doubt},
+    procedure::{REPLACED, RESTART_TIMEOUT, mark_dirty, task_injection},
 };
 use crate::{
     action::{Capability, NodeAction, Process, StaticPod},
@@ -47,7 +47,7 @@ impl Fault for ReplaceMember {
     }
 
     fn set_up(&self) -> Span {
-        Span(BACK_LIMIT * 2 + self.after.0)
+        Span(RESTART_TIMEOUT * 2 + self.after.0)
     }
 
     fn effects(&self) -> Vec<Effect> {
@@ -70,7 +70,7 @@ impl Fault for ReplaceMember {
         format!("etcd data on {nodes} removed; after {}, the member is {how}", self.after)
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let is_one = matches!(
             self.on,
             Target::RaftLeader
@@ -79,13 +79,13 @@ impl Fault for ReplaceMember {
                 | Target::LeaseHolder(_)
                 | Target::Node(_)
         );
-        refuse(!is_one, ".on", "must be one control plane node, for example raftFollower");
+        reject_if(!is_one, ".on", "must be one control plane node, for example raftFollower");
     }
 
     fn procedure(&self, site: &Site<'_>) -> Vec<ProcedurePhase> {
-        let lose = |_: &String| Injection { undo: all([Task::Rejoin]), ..doing([Task::LoseData]) };
+        let lose = |_: &String| Injection { undo: all([Task::Rejoin]), ..task_injection([Task::LoseData]) };
         let mut phases = vec![
-            doubt(site, "the replacement of an etcd member did not end with a pass"),
+            mark_dirty(site, "the replacement of an etcd member did not end with a pass"),
             ProcedurePhase::on(Task::LoseData.name(), site.hit, lose).then_pause(self.after.0),
         ];
         phases.extend(match self.by {
@@ -94,9 +94,10 @@ impl Fault for ReplaceMember {
                 ProcedurePhase::of_task(site.hit, &Task::AddLearner),
                 ProcedurePhase::on(Task::Promote.name(), site.hit, |node| {
                     let checks = vec![
-                        EvidenceCheck::of_task(node, REPLACED, Task::CheckReplaced, BACK_LIMIT).outcome(),
+                        EvidenceCheck::of_task(node, REPLACED, Task::CheckReplaced, RESTART_TIMEOUT)
+                            .outcome(),
                     ];
-                    Injection { checks, ..doing([Task::Promote]) }
+                    Injection { checks, ..task_injection([Task::Promote]) }
                 }),
             ],
             Replacement::Restart => {

@@ -1,7 +1,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Effect, Fault, Target, lasting};
+use super::{Effect, Fault, Target, duration_suffix};
 use crate::{
     action::Capability,
     cluster::{client::Client, request::RequestMatch},
@@ -201,7 +201,7 @@ impl RequestFault {
 }
 
 impl RequestsStep {
-    fn harms(&self) -> impl Iterator<Item = RequestFault> {
+    fn request_faults(&self) -> impl Iterator<Item = RequestFault> {
         let answer = if self.delays_answer() { None } else { self.answer };
         let answer = answer.map(|answer| match answer {
             Answer::Status(502) => RequestFault::Status(502, self.from.unwrap_or(Sender::LoadBalancer)),
@@ -226,7 +226,7 @@ impl RequestsStep {
 
     /// The fault to inject, or `None` if the step is invalid.
     pub fn harm(&self) -> Option<RequestFault> {
-        self.harms().next()
+        self.request_faults().next()
     }
 
     /// How long to wait for the first matching request.
@@ -246,7 +246,7 @@ impl RequestsStep {
             Some(RequestFault::Watches(_)) => "watch",
             Some(RequestFault::DeadConnections) => "connection",
             Some(RequestFault::OldView) => "list",
-            Some(harm) if harm.follows_write() => "write",
+            Some(description) if description.follows_write() => "write",
             _ if self.delays_answer() => "write",
             _ => "request",
         }
@@ -298,39 +298,39 @@ impl Fault for RequestsStep {
         which.extend(self.nth.map(|nth| format!("starting at match {nth}")));
         which.extend(self.share.map(|share| format!("{share} of them")));
         let which = if which.is_empty() { String::new() } else { format!(" ({})", which.join(", ")) };
-        let mut harm = self.harm().map(RequestFault::describe).unwrap_or_default();
+        let mut description = self.harm().map(RequestFault::describe).unwrap_or_default();
         if self.delays_answer() {
-            "applied, and the response sent".clone_into(&mut harm);
+            "applied, and the response sent".clone_into(&mut description);
         }
-        harm.extend(self.answer.and(self.delay).map(|delay| format!(" after {delay}")));
-        format!("{how_many} of {}{on}{which} {harm}{}", self.of, lasting(self.duration))
+        description.extend(self.answer.and(self.delay).map(|delay| format!(" after {delay}")));
+        format!("{how_many} of {}{on}{which} {description}{}", self.of, duration_suffix(self.duration))
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        self.of.check(".of", refuse);
-        self.matching.check(".match", refuse);
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        self.of.check(".of", reject_if);
+        self.matching.check(".match", reject_if);
         let message = "needs exactly one of `answer`, `delay`, `watches`, `connections`, `view` and `kill`";
-        refuse(self.harms().count() != 1, "", message);
-        refuse(self.nth == Some(0), ".nth", "must be at least 1");
-        refuse(self.times == Some(0), ".times", "must be at least 1");
+        reject_if(self.request_faults().count() != 1, "", message);
+        reject_if(self.nth == Some(0), ".nth", "must be at least 1");
+        reject_if(self.times == Some(0), ".times", "must be at least 1");
         let outside = self.share.is_some_and(|share| !(1..=1_000_000).contains(&share.0));
-        refuse(outside, ".share", "must be above 0% and at most 100%");
+        reject_if(outside, ".share", "must be above 0% and at most 100%");
         let is_open_ended = self.times.is_none() && self.duration.is_none() && !self.hits_all_open();
-        refuse(self.share.is_some() && is_open_ended, ".share", "needs `for` or `times`");
+        reject_if(self.share.is_some() && is_open_ended, ".share", "needs `for` or `times`");
         let message = "cannot be combined with `for`: set either a number of requests or a duration";
-        refuse(self.times.is_some() && self.duration.is_some(), ".times", message);
+        reject_if(self.times.is_some() && self.duration.is_some(), ".times", message);
         for (field, span) in [(".within", self.within), (".delay", self.delay)] {
-            refuse(span.is_some_and(|span| span.0.is_zero()), field, "must be longer than 0 s");
+            reject_if(span.is_some_and(|span| span.0.is_zero()), field, "must be longer than 0 s");
         }
         let is_local = self.of == Client::LOCAL;
-        refuse(
+        reject_if(
             is_local && self.on.is_some(),
             ".on",
             "cannot be used with the client `local`, which does not run on a node",
         );
 
         let has_status = matches!(self.answer, Some(Answer::Status(_)));
-        refuse(
+        reject_if(
             self.from.is_some() && !has_status,
             ".from",
             "applies only if `answer` is an HTTP status code",
@@ -340,22 +340,22 @@ impl Fault for RequestsStep {
                 let known = if sender == Sender::ApiServer { OF_API_SERVERS } else { OF_LOAD_BALANCERS };
                 let message =
                     "must be 401, 403, 429, 500, 503 or 504, an API server's 409, or a load balancer's 502";
-                return refuse(!known.contains(&status), ".answer", message);
+                return reject_if(!known.contains(&status), ".answer", message);
             }
             Some(RequestFault::DeadConnections) => {
-                refuse(
+                reject_if(
                     !self.matching.is_empty(),
                     ".match",
                     "cannot be combined with `connections`, because a connection carries all requests",
                 );
-                return refuse(
+                return reject_if(
                     self.duration.is_some(),
                     ".for",
                     "cannot be combined with `connections`, because dead connections never recover",
                 );
             }
             Some(RequestFault::Watches(fault)) => {
-                refuse(
+                reject_if(
                     matches!(fault, WatchFault::Late(_)) && self.duration.is_none(),
                     "",
                     "`late` needs `for`, the duration of the fault",
@@ -363,12 +363,12 @@ impl Fault for RequestsStep {
                 &["watch"]
             }
             Some(RequestFault::OldView) => &["list"],
-            Some(harm) if harm.follows_write() || self.delays_answer() => {
+            Some(description) if description.follows_write() || self.delays_answer() => {
                 &["create", "update", "patch", "delete", "deletecollection"]
             }
             _ => return,
         };
         let message = format!("can never match, because this fault affects only {}", self.plural());
-        refuse(!verbs.iter().any(|verb| self.matching.allows(verb)), ".match.verb", &message);
+        reject_if(!verbs.iter().any(|verb| self.matching.allows(verb)), ".match.verb", &message);
     }
 }

@@ -2,8 +2,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AT_ONCE, Declared, Effect, EvidenceCheck, Fault, Injection, ProcedurePhase, Rebuild, Site, Target, all,
-    procedure::{BACK_LIMIT, RESTORED, doubt, share},
+    Declared, Effect, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection, ProcedurePhase, Rebuild, Site,
+    Target, all,
+    procedure::{RESTART_TIMEOUT, RESTORED, mark_dirty, share},
 };
 use crate::{
     action::{Capability, HoldMethod, NodeAction, Process, StaticPod},
@@ -38,9 +39,10 @@ pub struct RestoreEtcd {
 fn stop(node: &str, pod: StaticPod) -> Injection {
     let process = pod.process();
     let read = NodeAction::Inspect { process };
-    let none = EvidenceCheck::new(node, format!("{process} is not running"), read, AT_ONCE, |seen| {
-        seen.processes.is_empty()
-    });
+    let none =
+        EvidenceCheck::new(node, format!("{process} is not running"), read, IMMEDIATE_TIMEOUT, |seen| {
+            seen.processes.is_empty()
+        });
     let actions = all([NodeAction::StaticPodHold { pod, kill: true, by: HoldMethod::Manifest }]);
     Injection { actions, checks: vec![none], ..Injection::default() }
 }
@@ -55,7 +57,7 @@ impl Fault for RestoreEtcd {
     }
 
     fn set_up(&self) -> Span {
-        Span(BACK_LIMIT * 2 + self.after.0)
+        Span(RESTART_TIMEOUT * 2 + self.after.0)
     }
 
     fn effects(&self) -> Vec<Effect> {
@@ -80,8 +82,8 @@ impl Fault for RestoreEtcd {
         )
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        reject_if(
             !(1..=MOST_WRITES).contains(&self.writes),
             ".writes",
             &format!("must be from 1 to {MOST_WRITES}"),
@@ -98,13 +100,13 @@ impl Fault for RestoreEtcd {
             Injection {
                 actions: all(pods.map(|pod| NodeAction::StaticPodRestore { pod })),
                 checks: vec![
-                    EvidenceCheck::of_task(node, RESTORED, Task::CheckRestored, BACK_LIMIT).outcome(),
+                    EvidenceCheck::of_task(node, RESTORED, Task::CheckRestored, RESTART_TIMEOUT).outcome(),
                 ],
                 ..Injection::default()
             }
         };
         vec![
-            doubt(site, "a restore of its etcd did not end with a pass"),
+            mark_dirty(site, "a restore of its etcd did not end with a pass"),
             ProcedurePhase::of_task(first(), &Task::SaveSnapshot),
             share(site),
             ProcedurePhase::of_task(first(), &Task::WriteRevisions { count: self.writes })

@@ -2,8 +2,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AT_ONCE, Effect, EvidenceCheck, Fault, Injection, ProcedurePhase, Rebuild, Site, Target, all,
-    procedure::{API_GRACE, api_ready, doing, doubt, share},
+    Effect, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection, ProcedurePhase, Rebuild, Site, Target, all,
+    procedure::{API_GRACE, api_ready, mark_dirty, share, task_injection},
 };
 use crate::{
     action::{Capability, Process},
@@ -29,7 +29,7 @@ fn restart(node: &String, what: &str, changes: &[Task]) -> ProcedurePhase {
     ProcedurePhase::on(what, [node], |node| Injection {
         undo: all([Task::VerifyWithAllKeys]),
         checks: vec![api_ready(node)],
-        ..doing(changes.iter().cloned().chain([Task::RestartApi { grace: API_GRACE }]))
+        ..task_injection(changes.iter().cloned().chain([Task::RestartApi { grace: API_GRACE }]))
     })
 }
 
@@ -65,7 +65,7 @@ impl Fault for RotateKeys {
 
     fn procedure(&self, site: &Site<'_>) -> Vec<ProcedurePhase> {
         let mut phases = vec![
-            doubt(site, "the rotation of its service-account key did not end with a pass"),
+            mark_dirty(site, "the rotation of its service-account key did not end with a pass"),
             ProcedurePhase::of_task(site.hit.iter().take(1), &Task::GenerateKey),
             share(site),
         ];
@@ -85,7 +85,7 @@ impl Fault for RotateKeys {
                 node,
                 "the API server signs with the new key",
                 Task::CheckSigning,
-                AT_ONCE * 4,
+                IMMEDIATE_TIMEOUT * 4,
             );
             Injection { checks: vec![check], ..Injection::default() }
         }));

@@ -49,7 +49,7 @@ impl Fault for Scale {
     }
 
     fn describe(&self, _nodes: &str) -> String {
-        format!("{} scaled to {}{}", self.object, self.replicas, super::lasting(self.duration))
+        format!("{} scaled to {}{}", self.object, self.replicas, super::duration_suffix(self.duration))
     }
 
     fn reads(&self, _site: &Site<'_>) -> Vec<ApiAction> {

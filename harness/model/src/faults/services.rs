@@ -51,7 +51,7 @@ impl Fault for ServicesStep {
     }
 
     fn set_up(&self) -> Span {
-        load::SET_UP
+        load::SETUP_TIMEOUT
     }
 
     fn effects(&self) -> Vec<Effect> {
@@ -70,11 +70,15 @@ impl Fault for ServicesStep {
         format!("{count} Services with {endpoints} each, created{parts} within {duration}")
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let unequal = self.count == 0 || !self.count.is_multiple_of(self.parts);
-        refuse(unequal, ".count", "must be a multiple of `parts`");
-        refuse(self.endpoints == 0, ".endpoints", "must be at least 1");
+        reject_if(unequal, ".count", "must be a multiple of `parts`");
+        reject_if(self.endpoints == 0, ".endpoints", "must be at least 1");
         let short = self.duration < self.shortest_duration();
-        refuse(short, ".for", "is too short: the measurements take 27 s at the start and after each batch");
+        reject_if(
+            short,
+            ".for",
+            "is too short: the measurements take 27 s at the start and after each batch",
+        );
     }
 }

@@ -3,7 +3,9 @@ use std::time::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, de::Error};
 
-use super::{AT_ONCE, Effect, EvidenceCheck, Fault, Injection, InjectionError, Site, Target, capability_of};
+use super::{
+    Effect, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection, InjectionError, Site, Target, capability_of,
+};
 use crate::{
     action::{ActionReport, Capability, NodeAction, Process, ProcessId, Signal},
     defaults::{is_one, number},
@@ -56,11 +58,12 @@ fn as_for_kill<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Signal, D::
 impl SignalFault {
     fn freeze(&self, site: &Site<'_>) -> Injection {
         let process = self.process;
-        let hit = site.processes.to_vec();
+        let targeted = site.processes.to_vec();
         // In a container, short-lived scripts and health checks receive the signal too. They may exit first,
         // so only the oldest process must still exist.
         let is_container = !process.containers().is_empty();
-        let only: Vec<_> = if is_container { vec![None] } else { hit.iter().cloned().map(Some).collect() };
+        let only: Vec<_> =
+            if is_container { vec![None] } else { targeted.iter().cloned().map(Some).collect() };
         let each = |signal| {
             only.iter()
                 .map(|only| NodeAction::Signal { process, signal, only: only.clone() }.into())
@@ -68,7 +71,7 @@ impl SignalFault {
         };
         let undo = each(Signal::Cont);
         let actions = each(Signal::Stop);
-        let oldest = hit.iter().map(|id| id.started).min();
+        let oldest = targeted.iter().map(|id| id.started).min();
         let stopped = move |seen: &ActionReport, id: &ProcessId| {
             let may_end = is_container && Some(id.started) != oldest;
             seen.processes.iter().find(|p| p.id == *id).map_or(may_end, |p| p.state == 'T')
@@ -77,8 +80,8 @@ impl SignalFault {
             site.node,
             format!("the {process} process is stopped"),
             NodeAction::Inspect { process },
-            AT_ONCE,
-            move |seen| hit.iter().all(|id| stopped(seen, id)),
+            IMMEDIATE_TIMEOUT,
+            move |seen| targeted.iter().all(|id| stopped(seen, id)),
         );
         let final_checks =
             vec![frozen.again(format!("the {process} process is still stopped at the end of the fault"))];
@@ -129,23 +132,23 @@ impl Fault for SignalFault {
         text
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         match self.signal {
             Signal::Stop => {
-                refuse(self.duration.is_none(), "", "STOP needs `for`, the duration of the fault");
+                reject_if(self.duration.is_none(), "", "STOP needs `for`, the duration of the fault");
                 let message = "STOP is sent only once, because a frozen process does not resume by itself";
-                refuse(self.duration.is_some() && self.times != 1, ".times", message);
+                reject_if(self.duration.is_some() && self.times != 1, ".times", message);
             }
             Signal::Kill | Signal::Term => {
                 let message = format!("applies only to STOP, not to {}", self.signal.name());
-                refuse(self.duration.is_some(), ".for", &message);
+                reject_if(self.duration.is_some(), ".for", &message);
             }
             Signal::Cont => {
-                refuse(true, ".signal", "CONT is not a fault: use KILL, TERM, or STOP with `for`");
+                reject_if(true, ".signal", "CONT is not a fault: use KILL, TERM, or STOP with `for`");
             }
         }
-        refuse(self.times == 0, ".times", "must be at least 1");
-        refuse(self.every.is_some() && self.times < 2, ".every", "needs `times` of at least 2");
+        reject_if(self.times == 0, ".times", "must be at least 1");
+        reject_if(self.every.is_some() && self.times < 2, ".every", "needs `times` of at least 2");
     }
 
     fn component(&self) -> Option<Process> {
@@ -162,7 +165,7 @@ impl Fault for SignalFault {
             return Ok(self.freeze(site));
         }
         // Wait for the original processes to exit, which proves that the signal reached them.
-        let within = if signal == Signal::Term { TERM_LIMIT } else { AT_ONCE };
+        let within = if signal == Signal::Term { TERM_LIMIT } else { IMMEDIATE_TIMEOUT };
         let gone = site.gone(process, format!("the {process} process exited after {signal}"), within);
         let actions = vec![NodeAction::Signal { process, signal, only: None }.into()];
         Ok(Injection { actions, checks: vec![gone], ..Injection::default() })
@@ -175,7 +178,7 @@ mod tests {
     use crate::{action::ProcessState, faults::Reading, time::Offset};
 
     #[test]
-    fn a_command_that_ends_in_a_container_before_it_is_frozen_does_not_spoil_the_evidence() {
+    fn a_command_that_ends_in_a_container_before_it_is_frozen_does_not_invalidate_the_evidence() {
         let id = |pid: u32| ProcessId { pid, started: pid.into() };
         let fault = r#"{"process": "pod-network-daemon", "on": "worker", "signal": "STOP", "for": "30s"}"#;
         let fault: SignalFault = serde_json::from_str(fault).unwrap();

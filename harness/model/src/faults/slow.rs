@@ -13,7 +13,7 @@ use crate::{
         ports::{API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT},
         topology::{Node, NodeRole},
     },
-    figure,
+    humanize,
     impairment::SlowRule,
     quantity::{Bitrate, Percent},
     time::Span,
@@ -110,12 +110,12 @@ impl Fault for SlowFault {
         )
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let nothing = self.delay.0.is_zero() && self.loss.0 == 0 && self.bandwidth.is_none();
-        refuse(nothing, "", "has no effect: set `delay`, `loss` or `bandwidth`");
+        reject_if(nothing, "", "has no effect: set `delay`, `loss` or `bandwidth`");
         let message = format!("{} is more than the delay, {}", self.jitter, self.delay);
-        refuse(self.jitter > self.delay, ".jitter", &message);
-        refuse(self.loss.0 > 1_000_000, ".loss", &format!("{} is more than 100%", self.loss));
+        reject_if(self.jitter > self.delay, ".jitter", &message);
+        reject_if(self.loss.0 > 1_000_000, ".loss", &format!("{} is more than 100%", self.loss));
     }
 
     fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
@@ -166,7 +166,7 @@ fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCh
         compare: Compare::Before,
         shows: into_shows(move |before, now| {
             compare_medians(before, now, |before, now| {
-                let [was, is, more] = [before, now, expected].map(figure::duration);
+                let [was, is, more] = [before, now, expected].map(humanize::duration);
                 let seen = format!("median {was} before, {is} now, {more} more expected");
                 let late = now.saturating_sub(before).abs_diff(expected) <= tolerance;
                 if late { Evaluation::Met(seen) } else { Evaluation::Unmet(seen) }

@@ -45,10 +45,10 @@ impl Fault for SlowRequestsStep {
         )
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(self.count == 0, ".count", "must be at least 1");
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        reject_if(self.count == 0, ".count", "must be at least 1");
         let longest = Span::seconds(20);
-        refuse(
+        reject_if(
             self.takes.0.is_zero() || self.takes > longest,
             ".takes",
             "must be more than 0s, and at most 20s",

@@ -52,7 +52,7 @@ fn yes() -> bool {
 }
 
 /// Evidence that no process of a component runs: after the injection, and at the end of the fault.
-pub(super) fn down_signs(site: &Site<'_>, process: Process, duration: Span) -> [EvidenceCheck; 2] {
+pub(super) fn not_running_checks(site: &Site<'_>, process: Process, duration: Span) -> [EvidenceCheck; 2] {
     let wait = ProcessWait { process, change: ProcessChange::NoneLeft, within: LONGEST_WAIT };
     let none_runs = EvidenceCheck::new(
         site.node,
@@ -83,7 +83,7 @@ impl StaticPodFault {
     fn inject_by(&self, site: &Site<'_>, by: HoldMethod) -> Injection {
         let pod = self.pod;
         let process = self.pod.process();
-        let [first, last] = down_signs(site, process, self.duration);
+        let [first, last] = not_running_checks(site, process, self.duration);
         Injection {
             undo: all([NodeAction::StaticPodRestore { pod }]),
             actions: all([NodeAction::StaticPodHold { pod, kill: self.kill, by }]),

@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 use super::{
     Effect, EvidenceCheck, Fault, Injection, ProcedurePhase, Rebuild, Site, Target, all,
     procedure::{
-        API_GRACE, BACK_LIMIT, NEW_VERSION, OLD_KUBELET, UPGRADED, WORKLOAD_READY, api_ready, doing, doubt,
+        API_GRACE, NEW_VERSION, OLD_KUBELET, RESTART_TIMEOUT, UPGRADED, WORKLOAD_READY, api_ready,
+        mark_dirty, task_injection,
     },
     shown,
 };
@@ -52,8 +53,9 @@ fn stage_checks(node: &String, is_control_plane: bool, kubelet: bool) -> Procedu
     let objects = vec![ObjectRef::namespaced("recoup", "deployment", "workload")];
     let workload = ApiAction::AwaitReady { objects, within: Span::seconds(10) };
     let checks = [
-        EvidenceCheck::of_task(node, check, Task::CheckVersions { kubelet }, BACK_LIMIT).outcome(),
-        EvidenceCheck::of_api_read(node, WORKLOAD_READY, workload, BACK_LIMIT, |_| shown(true)).outcome(),
+        EvidenceCheck::of_task(node, check, Task::CheckVersions { kubelet }, RESTART_TIMEOUT).outcome(),
+        EvidenceCheck::of_api_read(node, WORKLOAD_READY, workload, RESTART_TIMEOUT, |_| shown(true))
+            .outcome(),
     ];
     let checks: Vec<_> = is_control_plane.then(|| api_ready(node)).into_iter().chain(checks).collect();
     ProcedurePhase::on("checking the API server, versions and canary pods", [node], |_| Injection {
@@ -64,7 +66,11 @@ fn stage_checks(node: &String, is_control_plane: bool, kubelet: bool) -> Procedu
 
 fn kubeadm(node: &str, first: bool) -> Injection {
     let ended = EvidenceCheck::of_task(node, UPGRADED, Task::CheckKubeadm, KUBEADM_LIMIT).outcome();
-    Injection { undo: all([Task::StopKubeadm]), checks: vec![ended], ..doing([Task::StartKubeadm { first }]) }
+    Injection {
+        undo: all([Task::StopKubeadm]),
+        checks: vec![ended],
+        ..task_injection([Task::StartKubeadm { first }])
+    }
 }
 
 impl Upgrade {
@@ -75,9 +81,11 @@ impl Upgrade {
         if !self.graceful {
             return upgrade.into();
         }
-        let close = Injection { undo: all([Task::OpenApi]), ..doing([Task::CloseApi]) };
-        let stop =
-            Injection { checks: vec![api_ready(node)], ..doing([Task::RestartApi { grace: API_GRACE }]) };
+        let close = Injection { undo: all([Task::OpenApi]), ..task_injection([Task::CloseApi]) };
+        let stop = Injection {
+            checks: vec![api_ready(node)],
+            ..task_injection([Task::RestartApi { grace: API_GRACE }])
+        };
         let before = [
             on(Task::CloseApi.name(), close).then_pause(BALANCER),
             on("moving clients to other API servers", stop),
@@ -121,8 +129,8 @@ impl Fault for Upgrade {
         format!("{nodes} and then the workers upgraded to {to} by kubeadm{how}")
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        reject_if(
             self.to.is_some(),
             ".to",
             "cannot be set in a suite, because recoup runs the image's binaries: pass --upgrade-to instead",
@@ -141,12 +149,12 @@ impl Fault for Upgrade {
                 Duration::ZERO,
             );
             let image = self.to.clone().unwrap_or_default();
-            Injection { checks: vec![fits], ..doing([Task::FetchRelease { image }]) }
+            Injection { checks: vec![fits], ..task_injection([Task::FetchRelease { image }]) }
         };
         let mut phases = vec![
             ProcedurePhase::on("copying the new release into the nodes", planes.first().copied(), fetch)
                 .then_pause(BALANCER),
-            doubt(site, "it was upgraded, or its upgrade was begun"),
+            mark_dirty(site, "it was upgraded, or its upgrade was begun"),
         ];
         phases.extend((0..).zip(&planes).flat_map(|(n, node)| self.control_plane(node, n == 0)));
         phases.push(ProcedurePhase::on("kubeadm upgrade", workers, |node| kubeadm(node, false)));

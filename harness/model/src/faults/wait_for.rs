@@ -29,7 +29,7 @@ impl Fault for WaitFor {
         format!("wait up to {} for the milestone {:?}", self.within, self.milestone)
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
-        refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+        reject_if(self.within.0.is_zero(), ".within", "must be longer than 0 s");
     }
 }

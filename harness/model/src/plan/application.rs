@@ -43,8 +43,8 @@ impl Plan {
     pub fn spread_workload(&mut self, workers: usize) {
         let is_aimed = |step: &Step| matches!(step.on(), Some(Target::WorkloadNode | Target::WorkloadZone));
         if self.app.is_some() && self.steps.iter().any(is_aimed) {
-            let wanted = u32::try_from(workers).unwrap_or(u32::MAX).min(SPREAD_WORKERS);
-            self.workload.replicas = self.workload.replicas.max(wanted);
+            let expected = u32::try_from(workers).unwrap_or(u32::MAX).min(SPREAD_WORKERS);
+            self.workload.replicas = self.workload.replicas.max(expected);
         }
     }
 

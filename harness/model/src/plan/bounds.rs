@@ -7,9 +7,9 @@ use std::time::Duration;
 use serde_json::Value;
 
 use crate::{
-    figure, limits,
+    humanize, limits,
     quantity::{Bytes, Frequency},
-    suite::{ExperimentFile, yaml::Findings},
+    suite::{ExperimentFile, yaml::ProblemCollector},
     time::Span,
 };
 
@@ -23,12 +23,12 @@ const COUNTS: [&str; 6] = ["count", "times", "parts", "endpoints", "connections"
 
 /// Reports every value that exceeds a limit. Run this first, because other checks do arithmetic on these
 /// values.
-pub(super) fn check(read: &ExperimentFile, found: &mut Findings<'_>) {
+pub(super) fn check(read: &ExperimentFile, found: &mut ProblemCollector<'_>) {
     value(&serde_json::to_value(&read.spec).unwrap_or_default(), "spec", "spec", found);
     for (probe, given) in read.spec.probes.all() {
         let short = given.period.is_some_and(|period| !period.0.is_zero() && period < limits::PERIOD);
         let message = format!("is below the minimum of {}", limits::PERIOD);
-        found.refuse(short, format!("spec.probes.{}.period", probe.key), message);
+        found.reject_if(short, format!("spec.probes.{}.period", probe.key), message);
     }
     for (v, variant) in read.spec.variants.iter().enumerate() {
         let pauses = variant.steps.iter().map(|step| step.fault().delays_next().0);
@@ -37,12 +37,12 @@ pub(super) fn check(read: &ExperimentFile, found: &mut Findings<'_>) {
             "the pauses in these steps add up to more than the limit of {}",
             limits::days(limits::DURATION)
         );
-        found.refuse(long, format!("spec.variants[{v}].steps"), message);
+        found.reject_if(long, format!("spec.variants[{v}].steps"), message);
     }
 }
 
 /// Checks the value of the field `key`, which is at the path `at`.
-pub(super) fn value(given: &Value, key: &str, at: &str, found: &mut Findings<'_>) {
+pub(super) fn value(given: &Value, key: &str, at: &str, found: &mut ProblemCollector<'_>) {
     let exceeded = match given {
         // The API server validates the content of objects.
         _ if CONTENTS.contains(&key) => None,
@@ -83,7 +83,7 @@ pub(super) fn value(given: &Value, key: &str, at: &str, found: &mut Findings<'_>
 /// The limit that the string value of the field `key` exceeds, if any.
 fn quantity(text: &str, key: &str) -> Option<String> {
     if text.len() as u64 > limits::TEXT_BYTES {
-        Some(figure::bytes(limits::TEXT_BYTES))
+        Some(humanize::bytes(limits::TEXT_BYTES))
     } else if NAMES.contains(&key) || !text.starts_with(|c: char| c.is_ascii_digit()) {
         None
     } else if text.parse::<Span>().is_ok_and(|span| span > limits::DURATION) {

@@ -15,7 +15,7 @@ use crate::{
     streams,
     suite::{
         Assertion, ExperimentSpec, Flags, HoldsUpTo, Mesh, MeshChange, Milestone, Pattern, SetupStep, Since,
-        Variant, When, Window, Within, variant_key, yaml::Findings,
+        Variant, When, Window, Within, variant_key, yaml::ProblemCollector,
     },
     time::Span,
 };
@@ -25,12 +25,12 @@ const ZERO: &str = "must be longer than 0 s";
 pub(crate) use crate::suite::names::name;
 
 /// Checks that probe durations are positive, and that the baseline is long enough.
-pub(crate) fn probes(spec: &ExperimentSpec, found: &mut Findings<'_>) {
+pub(crate) fn probes(spec: &ExperimentSpec, found: &mut ProblemCollector<'_>) {
     let probes = spec.probes.all();
     for (probe, given) in &probes {
         for (field, span) in [("period", given.period), ("timeout", given.timeout), ("slow", given.slow)] {
             let zero = span.is_some_and(|span| span.0.is_zero());
-            found.refuse(zero, format!("spec.probes.{}.{field}", probe.key), ZERO);
+            found.reject_if(zero, format!("spec.probes.{}.{field}", probe.key), ZERO);
         }
     }
     let periods = probes.iter().filter_map(|(probe, given)| Some(probe.rate_with(*given)?.period));
@@ -40,7 +40,7 @@ pub(crate) fn probes(spec: &ExperimentSpec, found: &mut Findings<'_>) {
             spec.baseline
         );
         let is_long = stream.period.is_some_and(|period| period.0 * 3 > spec.baseline.0);
-        found.refuse(is_long, format!("spec.streams.{name}.period"), message);
+        found.reject_if(is_long, format!("spec.streams.{name}.period"), message);
     }
     let Some(fastest) = periods.chain(spec.streams.values().map(|stream| stream.rate().period)).min() else {
         return found.add(
@@ -51,14 +51,14 @@ pub(crate) fn probes(spec: &ExperimentSpec, found: &mut Findings<'_>) {
     let baseline = spec.baseline;
     let needed = Span(fastest.0 * 30);
     let message = format!("{baseline} is too short: 30 samples of the fastest probe take {needed}");
-    found.refuse(baseline < needed, "spec.baseline", message);
+    found.reject_if(baseline < needed, "spec.baseline", message);
 }
 
 /// Checks that flag names and values can be written into a manifest without quoting.
-pub(crate) fn flags(flags: &Flags, at: &str, found: &mut Findings<'_>) {
+pub(crate) fn flags(flags: &Flags, at: &str, found: &mut ProblemCollector<'_>) {
     for (pod, args) in flags {
         let at = format!("{at}.{}", pod.process());
-        found.refuse(
+        found.reject_if(
             args.is_empty(),
             &at,
             "has no flags: add one, for example leader-elect-lease-duration: 30s",
@@ -67,23 +67,23 @@ pub(crate) fn flags(flags: &Flags, at: &str, found: &mut Findings<'_>) {
             let at = format!("{at}.{flag}");
             let message = format!("{flag:?}: use letters, digits and -, without leading dashes");
             let allowed = flag.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
-            found.refuse(!allowed || flag.is_empty() || flag.starts_with('-'), &at, message);
+            found.reject_if(!allowed || flag.is_empty() || flag.starts_with('-'), &at, message);
             let message = format!("{value:?}: use letters, digits and -_./:=,@%+, without a : at the end");
             let allowed = value.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:=,@%+".contains(c));
-            found.refuse(!allowed || value.ends_with(':'), &at, message);
+            found.reject_if(!allowed || value.ends_with(':'), &at, message);
         }
     }
 }
 
 /// Checks the setup of an experiment or a variant.
-pub(crate) fn setup(steps: &[SetupStep], at: &str, found: &mut Findings<'_>) {
+pub(crate) fn setup(steps: &[SetupStep], at: &str, found: &mut ProblemCollector<'_>) {
     for (n, step) in steps.iter().enumerate() {
         step.check(&mut |condition, field, message| {
-            found.refuse(condition, format!("{at}.setup[{n}]{field}"), message)
+            found.reject_if(condition, format!("{at}.setup[{n}]{field}"), message)
         });
         let is_second =
             step.process().is_some() && steps[..n].iter().any(|earlier| earlier.process().is_some());
-        found.refuse(
+        found.reject_if(
             is_second,
             format!("{at}.setup[{n}].process"),
             "only one `process` is allowed, because there is only one `local` client",
@@ -98,7 +98,7 @@ fn awaited(
     spec: &ExperimentSpec,
     variant: &Variant,
     at: &str,
-    found: &mut Findings<'_>,
+    found: &mut ProblemCollector<'_>,
 ) {
     let all = variant.milestones.iter().chain(&spec.milestones);
     let name = &wait.milestone;
@@ -112,16 +112,16 @@ fn awaited(
         Since::Step(number) => number as usize <= index,
         Since::Undo => false,
     };
-    found.refuse(
+    found.reject_if(
         !is_earlier,
         &field,
         format!("{name:?} must be measured from an earlier step: write `since: {{step: N}}`"),
     );
     if let Some(Within::Span(budget)) = milestone.within {
         let message = format!("{} is shorter than the milestone's budget, {budget}", wait.within);
-        found.refuse(wait.within < budget, format!("{at}.within"), message);
+        found.reject_if(wait.within < budget, format!("{at}.within"), message);
     }
-    found.refuse(
+    found.reject_if(
         spec.until_reached,
         at,
         "cannot be used with `untilReached`, which undoes all faults at once",
@@ -129,7 +129,7 @@ fn awaited(
 }
 
 /// Checks the steps, milestones and assertions of a variant.
-pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut Findings<'_>) {
+pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut ProblemCollector<'_>) {
     // A variant with only `wait`, `exercise` and `change` steps observes the undisturbed cluster.
     let observes = spec.milestones.is_empty()
         && variant.milestones.is_empty()
@@ -155,7 +155,7 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
             let message = format!(
                 "holderOf: {lease:?} is neither a `lease` stream nor a Lease in the form NAMESPACE/NAME"
             );
-            found.refuse(!is_stream && !is_lease, format!("{at}.steps[{n}].{}", one.key()), message);
+            found.reject_if(!is_stream && !is_lease, format!("{at}.steps[{n}].{}", one.key()), message);
         });
         if let Step::Requests(rule) = one {
             super::clients::check_kill(rule, spec, variant, &format!("{at}.steps[{n}].requests"), found);
@@ -172,12 +172,12 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
     }
     setup(&variant.setup, at, found);
     let none = variant.workload.is_some_and(|own| own.replicas == 0);
-    found.refuse(none, format!("{at}.workload.replicas"), "must be at least 1");
+    found.reject_if(none, format!("{at}.workload.replicas"), "must be at least 1");
     let without = variant.workload.unwrap_or(spec.workload).ingress.is_none();
     let uses = spec.probes.ingress().is_some()
         || variant.steps.iter().any(|step| matches!(step, Step::SlowRequests(_)));
     let message = "is required for requests through the ingress controller, for example `ingress: reload`";
-    found.refuse(uses && without, format!("{at}.workload.ingress"), message);
+    found.reject_if(uses && without, format!("{at}.workload.ingress"), message);
     let milestones = [(&spec.milestones, "spec"), (&variant.milestones, at)];
     let assertions = [(&spec.assertions, "spec"), (&variant.assertions, at)];
     let nothing = milestones.iter().all(|(list, _)| list.is_empty());
@@ -185,12 +185,12 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
     let nothing =
         nothing && !variant.steps.iter().any(|step| matches!(step, Step::Exercise(_) | Step::Change(_)));
     let nothing = nothing && !super::state::merged(spec, variant).is_enforced();
-    found.refuse(nothing, at, "has no milestone and no assertion: add at least one");
+    found.reject_if(nothing, at, "has no milestone and no assertion: add at least one");
     for (list, at) in milestones {
         for (n, one) in list.iter().enumerate() {
             let at = format!("{at}.milestones[{n}]");
             let twice = list[..n].iter().any(|earlier| earlier.name == one.name);
-            found.refuse(twice, format!("{at}.name"), format!("duplicate milestone {:?}", one.name));
+            found.reject_if(twice, format!("{at}.name"), format!("duplicate milestone {:?}", one.name));
             milestone(one, spec, variant, &at, found);
         }
     }
@@ -201,16 +201,16 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
     }
 }
 
-fn step(step: &Step, earlier: &[Step], at: &str, found: &mut Findings<'_>) {
+fn step(step: &Step, earlier: &[Step], at: &str, found: &mut ProblemCollector<'_>) {
     let at = format!("{at}.{}", step.key());
     let fault = step.fault();
-    fault.check(&mut |condition, field, message| found.refuse(condition, format!("{at}{field}"), message));
-    found.refuse(fault.duration().is_some_and(|duration| duration.0.is_zero()), format!("{at}.for"), ZERO);
+    fault.check(&mut |condition, field, message| found.reject_if(condition, format!("{at}{field}"), message));
+    found.reject_if(fault.duration().is_some_and(|duration| duration.0.is_zero()), format!("{at}.for"), ZERO);
     let none = fault.on().is_some() && fault.count() == 0;
-    found.refuse(none, format!("{at}.count"), "must be at least 1");
+    found.reject_if(none, format!("{at}.count"), "must be at least 1");
     let is_load = |step: &Step| step.has(|effect| *effect == Effect::RequestLoad);
     let second = is_load(step) && earlier.iter().any(is_load);
-    found.refuse(
+    found.reject_if(
         second,
         &at,
         "only one `load`, `services` or `slowRequests` step is allowed; a `load` can mix all kinds of requests",
@@ -219,21 +219,27 @@ fn step(step: &Step, earlier: &[Step], at: &str, found: &mut Findings<'_>) {
         Some(Target::SameAs(number)) => {
             let same = (*number as usize).checked_sub(1).and_then(|index| earlier.get(index));
             let message = format!("step {number} is not an earlier fault (steps are counted from 1)");
-            found.refuse(!same.is_some_and(Step::is_fault), format!("{at}.on.sameAs"), message);
+            found.reject_if(!same.is_some_and(Step::is_fault), format!("{at}.on.sameAs"), message);
         }
         Some(Target::NodeOf(pods)) => pods.check(".on.nodeOf", &mut |condition, field, message| {
-            found.refuse(condition, format!("{at}{field}"), message);
+            found.reject_if(condition, format!("{at}{field}"), message);
         }),
         Some(Target::LeaseHolder(lease)) => known_lease(lease, &format!("{at}.on.leaseHolder"), found),
         _ => {}
     }
 }
 
-fn milestone(one: &Milestone, spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut Findings<'_>) {
-    found.refuse(one.name.trim().is_empty(), format!("{at}.name"), "must not be empty");
+fn milestone(
+    one: &Milestone,
+    spec: &ExperimentSpec,
+    variant: &Variant,
+    at: &str,
+    found: &mut ProblemCollector<'_>,
+) {
+    found.reject_if(one.name.trim().is_empty(), format!("{at}.name"), "must not be empty");
     if let (Some(least), Some(Within::Span(within))) = (one.at_least, one.within) {
         let message = format!("{least} is longer than `within`, {within}");
-        found.refuse(least > within, format!("{at}.atLeast"), message);
+        found.reject_if(least > within, format!("{at}.atLeast"), message);
     }
     if let Since::Step(number) = one.since {
         let step = (number as usize).checked_sub(1).and_then(|index| variant.steps.get(index));
@@ -241,19 +247,19 @@ fn milestone(one: &Milestone, spec: &ExperimentSpec, variant: &Variant, at: &str
         let message =
             format!("step {number} of the variant {name:?} is not a fault (steps are counted from 1)");
         let acts = |step: &Step| step.is_fault() || matches!(step, Step::DeletePods(_));
-        found.refuse(!step.is_some_and(acts), format!("{at}.since.step"), message);
+        found.reject_if(!step.is_some_and(acts), format!("{at}.since.step"), message);
         let message = "cannot be used with `untilReached`, which may undo the faults before this step";
-        found.refuse(spec.until_reached, format!("{at}.since.step"), message);
+        found.reject_if(spec.until_reached, format!("{at}.since.step"), message);
     }
     let at = format!("{at}.when");
     let deletes = variant.steps.iter().any(|step| matches!(step, Step::DeletePods(_) | Step::Drain(_)));
     let message = format!("the variant {:?} has no `deletePods` or `drain` step", variant.name);
-    found.refuse(one.when == When::Deleted && !deletes, &at, message);
+    found.reject_if(one.when == When::Deleted && !deletes, &at, message);
     let message = format!(
         "the variant {:?} has no `drain` step, and no `killPods` step with a grace period",
         variant.name
     );
-    found.refuse(
+    found.reject_if(
         one.when == When::Gone && !variant.steps.iter().any(Step::ends_pods_gracefully),
         &at,
         message,
@@ -273,7 +279,7 @@ pub(super) fn assertion(
     spec: &ExperimentSpec,
     variant: &Variant,
     at: &str,
-    found: &mut Findings<'_>,
+    found: &mut ProblemCollector<'_>,
 ) {
     let at = format!("{at}.{}", variant_key(one));
     let lasts = variant.steps.iter().any(|step| counts(&variant.steps, step) && step.duration().is_some());
@@ -281,18 +287,18 @@ pub(super) fn assertion(
     match one {
         Assertion::Fails(share) | Assertion::Succeeds(share) => {
             let message = format!("{} is not between 0 and 1", share.share);
-            found.refuse(!(0.0..=1.0).contains(&share.share), format!("{at}.share"), message);
-            found.refuse(!lasts && matches!(one, Assertion::Fails(_)), &at, instant);
+            found.reject_if(!(0.0..=1.0).contains(&share.share), format!("{at}.share"), message);
+            found.reject_if(!lasts && matches!(one, Assertion::Fails(_)), &at, instant);
         }
         Assertion::Slowdown(settings) => {
             let given = [("p50", settings.p50), ("p90", settings.p90), ("p99", settings.p99)];
             let none = given.iter().all(|(_, factor)| factor.is_none());
-            found.refuse(none, &at, "needs at least one of p50, p90 and p99, for example `p90: 3x`");
+            found.reject_if(none, &at, "needs at least one of p50, p90 and p99, for example `p90: 3x`");
             let before = settings.during == Window::Before;
-            found.refuse(before, format!("{at}.during"), "must be `during` or `after`");
+            found.reject_if(before, format!("{at}.during"), "must be `during` or `after`");
             for (key, factor) in given {
                 let quicker = factor.is_some_and(|factor| factor.0 < 100);
-                found.refuse(quicker, format!("{at}.{key}"), "must be at least 1x");
+                found.reject_if(quicker, format!("{at}.{key}"), "must be at least 1x");
             }
         }
         Assertion::MetricMoves(settings) => {
@@ -300,8 +306,8 @@ pub(super) fn assertion(
             let process = settings.component.process();
             let metric = settings.metric.as_str();
             let message = format!("{process} has no metric {metric:?}; {}", choices(metric, &names));
-            found.refuse(!names.contains(&metric), format!("{at}.metric"), message);
-            found.refuse(settings.at_least.0 <= 100, format!("{at}.atLeast"), "must be more than 1x");
+            found.reject_if(!names.contains(&metric), format!("{at}.metric"), message);
+            found.reject_if(settings.at_least.0 <= 100, format!("{at}.atLeast"), "must be more than 1x");
         }
         Assertion::SameHolder(lease) | Assertion::OldHolderStaysOut(lease)
             if !LEASES.contains(&lease.as_str()) =>
@@ -310,32 +316,36 @@ pub(super) fn assertion(
         }
         Assertion::Gap(gap) => {
             let message = "needs a `max` above 0s, because one stream may fail between two attempts of the other streams";
-            found.refuse(gap.together && gap.max.0.is_zero(), format!("{at}.together"), message);
+            found.reject_if(gap.together && gap.max.0.is_zero(), format!("{at}.together"), message);
             let is_shorter = gap.restart.is_some_and(|restart| restart < gap.max);
-            found.refuse(is_shorter, format!("{at}.restart"), "must not be shorter than `max`");
+            found.reject_if(is_shorter, format!("{at}.restart"), "must not be shorter than `max`");
         }
-        Assertion::NoReplacementDuringFault(_) => found.refuse(!lasts, &at, instant),
+        Assertion::NoReplacementDuringFault(_) => found.reject_if(!lasts, &at, instant),
         Assertion::Mesh(Mesh { expect: MeshChange::OnlyZones }) => {
             let cuts = variant.steps.iter().any(|step| matches!(step.on(), Some(Target::Zones(_))));
-            found.refuse(!cuts, &at, "needs a `drop` step with `between`");
+            found.reject_if(!cuts, &at, "needs a `drop` step with `between`");
         }
         Assertion::ComesBack(settings) => {
             let ends = |step: &Step| step.has(|effect| matches!(effect, Effect::Ends { .. }));
             let message = format!("the variant {:?} does not send KILL or TERM to any process", variant.name);
-            found.refuse(!variant.steps.iter().any(ends), &at, message);
-            found.refuse(settings.within.0.is_zero(), format!("{at}.within"), ZERO);
+            found.reject_if(!variant.steps.iter().any(ends), &at, message);
+            found.reject_if(settings.within.0.is_zero(), format!("{at}.within"), ZERO);
         }
         Assertion::HoldsUpTo(settings) => holds_up_to(settings, variant, &at, found),
         Assertion::Growth(_) => {
             let creates = variant.steps.iter().any(|step| matches!(step, Step::Services(_)));
-            found.refuse(!creates, &at, format!("the variant {:?} has no `services` step", variant.name));
+            found.reject_if(!creates, &at, format!("the variant {:?} has no `services` step", variant.name));
         }
         Assertion::NoRetries(_) => {
             let sends = variant.steps.iter().any(|step| matches!(step, Step::SlowRequests(_)));
-            found.refuse(!sends, &at, format!("the variant {:?} has no `slowRequests` step", variant.name));
+            found.reject_if(
+                !sends,
+                &at,
+                format!("the variant {:?} has no `slowRequests` step", variant.name),
+            );
         }
         Assertion::Unchanged(settings) => {
-            found.refuse(
+            found.reject_if(
                 settings.of.is_empty(),
                 format!("{at}.of"),
                 "needs at least one kind, for example [shop/secrets]",
@@ -351,16 +361,16 @@ pub(super) fn assertion(
         }
         Assertion::Drained(settings) => {
             let other = !settings.of.0.starts_with("workload/service/");
-            found.refuse(other, format!("{at}.of"), "must select workload/service streams");
+            found.reject_if(other, format!("{at}.of"), "must select workload/service streams");
             let leaves = |step: &Step| matches!(step, Step::Unready(_) | Step::DeletePods(_));
             let message = format!("the variant {:?} has neither `unready` nor `deletePods`", variant.name);
-            found.refuse(!variant.steps.iter().any(leaves), &at, message);
+            found.reject_if(!variant.steps.iter().any(leaves), &at, message);
         }
         Assertion::Balance(streams) => {
             let other = !streams.0.starts_with("workload/service/");
-            found.refuse(other, &at, "must select workload/service streams");
+            found.reject_if(other, &at, "must select workload/service streams");
             let workload = variant.workload.unwrap_or(spec.workload);
-            found.refuse(workload.replicas < 2, &at, "needs at least 2 replicas in `workload.replicas`");
+            found.reject_if(workload.replicas < 2, &at, "needs at least 2 replicas in `workload.replicas`");
         }
         _ => {}
     }
@@ -370,13 +380,13 @@ pub(super) fn assertion(
             "{name} has `failsAtFirst`, so assertions cannot use it: use a milestone, for example \
              `when: {{succeeds: {name}}}`"
         );
-        found.refuse(spec.streams.get(name).is_some_and(|stream| stream.fails_at_first), &at, message);
+        found.reject_if(spec.streams.get(name).is_some_and(|stream| stream.fails_at_first), &at, message);
         matches_something(&pattern, spec, &at, found);
     }
 }
 
 /// Checks that the variant's load reaches the asserted rate, and that the variant has no other fault.
-fn holds_up_to(settings: &HoldsUpTo, variant: &Variant, at: &str, found: &mut Findings<'_>) {
+fn holds_up_to(settings: &HoldsUpTo, variant: &Variant, at: &str, found: &mut ProblemCollector<'_>) {
     let name = &variant.name;
     let loads = variant.steps.iter().filter_map(|step| match step {
         Step::Load(load) => Some(load),
@@ -386,25 +396,29 @@ fn holds_up_to(settings: &HoldsUpTo, variant: &Variant, at: &str, found: &mut Fi
         None => found.add(at, format!("the variant {name:?} has no `load` step")),
         Some(top) => {
             let message = format!("{} is more than the load of the variant {name:?}, {top}", settings.rate);
-            found.refuse(top < settings.rate, format!("{at}.rate"), message);
+            found.reject_if(top < settings.rate, format!("{at}.rate"), message);
         }
     }
     let message =
         format!("the variant {name:?} has another fault, so failures cannot be attributed to the load");
-    found.refuse(variant.steps.iter().any(Step::breaks), at, message);
-    found.refuse(settings.convergence.0.is_zero(), format!("{at}.convergence"), ZERO);
+    found.reject_if(variant.steps.iter().any(Step::breaks), at, message);
+    found.reject_if(settings.convergence.0.is_zero(), format!("{at}.convergence"), ZERO);
 }
 
-fn known_lease(lease: &str, at: &str, found: &mut Findings<'_>) {
+fn known_lease(lease: &str, at: &str, found: &mut ProblemCollector<'_>) {
     let message = format!("unknown lease {lease:?}; {}", choices(lease, &LEASES));
-    found.refuse(!LEASES.contains(&lease), at, message);
+    found.reject_if(!LEASES.contains(&lease), at, message);
 }
 
 /// Checks that a `lease` stream has this name.
-fn declared_lease(lease: &str, spec: &ExperimentSpec, at: &str, found: &mut Findings<'_>) {
+fn declared_lease(lease: &str, spec: &ExperimentSpec, at: &str, found: &mut ProblemCollector<'_>) {
     let declared = spec.streams.iter().filter(|(_, stream)| stream.lease.is_some());
     let known: Vec<&str> = LEASES.into_iter().chain(declared.map(|(name, _)| name.as_str())).collect();
-    found.refuse(!known.contains(&lease), at, format!("unknown lease {lease:?}; {}", choices(lease, &known)));
+    found.reject_if(
+        !known.contains(&lease),
+        at,
+        format!("unknown lease {lease:?}; {}", choices(lease, &known)),
+    );
 }
 
 /// Placeholders for the nodes of any cluster. No real node has such a name.
@@ -415,7 +429,7 @@ const NODES: [(&str, NodeRole); 3] = [
 ];
 
 /// Checks that the pattern can match a stream of the experiment's probes on some cluster.
-fn matches_something(pattern: &Pattern, spec: &ExperimentSpec, at: &str, found: &mut Findings<'_>) {
+fn matches_something(pattern: &Pattern, spec: &ExperimentSpec, at: &str, found: &mut ProblemCollector<'_>) {
     if let Some(lease) =
         pattern.0.strip_prefix("lease/").filter(|lease| *lease != "*" && !LEASES.contains(lease))
     {
@@ -445,10 +459,10 @@ fn could_match(pattern: &Pattern, stream: &str) -> bool {
     if pattern.names_all_of(stream) {
         return true;
     }
-    let (wanted, given): (Vec<&str>, Vec<&str>) =
+    let (expected, given): (Vec<&str>, Vec<&str>) =
         (pattern.0.split('/').collect(), stream.split('/').collect());
-    wanted.len() == given.len()
-        && wanted.iter().zip(given).all(|(want, have)| {
+    expected.len() == given.len()
+        && expected.iter().zip(given).all(|(want, have)| {
             let any_node = NODES.iter().any(|(name, _)| *name == have);
             *want == "*" || *want == have || (any_node && !want.is_empty() && *want != "lb")
         })

@@ -10,7 +10,7 @@ use crate::{
     suite::{
         ApplicationFile, ApplicationSpec, Assertion, ExperimentSpec, Gap, SetupStep, Share, Slowdown,
         Variant, variant_key,
-        yaml::{self, Findings, SuiteError},
+        yaml::{self, ProblemCollector, SuiteError},
     },
     time::Span,
 };
@@ -42,10 +42,10 @@ impl ApplicationFile {
             }
             SuiteError::check(problems.clone()).err().unwrap_or(SuiteError(problems))
         })?;
-        let mut found = Findings::new(&document);
+        let mut found = ProblemCollector::new(&document);
         bounds::value(&serde_json::to_value(&read.spec).unwrap_or_default(), "spec", "spec", &mut found);
         SuiteError::check(found.into_problems())?;
-        let mut found = Findings::new(&document);
+        let mut found = ProblemCollector::new(&document);
         found.check_header(&read.api_version, &read.kind, "Application");
         check::name(&read.metadata.name, "metadata.name", &mut found);
         check_spec(&read.spec, &mut found);
@@ -61,7 +61,7 @@ impl ApplicationFile {
     ///
     /// # Errors
     /// Fails if the application and the plan declare a stream with the same name.
-    pub fn put_under(&self, plan: &mut Plan) -> Result<(), StreamConflictError> {
+    pub fn add_to_plan(&self, plan: &mut Plan) -> Result<(), StreamConflictError> {
         let ApplicationSpec { setup, streams, assertions, .. } = self.spec.clone();
         if let Some(name) = streams.keys().find(|name| plan.declared.contains_key(*name)) {
             return Err(StreamConflictError { stream: name.clone(), experiment: plan.id.clone() });
@@ -101,17 +101,17 @@ impl ApplicationFile {
     }
 }
 
-fn check_spec(spec: &ApplicationSpec, found: &mut Findings<'_>) {
+fn check_spec(spec: &ApplicationSpec, found: &mut ProblemCollector<'_>) {
     let applies = spec.setup.iter().any(|step| matches!(step, SetupStep::Apply(_)));
     let message = "has nothing to test: add `setup` with an `apply`, or `streams` with `assertions`";
-    found.refuse(!applies && spec.assertions.is_empty(), "spec", message);
+    found.reject_if(!applies && spec.assertions.is_empty(), "spec", message);
     check::setup(&spec.setup, "spec", found);
     streams::check(&spec.streams, "spec.streams.", found);
-    let mut refuse = |condition, field: &str, message: &str| found.refuse(condition, field, message);
-    ExerciseAction::check_all(spec.exercise.as_deref().unwrap_or_default(), "spec.exercise", &mut refuse);
+    let mut reject_if = |condition, field: &str, message: &str| found.reject_if(condition, field, message);
+    ExerciseAction::check_all(spec.exercise.as_deref().unwrap_or_default(), "spec.exercise", &mut reject_if);
     for (n, pods) in spec.pods.iter().enumerate() {
-        pods.check(&format!("spec.pods[{n}]"), &mut refuse);
-        refuse(
+        pods.check(&format!("spec.pods[{n}]"), &mut reject_if);
+        reject_if(
             pods.holder_of.is_some(),
             &format!("spec.pods[{n}].holderOf"),
             "is only allowed in a step: select all replicas here",
@@ -122,7 +122,7 @@ fn check_spec(spec: &ApplicationSpec, found: &mut Findings<'_>) {
     }
     for (name, stream) in &spec.streams {
         let message = "is only allowed in an Experiment, because an Application has no steps";
-        found.refuse(stream.fails_at_first, format!("spec.streams.{name}.failsAtFirst"), message);
+        found.reject_if(stream.fails_at_first, format!("spec.streams.{name}.failsAtFirst"), message);
     }
     let experiment = ExperimentSpec { streams: spec.streams.clone(), ..ExperimentSpec::default() };
     for (n, one) in spec.assertions.iter().enumerate() {

@@ -11,7 +11,7 @@ use crate::{
     suite::{
         self, Assertion, Expected, ExperimentFile, Flags, Metadata, Milestone, Since, Variant, When, Within,
         WorkloadSpec,
-        yaml::{self, Document, Findings, Problem, SuiteError},
+        yaml::{self, Document, Problem, ProblemCollector, SuiteError},
     },
     time::Span,
 };
@@ -85,10 +85,10 @@ fn read(document: &mut Document<'_>) -> Result<ExperimentFile, SuiteError> {
 
 /// Checks an experiment and returns the plans of its variants.
 fn plans_of(read: &ExperimentFile, document: &Document<'_>) -> Result<Vec<Plan>, SuiteError> {
-    let mut found = Findings::new(document);
+    let mut found = ProblemCollector::new(document);
     bounds::check(read, &mut found);
     SuiteError::check(found.into_problems())?;
-    let mut found = Findings::new(document);
+    let mut found = ProblemCollector::new(document);
     check_spec(read, &mut found);
     let spec = &read.spec;
     for (v, variant) in spec.variants.iter().enumerate() {
@@ -98,7 +98,7 @@ fn plans_of(read: &ExperimentFile, document: &Document<'_>) -> Result<Vec<Plan>,
         let at = format!("spec.variants[{v}]");
         check::name(&variant.name, &format!("{at}.name"), &mut found);
         let twice = spec.variants[..v].iter().any(|earlier| earlier.name == variant.name);
-        found.refuse(twice, format!("{at}.name"), format!("duplicate variant {:?}", variant.name));
+        found.reject_if(twice, format!("{at}.name"), format!("duplicate variant {:?}", variant.name));
         check::flags(&variant.flags, &format!("{at}.flags"), &mut found);
         check::variant(spec, variant, &at, &mut found);
         suite::check(&spec.expects, &variant.expects, &format!("{at}.expects"), &mut found);
@@ -143,7 +143,7 @@ pub(super) fn check_parts(document: &Document<'_>, problems: &mut Vec<Problem>) 
 }
 
 /// Checks the fields that all variants share.
-fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
+fn check_spec(read: &ExperimentFile, found: &mut ProblemCollector<'_>) {
     found.check_header(&read.api_version, &read.kind, "Experiment");
     match read.metadata.name.split_once('/') {
         Some((area, experiment)) => {
@@ -156,13 +156,13 @@ fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
     }
     let spec = &read.spec;
     let empty = spec.hypothesis.trim().is_empty();
-    found.refuse(empty, "spec.hypothesis", "is empty: describe the expected behaviour");
+    found.reject_if(empty, "spec.hypothesis", "is empty: describe the expected behaviour");
     let message = format!("unknown profile {:?}; {}", spec.profile, choices(&spec.profile, PROFILES));
     let is_known = PROFILES.contains(&spec.profile.as_str()) || suite::is_kind_config(&spec.profile);
-    found.refuse(!is_known, "spec.profile", message);
-    found.refuse(spec.workload.replicas == 0, "spec.workload.replicas", "must be at least 1");
+    found.reject_if(!is_known, "spec.profile", message);
+    found.reject_if(spec.workload.replicas == 0, "spec.workload.replicas", "must be at least 1");
     for (field, span) in [("stable", spec.stable), ("observe", spec.observe)] {
-        found.refuse(span.0.is_zero(), format!("spec.{field}"), "must be longer than 0 s");
+        found.reject_if(span.0.is_zero(), format!("spec.{field}"), "must be longer than 0 s");
     }
     check::setup(&spec.setup, "spec", found);
     check::flags(&spec.flags, "spec.flags", found);
@@ -171,11 +171,11 @@ fn check_spec(read: &ExperimentFile, found: &mut Findings<'_>) {
     super::state::check_names(&spec.canaries, "spec.canaries", found);
     check::probes(spec, found);
     streams::check(&spec.streams, "spec.streams.", found);
-    found.refuse(spec.variants.is_empty(), "spec.variants", "at least one variant is required");
+    found.reject_if(spec.variants.is_empty(), "spec.variants", "at least one variant is required");
 }
 
 /// Checks that there is a formula for every `within: predicted`.
-fn check_predicted(read: &ExperimentFile, variant: &Variant, at: &str, found: &mut Findings<'_>) {
+fn check_predicted(read: &ExperimentFile, variant: &Variant, at: &str, found: &mut ProblemCollector<'_>) {
     let plan = plan(read, variant);
     let replaced = |name: &str| variant.milestones.iter().any(|milestone| milestone.name == name);
     let common = read.spec.milestones.iter().enumerate().filter(|(_, milestone)| !replaced(&milestone.name));
@@ -194,7 +194,7 @@ fn check_predicted(read: &ExperimentFile, variant: &Variant, at: &str, found: &m
             "recoup has no formula to predict this milestone in the variant {name:?}{later}: set `within` to a \
              duration or to `none`"
         );
-        found.refuse(missing, format!("{at}.within"), message);
+        found.reject_if(missing, format!("{at}.within"), message);
     }
 }
 

@@ -38,7 +38,7 @@ impl Stage {
 
 /// A scheduled request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Due {
+pub struct ScheduledRequest {
     /// When the request is due, relative to the start of the load.
     pub at: Duration,
     /// The index of the request's slice in [`Schedule::slices`].
@@ -98,13 +98,13 @@ impl Schedule {
     }
 
     /// The request with the zero-based index `number`.
-    pub fn due(&self, number: u64) -> Option<Due> {
+    pub fn due(&self, number: u64) -> Option<ScheduledRequest> {
         let mut left = number;
         for (index, stage) in self.stages.iter().enumerate() {
             if left < stage.count() {
                 let at = stage.due(left);
                 let slice = self.slices.partition_point(|(of, slice)| (*of, slice.to) <= (index, at));
-                return Some(Due { at, slice, verb: self.verb(number) });
+                return Some(ScheduledRequest { at, slice, verb: self.verb(number) });
             }
             left -= stage.count();
         }
@@ -176,7 +176,7 @@ mod tests {
     #[test]
     fn requests_are_due_evenly_and_each_in_its_slice() {
         let schedule = Schedule::new(&load("ramp: {from: 3/s, to: 7/s, steps: 3}\nfor: 5s"), 1);
-        let all: Vec<Due> = (0..).map_while(|number| schedule.due(number)).collect();
+        let all: Vec<ScheduledRequest> = (0..).map_while(|number| schedule.due(number)).collect();
         assert!(all.windows(2).all(|pair| pair[0].at < pair[1].at && pair[0].slice <= pair[1].slice));
         for due in &all {
             let (_, slice) = schedule.slices()[due.slice];
@@ -187,7 +187,7 @@ mod tests {
     #[test]
     fn the_count_of_a_slice_is_that_of_its_requests() {
         let schedule = Schedule::new(&load("ramp: {from: 1/s, to: 72/s, steps: 7}\nfor: 17s"), 1);
-        let all: Vec<Due> = (0..).map_while(|number| schedule.due(number)).collect();
+        let all: Vec<ScheduledRequest> = (0..).map_while(|number| schedule.due(number)).collect();
         for slice in 0..=schedule.slices().len() {
             let expected = all.iter().filter(|due| due.slice == slice).count();
             assert_eq!(schedule.count_in(slice), expected as u64, "slice {slice}");

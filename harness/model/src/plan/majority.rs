@@ -22,12 +22,12 @@ pub fn fits(membership: &Membership, plan: &Plan, nodes: &[Node]) -> bool {
 pub fn depends_on_majority(plan: &Plan, nodes: &[Node]) -> bool {
     let waits = |when: &When| matches!(when, When::NewLeader | When::NoLeader | When::CaughtUp);
     plan.flags.contains_key(&StaticPod::Etcd)
-        || (0..plan.steps.len()).any(|index| hits_members(plan, index, nodes))
+        || (0..plan.steps.len()).any(|index| targets_members(plan, index, nodes))
         || plan.milestones.iter().any(|milestone| waits(&milestone.when))
 }
 
 /// Whether the step at `index` disrupts etcd members.
-fn hits_members(plan: &Plan, index: usize, nodes: &[Node]) -> bool {
+fn targets_members(plan: &Plan, index: usize, nodes: &[Node]) -> bool {
     let etcds = |ports: &[u16]| {
         ports.is_empty() || ports.contains(&ETCD_CLIENT_PORT) || ports.contains(&ETCD_PEER_PORT)
     };

@@ -23,7 +23,7 @@ mod state;
 
 pub use from_application::StreamConflictError;
 pub use images::ImageNodes;
-pub use resolved::{EarlierTry, ResolvedPlan};
+pub use resolved::{EarlierAttempt, ResolvedPlan};
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -91,7 +91,8 @@ pub struct Plan {
     pub gameday: Option<GameDay>,
     /// Set for a trial of `recoup check` that measures only the application.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub screening: Option<Screening>,
+    #[serde(rename = "screening")]
+    pub first_pass: Option<FirstPass>,
     /// The limits from a baseline file.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub regression: Option<RegressionCheck>,
@@ -176,8 +177,8 @@ impl Plan {
     }
 
     /// The number of earlier attempts that exceeded the limits in the baseline file.
-    pub fn suspects(&self) -> usize {
-        self.regression.as_ref().map_or(0, |check| check.suspects.len())
+    pub fn unconfirmed_regressions(&self) -> usize {
+        self.regression.as_ref().map_or(0, |check| check.unconfirmed_regressions.len())
     }
 
     /// How a step permanently changes the cluster, if any step does.
@@ -195,7 +196,7 @@ impl Plan {
 /// skips the health checks before and after the experiment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Screening {
+pub struct FirstPass {
     /// Whether recoup may speed up the restart of a killed client, by releasing its Lease and by replacing
     /// its pod to avoid the kubelet's back-off.
     pub shortcuts: bool,

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     cluster::topology::{Fingerprint, NodeRole, ProviderKind},
-    figure::count,
+    humanize::count,
     time::Span,
 };
 
@@ -15,7 +15,7 @@ use crate::{
 ///
 /// A limit is at least the slowest of five repetitions. For any distribution, the probability that five more
 /// all exceed it by chance is at most 1 in 252.
-pub const CONFIRMING_TRIES: usize = 5;
+pub const CONFIRMATION_ATTEMPTS: usize = 5;
 
 /// The properties that a cluster and its host must share with the baseline's cluster. Versions and settings
 /// are excluded, because they are what is being tested.
@@ -91,7 +91,7 @@ pub struct Limits {
 /// and in every earlier attempt.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Suspect {
+pub struct UnconfirmedRegression {
     /// The measured times of the milestones that exceeded their limits.
     pub milestones: BTreeMap<String, Span>,
     /// How long a write took before the fault.
@@ -107,5 +107,6 @@ pub struct RegressionCheck {
     pub limits: Limits,
     /// The earlier attempts of this repetition that exceeded the limits.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub suspects: Vec<Suspect>,
+    #[serde(rename = "suspects")]
+    pub unconfirmed_regressions: Vec<UnconfirmedRegression>,
 }

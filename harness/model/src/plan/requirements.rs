@@ -6,7 +6,7 @@ use crate::{
     action::{Capability, Process, StaticPod},
     cluster::{observation::LEASES, topology::NodeRole},
     faults::{Effect, KillPods, Step, Target},
-    figure,
+    humanize,
     suite::{Assertion, Milestone, Pattern, Routing, When},
 };
 
@@ -37,16 +37,17 @@ impl Requirements {
             (self.control_planes, "control plane node", count(NodeRole::ControlPlane)),
             (self.workers, "worker", count(NodeRole::Worker)),
         ];
-        let lacking = roles.into_iter().filter(|(wanted, _, have)| have < wanted);
-        let lacking = lacking.map(|(wanted, name, have)| {
-            let wanted = figure::count(wanted, name);
+        let lacking = roles.into_iter().filter(|(expected, _, have)| have < expected);
+        let lacking = lacking.map(|(expected, name, have)| {
+            let expected = humanize::count(expected, name);
             if nodes.is_empty() {
-                format!("the experiment needs {wanted}, but the API lists no nodes")
+                format!("the experiment needs {expected}, but the API lists no nodes")
             } else {
-                format!("the experiment needs {wanted}, but the cluster has {have}")
+                format!("the experiment needs {expected}, but the cluster has {have}")
             }
         });
-        let empty = self.zones.iter().filter(|wanted| nodes.iter().all(|(_, zone)| *zone != Some(wanted)));
+        let empty =
+            self.zones.iter().filter(|expected| nodes.iter().all(|(_, zone)| *zone != Some(expected)));
         lacking
             .chain(
                 empty.map(|zone| {
@@ -140,7 +141,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
             When::NewLeader => needs.control_planes = needs.control_planes.max(3),
             When::NewHolder(_) | When::CaughtUp => needs.control_planes = needs.control_planes.max(2),
             // A replacement needs another worker to run on.
-            When::Evicted | When::Replaced if hits_workers(plan) => needs.workers = needs.workers.max(2),
+            When::Evicted | When::Replaced if targets_workers(plan) => needs.workers = needs.workers.max(2),
             _ => {}
         }
     }
@@ -167,7 +168,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
         } else if others(&pattern.0, "workload/") || others(&pattern.0, "health/") {
             // The worker of a killed container is a target too, and only workers have pods.
             let kills = plan.steps.iter().any(|step| matches!(step, Step::KillContainer(_)));
-            let takes_one = hits_workers(plan) || (kills && others(&pattern.0, "workload/"));
+            let takes_one = targets_workers(plan) || (kills && others(&pattern.0, "workload/"));
             needs.workers = needs.workers.max(if takes_one { 2 } else { 1 });
         } else if others(&pattern.0, "api/") || others(&pattern.0, "etcd/") {
             // With two members, the loss of one leaves no majority.
@@ -192,12 +193,12 @@ pub fn requirements(plan: &Plan) -> Requirements {
     needs
 }
 
-fn hits_workers(plan: &Plan) -> bool {
+fn targets_workers(plan: &Plan) -> bool {
     // A killed container does not affect its node.
-    let hits = |step: &&Step| !step.has(|effect| *effect == Effect::ContainerEnds);
+    let affects_node = |step: &&Step| !step.has(|effect| *effect == Effect::ContainerEnds);
     use Target::{Worker, WorkloadNode, WorkloadZone, Zones};
     let on = |step: &Step| matches!(step.on(), Some(Worker | WorkloadNode | WorkloadZone | Zones(_)));
-    plan.steps.iter().filter(hits).any(on)
+    plan.steps.iter().filter(affects_node).any(on)
 }
 
 #[cfg(test)]

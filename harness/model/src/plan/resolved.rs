@@ -30,7 +30,7 @@ pub struct ResolvedPlan {
     pub input: Plan,
     /// Earlier attempts that were inconclusive because of recoup or its host.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier: Vec<EarlierTry>,
+    pub earlier: Vec<EarlierAttempt>,
     /// Predictions by milestone.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub predictions: BTreeMap<String, Prediction>,
@@ -102,7 +102,7 @@ impl ResolvedPlan {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 #[schemars(rename = "EarlierAttempt")]
-pub struct EarlierTry {
+pub struct EarlierAttempt {
     /// When the attempt started.
     pub started: Offset,
     /// The reasons why the attempt was inconclusive.

@@ -4,7 +4,7 @@ use super::{Plan, requirements::requirements};
 use crate::{
     cluster::topology::{Node, NodeRole},
     faults::Target,
-    figure,
+    humanize,
     suite::When,
 };
 
@@ -13,7 +13,7 @@ const NAMED: usize = 3;
 
 /// Explains why too few workers are schedulable for the experiment, or returns `None` if it can run. `closed`
 /// lists the workers that cannot accept new pods, each with the reason.
-pub fn lack_of_room(plan: &Plan, nodes: &[Node], closed: &[(String, String)]) -> Option<String> {
+pub fn missing_capacity(plan: &Plan, nodes: &[Node], closed: &[(String, String)]) -> Option<String> {
     if closed.is_empty() {
         return None;
     }
@@ -21,23 +21,23 @@ pub fn lack_of_room(plan: &Plan, nodes: &[Node], closed: &[(String, String)]) ->
         |node: &&Node| node.role == NodeRole::Worker && closed.iter().all(|(name, _)| *name != node.name);
     let open: Vec<&Node> = nodes.iter().filter(is_open).collect();
     let replaces = plan.milestones.iter().any(|one| matches!(one.when, When::Evicted | When::Replaced));
-    let mut wanted = requirements(plan).workers.max(1);
+    let mut expected = requirements(plan).workers.max(1);
     let mut has_zone = true;
     for fault in plan.steps.iter().filter(|_| replaces).map(|step| step.fault()) {
         match fault.on() {
             // If the fault takes a node down, the requirements already include a worker for the replacement
             // pod.
-            Some(Target::Worker | Target::WorkloadNode) if wanted > 1 => {
-                wanted = wanted.max(fault.count() as usize + 1);
+            Some(Target::Worker | Target::WorkloadNode) if expected > 1 => {
+                expected = expected.max(fault.count() as usize + 1);
             }
             Some(Target::Zones(zones)) => has_zone &= open.iter().any(|node| !node.is_in(zones)),
             Some(Target::WorkloadZone) => has_zone &= open.iter().any(|node| node.zone != open[0].zone),
             _ => {}
         }
     }
-    let needs = match (open.len() >= wanted, has_zone) {
+    let needs = match (open.len() >= expected, has_zone) {
         (true, true) => return None,
-        (false, _) => figure::count(wanted, "schedulable worker"),
+        (false, _) => humanize::count(expected, "schedulable worker"),
         (true, false) => "a schedulable worker outside of the zone that it disrupts".to_owned(),
     };
     let named: Vec<String> =
@@ -61,7 +61,7 @@ mod tests {
             address: [127, 0, 0, number].into(),
         };
         let nodes: Vec<Node> = (1..).zip(zones).map(worker).collect();
-        lack_of_room(plan, &nodes, &[("w1".to_owned(), "it is cordoned".to_owned())])
+        missing_capacity(plan, &nodes, &[("w1".to_owned(), "it is cordoned".to_owned())])
     }
 
     #[test]

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// The maximum number of shards, which is the job limit of a GitHub Actions matrix.
-const MOST: u32 = 256;
+const MAX_SHARDS: u32 = 256;
 
 /// One of several shards, written as `2/6`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -28,7 +28,7 @@ pub enum ParseShardError {
     #[error("expected K/N with two positive integers, for example 2/6")]
     InvalidNumber(#[from] ParseIntError),
     /// The shard does not exist, or there are too many shards.
-    #[error("expected K/N with K from 1 to N and N up to {max}, for example 2/6", max = MOST)]
+    #[error("expected K/N with K from 1 to N and N up to {max}, for example 2/6", max = MAX_SHARDS)]
     OutOfRange,
 }
 
@@ -38,7 +38,7 @@ impl FromStr for Shard {
     fn from_str(text: &str) -> Result<Shard, ParseShardError> {
         let (number, of) = text.split_once('/').ok_or(ParseShardError::MissingSlash)?;
         let shard = Shard { number: number.parse()?, of: of.parse()? };
-        if !(1..=shard.of).contains(&shard.number) || shard.of > MOST {
+        if !(1..=shard.of).contains(&shard.number) || shard.of > MAX_SHARDS {
             return Err(ParseShardError::OutOfRange);
         }
         Ok(shard)
@@ -54,7 +54,7 @@ impl fmt::Display for Shard {
 impl Shard {
     /// All shards of the same split, in order.
     pub fn all(self) -> impl Iterator<Item = Shard> {
-        (1..=self.of.min(MOST)).map(move |number| Shard { number, ..self })
+        (1..=self.of.min(MAX_SHARDS)).map(move |number| Shard { number, ..self })
     }
 
     /// Returns the ids of the experiments in this shard. Starting with the longest, each experiment is

@@ -4,7 +4,7 @@ use crate::{
     faults::Step,
     similar::choices,
     state::{StateChecks, canaries},
-    suite::{ExperimentSpec, Variant, yaml::Findings},
+    suite::{ExperimentSpec, Variant, yaml::ProblemCollector},
 };
 
 /// The state checks of a variant.
@@ -18,7 +18,7 @@ pub(super) fn merged(spec: &ExperimentSpec, variant: &Variant) -> StateChecks {
 }
 
 /// Checks that the canaries in the list at `at` exist.
-pub(super) fn check_names(names: &[String], at: &str, found: &mut Findings<'_>) {
+pub(super) fn check_names(names: &[String], at: &str, found: &mut ProblemCollector<'_>) {
     for (index, name) in names.iter().enumerate().filter(|(_, name)| !canaries::all().contains_key(*name)) {
         let valid: Vec<&str> = canaries::all().keys().map(String::as_str).collect();
         found.add(format!("{at}[{index}]"), format!("unknown canary {name:?}; {}", choices(name, &valid)));
@@ -26,7 +26,7 @@ pub(super) fn check_names(names: &[String], at: &str, found: &mut Findings<'_>) 
 }
 
 /// Checks the canaries of a variant, and that its steps change only those.
-pub(super) fn check(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut Findings<'_>) {
+pub(super) fn check(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut ProblemCollector<'_>) {
     check_names(&variant.canaries, &format!("{at}.canaries"), found);
     check_names(&variant.optional_canaries, &format!("{at}.optionalCanaries"), found);
     let installed = merged(spec, variant).canaries;
@@ -36,7 +36,7 @@ pub(super) fn check(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &
             changes.0.iter().enumerate().filter(|(_, name)| canaries::change(name).is_some())
         {
             let canary = change.split('/').next().unwrap_or_default();
-            found.refuse(
+            found.reject_if(
                 !installed.iter().any(|name| name == canary),
                 format!("{at}.steps[{number}].change[{index}]"),
                 format!("the canary {canary:?} is not installed: add it to `canaries`"),

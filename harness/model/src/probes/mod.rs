@@ -107,10 +107,10 @@ impl ProbeSpecs {
     }
 
     /// Extends the configured baseline duration if the size of the cluster makes a probe run less often.
-    pub fn baseline(&self, wanted: Span, nodes: &[Node]) -> Span {
+    pub fn baseline(&self, expected: Span, nodes: &[Node]) -> Span {
         let layout = Layout { nodes, unrouted: &[] };
         let of_mesh = self.mesh().map_or(1, |_| mesh::period_factor(&layout));
-        Span(wanted.0 * of_mesh.max(self.nodes().map_or(1, |_| node_list_factor(layout.nodes.len()))))
+        Span(expected.0 * of_mesh.max(self.nodes().map_or(1, |_| node_list_factor(layout.nodes.len()))))
     }
 
     /// Halves the probe rates for a host with few CPUs. Slow probes and periods that the suite sets are

@@ -115,7 +115,7 @@ impl Rate {
     }
 
     /// After this long without a response, an attempt counts as an outage.
-    pub fn patience(&self) -> Duration {
+    pub fn outage_threshold(&self) -> Duration {
         self.slow.map_or(self.timeout.0, |slow| slow.0.min(self.timeout.0))
     }
 }

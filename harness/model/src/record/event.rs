@@ -7,7 +7,7 @@ use serde::{Deserialize, Deserializer, Serialize, de::Error};
 use super::{
     load_slice::Slice,
     processors::Processors,
-    request::{EndedBy, Exchange, RuleHit},
+    request::{EndedBy, Exchange, RuleMatch},
 };
 use crate::{
     action::{ActionReport, ProcessState, ProxyWork},
@@ -149,7 +149,8 @@ pub enum Event {
     /// A fault was undone.
     Undone { step: u32, node: String, action: Action, began: Offset, ended: Offset },
     /// The response to a request to delete pods.
-    DeletionAnswered {
+    #[serde(rename = "deletionAnswered")]
+    DeletionResponse {
         step: u32,
         pods: Vec<String>,
         /// When this attempt was sent.
@@ -224,7 +225,8 @@ pub enum Event {
     /// The watch that was opened by the exchange `id` closed.
     ClientWatchEnded { id: u64, by: EndedBy },
     /// The rule of a `requests` step affected a request, a watch or a connection.
-    RuleHit(Box<RuleHit>),
+    #[serde(rename = "ruleHit")]
+    RuleMatch(Box<RuleMatch>),
     /// The rule of a `requests` step was removed from the proxy.
     RuleEnded { step: u32 },
     /// The clients sent more requests than a record can hold. Later requests are not recorded.

@@ -84,18 +84,18 @@ impl Processors {
             .unwrap_or(u32::MAX)
     }
 
-    /// Whether there was CPU contention: other processes used more than [`OTHERS`] of the host, and less than
+    /// Whether there was CPU contention: other processes used more than [`CONTENTION_PERMILLE`] of the host, and less than
     /// one CPU was idle on average. In `recoup check`, other processes count only if the host is also
     /// saturated.
     pub fn contended(&self) -> bool {
         let full = self.idle_ms.saturating_mul(self.count.into()) < self.all_ms();
         let others = if self.is_check && !self.exhausted() { self.stolen_ms } else { self.others_ms() };
-        full && self.permille(others) > OTHERS
+        full && self.permille(others) > CONTENTION_PERMILLE
     }
 
-    /// True if less than [`EXHAUSTED`] of the host was idle.
+    /// True if less than [`SATURATION_IDLE_PERMILLE`] of the host was idle.
     pub fn exhausted(&self) -> bool {
-        self.all_ms() > 0 && self.permille(self.idle_ms) < EXHAUSTED
+        self.all_ms() > 0 && self.permille(self.idle_ms) < SATURATION_IDLE_PERMILLE
     }
 
     /// True if the host may have delayed the cluster.
@@ -106,9 +106,9 @@ impl Processors {
 
 /// The threshold for CPU contention, in thousandths. Other processes use 0 to 30 on an idle host with five
 /// nodes. A compiler on a host with two CPUs uses 500.
-const OTHERS: u32 = 200;
+const CONTENTION_PERMILLE: u32 = 200;
 
 /// The idle share, in thousandths, below which the host is saturated and processes wait as long as they run.
 /// Before a fault, five nodes and recoup's probes leave 150 to 450 idle on two CPUs, and nothing on a host
 /// half as fast.
-const EXHAUSTED: u32 = 100;
+const SATURATION_IDLE_PERMILLE: u32 = 100;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 /// The minimum ratio between two recorded histogram bounds. It is small enough to detect a doubling, and
 /// keeps a reading below 60 numbers.
-const APART: f64 = 1.9;
+const MIN_BOUND_RATIO: f64 = 1.9;
 
 /// Adds a value to a reading, in millionths.
 pub fn put(values: &mut BTreeMap<String, i64>, key: String, value: f64) {
@@ -29,7 +29,7 @@ pub fn condense(
     put(values, format!("{name}/sum"), sum);
     let mut kept: Vec<(f64, f64)> = Vec::new();
     for (bound, below) in buckets {
-        if kept.last().is_none_or(|(last, _)| bound >= last * APART) {
+        if kept.last().is_none_or(|(last, _)| bound >= last * MIN_BOUND_RATIO) {
             kept.push((bound, below));
         }
     }

@@ -81,7 +81,7 @@ impl Exchange {
 /// A request, a watch or a connection that a rule affected.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct RuleHit {
+pub struct RuleMatch {
     /// The rule's step.
     pub step: u32,
     /// The affected client instance.

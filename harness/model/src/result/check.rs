@@ -28,7 +28,8 @@ pub struct CheckResult {
     pub problem: Option<String>,
     /// Problems found in the runs without faults. Any entry prevents a PASS.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub doubts: Vec<String>,
+    #[serde(rename = "doubts")]
+    pub inconclusive_reasons: Vec<String>,
     /// The application's last errors and warning events, if it did not work without faults.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub last_errors: Vec<String>,
@@ -165,9 +166,11 @@ pub enum TrialSet {
 #[serde(rename_all = "camelCase")]
 pub enum TrialOutcome {
     /// The application tolerated the fault.
-    Harmless,
+    #[serde(rename = "harmless")]
+    Passed,
     /// The trial failed and belongs to a finding.
-    Harmful,
+    #[serde(rename = "harmful")]
+    Failed,
     /// The trial is flaky: it failed once, and its confirmation runs passed.
     NotRepeated,
     /// The trial failed once and its confirmation was inconclusive, or one of its conditions could not be
@@ -205,7 +208,7 @@ impl CheckTrial {
 
 impl TrialOutcome {
     fn is_measured(self) -> bool {
-        matches!(self, TrialOutcome::Harmless | TrialOutcome::Harmful | TrialOutcome::NotRepeated)
+        matches!(self, TrialOutcome::Passed | TrialOutcome::Failed | TrialOutcome::NotRepeated)
     }
 }
 
@@ -253,7 +256,7 @@ impl CheckResult {
     /// Marks a trial as undecided if it is listed as harmless without an explanation, although its experiment failed.
     pub fn reconcile(&mut self, experiments: &[ExperimentResult]) {
         let is_plain_pass =
-            |trial: &&mut CheckTrial| trial.outcome == TrialOutcome::Harmless && trial.detail.is_empty();
+            |trial: &&mut CheckTrial| trial.outcome == TrialOutcome::Passed && trial.detail.is_empty();
         for trial in self.trials.iter_mut().filter(is_plain_pass) {
             if let Some(failed) =
                 experiments.iter().rfind(|run| run.id == trial.id).filter(|run| run.verdict == Verdict::Fail)
@@ -271,7 +274,7 @@ impl CheckResult {
             Verdict::Fail
         } else if self.measured() == 0
             || self.problem.is_some()
-            || !self.doubts.is_empty()
+            || !self.inconclusive_reasons.is_empty()
             || self.open() > 0
             || self.with(TrialOutcome::NotRepeated).next().is_some()
         {
@@ -307,7 +310,7 @@ impl CheckResult {
         for (known, mut more) in [
             (&mut self.advice, other.advice),
             (&mut self.last_errors, other.last_errors),
-            (&mut self.doubts, other.doubts),
+            (&mut self.inconclusive_reasons, other.inconclusive_reasons),
             (&mut self.caveats, other.caveats),
         ] {
             more.retain(|sentence| !known.contains(sentence));

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Cause, Kind, Measure, Reason, Topic, Verdict};
+use super::{Cause, Measure, Reason, ReasonKind, Topic, Verdict};
 use crate::{
     plan::predict::Prediction,
     suite::{Milestone, Side, Within},
@@ -35,7 +35,7 @@ pub struct MilestoneResult {
 impl MilestoneResult {
     /// The topic that identifies this milestone in reasons.
     pub fn topic(&self) -> Topic {
-        Kind::Milestone.of(&self.milestone.name)
+        ReasonKind::Milestone.of(&self.milestone.name)
     }
 
     /// The milestone's result as a reason for the experiment's verdict.
@@ -78,7 +78,7 @@ impl AssertionResult {
     }
 
     /// The type of assertion or invariant.
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> ReasonKind {
         self.topic().kind
     }
 
@@ -89,7 +89,7 @@ impl AssertionResult {
 }
 
 /// The prefix of reasons that are about side effects.
-pub const BYSTANDER: &str = "side effect";
+pub const SIDE_EFFECT: &str = "side effect";
 
 /// The type of a side effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -108,7 +108,7 @@ pub enum Change {
 /// A side effect: a node, Lease, etcd member or container changed although no fault targeted it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Bystander {
+pub struct SideEffect {
     /// The change.
     pub change: Change,
     /// What changed: the node, the Lease, the previous etcd leader, or the container and its node.
@@ -131,15 +131,15 @@ pub struct Bystander {
     pub detail: String,
 }
 
-impl Bystander {
+impl SideEffect {
     /// The side effect as a reason for the experiment's verdict.
     pub fn reason(&self) -> Reason {
         let kind = match self.change {
-            Change::NodeNotReady => Kind::NodeNotReady,
-            Change::LeaseMoves => Kind::LeaseMoves,
-            Change::LeaderMoves => Kind::LeaderMoves,
-            Change::ContainerRestarts => Kind::ContainerRestarts,
+            Change::NodeNotReady => ReasonKind::NodeNotReady,
+            Change::LeaseMoves => ReasonKind::LeaseMoves,
+            Change::LeaderMoves => ReasonKind::LeaderMoves,
+            Change::ContainerRestarts => ReasonKind::ContainerRestarts,
         };
-        kind.of(&self.who).reason(self.verdict, self.cause, format!("{BYSTANDER}: {}", self.detail))
+        kind.of(&self.who).reason(self.verdict, self.cause, format!("{SIDE_EFFECT}: {}", self.detail))
     }
 }

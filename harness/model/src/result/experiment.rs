@@ -6,13 +6,13 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    AppVerdicts, ApplicationResult, AssertionResult, Bystander, Cause, Debrief, Diagnostics, Ground, Kind,
-    LoadResult, MachineUse, MetricMove, MilestoneResult, Party, Reason, RequestRow, ServiceGrowth,
-    StateResult, StreamResult, Topic, Verdict, WindowSpan, former_reasons,
+    AppVerdicts, ApplicationResult, AssertionResult, Cause, Debrief, Diagnostics, HostCpuUsage, LoadResult,
+    MetricMove, MilestoneResult, Party, Reason, ReasonCode, ReasonKind, RequestRow, ServiceGrowth,
+    SideEffect, StateResult, StreamResult, Topic, Verdict, WindowSpan, former_reasons,
 };
 use crate::{
     defaults::number,
-    plan::{EarlierTry, regression::Suspect},
+    plan::{EarlierAttempt, regression::UnconfirmedRegression},
     stats::median,
     suite::Flags,
     time::{Offset, Span},
@@ -64,7 +64,7 @@ pub struct FaultWindow {
 /// A suggested fix: a setting that shortens an outage.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Cure {
+pub struct SuggestedFix {
     /// The outage.
     pub outage: String,
     /// What to change.
@@ -89,7 +89,7 @@ pub struct ExperimentResult {
     /// Earlier attempts at the experiment. They were invalid because of recoup or its host, or exceeded the
     /// limits in a baseline file.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub earlier: Vec<EarlierTry>,
+    pub earlier: Vec<EarlierAttempt>,
     /// The hypothesis.
     pub hypothesis: String,
     /// The verdict.
@@ -101,7 +101,7 @@ pub struct ExperimentResult {
     pub reasons: Vec<String>,
     /// A reason code for each entry of `reasons`, in the same order. Absent in older results.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub grounds: Vec<Ground>,
+    pub grounds: Vec<ReasonCode>,
     /// The reasons that the cluster itself caused. recoup does not retry an inconclusive experiment that has
     /// such a reason.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -129,7 +129,7 @@ pub struct ExperimentResult {
     pub state: Option<StateResult>,
     /// Side effects: changes that no fault caused directly, in chronological order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub bystanders: Vec<Bystander>,
+    pub bystanders: Vec<SideEffect>,
     /// The health of the user's application, if the experiment has one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub application: Option<ApplicationResult>,
@@ -164,17 +164,17 @@ pub struct ExperimentResult {
     pub services: Vec<ServiceGrowth>,
     /// The CPU usage of the host that runs the nodes, if known.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub machine: Option<MachineUse>,
+    pub machine: Option<HostCpuUsage>,
     /// Suggested fixes: settings that the cluster lacks and that would shorten an observed outage.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub cures: Vec<Cure>,
+    pub cures: Vec<SuggestedFix>,
     /// The result of a game day.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub debrief: Option<Debrief>,
     /// An unconfirmed regression. The experiment exceeded the limits in a baseline file, and is inconclusive
     /// until further attempts confirm the regression.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub suspect: Option<Suspect>,
+    pub suspect: Option<UnconfirmedRegression>,
     /// Notes, such as problems that were repaired before the experiment.
     pub notes: Vec<String>,
 }
@@ -197,7 +197,8 @@ impl ExperimentResult {
 
     /// Whether the experiment is inconclusive only because a fault had no effect.
     pub fn has_missed(&self) -> bool {
-        !self.grounds.is_empty() && self.grounds.iter().all(|ground| ground.topic.kind == Kind::NoEffect)
+        !self.grounds.is_empty()
+            && self.grounds.iter().all(|ground| ground.topic.kind == ReasonKind::NoEffect)
     }
 
     /// How long a write to the API took before the fault: the median over the streams that write.
@@ -262,7 +263,7 @@ impl ExperimentResult {
         let verdicts = self.grounds.iter().map(|one| match one.topic.kind {
             _ if one.concerns(party) => one.verdict,
             // The rest of the procedure was skipped, so the application was not fully tested.
-            Kind::Procedure => Verdict::Inconclusive,
+            ReasonKind::Procedure => Verdict::Inconclusive,
             _ => Verdict::Pass,
         });
         verdicts.max().unwrap_or(Verdict::Pass)
@@ -274,7 +275,7 @@ impl ExperimentResult {
         let application = self.application.iter().map(|one| &one.whole);
         let checked = self.assertions.iter().chain(&self.invariants).chain(application);
         let all = milestones.map(MilestoneResult::reason).chain(checked.map(AssertionResult::reason));
-        all.chain(self.bystanders.iter().map(Bystander::reason))
+        all.chain(self.bystanders.iter().map(SideEffect::reason))
     }
 
     /// All findings, even if the result is invalid, so that a retry cannot hide them.

@@ -6,7 +6,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{IssueRef, Verdict};
-use crate::{figure::count, time::Span};
+use crate::{humanize::count, time::Span};
 
 /// The scenarios that `recoup explore` ran, and the failures that it found.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -12,7 +12,7 @@ pub type FormerKeys = &'static [(&'static str, &'static str)];
 pub const OF_EXPERIMENT: FormerKeys =
     &[("faults", "bands"), ("milestones", "intervals"), ("invariants", "oracles"), ("windows", "parts")];
 /// The renamed keys of an experiment's `machine`.
-pub const OF_MACHINE: FormerKeys = &[("contended", "crowded"), ("contentionPermille", "crowdPermille")];
+pub const OF_HOST: FormerKeys = &[("contended", "crowded"), ("contentionPermille", "crowdPermille")];
 /// The renamed keys of each of an experiment's `streams`.
 pub const OF_STREAM: FormerKeys = &[("windows", "parts")];
 
@@ -24,7 +24,7 @@ fn each_object(experiment: &mut Value, visit: fn(&mut serde_json::Map<String, Va
         }
     };
     apply(experiment, OF_EXPERIMENT);
-    experiment.get_mut("machine").into_iter().for_each(|machine| apply(machine, OF_MACHINE));
+    experiment.get_mut("machine").into_iter().for_each(|machine| apply(machine, OF_HOST));
     let streams = experiment.get_mut("streams").and_then(Value::as_array_mut);
     streams.into_iter().flatten().for_each(|stream| apply(stream, OF_STREAM));
 }

@@ -9,8 +9,8 @@ mod experiment;
 mod exploration;
 pub mod former_keys;
 pub mod former_reasons;
+mod host;
 mod load;
-mod machine;
 mod metric;
 mod reason;
 mod repetition;
@@ -25,15 +25,15 @@ pub use application::{APPLICATION_POD, AppVerdicts, ApplicationResult, PodResult
 pub use check::{
     BEFORE_ANY_FAULT, CheckResult, CheckTrial, Finding, NextStep, Severity, TrialOutcome, TrialSet, WritePair,
 };
-pub use conditions::{AssertionResult, BYSTANDER, Bystander, Change, MilestoneResult};
+pub use conditions::{AssertionResult, Change, MilestoneResult, SIDE_EFFECT, SideEffect};
 pub use debrief::{Debrief, Remark, RemarkKind};
 pub use diagnostics::{Diagnostics, Excerpt};
-pub use experiment::{Cure, ExperimentResult, FaultWindow, StateRow, StateSpan};
+pub use experiment::{ExperimentResult, FaultWindow, StateRow, StateSpan, SuggestedFix};
 pub use exploration::{ControlRun, ExplorationFinding, ExplorationResult};
+pub use host::HostCpuUsage;
 pub use load::{Capacity, LoadResult, LoadSecond, LoadStage, StageState, VerbTimes};
-pub use machine::MachineUse;
 pub use metric::{MetricMove, Statistic};
-pub use reason::{Ground, Kind, Party, Reason, Topic};
+pub use reason::{Party, Reason, ReasonCode, ReasonKind, Topic};
 pub use repetition::{Distribution, Drift, Length, Method, OtherInstance, Percentile, Repetition, Verdicts};
 pub use requests::{RequestOutcome, RequestRow, RequestSpan};
 pub use run::{Overhead, RunResult};

@@ -12,7 +12,7 @@ use super::verdict::{Cause, Verdict};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 #[expect(missing_docs, reason = "documented on `Assertion` and `Change`")]
-pub enum Kind {
+pub enum ReasonKind {
     Gap,
     Fails,
     Succeeds,
@@ -102,10 +102,10 @@ pub enum Kind {
     State,
 }
 
-impl Kind {
+impl ReasonKind {
     /// Whether a reason of this type invalidates the experiment, including all its measurements.
     pub fn is_doubt(self) -> bool {
-        use Kind::*;
+        use ReasonKind::*;
         matches!(
             self,
             Aborted
@@ -127,43 +127,43 @@ impl Kind {
 }
 
 /// The `name` of an assertion or an invariant in `results.json` is one of these keys, followed by its subject.
-const KEYS: &[(Kind, &str)] = &[
-    (Kind::Gap, "gap"),
-    (Kind::Fails, "fails"),
-    (Kind::Succeeds, "succeeds"),
-    (Kind::SameLeader, "sameLeader"),
-    (Kind::NoLostWrites, "noLostWrites"),
-    (Kind::OldHolderStaysOut, "oldHolderStaysOut"),
-    (Kind::OldProcessGone, "oldProcessGone"),
-    (Kind::NoReplacementDuringFault, "noReplacementDuringFault"),
-    (Kind::Slowdown, "slowdown"),
-    (Kind::MetricMoves, "metricMoves"),
-    (Kind::SameHolder, "sameHolder"),
-    (Kind::HoldsUpTo, "holdsUpTo"),
-    (Kind::ComesBack, "comesBack"),
-    (Kind::Mesh, "mesh"),
-    (Kind::Balance, "balance"),
-    (Kind::Drained, "drained"),
-    (Kind::Growth, "growth"),
-    (Kind::NoRetries, "noRetries"),
-    (Kind::WatchesReturn, "watchesReturn"),
-    (Kind::NoRetryStorm, "noRetryStorm"),
-    (Kind::NoWritesWithoutLease, "noWritesWithoutLease"),
-    (Kind::Resumes, "resumes"),
-    (Kind::Unchanged, "unchanged"),
-    (Kind::AtMost, "atMost"),
-    (Kind::NoPanic, "noPanic"),
-    (Kind::Baseline, "baseline"),
-    (Kind::Drain, "drain of"),
-    (Kind::Exercise, "exercise"),
-    (Kind::Step, "step"),
-    (Kind::AcknowledgedWrites, "acknowledged writes"),
-    (Kind::Watch, "watch"),
-    (Kind::Leadership, "leadership"),
-    (Kind::MembersAgree, "members agree"),
-    (Kind::LinearizableReads, "linearizable reads"),
-    (Kind::Application, "application"),
-    (Kind::State, "state"),
+const KEYS: &[(ReasonKind, &str)] = &[
+    (ReasonKind::Gap, "gap"),
+    (ReasonKind::Fails, "fails"),
+    (ReasonKind::Succeeds, "succeeds"),
+    (ReasonKind::SameLeader, "sameLeader"),
+    (ReasonKind::NoLostWrites, "noLostWrites"),
+    (ReasonKind::OldHolderStaysOut, "oldHolderStaysOut"),
+    (ReasonKind::OldProcessGone, "oldProcessGone"),
+    (ReasonKind::NoReplacementDuringFault, "noReplacementDuringFault"),
+    (ReasonKind::Slowdown, "slowdown"),
+    (ReasonKind::MetricMoves, "metricMoves"),
+    (ReasonKind::SameHolder, "sameHolder"),
+    (ReasonKind::HoldsUpTo, "holdsUpTo"),
+    (ReasonKind::ComesBack, "comesBack"),
+    (ReasonKind::Mesh, "mesh"),
+    (ReasonKind::Balance, "balance"),
+    (ReasonKind::Drained, "drained"),
+    (ReasonKind::Growth, "growth"),
+    (ReasonKind::NoRetries, "noRetries"),
+    (ReasonKind::WatchesReturn, "watchesReturn"),
+    (ReasonKind::NoRetryStorm, "noRetryStorm"),
+    (ReasonKind::NoWritesWithoutLease, "noWritesWithoutLease"),
+    (ReasonKind::Resumes, "resumes"),
+    (ReasonKind::Unchanged, "unchanged"),
+    (ReasonKind::AtMost, "atMost"),
+    (ReasonKind::NoPanic, "noPanic"),
+    (ReasonKind::Baseline, "baseline"),
+    (ReasonKind::Drain, "drain of"),
+    (ReasonKind::Exercise, "exercise"),
+    (ReasonKind::Step, "step"),
+    (ReasonKind::AcknowledgedWrites, "acknowledged writes"),
+    (ReasonKind::Watch, "watch"),
+    (ReasonKind::Leadership, "leadership"),
+    (ReasonKind::MembersAgree, "members agree"),
+    (ReasonKind::LinearizableReads, "linearizable reads"),
+    (ReasonKind::Application, "application"),
+    (ReasonKind::State, "state"),
 ];
 
 /// Identifies what a reason is about, without measured values. Two failures are the same if their topics are
@@ -172,7 +172,7 @@ const KEYS: &[(Kind, &str)] = &[
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Topic {
     /// The type of the reason.
-    pub kind: Kind,
+    pub kind: ReasonKind,
     /// The milestone, stream pattern, Lease, node or step key. Empty if `kind` needs no subject.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub subject: String,
@@ -185,12 +185,12 @@ impl Topic {
             "" => Some(kind.of("")),
             rest => Some(kind.of(rest.strip_prefix(' ')?)),
         });
-        known.unwrap_or_else(|| Kind::Other.of(name))
+        known.unwrap_or_else(|| ReasonKind::Other.of(name))
     }
 
     /// A reason with this topic.
     pub fn reason(self, verdict: Verdict, cause: Option<Cause>, text: impl Into<String>) -> Reason {
-        Reason { ground: Ground { topic: self, verdict, cause, party: None }, text: text.into() }
+        Reason { ground: ReasonCode { topic: self, verdict, cause, party: None }, text: text.into() }
     }
 
     /// A reason for an Inconclusive verdict that recoup or its host caused, not the cluster.
@@ -226,7 +226,7 @@ pub enum Party {
 /// A reason code: the structured form of a reason, for scripts.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Ground {
+pub struct ReasonCode {
     /// What the reason is about.
     pub topic: Topic,
     /// The verdict that the reason leads to.
@@ -239,7 +239,7 @@ pub struct Ground {
     pub party: Option<Party>,
 }
 
-impl Ground {
+impl ReasonCode {
     /// Whether the reason affects the verdict for `party`.
     pub fn concerns(&self, party: Party) -> bool {
         self.party.is_none_or(|own| own == party)
@@ -250,14 +250,14 @@ impl Ground {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reason {
     /// The reason code. Decisions use the code, never the text.
-    pub ground: Ground,
+    pub ground: ReasonCode,
     /// The human-readable explanation.
     pub text: String,
 }
 
 impl Reason {
     /// The type of the reason.
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> ReasonKind {
         self.ground.topic.kind
     }
 
@@ -282,6 +282,6 @@ mod tests {
         for topic in KEYS.iter().flat_map(|(kind, _)| ["", "a/* b"].map(|subject| kind.of(subject))) {
             assert_eq!(Topic::named(&topic.to_string()), topic);
         }
-        assert_eq!(Topic::named("gaps a").kind, Kind::Other);
+        assert_eq!(Topic::named("gaps a").kind, ReasonKind::Other);
     }
 }

@@ -235,7 +235,8 @@ pub struct Repetition {
     pub elsewhere: Vec<OtherInstance>,
     /// Repetitions on the same cluster that are excluded from the statistics: they did not run, were aborted,
     /// had no evidence of the fault, or were inconclusive during CPU contention.
-    pub left_out: Vec<u32>,
+    #[serde(rename = "leftOut")]
+    pub omitted: Vec<u32>,
     /// The milestones, in the plan's order.
     pub milestones: Vec<Distribution>,
     /// The longest outage for each `gap` assertion, or the longest operation for `converge` and `schedule`.

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::Percentile;
-use crate::{figure, time::Span};
+use crate::{humanize, time::Span};
 
 /// How long new Services took to respond to one node, as the number of Services grew.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
@@ -47,7 +47,7 @@ impl ServiceGrowth {
     /// The increase per 1,000 Services, for example `0.3 s (0.2 s to 0.4 s), faster than linear`; none if it
     /// is unknown.
     pub fn describe(&self) -> Option<String> {
-        let seconds = |seconds: f64| figure::seconds(seconds.max(0.0));
+        let seconds = |seconds: f64| humanize::seconds(seconds.max(0.0));
         let interval = self.per_thousand_low.zip(self.per_thousand_high);
         let interval = interval.map(|(low, high)| format!(" ({} to {})", seconds(low), seconds(high)));
         let shape = match self.accelerates {

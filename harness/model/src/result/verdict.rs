@@ -5,7 +5,7 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{figure, time::Span};
+use crate::{humanize, time::Span};
 
 /// The verdict on an experiment, a milestone or an assertion.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
@@ -72,7 +72,7 @@ impl fmt::Display for Measure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Measure::Measured { value, low, high } => {
-                write!(f, "{} ({})", figure::delay(value.0), figure::range(low.0, high.0))
+                write!(f, "{} ({})", humanize::delay(value.0), humanize::range(low.0, high.0))
             }
             Measure::NotSeen { resolution } => write!(f, "not seen (shorter than {resolution})"),
             Measure::Censored { more_than } => write!(f, "more than {more_than} (not reached)"),

@@ -9,7 +9,7 @@ use crate::{
     action::Process,
     suite::{
         Metadata,
-        yaml::{self, Findings, SuiteError},
+        yaml::{self, ProblemCollector, SuiteError},
     },
 };
 
@@ -75,15 +75,15 @@ pub fn load(
     let document = yaml::only_document(file, text)?;
     document.expect_kind("KnownIssues")?;
     let parsed: KnownIssuesFile = document.read()?;
-    let mut found = Findings::new(&document);
+    let mut found = ProblemCollector::new(&document);
     found.check_header(&parsed.api_version, &parsed.kind, "KnownIssues");
     for (index, issue) in parsed.issues.iter().enumerate() {
         let at = |field: &str| format!("issues[{index}].{field}");
-        found.refuse(issue.id.trim().is_empty(), at("id"), "must not be empty");
+        found.reject_if(issue.id.trim().is_empty(), at("id"), "must not be empty");
         let is_url = issue.link.starts_with("https://") || issue.link.starts_with("http://");
-        found.refuse(!is_url, at("link"), "must be the URL of the bug report, beginning with https://");
+        found.reject_if(!is_url, at("link"), "must be the URL of the bug report, beginning with https://");
         let is_empty = issue.versions.fixed_in.iter().any(|fix| Some(*fix) <= issue.versions.from);
-        found.refuse(is_empty, at("versions.fixedIn"), "must be later than `from`");
+        found.reject_if(is_empty, at("versions.fixedIn"), "must be later than `from`");
         let valid = symptoms(issue.rule);
         if let Some(symptom) = issue.symptom.as_deref().filter(|symptom| !valid.contains(symptom)) {
             let choices = crate::similar::choices(symptom, valid);

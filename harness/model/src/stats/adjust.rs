@@ -23,7 +23,7 @@ mod tests {
     #[test]
     fn corrected_p_values_match_r() {
         let got = holm(&[0.01, 0.04, 0.03, 0.005]);
-        got.iter().zip([0.03, 0.06, 0.06, 0.02]).for_each(|(got, wanted)| near(*got, wanted));
+        got.iter().zip([0.03, 0.06, 0.06, 0.02]).for_each(|(got, expected)| near(*got, expected));
         assert!(holm(&[]).is_empty());
         assert_eq!(holm(&[0.6, 0.7]), [1.0, 1.0]);
     }

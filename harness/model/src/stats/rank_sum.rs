@@ -47,7 +47,7 @@ pub struct RankSum {
 }
 
 /// The largest sample size for which distributions are computed exactly.
-pub(super) const COUNTED: usize = 50;
+pub(super) const MAX_EXACT_SIZE: usize = 50;
 
 /// The maximum number of permutations to enumerate, which covers two samples of nine values each.
 const ENUMERATED: f64 = 50_000.0;
@@ -66,7 +66,7 @@ pub fn rank_sum(first: &[Value], second: &[Value]) -> Option<RankSum> {
     let exact = pooled.iter().all(|value| value.exact());
     let decided = pooled.iter().map(|a| pooled.iter().filter(|b| a.beyond(**b) != 0).count()).sum::<usize>();
     let ways = ln_choose(n as u64, second.len() as u64).exp();
-    let (p, test) = if exact && decided == n * (n - 1) && first.len().max(second.len()) <= COUNTED {
+    let (p, test) = if exact && decided == n * (n - 1) && first.len().max(second.len()) <= MAX_EXACT_SIZE {
         (counted(first.len(), second.len(), score), Test::MannWhitney)
     } else if ways <= ENUMERATED {
         let test = if exact { Test::MannWhitneyTies } else { Test::Gehan };

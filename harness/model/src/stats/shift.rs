@@ -2,7 +2,7 @@
 
 use super::{
     Value,
-    rank_sum::{COUNTED, distribution},
+    rank_sum::{MAX_EXACT_SIZE, distribution},
     special::{median, normal_quantile},
 };
 
@@ -42,7 +42,7 @@ pub fn shift(first: &[Value], second: &[Value], alpha: f64) -> Option<Shift> {
 /// The rank, from 1, of the difference at which the interval starts: the largest rank whose tail probability
 /// is at most `alpha / 2`. Returns `None` if no rank qualifies.
 fn rank(first: usize, second: usize, alpha: f64) -> Option<usize> {
-    if first.max(second) > COUNTED {
+    if first.max(second) > MAX_EXACT_SIZE {
         let a = first as f64;
         let b = second as f64;
         let spread = (a * b * (a + b + 1.0) / 12.0).sqrt();

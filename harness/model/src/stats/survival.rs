@@ -72,7 +72,7 @@ mod tests {
     fn remissions_are_as_in_the_textbook() {
         let lengths: Vec<(f64, bool)> = remissions().iter().map(|x| (x.known(), x.exact())).collect();
         let steps = kaplan_meier(&lengths);
-        let wanted = [
+        let expected = [
             (6.0, 0.857_142_857, 0.076_360),
             (7.0, 0.806_722_689, 0.086_935),
             (10.0, 0.752_941_176, 0.096_350),
@@ -81,8 +81,8 @@ mod tests {
             (22.0, 0.537_815_126, 0.128_234),
             (23.0, 0.448_179_272, 0.134_591),
         ];
-        assert_eq!(steps.len(), wanted.len());
-        for (step, (at, beyond, error)) in steps.iter().zip(wanted) {
+        assert_eq!(steps.len(), expected.len());
+        for (step, (at, beyond, error)) in steps.iter().zip(expected) {
             assert_eq!(step.at, at);
             assert!((step.beyond - beyond).abs() < 1e-9, "{step:?}");
             assert!((step.beyond * step.greenwood.sqrt() - error).abs() < 1e-6, "{step:?}");

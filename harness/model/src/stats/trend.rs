@@ -17,7 +17,7 @@ pub struct Trend {
 }
 
 /// The largest number of values without ties for which the distribution of S is computed exactly.
-const COUNTED: usize = 60;
+const MAX_EXACT_SIZE: usize = 60;
 
 /// The maximum number of values with ties for which all permutations (40320) are enumerated.
 const ENUMERATED: usize = 8;
@@ -48,7 +48,7 @@ pub fn trend(series: &[(u32, Value)]) -> Option<Trend> {
     let clear =
         scores.iter().map(|row| row.iter().filter(|s| **s != 0).count()).sum::<usize>() == n * (n - 1);
     let p = match n {
-        n if clear && n <= COUNTED => counted(n, score),
+        n if clear && n <= MAX_EXACT_SIZE => counted(n, score),
         n if n <= ENUMERATED => enumerated(&scores, score),
         _ => approximated(&scores, score),
     };

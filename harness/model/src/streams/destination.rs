@@ -1,6 +1,6 @@
 //! The destination and origin of `http`, `grpc` and `tcp` streams.
 
-use super::{Connection, Namespaced, Origin, Port, Refuse};
+use super::{Connection, Namespaced, Origin, Port, RejectIf};
 use crate::{cluster::objects::PodSelector, credentials::hide_in_urls};
 
 /// The destination of a stream. A valid stream sets exactly one of `service`, `pods` and `address`.
@@ -35,23 +35,23 @@ impl Destination {
     }
 
     /// Validates everything except the address. `key` is the name of the address field.
-    pub(super) fn check(&self, key: &str, refuse: &mut Refuse<'_>) {
+    pub(super) fn check(&self, key: &str, reject_if: &mut RejectIf<'_>) {
         let targets = [self.service.is_some(), self.pods.is_some(), self.address.is_some()];
         let count = targets.iter().filter(|given| **given).count();
-        refuse(count != 1, "", &format!("needs exactly one of service, pods, {key}"));
-        self.pods.iter().for_each(|pods| check_pods(pods, ".pods", refuse));
-        refuse(self.port == Some(Port::Number(0)), ".port", "must be at least 1");
+        reject_if(count != 1, "", &format!("needs exactly one of service, pods, {key}"));
+        self.pods.iter().for_each(|pods| check_pods(pods, ".pods", reject_if));
+        reject_if(self.port == Some(Port::Number(0)), ".port", "must be at least 1");
     }
 
-    pub(super) fn check_with_address(&self, refuse: &mut Refuse<'_>) {
-        self.check("address", refuse);
+    pub(super) fn check_with_address(&self, reject_if: &mut RejectIf<'_>) {
+        self.check("address", reject_if);
         if self.address.is_some() {
-            refuse(
+            reject_if(
                 self.host_and_port().is_none(),
                 ".address",
                 "write HOST:PORT, for example db.example.com:5432",
             );
-            refuse(self.port.is_some(), ".port", "must be part of `address` instead");
+            reject_if(self.port.is_some(), ".port", "must be part of `address` instead");
         }
     }
 
@@ -63,14 +63,14 @@ impl Destination {
             _ => hide_in_urls(self.address.as_deref().unwrap_or_default()).into_owned(),
         };
         let from = if self.is_from_workers() { "each worker" } else { "this host" };
-        let kept = if connection == Connection::Kept { ", on a keep-alive connection" } else { "" };
-        format!("{target} from {from}{kept}")
+        let keep_alive = if connection == Connection::Kept { ", on a keep-alive connection" } else { "" };
+        format!("{target} from {from}{keep_alive}")
     }
 }
 
 /// Validates the pods of a stream, in the field `at`.
-pub(super) fn check_pods(pods: &PodSelector, at: &str, refuse: &mut Refuse<'_>) {
-    pods.check(at, refuse);
+pub(super) fn check_pods(pods: &PodSelector, at: &str, reject_if: &mut RejectIf<'_>) {
+    pods.check(at, reject_if);
     let message = "is supported only in steps: select a stream's pods by labels or by Deployment";
-    refuse(pods.holder_of.is_some(), &format!("{at}.holderOf"), message);
+    reject_if(pods.holder_of.is_some(), &format!("{at}.holderOf"), message);
 }

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Kind, Refuse};
+use super::{RejectIf, StreamType};
 use crate::probes::Rate;
 
 /// A fully qualified domain name, for example `web.shop.svc.cluster.local`.
@@ -11,15 +11,15 @@ use crate::probes::Rate;
 #[serde(transparent)]
 pub struct Dns(pub String);
 
-impl Kind for Dns {
-    fn check(&self, refuse: &mut Refuse<'_>) {
+impl StreamType for Dns {
+    fn check(&self, reject_if: &mut RejectIf<'_>) {
         let name = self.0.strip_suffix('.').unwrap_or(&self.0);
         let is_label = |label: &str| {
             (1..64).contains(&label.len())
                 && label.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
         };
         let is_full = name.len() < 254 && name.contains('.') && name.split('.').all(is_label);
-        refuse(!is_full, "", "must be a fully qualified name, for example web.shop.svc.cluster.local");
+        reject_if(!is_full, "", "must be a fully qualified name, for example web.shop.svc.cluster.local");
     }
 
     fn rate(&self) -> Rate {

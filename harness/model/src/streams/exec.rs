@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Kind, Refuse, Statuses, Streams, destination::check_pods};
+use super::{RejectIf, Statuses, StreamType, Streams, destination::check_pods};
 use crate::{
     cluster::objects::{PodSelector, is_name},
     probes::Rate,
@@ -53,20 +53,24 @@ pub fn allow_commands(streams: &mut Streams) {
     streams.values_mut().filter_map(|stream| stream.exec.as_mut()).for_each(|exec| exec.is_allowed = true);
 }
 
-impl Kind for Exec {
-    fn check(&self, refuse: &mut Refuse<'_>) {
-        check_pods(&self.pods, ".in", refuse);
-        refuse(!self.container.as_deref().is_none_or(is_name), ".container", "is not a valid container name");
-        refuse(
+impl StreamType for Exec {
+    fn check(&self, reject_if: &mut RejectIf<'_>) {
+        check_pods(&self.pods, ".in", reject_if);
+        reject_if(
+            !self.container.as_deref().is_none_or(is_name),
+            ".container",
+            "is not a valid container name",
+        );
+        reject_if(
             self.command.first().is_none_or(String::is_empty),
             ".command",
             "needs a command and its arguments, for example [pg_isready, -h, pg]",
         );
         let are_statuses = |all: &[u16]| !all.is_empty() && all.iter().all(|one| *one <= 255);
         let is_wrong = self.expect.status.as_ref().is_some_and(|status| !are_statuses(status.all()));
-        refuse(is_wrong, ".expect.status", "needs exit codes from 0 to 255");
+        reject_if(is_wrong, ".expect.status", "needs exit codes from 0 to 255");
         let is_empty = self.expect.output.as_deref() == Some("");
-        refuse(is_empty, ".expect.output", "must not be empty, because that matches any output");
+        reject_if(is_empty, ".expect.output", "must not be empty, because that matches any output");
     }
 
     // The rate is low because each attempt starts processes that compete with the application for CPU.

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::{Streams, check, resolve_paths};
-use crate::suite::yaml::{self, Findings, Problem, SuiteError};
+use crate::suite::yaml::{self, Problem, ProblemCollector, SuiteError};
 
 /// A suite, of which only the streams are read.
 #[derive(Deserialize)]
@@ -32,13 +32,13 @@ pub fn load(file: &str, text: &str, all: &mut Streams) -> Result<(), SuiteError>
         } else {
             ("", document.read::<Streams>()?)
         };
-        let mut found = Findings::new(&document);
+        let mut found = ProblemCollector::new(&document);
         check(&streams, at, &mut found);
         resolve_paths(&mut streams, file);
         count += streams.len();
         for (name, stream) in streams {
             let differs = all.get(&name).is_some_and(|other| *other != stream);
-            found.refuse(
+            found.reject_if(
                 differs,
                 format!("{at}{name}"),
                 "an earlier stream has this name too: rename one of them",

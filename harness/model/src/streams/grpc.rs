@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Connection, Destination, HeaderValue, Http, Kind, Namespaced, Origin, Port, Refuse, Tls};
+use super::{
+    Connection, Destination, HeaderValue, Http, Namespaced, Origin, Port, RejectIf, StreamType, Tls,
+};
 use crate::{cluster::objects::PodSelector, probes::Rate};
 
 const CHECK: &str = "/grpc.health.v1.Health/Check";
@@ -64,10 +66,10 @@ impl Grpc {
     }
 }
 
-impl Kind for Grpc {
-    fn check(&self, refuse: &mut Refuse<'_>) {
-        self.destination().check_with_address(refuse);
-        self.request().check_message(refuse);
+impl StreamType for Grpc {
+    fn check(&self, reject_if: &mut RejectIf<'_>) {
+        self.destination().check_with_address(reject_if);
+        self.request().check_message(reject_if);
     }
 
     fn rate(&self) -> Rate {

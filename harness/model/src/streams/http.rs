@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Destination, Kind, Namespaced, Refuse};
+use super::{Destination, Namespaced, RejectIf, StreamType};
 use crate::{cluster::objects::PodSelector, probes::Rate};
 
 /// The settings of an `http` stream. It needs exactly one of `service`, `pods` and `url`.
@@ -185,37 +185,37 @@ impl Http {
     }
 
     /// Validates everything except the destination.
-    pub(super) fn check_message(&self, refuse: &mut Refuse<'_>) {
+    pub(super) fn check_message(&self, reject_if: &mut RejectIf<'_>) {
         let is_method = |method: &str| is_token(method) && method == method.to_uppercase();
-        refuse(
+        reject_if(
             !self.method.as_deref().is_none_or(is_method),
             ".method",
             "must be an upper-case HTTP method, for example POST",
         );
         for (name, value) in &self.headers {
             let at = format!(".headers.{name}");
-            refuse(!is_token(name), &at, "is not a valid header name: use letters, digits and dashes");
+            reject_if(!is_token(name), &at, "is not a valid header name: use letters, digits and dashes");
             let (HeaderValue::Text(text) | HeaderValue::Secret(Secret { prefix: text, .. })) = value;
-            refuse(text.contains(char::is_control), &at, "must be one line");
+            reject_if(text.contains(char::is_control), &at, "must be one line");
             let is_unnamed = matches!(value, HeaderValue::Secret(secret) if !is_token(&secret.env));
-            refuse(is_unnamed, &at, "needs the name of an environment variable, without $");
+            reject_if(is_unnamed, &at, "needs the name of an environment variable, without $");
         }
         let is_both = self.tls.as_ref().is_some_and(|tls| tls.insecure && tls.ca.is_some());
-        refuse(is_both, ".tls.ca", "has no effect with `insecure`: remove `ca` or `insecure`");
+        reject_if(is_both, ".tls.ca", "has no effect with `insecure`: remove `ca` or `insecure`");
         let are_statuses = |all: &[u16]| !all.is_empty() && all.iter().all(|one| (200..600).contains(one));
         let is_wrong = self.expect.status.as_ref().is_some_and(|status| !are_statuses(status.all()));
-        refuse(is_wrong, ".expect.status", "needs status codes from 200 to 599");
-        refuse(
+        reject_if(is_wrong, ".expect.status", "needs status codes from 200 to 599");
+        reject_if(
             self.expect.body.as_deref() == Some(""),
             ".expect.body",
             "must not be empty, because that matches any body",
         );
     }
 
-    fn check_target(&self, refuse: &mut Refuse<'_>) {
-        self.destination().check("url", refuse);
+    fn check_target(&self, reject_if: &mut RejectIf<'_>) {
+        self.destination().check("url", reject_if);
         let is_path = |path: &str| path.starts_with('/') && path.chars().all(|c| c.is_ascii_graphic());
-        refuse(
+        reject_if(
             !self.path.as_deref().is_none_or(is_path),
             ".path",
             "must begin with / and contain no spaces (write a space as %20)",
@@ -223,26 +223,26 @@ impl Http {
         let Some(url) = &self.url else { return };
         let rest = url.strip_prefix("http://").or_else(|| url.strip_prefix("https://"));
         let server = rest.and_then(|rest| rest.split(['/', '?']).next()).unwrap_or_default();
-        refuse(
+        reject_if(
             server.is_empty(),
             ".url",
             "must be an HTTP or HTTPS URL, for example https://shop.example.com/healthz",
         );
-        refuse(
+        reject_if(
             server.contains('@'),
             ".url",
             "must not contain credentials: set the Authorization header to {env: NAME} instead",
         );
-        refuse(self.port.is_some(), ".port", "must be part of `url` instead");
-        refuse(self.path.is_some(), ".path", "must be part of `url` instead");
-        refuse(self.tls.is_some() && url.starts_with("http://"), ".tls", "needs a URL with https://");
+        reject_if(self.port.is_some(), ".port", "must be part of `url` instead");
+        reject_if(self.path.is_some(), ".path", "must be part of `url` instead");
+        reject_if(self.tls.is_some() && url.starts_with("http://"), ".tls", "needs a URL with https://");
     }
 }
 
-impl Kind for Http {
-    fn check(&self, refuse: &mut Refuse<'_>) {
-        self.check_target(refuse);
-        self.check_message(refuse);
+impl StreamType for Http {
+    fn check(&self, reject_if: &mut RejectIf<'_>) {
+        self.check_target(reject_if);
+        self.check_message(reject_if);
     }
 
     // The timeout is 3 s because TCP retransmits a lost packet only after 1 s (RFC 6298).

@@ -4,12 +4,12 @@ use crate::probes::Rate;
 
 /// A validation callback. It takes an error condition, a field path such as `.port` (or an empty string), and
 /// a message.
-pub(super) type Refuse<'a> = dyn FnMut(bool, &str, &str) + 'a;
+pub(super) type RejectIf<'a> = dyn FnMut(bool, &str, &str) + 'a;
 
 /// Implemented by the settings of each stream type.
-pub trait Kind {
+pub trait StreamType {
     /// Validates the settings.
-    fn check(&self, _refuse: &mut Refuse<'_>) {}
+    fn check(&self, _reject_if: &mut RejectIf<'_>) {}
 
     /// The default rate.
     fn rate(&self) -> Rate;

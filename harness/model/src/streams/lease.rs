@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Kind, Namespaced};
+use super::{Namespaced, StreamType};
 use crate::probes::Rate;
 
 /// A Lease: `NAMESPACE/NAME`.
@@ -11,7 +11,7 @@ use crate::probes::Rate;
 #[serde(transparent)]
 pub struct Lease(pub Namespaced);
 
-impl Kind for Lease {
+impl StreamType for Lease {
     fn rate(&self) -> Rate {
         Rate::millis(200, 1000)
     }

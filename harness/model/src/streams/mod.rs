@@ -3,7 +3,7 @@
 //! To add a type, add a file here and a line to the list below. Then do the same in
 //! `clusters/kubernetes/observe/declared/`.
 
-mod clean_up;
+mod cleanup;
 mod destination;
 mod dns;
 mod error;
@@ -26,7 +26,7 @@ mod write;
 
 use std::collections::BTreeMap;
 
-pub use clean_up::CleanUp;
+pub use cleanup::CleanUp;
 pub use destination::Destination;
 pub use dns::Dns;
 pub use error::ParseReferenceError;
@@ -35,8 +35,8 @@ pub use field::{Field, as_text};
 pub use file::load;
 pub use grpc::Grpc;
 pub use http::{Connection, Expect, HeaderValue, Http, Origin, Port, Secret, Statuses, Tls};
-pub use kind::Kind;
-use kind::Refuse;
+use kind::RejectIf;
+pub use kind::StreamType;
 pub use lease::Lease;
 pub use names::{Namespaced, is_declared};
 pub use object::ObjectState;
@@ -50,13 +50,13 @@ pub use tcp::{Payload, Tcp};
 pub use token::Token;
 pub use write::Write;
 
-use crate::{limits, probes::Rate, suite::yaml::Findings, time::Span};
+use crate::{limits, probes::Rate, suite::yaml::ProblemCollector, time::Span};
 
 /// Declared streams, by their names.
 pub type Streams = BTreeMap<String, StreamSpec>;
 
 /// Defines `StreamSpec` and `Settings` from a list of YAML keys and stream types.
-macro_rules! kinds {
+macro_rules! stream_types {
     ($($(#[$doc:meta])* $key:ident: $kind:ident,)*) => {
         /// A request or check that recoup repeats at a fixed rate. Set exactly one stream type, such as
         /// `http`, and optionally override its rate.
@@ -90,8 +90,8 @@ macro_rules! kinds {
             const KEYS: &[&str] = &[$(stringify!($key)),*];
 
             /// The stream types that are set, with their YAML keys.
-            fn given(&self) -> Vec<(&'static str, &dyn Kind)> {
-                [$(self.$key.as_ref().map(|kind| (stringify!($key), kind as &dyn Kind))),*].into_iter().flatten().collect()
+            fn given(&self) -> Vec<(&'static str, &dyn StreamType)> {
+                [$(self.$key.as_ref().map(|kind| (stringify!($key), kind as &dyn StreamType))),*].into_iter().flatten().collect()
             }
 
             /// The type-specific settings, or `None` if the stream is invalid.
@@ -102,7 +102,7 @@ macro_rules! kinds {
     };
 }
 
-kinds! {
+stream_types! {
     /// Sends HTTP requests to a Service, pods or a URL, for example `{service: shop/web}`.
     http: Http,
     /// Resolves a fully qualified name in the cluster DNS from each worker, for example
@@ -135,13 +135,13 @@ kinds! {
 
 impl StreamSpec {
     /// The stream type, or `None` if the stream is invalid.
-    pub fn kind(&self) -> Option<&dyn Kind> {
+    pub fn kind(&self) -> Option<&dyn StreamType> {
         self.given().first().map(|(_, kind)| *kind)
     }
 
     /// The rate, with the defaults of the stream type filled in.
     pub fn rate(&self) -> Rate {
-        let usual = self.kind().map(Kind::rate).unwrap_or_default();
+        let usual = self.kind().map(StreamType::rate).unwrap_or_default();
         let period = self.period.unwrap_or(usual.period);
         let timeout = self.timeout.unwrap_or(usual.timeout);
         Rate { period, timeout, slow: self.slow.or(usual.slow) }
@@ -149,7 +149,7 @@ impl StreamSpec {
 
     /// Whether each worker sends its own requests.
     pub fn is_from_workers(&self) -> bool {
-        self.kind().is_some_and(Kind::is_from_workers)
+        self.kind().is_some_and(StreamType::is_from_workers)
     }
 
     /// The destination of an `http`, `grpc` or `tcp` stream.
@@ -162,31 +162,31 @@ impl StreamSpec {
         self.http.clone().or_else(|| self.grpc.as_ref().map(Grpc::request))
     }
 
-    fn check(&self, refuse: &mut Refuse<'_>) {
+    fn check(&self, reject_if: &mut RejectIf<'_>) {
         let given = self.given();
-        refuse(given.len() != 1, "", &format!("needs exactly one of {}", Self::KEYS.join(", ")));
+        reject_if(given.len() != 1, "", &format!("needs exactly one of {}", Self::KEYS.join(", ")));
         let may_fail = self.destination().is_some()
             || self.exec.is_some()
             || self.object.is_some()
             || self.pods.is_some();
         let message = "is only for `http`, `grpc`, `tcp`, `exec`, `object` and `pods`";
-        refuse(self.fails_at_first && !may_fail, ".failsAtFirst", message);
+        reject_if(self.fails_at_first && !may_fail, ".failsAtFirst", message);
         let must_fail = self.object.as_ref().is_some_and(|object| object.changed == Some(true));
         let message = "cannot be true before the first step: add `failsAtFirst: true` next to `object`";
-        refuse(must_fail && !self.fails_at_first, ".object.changed", message);
+        reject_if(must_fail && !self.fails_at_first, ".object.changed", message);
         let (Rate { period, timeout, .. }, most) = (self.rate(), Exec::AT_ONCE);
         let message = format!(
             "could run more than {most} commands at once: its `timeout` of {timeout} must be at most {most} \
              times its `period` of {period}"
         );
-        refuse(self.exec.is_some() && timeout.0 / most > period.0, "", &message);
+        reject_if(self.exec.is_some() && timeout.0 / most > period.0, "", &message);
         for (key, kind) in given {
             kind.check(&mut |condition, field, message| {
-                refuse(condition, &format!(".{key}{field}"), message)
+                reject_if(condition, &format!(".{key}{field}"), message)
             });
         }
         for (field, span) in [(".period", self.period), (".timeout", self.timeout), (".slow", self.slow)] {
-            refuse(
+            reject_if(
                 span.is_some_and(|span| span < limits::PERIOD),
                 field,
                 &format!("must be at least {}", limits::PERIOD),
@@ -196,22 +196,27 @@ impl StreamSpec {
 }
 
 /// Checks the streams at the path `at`, which is empty or ends with a dot.
-pub(crate) fn check(streams: &Streams, at: &str, found: &mut Findings<'_>) {
+pub(crate) fn check(streams: &Streams, at: &str, found: &mut ProblemCollector<'_>) {
     let message = format!("has more than the limit of {} streams", limits::ENTRIES);
-    found.refuse(streams.len() > limits::ENTRIES, at.trim_end_matches('.'), message);
+    found.reject_if(streams.len() > limits::ENTRIES, at.trim_end_matches('.'), message);
     let mut changed = Vec::new();
     for (name, stream) in streams {
         let at = format!("{at}{name}");
         crate::suite::names::name(name, &at, found);
-        found.refuse(
+        found.reject_if(
             !is_declared(name),
             &at,
             format!("{name:?} is reserved for built-in streams: choose another name"),
         );
-        stream
-            .check(&mut |condition, field, message| found.refuse(condition, format!("{at}{field}"), message));
+        stream.check(&mut |condition, field, message| {
+            found.reject_if(condition, format!("{at}{field}"), message)
+        });
         if let Some(Reconcile { object, change, .. }) = &stream.reconcile {
-            found.refuse(changed.contains(&(object, change)), &at, "another stream changes the same field");
+            found.reject_if(
+                changed.contains(&(object, change)),
+                &at,
+                "another stream changes the same field",
+            );
             changed.push((object, change));
         }
     }

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
 
-use super::{Field, Kind, Refuse, field::as_text};
+use super::{Field, RejectIf, StreamType, field::as_text};
 use crate::{cluster::objects::ObjectRef, probes::Rate};
 
 /// The settings of an `object` stream. It needs either `field` or `condition`. All comparisons that are given must hold.
@@ -47,9 +47,9 @@ impl ObjectState {
     }
 
     fn entry<'a>(&self, object: &'a Value) -> Option<&'a Value> {
-        let wanted = self.condition.as_ref()?;
+        let expected = self.condition.as_ref()?;
         let mut all = object["status"]["conditions"].as_array()?.iter();
-        all.find(|one| one["type"].as_str().is_some_and(|name| name.eq_ignore_ascii_case(wanted)))
+        all.find(|one| one["type"].as_str().is_some_and(|name| name.eq_ignore_ascii_case(expected)))
     }
 
     /// The value that is compared, if the object has it.
@@ -64,16 +64,16 @@ impl ObjectState {
     /// Each comparison in words, and whether it holds.
     fn comparisons(&self, value: Option<&Value>, first: Option<&Value>) -> Vec<(String, bool)> {
         // YAML parses `True` as a boolean, but a condition's status is a string.
-        let is = |wanted: &Value| match (wanted, value) {
-            (Value::Bool(wanted), Some(Value::String(text))) => {
-                text.eq_ignore_ascii_case(&wanted.to_string())
+        let is = |expected: &Value| match (expected, value) {
+            (Value::Bool(expected), Some(Value::String(text))) => {
+                text.eq_ignore_ascii_case(&expected.to_string())
             }
             (_, None) if self.condition.is_some() => false,
-            _ => as_text(value) == as_text(Some(wanted)),
+            _ => as_text(value) == as_text(Some(expected)),
         };
         let number = value.map_or(Some(0.0), |value| value.as_f64().or_else(|| value.as_str()?.parse().ok()));
         let all = [
-            self.equals.as_ref().map(|wanted| (wanted.to_string(), is(wanted))),
+            self.equals.as_ref().map(|expected| (expected.to_string(), is(expected))),
             self.not_equals
                 .as_ref()
                 .map(|other| (format!("other than {other}"), value.is_some() && !is(other))),
@@ -107,25 +107,29 @@ impl ObjectState {
         if seen.is_some() && seen < object["metadata"]["generation"].as_i64() {
             return Some(format!("{subject} is stale: it refers to an earlier generation"));
         }
-        let (wanted, _) = self.comparisons(value, first).into_iter().find(|(_, holds)| !holds)?;
+        let (expected, _) = self.comparisons(value, first).into_iter().find(|(_, holds)| !holds)?;
         if object["kind"] == "Secret" {
-            return Some(format!("{subject} should be {wanted}"));
+            return Some(format!("{subject} should be {expected}"));
         }
         let shown = value.map_or_else(|| "missing".to_owned(), Value::to_string);
         let why = entry.and_then(|entry| entry["message"].as_str().or(entry["reason"].as_str()));
         let why = why.map(|why| format!(": {why}")).unwrap_or_default();
-        Some(format!("{subject} is {shown}, but should be {wanted}{why}"))
+        Some(format!("{subject} is {shown}, but should be {expected}{why}"))
     }
 }
 
-impl Kind for ObjectState {
-    fn check(&self, refuse: &mut Refuse<'_>) {
-        refuse(self.field.is_some() == self.condition.is_some(), "", "needs exactly one of field, condition");
+impl StreamType for ObjectState {
+    fn check(&self, reject_if: &mut RejectIf<'_>) {
+        reject_if(
+            self.field.is_some() == self.condition.is_some(),
+            "",
+            "needs exactly one of field, condition",
+        );
         let [least, most] =
             [&self.at_least, &self.at_most].map(|limit| limit.as_ref().and_then(Number::as_f64));
         let message = "a condition's status is not a number: compare it with `equals`";
-        refuse(self.condition.is_some() && least.or(most).is_some(), ".condition", message);
-        refuse(most.is_some() && least > most, ".atLeast", "is more than `atMost`");
+        reject_if(self.condition.is_some() && least.or(most).is_some(), ".condition", message);
+        reject_if(most.is_some() && least > most, ".atLeast", "is more than `atMost`");
     }
 
     fn rate(&self) -> Rate {
@@ -133,8 +137,9 @@ impl Kind for ObjectState {
     }
 
     fn describe(&self) -> String {
-        let wanted: Vec<String> = self.comparisons(None, None).into_iter().map(|(words, _)| words).collect();
-        format!("check that {} of {} is {}", self.subject(), self.of, wanted.join(" and "))
+        let expected: Vec<String> =
+            self.comparisons(None, None).into_iter().map(|(words, _)| words).collect();
+        format!("check that {} of {} is {}", self.subject(), self.of, expected.join(" and "))
     }
 
     fn outage(&self) -> &'static str {

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Kind;
+use super::StreamType;
 use crate::probes::Rate;
 
 /// The object that each attempt creates in recoup's namespace for each worker. A lost object is recreated.
@@ -16,7 +16,7 @@ pub enum OnWorkers {
     Pod,
 }
 
-impl Kind for OnWorkers {
+impl StreamType for OnWorkers {
     // The Kubernetes SLO for pod startup is 5 s. The threshold is higher because a small host starts several
     // pods at once. See
     // <https://github.com/kubernetes/community/blob/master/sig-scalability/slos/pod_startup_latency.md>.

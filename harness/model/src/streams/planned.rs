@@ -1,6 +1,6 @@
 //! Declared streams in a plan, and on a cluster.
 
-use super::{Kind, Streams};
+use super::{StreamType, Streams};
 use crate::{
     cluster::{
         objects::ObjectRef,
@@ -21,7 +21,7 @@ pub fn streams(declared: &Streams, nodes: &[Node], unrouted: &[String]) -> Vec<S
     let best = nodes.iter().map(rank).min();
     let senders = nodes.iter().filter(|node| Some(rank(node)) == best).map(|node| Some(node.name.clone()));
     let each = declared.iter().flat_map(|(name, spec)| {
-        let operation = spec.kind().is_some_and(Kind::is_operation);
+        let operation = spec.kind().is_some_and(StreamType::is_operation);
         let from = if spec.is_from_workers() { senders.clone().collect() } else { vec![None] };
         from.into_iter().map(move |from| {
             Stream::new(Observation::Declared { name: name.clone(), from, operation }, spec.rate())

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Kind, Refuse};
+use super::{RejectIf, StreamType};
 use crate::{cluster::objects::PodSelector, defaults::number, probes::Rate};
 
 /// The settings of a `pods` stream. It counts all pods of a namespace, or those that match every field that is given.
@@ -36,10 +36,10 @@ impl ReadyPods {
     }
 }
 
-impl Kind for ReadyPods {
-    fn check(&self, refuse: &mut Refuse<'_>) {
-        self.of().check("", refuse);
-        refuse(self.at_least == 0, ".atLeast", "must be at least 1, or the stream could not fail");
+impl StreamType for ReadyPods {
+    fn check(&self, reject_if: &mut RejectIf<'_>) {
+        self.of().check("", reject_if);
+        reject_if(self.at_least == 0, ".atLeast", "must be at least 1, or the stream could not fail");
     }
 
     fn rate(&self) -> Rate {

@@ -4,7 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Field, Kind, Refuse};
+use super::{Field, RejectIf, StreamType};
 use crate::{cluster::objects::ObjectRef, probes::Rate};
 
 /// The settings of a `reconcile` stream.
@@ -25,15 +25,15 @@ pub struct Reconcile {
     pub values: Option<Vec<Value>>,
 }
 
-impl Kind for Reconcile {
-    fn check(&self, refuse: &mut Refuse<'_>) {
-        refuse(
+impl StreamType for Reconcile {
+    fn check(&self, reject_if: &mut RejectIf<'_>) {
+        reject_if(
             self.change == self.until,
             ".until",
             "must differ from `change`: use the field that the controller updates",
         );
         let is_wrong = |values: &Vec<Value>| !matches!(&values[..], [one, other] if one != other);
-        refuse(
+        reject_if(
             self.values.as_ref().is_some_and(is_wrong),
             ".values",
             "needs two different values, for example [1, 2]",

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Connection, Destination, Kind, Namespaced, Origin, Port, Refuse};
+use super::{Connection, Destination, Namespaced, Origin, Port, RejectIf, StreamType};
 use crate::{cluster::objects::PodSelector, probes::Rate};
 
 /// The settings of a `tcp` stream. It needs exactly one of `service`, `pods` and `address`.
@@ -78,14 +78,18 @@ impl Tcp {
     }
 }
 
-impl Kind for Tcp {
-    fn check(&self, refuse: &mut Refuse<'_>) {
-        self.destination().check_with_address(refuse);
+impl StreamType for Tcp {
+    fn check(&self, reject_if: &mut RejectIf<'_>) {
+        self.destination().check_with_address(reject_if);
         for (field, payload) in [(".hello", &self.hello), (".send", &self.send), (".expect", &self.expect)] {
             let is_wrong = payload.as_ref().is_some_and(|payload| payload.bytes().is_none());
-            refuse(is_wrong, field, "needs a string, or pairs of hexadecimal digits such as {hex: '00 ff'}");
+            reject_if(
+                is_wrong,
+                field,
+                "needs a string, or pairs of hexadecimal digits such as {hex: '00 ff'}",
+            );
         }
-        refuse(
+        reject_if(
             self.connection == Connection::Kept && (self.send.is_none() || self.expect.is_none()),
             ".connection",
             "`kept` needs `send` and `expect`: an idle connection stays open even if its server is lost",

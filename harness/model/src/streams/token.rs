@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Kind, Namespaced};
+use super::{Namespaced, StreamType};
 use crate::probes::Rate;
 
 /// The settings of a `token` stream. Attempts rotate through the API servers, and skip any that do not
@@ -19,7 +19,7 @@ pub struct Token {
     pub renew: bool,
 }
 
-impl Kind for Token {
+impl StreamType for Token {
     fn rate(&self) -> Rate {
         Rate::millis(500, 5000)
     }

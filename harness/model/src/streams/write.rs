@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Kind;
+use super::StreamType;
 use crate::{cluster::objects::ObjectRef, probes::Rate};
 
 /// The object to update, for example `shop/configmap/settings`.
@@ -11,7 +11,7 @@ use crate::{cluster::objects::ObjectRef, probes::Rate};
 #[serde(transparent)]
 pub struct Write(pub ObjectRef);
 
-impl Kind for Write {
+impl StreamType for Write {
     fn rate(&self) -> Rate {
         Rate::millis(500, 1000)
     }

@@ -30,10 +30,10 @@ impl Pattern {
         if self.names_all_of(stream) {
             return true;
         }
-        let mut wanted = self.0.split('/');
+        let mut expected = self.0.split('/');
         let mut given = stream.split('/');
         loop {
-            match (wanted.next(), given.next()) {
+            match (expected.next(), given.next()) {
                 (None, None) => return true,
                 (Some("*"), Some(_)) => {}
                 (Some("@target"), Some(node)) if targets.iter().any(|t| t == node) => {}

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Side, variant_key, yaml::Findings};
+use super::{Side, variant_key, yaml::ProblemCollector};
 use crate::similar::choices;
 
 /// An expected side effect: a change to a component that depends on a fault's target. The value says where it
@@ -73,7 +73,7 @@ impl Expected {
 
 /// Checks that the containers exist and that no entry is redundant. `common` holds the entries that all
 /// variants share.
-pub(crate) fn check(common: &[Expected], own: &[Expected], at: &str, found: &mut Findings<'_>) {
+pub(crate) fn check(common: &[Expected], own: &[Expected], at: &str, found: &mut ProblemCollector<'_>) {
     for (n, one) in own.iter().enumerate() {
         let at = format!("{at}[{n}].{}", variant_key(one));
         if let Expected::ContainerRestarts(settings) = one {
@@ -86,6 +86,6 @@ pub(crate) fn check(common: &[Expected], own: &[Expected], at: &str, found: &mut
             }
         }
         let repeated = common.iter().chain(&own[..n]).any(|earlier| earlier.covers(one));
-        found.refuse(repeated, &at, "an earlier entry includes this one: remove the duplicate");
+        found.reject_if(repeated, &at, "an earlier entry includes this one: remove the duplicate");
     }
 }

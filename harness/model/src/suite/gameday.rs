@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ExperimentSpec, Variant, When, yaml::Findings};
+use super::{ExperimentSpec, Variant, When, yaml::ProblemCollector};
 use crate::faults::Step;
 
 /// A game day scenario, in which a team finds and fixes the variant's faults. The variant's milestones select
@@ -23,25 +23,31 @@ pub struct GameDay {
 }
 
 impl GameDay {
-    pub(crate) fn check(&self, spec: &ExperimentSpec, variant: &Variant, at: &str, found: &mut Findings<'_>) {
+    pub(crate) fn check(
+        &self,
+        spec: &ExperimentSpec,
+        variant: &Variant,
+        at: &str,
+        found: &mut ProblemCollector<'_>,
+    ) {
         for (field, text) in [("symptom", &self.symptom), ("cause", &self.cause), ("repair", &self.repair)] {
-            found.refuse(text.trim().is_empty(), format!("{at}.gameday.{field}"), "must not be empty");
+            found.reject_if(text.trim().is_empty(), format!("{at}.gameday.{field}"), "must not be empty");
         }
         for (n, step) in variant.steps.iter().enumerate() {
             let message = "would reveal the fault, because recoup labels what it creates: put the objects \
                            into `setup`, and change them with `patch`";
             let is_labelled = matches!(step, Step::Apply(_) | Step::Clone(_));
-            found.refuse(is_labelled, format!("{at}.steps[{n}].{}", step.key()), message);
+            found.reject_if(is_labelled, format!("{at}.steps[{n}].{}", step.key()), message);
         }
         let at = format!("{at}.gameday");
         let lasts = variant.steps.iter().any(|step| step.is_fault() && step.duration().is_some());
-        found.refuse(!lasts, &at, "needs a fault with `for`, which is the time limit");
+        found.reject_if(!lasts, &at, "needs a fault with `for`, which is the time limit");
         let milestones: Vec<_> = spec.milestones.iter().chain(&variant.milestones).collect();
         let are_users = milestones.iter().all(|one| matches!(one.when, When::Stable(_)) && !one.decides());
         let message = "needs milestones for the streams that represent users: write every milestone as \
                        `when: {stable: STREAM}`, without a budget";
-        found.refuse(milestones.is_empty() || !are_users, &at, message);
+        found.reject_if(milestones.is_empty() || !are_users, &at, message);
         let asserts = !spec.assertions.is_empty() || !variant.assertions.is_empty();
-        found.refuse(asserts || spec.until_reached, &at, "cannot have `assertions` or `untilReached`");
+        found.reject_if(asserts || spec.until_reached, &at, "cannot have `assertions` or `untilReached`");
     }
 }

@@ -2,12 +2,12 @@
 
 use std::path::{Path, PathBuf};
 
-use super::yaml::Findings;
+use super::yaml::ProblemCollector;
 
-pub(crate) fn name(name: &str, path: &str, found: &mut Findings<'_>) {
+pub(crate) fn name(name: &str, path: &str, found: &mut ProblemCollector<'_>) {
     let allowed = name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');
     let bad = !allowed || name.is_empty() || name.starts_with('-') || name.ends_with('-');
-    found.refuse(bad, path, format!("{name:?}: use lower-case letters, digits and dashes"));
+    found.reject_if(bad, path, format!("{name:?}: use lower-case letters, digits and dashes"));
 }
 
 /// Resolves `path` against the directory of the suite `file`.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::Nothing;
 use crate::{
     cluster::image::is_image,
-    credentials::{HIDDEN, NOT_KEPT, Secrets, is_secret_name},
+    credentials::{HIDDEN, REDACTED_VALUES_MESSAGE, Secrets, is_secret_name},
     faults::{Apply, Fault as _},
     remedy::command_line,
 };
@@ -154,27 +154,27 @@ impl SetupStep {
     }
 
     /// Validates the step. The callback takes an error condition, a field path and a message.
-    pub(crate) fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    pub(crate) fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         match self {
-            SetupStep::LoadImage(image) => refuse(!is_image(image), ".loadImage", NO_IMAGE),
-            SetupStep::Apply(apply) => check_apply(apply, ".apply", refuse),
-            SetupStep::Prerequisite(apply) => check_apply(apply, ".prerequisite", refuse),
+            SetupStep::LoadImage(image) => reject_if(!is_image(image), ".loadImage", NO_IMAGE),
+            SetupStep::Apply(apply) => check_apply(apply, ".apply", reject_if),
+            SetupStep::Prerequisite(apply) => check_apply(apply, ".prerequisite", reject_if),
             SetupStep::Process(process) => {
-                refuse(
+                reject_if(
                     process.command.is_empty(),
                     ".process.command",
                     "needs a command, for example [./bin/manager]",
                 );
-                refuse(process.has_hidden_secrets(), ".process", NOT_KEPT);
+                reject_if(process.has_hidden_secrets(), ".process", REDACTED_VALUES_MESSAGE);
             }
             SetupStep::SimulateOperands(_) => {}
             SetupStep::ReplaceImage(image) => {
-                refuse(
+                reject_if(
                     !is_image(&image.name) && !image.name.contains('$'),
                     ".replaceImage.name",
                     "must be an image name, for example shop",
                 );
-                refuse(!crate::cluster::image::is_reference(&image.with), ".replaceImage.with", NO_IMAGE);
+                reject_if(!crate::cluster::image::is_reference(&image.with), ".replaceImage.with", NO_IMAGE);
             }
         }
     }
@@ -182,13 +182,13 @@ impl SetupStep {
 
 const NO_IMAGE: &str = "must be an image name with a tag, for example shop:dev";
 
-fn check_apply(apply: &Apply, at: &str, refuse: &mut dyn FnMut(bool, &str, &str)) {
-    let mut refuse =
-        |condition, field: &str, message: &str| refuse(condition, &format!("{at}{field}"), message);
-    apply.check(&mut refuse);
+fn check_apply(apply: &Apply, at: &str, reject_if: &mut dyn FnMut(bool, &str, &str)) {
+    let mut reject_if =
+        |condition, field: &str, message: &str| reject_if(condition, &format!("{at}{field}"), message);
+    apply.check(&mut reject_if);
     let message = "is allowed only in `steps`: setup objects remain until the experiment ends";
-    refuse(apply.duration.is_some(), ".for", message);
-    refuse(!apply.effects.is_empty(), ".effects", "is allowed only in `steps`: the setup is not judged");
+    reject_if(apply.duration.is_some(), ".for", message);
+    reject_if(!apply.effects.is_empty(), ".effects", "is allowed only in `steps`: the setup is not judged");
 }
 
 #[cfg(test)]

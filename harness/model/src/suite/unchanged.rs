@@ -43,10 +43,10 @@ impl Unchanged {
         for (object, old) in self.selected(before) {
             match now.get(object) {
                 Some(new) if new.uid == old.uid => {
-                    for (path, wanted) in lasting_fields(old) {
+                    for (path, expected) in stable_fields(old) {
                         let found = new.fields.get(&path);
-                        if found != Some(&wanted) {
-                            differences.push(Difference::of_field(object, &path, found, &wanted));
+                        if found != Some(&expected) {
+                            differences.push(Difference::of_field(object, &path, found, &expected));
                         }
                     }
                 }
@@ -62,7 +62,7 @@ impl Unchanged {
 
 /// The fields that must not change: the object's content, plus its phase and conditions if it was fully
 /// reconciled. Other status fields may legitimately reflect the fault.
-fn lasting_fields(digest: &Digest) -> Fields {
+fn stable_fields(digest: &Digest) -> Fields {
     let mut fields = digest.fields.clone();
     fields.retain(|path, _| !path.starts_with(".status") && !path.starts_with(Digest::ANNOTATIONS));
     if !digest.is_under_way() {

@@ -6,19 +6,19 @@ use serde::{Deserialize, Serialize};
 
 use super::repetition::{group, value};
 use crate::{
-    figure::count,
+    humanize::count,
     plan::{
         Plan,
         regression::{Layout, Limit, Limits, RegressionCheck},
     },
-    result::{ExperimentResult, Length, MachineUse, MilestoneResult, RunResult, Verdict},
+    result::{ExperimentResult, HostCpuUsage, Length, MilestoneResult, RunResult, Verdict},
     stats::median,
     suite::yaml::{self, Problem, SuiteError},
     time::Span,
 };
 
 /// The minimum number of repetitions needed to derive a limit.
-pub const LEAST_TRIALS: usize = 5;
+pub const MIN_REPETITIONS: usize = 5;
 /// A limit is at least this multiple of the median, which is halfway to a doubling.
 const FACTOR: f64 = 1.5;
 /// A limit is also at least this much above the median, which matters for times close to the probe period.
@@ -54,7 +54,7 @@ enum ApiVersion {
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-enum Kind {
+enum BaselineKind {
     #[default]
     Baseline,
 }
@@ -64,25 +64,25 @@ enum Kind {
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Baseline {
     api_version: ApiVersion,
-    kind: Kind,
+    kind: BaselineKind,
     /// The limits, by experiment id.
     pub experiments: BTreeMap<String, Limits>,
 }
 
 /// A baseline derived from runs, and the experiments and milestones that it omits.
 #[derive(Debug, Default)]
-pub struct Derived {
+pub struct DerivedBaseline {
     /// The baseline.
     pub baseline: Baseline,
     /// The experiments and milestones that have no limit, each with the reason.
-    pub left_out: Vec<String>,
+    pub omitted: Vec<String>,
 }
 
 /// An experiment's repetitions ran on clusters with different layouts or Kubernetes versions, so they cannot
 /// be combined.
 #[derive(Debug, thiserror::Error)]
 #[error("{id} has repetitions on different clusters: {}", clusters.join("; and "))]
-pub struct Mixed {
+pub struct MixedClustersError {
     id: String,
     clusters: Vec<String>,
 }
@@ -91,21 +91,21 @@ pub struct Mixed {
 ///
 /// # Errors
 /// If an experiment ran on several layouts or versions of Kubernetes.
-pub fn derive(runs: &[RunResult]) -> Result<Derived, Mixed> {
+pub fn derive(runs: &[RunResult]) -> Result<DerivedBaseline, MixedClustersError> {
     let trials =
         runs.iter().flat_map(|run| run.experiments.iter().map(move |one| (one.id.as_str(), (run, one))));
-    let mut derived = Derived::default();
+    let mut derived = DerivedBaseline::default();
     for (id, trials) in group(trials) {
         let is_valid = |one: &ExperimentResult| {
-            one.verdict == Verdict::Pass && !one.machine.as_ref().is_some_and(MachineUse::was_contended)
+            one.verdict == Verdict::Pass && !one.machine.as_ref().is_some_and(HostCpuUsage::was_contended)
         };
         let placed = trials.iter().filter(|(_, one)| is_valid(one)).filter_map(|(run, one)| {
             let cluster = run.cluster_of(one)?;
             Some(((Layout::of(cluster), cluster.kubernetes.as_str()), *one))
         });
         match &group(placed)[..] {
-            [((cluster, kubernetes), valid)] if valid.len() >= LEAST_TRIALS => {
-                let milestones = milestones(id, valid, &mut derived.left_out);
+            [((cluster, kubernetes), valid)] if valid.len() >= MIN_REPETITIONS => {
+                let milestones = milestones(id, valid, &mut derived.omitted);
                 let write =
                     median(valid.iter().filter_map(|one| one.write_time())).map(|time| rounded_up(time.0, 1));
                 if !milestones.is_empty() {
@@ -118,14 +118,14 @@ pub fn derive(runs: &[RunResult]) -> Result<Derived, Mixed> {
                 let valid = few.first().map_or(0, |(_, valid)| valid.len());
                 let all = count(trials.len(), "repetition");
                 let why = format!(
-                    "{valid} of {all} passed without CPU contention, but a limit needs {LEAST_TRIALS}"
+                    "{valid} of {all} passed without CPU contention, but a limit needs {MIN_REPETITIONS}"
                 );
-                derived.left_out.push(format!("{id}: {why}"));
+                derived.omitted.push(format!("{id}: {why}"));
             }
             several => {
                 let clusters =
                     several.iter().map(|((layout, version), _)| format!("{layout}, Kubernetes {version}"));
-                return Err(Mixed { id: id.to_owned(), clusters: clusters.collect() });
+                return Err(MixedClustersError { id: id.to_owned(), clusters: clusters.collect() });
             }
         }
     }
@@ -143,12 +143,12 @@ pub(super) fn recoveries<'a>(trials: &[&'a ExperimentResult]) -> Vec<(&'a str, V
     by_name.into_iter().map(|(name, times)| (name, times.into_iter().flatten().collect())).collect()
 }
 
-fn milestones(id: &str, trials: &[&ExperimentResult], left_out: &mut Vec<String>) -> BTreeMap<String, Limit> {
+fn milestones(id: &str, trials: &[&ExperimentResult], omitted: &mut Vec<String>) -> BTreeMap<String, Limit> {
     let mut limits = BTreeMap::new();
     for (name, times) in recoveries(trials) {
         match limit_if_ended(&times).filter(|_| times.len() == trials.len()) {
             Some(limit) => drop(limits.insert(name.to_owned(), limit)),
-            None => left_out.push(format!("{id}: {name} was not reached and measured in every repetition")),
+            None => omitted.push(format!("{id}: {name} was not reached and measured in every repetition")),
         }
     }
     limits
@@ -225,7 +225,8 @@ impl Baseline {
                 );
                 Problem::of_file(file, message)
             }));
-            plan.regression = Some(RegressionCheck { limits: limits.clone(), suspects: Vec::new() });
+            plan.regression =
+                Some(RegressionCheck { limits: limits.clone(), unconfirmed_regressions: Vec::new() });
         }
         if problems.is_empty() { Ok(unlimited) } else { Err(SuiteError(problems)) }
     }

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::repetition::{MilestoneTrials, by_id, distribution, elsewhere, milestones, of_one_cluster, value};
 use crate::{
     cluster::topology::Fingerprint,
-    result::{Distribution, ExperimentResult, MachineUse, OtherInstance, RunResult, Verdicts},
+    result::{Distribution, ExperimentResult, HostCpuUsage, OtherInstance, RunResult, Verdicts},
     stats::{
         ALPHA, Value,
         adjust::holm,
@@ -313,7 +313,7 @@ fn differences(before: &RunResult, after: &RunResult) -> Vec<String> {
             found.push(format!("{} was interrupted, or its record is incomplete", run.run));
         }
         let contended =
-            run.experiments.iter().filter(|e| e.machine.as_ref().is_some_and(MachineUse::was_contended));
+            run.experiments.iter().filter(|e| e.machine.as_ref().is_some_and(HostCpuUsage::was_contended));
         let contended = contended.count();
         let all = run.experiments.len();
         if contended > 0 {

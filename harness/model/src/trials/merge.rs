@@ -5,7 +5,7 @@ use crate::result::{Overhead, RunResult};
 
 /// Adds the experiments that a parallel worker (`--jobs`) ran on another cluster. `folder` is the worker's
 /// directory, relative to the run's directory.
-pub fn add_job(run: &mut RunResult, job: RunResult, folder: &str) {
+pub fn add_worker_results(run: &mut RunResult, job: RunResult, folder: &str) {
     run.incomplete |= job.incomplete;
     run.clusters.extend(job.clusters);
     for mut experiment in job.experiments {

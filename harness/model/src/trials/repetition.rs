@@ -3,8 +3,8 @@
 use crate::{
     random::mixed,
     result::{
-        AssertionResult, Distribution, Drift, ExperimentResult, Kind, Length, MachineUse, Measure, Method,
-        MilestoneResult, OtherInstance, Percentile, Repetition, Topic, Verdict, Verdicts,
+        AssertionResult, Distribution, Drift, ExperimentResult, HostCpuUsage, Length, Measure, Method,
+        MilestoneResult, OtherInstance, Percentile, ReasonKind, Repetition, Topic, Verdict, Verdicts,
     },
     stats::{Value, percentile::interleaved, trend},
 };
@@ -62,11 +62,11 @@ pub fn counts(experiment: &ExperimentResult) -> bool {
         Verdict::Inconclusive => {
             let checked = experiment.assertions.iter().chain(&experiment.invariants);
             let topics: Vec<Topic> = checked.map(AssertionResult::topic).collect();
-            !experiment.machine.as_ref().is_some_and(MachineUse::was_contended)
+            !experiment.machine.as_ref().is_some_and(HostCpuUsage::was_contended)
                 && !reasons.is_empty()
                 && reasons
                     .iter()
-                    .all(|one| one.kind() == Kind::Milestone || topics.contains(&one.ground.topic))
+                    .all(|one| one.kind() == ReasonKind::Milestone || topics.contains(&one.ground.topic))
         }
     }
 }
@@ -123,7 +123,7 @@ pub fn milestones<'a>(trials: &[&'a ExperimentResult]) -> Vec<(&'a str, Mileston
 }
 
 fn repetition(id: &str, trials: &[&ExperimentResult]) -> Repetition {
-    let left_out = of_one_cluster(trials).into_iter().filter(|trial| !counts(trial));
+    let omitted = of_one_cluster(trials).into_iter().filter(|trial| !counts(trial));
     Repetition {
         id: id.to_owned(),
         simulated: trials.iter().any(|trial| trial.simulated),
@@ -131,7 +131,7 @@ fn repetition(id: &str, trials: &[&ExperimentResult]) -> Repetition {
         verdicts: Verdicts::of(trials.iter().copied()),
         instance: instance(trials).to_owned(),
         elsewhere: elsewhere(trials),
-        left_out: left_out.map(|trial| trial.trial).collect(),
+        omitted: omitted.map(|trial| trial.trial).collect(),
         milestones: milestones(trials).iter().map(|(name, results)| distribution(name, results)).collect(),
         outages: outages(trials),
     }
@@ -141,7 +141,7 @@ fn repetition(id: &str, trials: &[&ExperimentResult]) -> Repetition {
 fn outages(trials: &[&ExperimentResult]) -> Vec<Distribution> {
     let valid = of_one_cluster(trials).into_iter().filter(|trial| counts(trial));
     let results = valid.flat_map(|trial| trial.assertions.iter().map(move |one| (trial.trial, one)));
-    let gaps = results.filter(|(_, one)| one.kind() == Kind::Gap);
+    let gaps = results.filter(|(_, one)| one.kind() == ReasonKind::Gap);
     let measures = gaps.filter_map(|(trial, one)| Some((one.name.as_str(), (trial, one.measure?))));
     let all = group(measures).into_iter().map(|(name, measures)| spread(name, &measures));
     all.filter(|one| one.not_seen < one.n).collect()
@@ -157,7 +157,8 @@ fn spread(name: &str, measures: &[(u32, Measure)]) -> Distribution {
     let series: Vec<(u32, Value)> =
         measures.iter().filter_map(|(trial, measure)| Some((*trial, value(measure)?))).collect();
     let values: Vec<Value> = series.iter().map(|(_, value)| *value).collect();
-    let count_of = |wanted: fn(&Value) -> bool| count(values.iter().filter(|value| wanted(value)).count());
+    let count_of =
+        |expected: fn(&Value) -> bool| count(values.iter().filter(|value| expected(value)).count());
     Distribution {
         name: name.to_owned(),
         n: count(values.len()),
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn verdicts_that_did_not_occur_are_left_out() {
+    fn verdicts_that_did_not_occur_are_skipped() {
         let verdicts = Verdicts { pass: 19, inconclusive: 1, ..Verdicts::default() };
         assert_eq!(verdicts.to_string(), "19 passed, 1 inconclusive");
         assert_eq!(Verdicts::default().to_string(), "none");

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::{
-    baseline::{LEAST_TRIALS, limit_if_ended, recoveries},
+    baseline::{MIN_REPETITIONS, limit_if_ended, recoveries},
     issues::{IssueRow, issue_rows},
     repetition::{counts, group},
     simulated,
@@ -99,7 +99,7 @@ pub fn versions(runs: &[RunResult], expected: &[String]) -> Versions {
     Versions {
         simulated: runs.iter().any(simulated),
         missing: missing(runs, &versions, expected),
-        warnings: Vec::from_iter(machines(runs)),
+        warnings: Vec::from_iter(host_warning(runs)),
         experiments: experiments.collect(),
         issues: issue_rows(&columns),
         versions,
@@ -119,7 +119,7 @@ pub fn is_version(text: &str) -> bool {
 fn missing(runs: &[RunResult], versions: &[String], expected: &[String]) -> Vec<String> {
     let absent = expected
         .iter()
-        .filter(|wanted| !versions.iter().any(|have| numbers(have).starts_with(&numbers(wanted))));
+        .filter(|requested| !versions.iter().any(|have| numbers(have).starts_with(&numbers(requested))));
     let mut missing: Vec<String> = absent.map(|version| format!("Kubernetes {version} has no run")).collect();
     for version in versions {
         let own =
@@ -136,7 +136,7 @@ fn missing(runs: &[RunResult], versions: &[String], expected: &[String]) -> Vec<
 }
 
 /// Returns a warning if the runs' hosts had different numbers of CPUs.
-fn machines(runs: &[RunResult]) -> Option<String> {
+fn host_warning(runs: &[RunResult]) -> Option<String> {
     let sizes: BTreeSet<u32> =
         runs.iter().flat_map(|run| &run.clusters).map(|cluster| cluster.cpus).collect();
     let sizes: Vec<String> = sizes.iter().map(u32::to_string).collect();
@@ -169,7 +169,7 @@ fn cell(mut times: Vec<Length>, before: Option<&Cell>) -> Option<Cell> {
     times.sort_by_key(|time| time.span());
     let difference = before.and_then(|before| {
         let slower = exceeds(&times, &before.times);
-        let confirmed = times.len().min(before.times.len()) >= LEAST_TRIALS;
+        let confirmed = times.len().min(before.times.len()) >= MIN_REPETITIONS;
         (slower || exceeds(&before.times, &times)).then_some(Difference { slower, confirmed })
     });
     Some(Cell { median: *times.get(times.len() / 2)?, times, difference })

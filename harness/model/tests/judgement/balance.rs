@@ -24,12 +24,12 @@ fn routed(
     let workload = format!("  workload: {{replicas: 4, routing: {routing}}}");
     let lines = format!("{workload}\n  assertions:\n    - balance: workload/service/*");
     let scenario = Scenario { ends, ..Scenario::new("wait: 50s", &lines, "cp1") };
-    let scenario = scenario.answering("workload/service", move |stream, n, _| {
+    let scenario = scenario.responding("workload/service", move |stream, n, _| {
         let number = (n.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 33) % 24;
         let worker = stream.name.rsplit('/').next().unwrap_or_default();
         Ok(Observed::Served { pod: format!("p{}", choose(worker, number)) })
     });
-    let scenario = scenario.answering("pods", move |_, n, _| {
+    let scenario = scenario.responding("pods", move |_, n, _| {
         let mut pods: Vec<_> = (0..4).map(|n| pod(&format!("p{n}"), ["w2", "w1"][n % 2])).collect();
         pods[3].ready = ready || n != 50;
         Ok(Observed::Pods(pods))
@@ -132,12 +132,12 @@ fn drained(until: f64) -> AssertionResult {
         "  workload: {replicas: 2}\n  assertions:\n    - drained: {of: workload/service/*, within: 5s}";
     let scenario = Scenario::new("unready: {on: workloadNode, for: 20s}", lines, "w2");
     let scenario = Scenario { undo: Some(FAULT + 20.0), ..scenario };
-    let scenario = scenario.answering("workload/service", move |_, n, t| {
+    let scenario = scenario.responding("workload/service", move |_, n, t| {
         let both = !(FAULT + until..FAULT + 21.0).contains(&t);
         let pod = if both && n % 2 == 0 { "p0" } else { "p1" };
         Ok(Observed::Served { pod: pod.to_owned() })
     });
-    let scenario = scenario.answering("pods", move |_, _, t| {
+    let scenario = scenario.responding("pods", move |_, _, t| {
         let mut pods = vec![pod("p0", "w2"), pod("p1", "w1")];
         pods[0].ready = !(FAULT..FAULT + 20.0).contains(&t);
         Ok(Observed::Pods(pods))
@@ -162,7 +162,7 @@ fn a_pod_that_starts_does_not_show_that_others_are_drained() {
     let lines =
         "  workload: {replicas: 2}\n  assertions:\n    - drained: {of: workload/service/*, within: 5s}";
     let scenario = Scenario::new("unready: {on: workloadNode, for: 20s}", lines, "w2");
-    let scenario = Scenario { undo: Some(FAULT + 20.0), ..scenario }.answering("pods", |_, _, t| {
+    let scenario = Scenario { undo: Some(FAULT + 20.0), ..scenario }.responding("pods", |_, _, t| {
         let old = pod("p1", "w1");
         let mut new = pod("p2", "w2");
         new.ready = t > FAULT + 15.0;

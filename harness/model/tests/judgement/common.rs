@@ -55,8 +55,8 @@ pub fn cluster() -> Fingerprint {
     }
 }
 
-type Answer = Box<dyn Fn(&Stream, u64, f64) -> Result<Observed, FailureClass>>;
-type Took = Box<dyn Fn(u64, f64) -> f64>;
+type Responder = Box<dyn Fn(&Stream, u64, f64) -> Result<Observed, FailureClass>>;
+type Latency = Box<dyn Fn(u64, f64) -> f64>;
 
 /// An experiment with a fault at second 10, which is observed until `ends`.
 pub struct Scenario {
@@ -65,10 +65,10 @@ pub struct Scenario {
     /// Other targets of the same fault.
     pub also: Vec<String>,
     /// Responses by stream name prefix, as a function of attempt number and time. Other streams are healthy.
-    pub observed: Vec<(String, Answer)>,
+    pub observed: Vec<(String, Responder)>,
     /// Latencies in seconds by stream name prefix, as a function of attempt number and time. The default is 5
     /// ms.
-    pub takes: Vec<(String, Took)>,
+    pub takes: Vec<(String, Latency)>,
     /// Records to add to the generated ones.
     pub more: Vec<Record>,
     pub effective: bool,
@@ -125,12 +125,12 @@ impl Scenario {
     }
 
     /// Sets the responses of the streams whose names start with `stream`.
-    pub fn answering(
+    pub fn responding(
         mut self,
         stream: &str,
-        answer: impl Fn(&Stream, u64, f64) -> Result<Observed, FailureClass> + 'static,
+        response: impl Fn(&Stream, u64, f64) -> Result<Observed, FailureClass> + 'static,
     ) -> Scenario {
-        self.observed.push((stream.into(), Box::new(answer)));
+        self.observed.push((stream.into(), Box::new(response)));
         self
     }
 
@@ -147,9 +147,9 @@ impl Scenario {
         class: FailureClass,
         fails: impl Fn(u64, f64) -> bool + 'static,
     ) -> Scenario {
-        self.answering(
+        self.responding(
             stream,
-            move |stream, n, t| if fails(n, t) { Err(class) } else { Ok(healthy_answer(stream, n)) },
+            move |stream, n, t| if fails(n, t) { Err(class) } else { Ok(healthy_response(stream, n)) },
         )
     }
 
@@ -160,7 +160,7 @@ impl Scenario {
 
     /// Sets the holder of the scheduler's Lease by second.
     pub fn leads(self, holder: impl Fn(f64) -> &'static str + 'static) -> Scenario {
-        self.answering("lease/kube-scheduler", move |_, n, t| {
+        self.responding("lease/kube-scheduler", move |_, n, t| {
             Ok(Observed::Lease { holder: holder(t).into(), renewed: n.to_string() })
         })
     }
@@ -227,13 +227,13 @@ impl Scenario {
         let mut records: Vec<Record> = all.into_iter().map(|(t, event)| record(t, event)).collect();
         for (index, stream) in (0_u32..).zip(&self.plan.streams) {
             let period = stream.rate.period.0.as_secs_f64();
-            let answer = self.observed.iter().find(|(name, _)| stream.name.starts_with(name.as_str()));
+            let response = self.observed.iter().find(|(name, _)| stream.name.starts_with(name.as_str()));
             let takes = self.takes.iter().find(|(name, _)| stream.name.starts_with(name.as_str()));
             let mut n = 0_u64;
             let mut t = 0.001;
             while t < self.ends {
                 let observed =
-                    answer.map_or_else(|| self.usual(stream, n, t), |(_, answer)| answer(stream, n, t));
+                    response.map_or_else(|| self.usual(stream, n, t), |(_, response)| response(stream, n, t));
                 let done = t + takes.map_or(0.005, |(_, takes)| takes(n, t));
                 let sample = Sample {
                     stream: index,
@@ -292,16 +292,17 @@ impl Scenario {
             _ => Vec::new(),
         };
         let silenced = |step: &Step| {
-            let hit: Vec<Process> = step.fault().effects().into_iter().flat_map(processes).collect();
-            let mut hit =
-                hit.into_iter().flat_map(|process| self.targets().into_iter().map(move |t| (process, t)));
-            hit.clone().any(|(process, node)| silent(process, &node, stream))
+            let targeted: Vec<Process> = step.fault().effects().into_iter().flat_map(processes).collect();
+            let mut targeted = targeted
+                .into_iter()
+                .flat_map(|process| self.targets().into_iter().map(move |t| (process, t)));
+            targeted.clone().any(|(process, node)| silent(process, &node, stream))
                 || (self.also.len() == 1
                     && matches!(
                         stream.observation,
                         Observation::EtcdPut { .. } | Observation::ApiWrite { .. }
                     )
-                    && hit.any(|(process, _)| process == Process::Etcd))
+                    && targeted.any(|(process, _)| process == Process::Etcd))
         };
         if held && self.plan.steps.iter().any(silenced) {
             return match stream.observation {
@@ -309,7 +310,7 @@ impl Scenario {
                 _ => Err(FailureClass::Timeout),
             };
         }
-        Ok(healthy_answer(stream, n))
+        Ok(healthy_response(stream, n))
     }
 
     pub fn judged(&self) -> ExperimentResult {
@@ -390,7 +391,7 @@ pub fn process(pid: u32) -> ProcessState {
 }
 
 /// The response of a stream on a healthy cluster.
-pub fn healthy_answer(stream: &Stream, n: u64) -> Observed {
+pub fn healthy_response(stream: &Stream, n: u64) -> Observed {
     match &stream.observation {
         Observation::ApiWrite { .. } | Observation::EtcdPut { .. } => {
             Observed::Acknowledged { number: n, revision: None }

@@ -30,7 +30,7 @@ fn scenario(step: &str, lines: &str) -> Scenario {
     scenario.plan.streams.extend(declared);
     scenario.plan.expects = Some(Vec::new());
     scenario.undo = Some(30.0);
-    scenario.answering("operator", |_, n, t| {
+    scenario.responding("operator", |_, n, t| {
         Ok(Observed::Lease { holder: if t < 25.0 { "a_1" } else { "b_2" }.into(), renewed: n.to_string() })
     })
 }
@@ -218,7 +218,7 @@ fn a_field_or_a_condition_is_compared() {
 fn an_object_that_was_unreadable_for_a_time_has_a_recovery_but_no_gap() {
     let verdict = |condition: &str| {
         let lines = format!("    pg: {{object: {{of: db/cluster/pg, condition: Ready}}}}\n  {condition}");
-        let scenario = scenario(KUBELET, &lines).answering("pg", |_, _, t| match t {
+        let scenario = scenario(KUBELET, &lines).responding("pg", |_, _, t| match t {
             11.0..25.0 => Err(FailureClass::Observer),
             25.0..28.0 => Err(FailureClass::Unavailable),
             _ => Ok(Observed::Answered),

@@ -1,6 +1,6 @@
 //! Evidence in the record that a fault took effect. Each kind is tested present and absent.
 
-use super::common::{FAULT, Scenario, at, healthy_answer, renewed, status};
+use super::common::{FAULT, Scenario, at, healthy_response, renewed, status};
 use recoup_model::{
     cluster::observation::{FailureClass, Observed},
     probes::Stream,
@@ -68,7 +68,7 @@ fn the_target_had_the_selected_role() {
 
 /// The response of an etcd status or Lease stream while `leader` is the leader.
 fn led_by(leader: &str, stream: &Stream, n: u64) -> Observed {
-    match healthy_answer(stream, n) {
+    match healthy_response(stream, n) {
         Observed::Member { .. } => status(stream, Some(leader), 2, n),
         Observed::Lease { renewed, .. } => Observed::Lease { holder: format!("{leader}_x"), renewed },
         other => other,
@@ -79,7 +79,7 @@ fn led_by(leader: &str, stream: &Stream, n: u64) -> Observed {
 #[test]
 fn leadership_that_moves_between_choice_and_injection_is_named() {
     let moved = |stream: &str, step: &str| {
-        let scenario = scenario(step, "cp1").answering(stream, |stream, n, t| {
+        let scenario = scenario(step, "cp1").responding(stream, |stream, n, t| {
             Ok(led_by(if t < FAULT - 0.6 { "cp1" } else { "cp2" }, stream, n))
         });
         let mut records = scenario.records();
@@ -126,7 +126,7 @@ const KUBELET: &str = "unit: {unit: kubelet, on: worker, for: 30s}";
 /// Stops the kubelet on w1. `revision` returns the revision of its node Lease at a given time.
 fn lease(revision: impl Fn(f64) -> u64 + 'static) -> Scenario {
     held(KUBELET, "w1")
-        .answering("nodelease/w1", move |_, _, t| Ok(Observed::Renewed { revision: revision(t) }))
+        .responding("nodelease/w1", move |_, _, t| Ok(Observed::Renewed { revision: revision(t) }))
         .down("health/kubelet/w1", FAULT, FAULT + 30.0)
 }
 
@@ -182,7 +182,7 @@ fn the_api_server_that_was_targeted_must_stop_responding() {
 
     let stop = || held("signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 30s}", "cp1");
     holds(&stop(), check);
-    let another = stop().answering("api/read/cp1/new", |stream, n, _| Ok(healthy_answer(stream, n)));
+    let another = stop().responding("api/read/cp1/new", |stream, n, _| Ok(healthy_response(stream, n)));
     assert!(broken(&another, check).contains("the component responded to"));
 }
 
@@ -195,8 +195,8 @@ fn a_fault_that_is_undone_early_need_not_be_seen_by_the_probes() {
         ..scenario("staticPod: {pod: kube-apiserver, on: controlPlane, for: 2m}", "cp1")
     };
     let unseen = |seconds| {
-        let answers = |stream: &_, n, _| Ok(healthy_answer(stream, n));
-        undone_after(seconds).answering("api/", answers)
+        let responses = |stream: &_, n, _| Ok(healthy_response(stream, n));
+        undone_after(seconds).responding("api/", responses)
     };
     let result = unseen(0.2).judged();
     assert_eq!((result.verdict, shown(&result, check)), (Verdict::Pass, None), "{:?}", result.reasons);
@@ -220,14 +220,17 @@ fn a_quick_restart_is_reported_if_observed_but_not_required() {
     // A long freeze must be visible to the probes.
     let frozen = || held("signal: {process: kube-proxy, on: worker, signal: STOP, for: 30s}", "w1");
     holds(&frozen(), "kube-proxy on w1 stopped responding");
-    broken(&frozen().answering("health", |stream, n, _| Ok(healthy_answer(stream, n))), "kube-proxy on w1");
+    broken(
+        &frozen().responding("health", |stream, n, _| Ok(healthy_response(stream, n))),
+        "kube-proxy on w1",
+    );
 }
 
 #[test]
 fn a_leadership_change_in_the_baseline_is_inconclusive() {
     let moved = |stream: &str, at: f64| {
         scenario(FOLLOWER, "cp3")
-            .answering(stream, move |stream, n, t| Ok(led_by(if t < at { "cp2" } else { "cp1" }, stream, n)))
+            .responding(stream, move |stream, n, t| Ok(led_by(if t < at { "cp2" } else { "cp1" }, stream, n)))
     };
     for (stream, text) in [
         ("etcd/status", "the raft leader changed before the fault"),

@@ -1,6 +1,6 @@
 //! Game days.
 
-use recoup_judge::Users;
+use recoup_judge::UserImpact;
 use recoup_model::{
     plan::builtin::scenarios,
     record::event::Event,
@@ -42,8 +42,8 @@ fn a_repair_counts_from_the_fault_to_the_end_of_the_last_outage() {
 
 #[test]
 fn recovery_after_the_undo_is_not_the_teams_repair() {
-    for mended in [None, Some(55.0)] {
-        let game = mended.into_iter().fold(game(), |game, at| game.and(at, remark(RemarkKind::Mended)));
+    for repair in [None, Some(55.0)] {
+        let game = repair.into_iter().fold(game(), |game, at| game.and(at, remark(RemarkKind::Mended)));
         let result = game.down(USERS, 10.0, 51.0).judged();
         assert_eq!((result.verdict, result.debrief.expect("a debrief").repaired), (Verdict::Fail, None));
     }
@@ -59,12 +59,12 @@ fn a_fault_that_no_user_felt_or_that_had_no_effect_judges_no_team() {
 #[test]
 fn users_are_served_only_after_an_outage_and_a_window_without_one() {
     let users = |game: &Scenario, second| game.live(second).users(at(second));
-    let mended = game().down(USERS, 15.0, 20.0);
+    let repair = game().down(USERS, 15.0, 20.0);
     assert_eq!(
-        [14.0, 19.0, 22.0, 24.0].map(|second| users(&mended, second) == Users::Served),
+        [14.0, 19.0, 22.0, 24.0].map(|second| users(&repair, second) == UserImpact::Served),
         [false, false, false, true]
     );
-    assert_eq!(users(&game(), 140.0), Users::Unaffected);
+    assert_eq!(users(&game(), 140.0), UserImpact::Unaffected);
 }
 
 #[test]

@@ -13,23 +13,23 @@ use super::common::{FAULT, Scenario};
 
 /// Measures ten new Services each with 0, 1000 and 2000 existing ones. The closure maps the index of a new
 /// Service to the milliseconds until it responds to w1. It responds to the other nodes after 80 ms.
-fn scenario(answers: impl Fn(u64) -> Option<u64>) -> Scenario {
+fn scenario(responses: impl Fn(u64) -> Option<u64>) -> Scenario {
     let lines = "  assertions:\n    - growth: {within: 5s}";
     let scenario = Scenario::new("services: {count: 2000, parts: 2, for: 81s}", lines, "cp1");
     (0..30).fold(scenario, |scenario, n| {
-        let route = |answer: Option<u64>| RouteTime {
-            low: answer.map_or(Span::seconds(60), |millis| Span::millis(millis - 20)),
-            high: answer.map(Span::millis),
+        let route = |response: Option<u64>| RouteTime {
+            low: response.map_or(Span::seconds(60), |millis| Span::millis(millis - 20)),
+            high: response.map(Span::millis),
         };
         let others = ["cp1", "cp2", "cp3", "w2"].map(|node| (node.to_owned(), route(Some(80))));
-        let routes = others.into_iter().chain([("w1".to_owned(), route(answers(n)))]).collect();
+        let routes = others.into_iter().chain([("w1".to_owned(), route(responses(n)))]).collect();
         let services = n as u32 / 10 * 1000;
         scenario.and(FAULT + n as f64, Event::ServiceTimed { step: 1, services, routes })
     })
 }
 
-fn judged(answers: impl Fn(u64) -> Option<u64>) -> ExperimentResult {
-    scenario(answers).judged()
+fn judged(responses: impl Fn(u64) -> Option<u64>) -> ExperimentResult {
+    scenario(responses).judged()
 }
 
 /// A reading of the kube-proxy metrics on w1.
@@ -37,8 +37,8 @@ fn read(services: u32, work: ProxyWork) -> Event {
     Event::ProxiesRead { step: 1, services, proxies: BTreeMap::from([("w1".to_owned(), work)]) }
 }
 
-fn growth(answers: impl Fn(u64) -> Option<u64>) -> AssertionResult {
-    judged(answers).assertions.remove(0)
+fn growth(responses: impl Fn(u64) -> Option<u64>) -> AssertionResult {
+    judged(responses).assertions.remove(0)
 }
 
 #[test]

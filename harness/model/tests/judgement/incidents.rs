@@ -57,7 +57,7 @@ fn a_restore_must_lose_exactly_the_writes_after_its_snapshot() {
 fn a_read_is_stale_only_if_it_lacks_a_write_from_before_it_began() {
     // At second 30, write 299 has been acknowledged, and write 300 is in flight.
     for (missing, verdict) in [(299, Verdict::Fail), (300, Verdict::Pass)] {
-        let scenario = Scenario::new(KILL, SERVES, "cp1").answering("api/readback/cp2", move |_, n, _| {
+        let scenario = Scenario::new(KILL, SERVES, "cp1").responding("api/readback/cp2", move |_, n, _| {
             let slot = if n == 30 { missing } else { n };
             Ok(Observed::Slot { writer: Endpoint::Node("cp1".into()), slot, number: (n != 30).then_some(n) })
         });
@@ -89,11 +89,11 @@ fn a_suggested_fix_needs_a_long_outage_of_its_kind_and_a_cluster_that_lacks_it()
         scenario.plan.lacks = lacks.to_vec();
         scenario.judged().cures
     };
-    let [cure] = &cures(HELD, &Safeguard::ALL, "api/write/cp2", 30.0)[..] else {
+    let [fix] = &cures(HELD, &Safeguard::ALL, "api/write/cp2", 30.0)[..] else {
         panic!("expected one suggested fix")
     };
-    assert!(cure.setting.contains("--etcd-servers") && cure.outage.ends_with("through cp2"), "{cure:?}");
-    assert_eq!(cure.experiment, "etcd/member-loss");
+    assert!(fix.setting.contains("--etcd-servers") && fix.outage.ends_with("through cp2"), "{fix:?}");
+    assert_eq!(fix.experiment, "etcd/member-loss");
     assert_eq!(cures(HELD, &[Safeguard::PromptShutdown], "api/write/cp2", 30.0), []);
     assert_eq!(cures(HELD, &Safeguard::ALL, "api/write/cp2", 5.0), []);
     assert_eq!(cures(HELD, &Safeguard::ALL, "api/write", 30.0), []);

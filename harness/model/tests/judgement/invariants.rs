@@ -32,9 +32,9 @@ fn invariant<'r>(result: &'r ExperimentResult, name: &str) -> &'r AssertionResul
 
 #[test]
 fn a_lost_acknowledged_write_fails_even_without_an_assertion() {
-    let whole = scenario().read_back(|_, _| false).judged();
-    let checked = invariant(&whole, "acknowledged writes");
-    assert_eq!((whole.verdict, checked.verdict), (Verdict::Pass, Verdict::Pass), "{:?}", whole.reasons);
+    let complete = scenario().read_back(|_, _| false).judged();
+    let checked = invariant(&complete, "acknowledged writes");
+    assert_eq!((complete.verdict, checked.verdict), (Verdict::Pass, Verdict::Pass), "{:?}", complete.reasons);
     // Four streams to API servers and three to etcd members make 600 writes each, 300 of them during the
     // freeze.
     assert!(checked.detail.starts_with("4200 acknowledged writes, 21"), "{}", checked.detail);
@@ -68,7 +68,7 @@ fn a_lost_acknowledged_write_fails_even_without_an_assertion() {
 fn nothing_is_read_back_through_an_api_server_whose_node_was_replaced() {
     let judged = |replaced: bool, lost: bool| {
         let scenario = Scenario::new("operation: {name: roll}", ONE_ASSERTION, "provider");
-        let scenario = scenario.answering("nodes", move |_, _, t| {
+        let scenario = scenario.responding("nodes", move |_, _, t| {
             let Observed::Nodes(mut all) = nodes(&[]) else { panic!("no nodes") };
             if replaced && t > FAULT + 20.0 {
                 all[1].name = "cp4".to_owned();
@@ -95,7 +95,7 @@ fn nothing_is_read_back_through_an_api_server_whose_node_was_replaced() {
 /// Writes of API streams are `stride` numbers apart, so that their slots wrap within the scenario's 600
 /// attempts.
 fn wrapping(stride: u64) -> Scenario {
-    scenario().answering("api/write", move |_, n, _| {
+    scenario().responding("api/write", move |_, n, _| {
         Ok(Observed::Acknowledged { number: n * stride, revision: None })
     })
 }
@@ -136,7 +136,7 @@ fn writes_during_the_fault_are_unverified_if_all_were_overwritten() {
         let scenario = Scenario { undo: Some(THAWED), ..Scenario::new(STEP, &lines, "cp1") };
         // Every 64th write reuses a slot, so all writes during the fault are overwritten by the end.
         let numbers = |_: &_, n: u64, _| Ok(Observed::Acknowledged { number: n * 64, revision: None });
-        scenario.answering("api/write", numbers).read_back(|_, _| false).judged()
+        scenario.responding("api/write", numbers).read_back(|_, _| false).judged()
     };
     let quiet = asserted("  probes:\n    etcd: {enabled: false}\n", "gap: {of: workload/pod/*, max: 5s}");
     let checked = invariant(&quiet, "acknowledged writes");
@@ -202,7 +202,7 @@ fn a_late_write_does_not_fail_if_recoup_does_not_know_when_its_author_was_thawed
 
 /// Writes through the load balancer make revisions 1000, 1001, …; one every 100 ms.
 fn revised() -> Scenario {
-    scenario().answering("api/write/lb", |_, n, _| {
+    scenario().responding("api/write/lb", |_, n, _| {
         Ok(Observed::Acknowledged { number: n, revision: Some(1000 + n) })
     })
 }

@@ -1,6 +1,6 @@
 //! Each rule of the judgement, on a synthetic record.
 
-use super::common::{FAULT, Scenario, at, cluster, healthy_answer, nodes, pod, process, status};
+use super::common::{FAULT, Scenario, at, cluster, healthy_response, nodes, pod, process, status};
 use recoup_judge::{LiveJudge, judge};
 use recoup_model::{
     actions::{Action, DriverAction, DriverCommand},
@@ -157,10 +157,10 @@ fn the_slowest_recovery_and_the_earliest_failure_decide() {
 fn the_last_response_of_another_services_pod_is_found_among_other_failures() {
     let lines = within("{lastWrongAnswer: workload/service/*}", "10s");
     let until = |seconds: f64| {
-        kill(&lines).answering("workload/service/w2", move |stream, n, t| match t - FAULT {
+        kill(&lines).responding("workload/service/w2", move |stream, n, t| match t - FAULT {
             after if (5.0..5.5).contains(&after) => Err(FailureClass::Timeout),
             after if (0.0..seconds).contains(&after) && n % 2 == 1 => Err(FailureClass::Misrouted),
-            _ => Ok(healthy_answer(stream, n)),
+            _ => Ok(healthy_response(stream, n)),
         })
     };
     assert_bounds(&until(3.95).judged(), 3.9, 0.3);
@@ -211,7 +211,7 @@ fn gaps_are_compared_with_their_budget() {
 
 #[test]
 fn shares_are_counted_while_the_fault_lasts() {
-    let lasting = |assertion: &str, to: f64| {
+    let during_fault = |assertion: &str, to: f64| {
         let scenario = Scenario::new(STOP, &asserted(assertion), "cp1").down("api/write/cp2", FAULT, to);
         Scenario { undo: Some(FAULT + 20.0), ..scenario }.judged()
     };
@@ -221,12 +221,12 @@ fn shares_are_counted_while_the_fault_lasts() {
         ("succeeds: {of: api/write/cp2/reused, after: 5s}", 2.0, Verdict::Pass),
         ("succeeds: {of: api/write/cp2/reused}", 2.0, Verdict::Fail),
     ] {
-        assert_eq!(lasting(assertion, FAULT + down).verdict, verdict, "{assertion}");
+        assert_eq!(during_fault(assertion, FAULT + down).verdict, verdict, "{assertion}");
     }
 }
 
 fn election(lines: &str, elected: f64) -> Scenario {
-    kill(lines).answering("etcd/status", move |stream, n, t| match t {
+    kill(lines).responding("etcd/status", move |stream, n, t| match t {
         t if t < FAULT => Ok(status(stream, Some("cp1"), 2, n)),
         t if stream.name.ends_with("cp1") && t < FAULT + 8.0 => Err(FailureClass::Refused),
         t if t < FAULT + elected => Ok(status(stream, None, 2, n)),
@@ -236,7 +236,7 @@ fn election(lines: &str, elected: f64) -> Scenario {
 
 #[test]
 fn an_old_leader_that_is_back_within_an_election_timeout_may_win_again() {
-    let again = kill(&within("newLeader", "10s")).answering("etcd/status", |stream, n, t| match t {
+    let again = kill(&within("newLeader", "10s")).responding("etcd/status", |stream, n, t| match t {
         t if stream.name.ends_with("cp1") && (FAULT..FAULT + 0.8).contains(&t) => Err(FailureClass::Refused),
         // The followers still report cp1 as the leader until they vote.
         t => Ok(status(stream, Some("cp1"), if t < FAULT + 1.4 { 2 } else { 3 }, n)),
@@ -262,10 +262,10 @@ fn nodes_and_pods_are_followed_through_a_loss() {
     let scenario = |when: &str| {
         let step = "unit: {unit: kubelet, on: workloadNode, for: 20s}";
         let scenario = Scenario::new(step, &within(when, "40s"), "w1")
-            .answering("nodes", |_, _, t| {
+            .responding("nodes", |_, _, t| {
                 Ok(nodes(if (FAULT + 4.0..FAULT + 25.0).contains(&t) { &["w1"] } else { &[] }))
             })
-            .answering("pods", |_, _, t| {
+            .responding("pods", |_, _, t| {
                 let mut pods = vec![pod("p1", "w1"), pod("p2", "w2")];
                 pods[0].deleting = t >= FAULT + 6.0;
                 pods.extend((t >= FAULT + 9.0).then(|| pod("p3", "w2")));
@@ -290,7 +290,7 @@ fn nodes_and_pods_are_followed_through_a_loss() {
 
 #[test]
 fn nodes_that_leave_and_join_have_rows_of_their_own() {
-    let scenario = kill(&asserted("sameLeader: {}")).answering("nodes", |_, _, t| match nodes(&[]) {
+    let scenario = kill(&asserted("sameLeader: {}")).responding("nodes", |_, _, t| match nodes(&[]) {
         Observed::Nodes(mut list) if t > 20.0 => {
             list[4].name = "w3".into();
             Ok(Observed::Nodes(list))
@@ -306,7 +306,7 @@ fn nodes_that_leave_and_join_have_rows_of_their_own() {
 
 #[test]
 fn a_container_of_the_control_plane_is_followed_through_a_restart() {
-    let mut scenario = kill(&asserted("sameLeader: {}")).answering("control-plane", |_, _, t| {
+    let mut scenario = kill(&asserted("sameLeader: {}")).responding("control-plane", |_, _, t| {
         let id = if t < 20.0 { "containerd://0011223344556677" } else { "containerd://8899aabbccddeeff" };
         let node = "cp1".into();
         let pod = "etcd-cp1".into();
@@ -326,9 +326,9 @@ fn a_container_of_the_control_plane_is_followed_through_a_restart() {
 fn a_replacement_during_the_fault_is_found_in_lists_and_in_responses() {
     let scenario = |stream: &str| {
         let stream = stream.to_owned();
-        let scenario = Scenario::new(STOP, &asserted("noReplacementDuringFault: {}"), "cp1").answering(
+        let scenario = Scenario::new(STOP, &asserted("noReplacementDuringFault: {}"), "cp1").responding(
             &stream,
-            |stream, n, t| match healthy_answer(stream, n) {
+            |stream, n, t| match healthy_response(stream, n) {
                 Observed::Served { .. } if t > FAULT + 5.0 => Ok(Observed::Served { pod: "p3".into() }),
                 Observed::Pods(mut pods) if t > FAULT + 5.0 => {
                     pods.push(pod("p3", "w2"));
@@ -348,8 +348,8 @@ fn a_replacement_during_the_fault_is_found_in_lists_and_in_responses() {
 #[test]
 fn an_assertion_about_lost_writes_needs_a_read_back() {
     let scenario = || kill(&asserted("noLostWrites: {}"));
-    let whole = scenario().read_back(|_, _| false).judged();
-    assert_eq!(whole.verdict, Verdict::Pass, "{:?}", whole.reasons);
+    let complete = scenario().read_back(|_, _| false).judged();
+    assert_eq!(complete.verdict, Verdict::Pass, "{:?}", complete.reasons);
     let lost = scenario().read_back(|stream, n| stream == "etcd/put/cp2" && n == 300).judged();
     assert_eq!((lost.verdict, lost.reasons.len()), (Verdict::Fail, 1), "{:?}", lost.reasons);
     assert_eq!(scenario().judged().verdict, Verdict::Inconclusive, "nothing was read back");
@@ -501,7 +501,7 @@ fn an_explicit_budget_overrides_a_prediction() {
 }
 
 /// Judges a scenario whose vendor operation takes `seconds`.
-fn carried_out(scenario: &Scenario, seconds: f64) -> ExperimentResult {
+fn with_operation(scenario: &Scenario, seconds: f64) -> ExperimentResult {
     let driver = "/driver".to_owned();
     let name = "roll".to_owned();
     let within = Span::seconds(120);
@@ -522,7 +522,7 @@ fn a_vendor_operation_has_effects_while_it_runs() {
     let step = "operation: {name: roll}";
     let scenario = Scenario::new(step, &asserted("gap: {of: api/read/lb/new, max: 2s}"), "provider");
     let scenario = scenario.down("api/read/lb/new", FAULT + 5.0, FAULT + 12.0);
-    let result = carried_out(&scenario, 20.0);
+    let result = with_operation(&scenario, 20.0);
     assert_eq!(result.verdict, Verdict::Fail, "{:?}", result.reasons);
     assert!(result.reasons[0].contains("gap api/read/lb/new"), "{:?}", result.reasons);
     assert_eq!((result.faults[0].from, result.faults[0].to), (at(FAULT), Some(at(FAULT + 20.0))));
@@ -539,7 +539,7 @@ fn the_duration_of_a_vendor_operation_is_not_recovery_time() {
         let mut scenario =
             Scenario { ends: 200.0, ..Scenario::new("operation: {name: roll}", &gap, "provider") };
         scenario.plan.milestones.clone_from(&promised.milestones);
-        carried_out(&scenario.down("api/", FAULT + from, FAULT + to), 100.0)
+        with_operation(&scenario.down("api/", FAULT + from, FAULT + to), 100.0)
     };
     let result = judged(90.0, 91.0);
     assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);

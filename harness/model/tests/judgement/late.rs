@@ -4,7 +4,7 @@
 use std::ops::Range;
 
 use super::{
-    common::{FAULT, Scenario, at, healthy_answer},
+    common::{FAULT, Scenario, at, healthy_response},
     judge::{STOP, assert_bounds, asserted, kill, within},
 };
 use recoup_model::{
@@ -26,16 +26,16 @@ fn frozen(scenario: Scenario, from: f64, to: f64) -> Scenario {
 }
 
 /// Requests hang during the first range of seconds, and fail with "connection refused" during the second.
-fn met(scenario: Scenario, hangs: Range<f64>, refuses: Range<f64>) -> Scenario {
+fn failing(scenario: Scenario, hangs: Range<f64>, refuses: Range<f64>) -> Scenario {
     let ends = scenario.ends;
     let waits = hangs.clone();
-    let scenario = scenario.answering(OF, move |stream, n, t| {
+    let scenario = scenario.responding(OF, move |stream, n, t| {
         if hangs.contains(&t) {
             Err(FailureClass::Timeout)
         } else if refuses.contains(&t) {
             Err(FailureClass::Refused)
         } else {
-            Ok(healthy_answer(stream, n))
+            Ok(healthy_response(stream, n))
         }
     });
     scenario.takes(OF, move |_, t| if waits.contains(&t) { DEADLINE.min(ends - t) } else { 0.005 })
@@ -69,7 +69,7 @@ fn a_late_response_is_not_a_lost_request() {
 /// A request still pending when observation ends is not lost. Many such requests make the result inconclusive.
 #[test]
 fn a_request_pending_at_the_end_is_not_lost() {
-    let cut_off = |from: f64, to: f64| met(none_lost(), from..to, 0.0..0.0).judged();
+    let cut_off = |from: f64, to: f64| failing(none_lost(), from..to, 0.0..0.0).judged();
     let one = cut_off(58.75, 58.85);
     assert_eq!(one.verdict, Verdict::Pass, "{:?}", one.reasons);
     assert!(
@@ -114,7 +114,7 @@ fn an_outage_that_began_earlier_is_not_attributed_to_the_fault() {
 #[test]
 fn a_request_lost_before_the_fault_is_not_its_beginning() {
     let scenario = kill(&within(&format!("{{fails: {OF}}}"), "15s"));
-    let judged = met(scenario, FAULT - 2.45..FAULT - 2.35, FAULT + 10.0..FAULT + 12.0).judged();
+    let judged = failing(scenario, FAULT - 2.45..FAULT - 2.35, FAULT + 10.0..FAULT + 12.0).judged();
     assert_bounds(&judged, 10.0, 0.4);
 }
 
@@ -124,7 +124,7 @@ fn an_experiment_is_not_settled_while_requests_may_still_hang() {
     let down = FAULT..FAULT + 8.0;
     let hanging = |hangs: Range<f64>| {
         let scenario = kill(&within("{stable: api/write/cp2/reused}", "10s"));
-        met(scenario, hangs, down.clone()).down("api/write/cp2", down.start, down.end)
+        failing(scenario, hangs, down.clone()).down("api/write/cp2", down.start, down.end)
     };
     let again = hanging(FAULT + 9.0..FAULT + 20.0);
     for tenth in 0..120 {

@@ -44,8 +44,8 @@ fn slice(from: f64, stage: u32, rate: u32) -> Slice {
 }
 
 /// A ramp with one slice per second. `change` receives the stage, counted from 1, and may modify the slice.
-fn ramp(wanted: &str, change: impl Fn(u32, &mut Slice)) -> Scenario {
-    let scenario = Scenario::new(RAMP, &spec(wanted), "cp1");
+fn ramp(expected: &str, change: impl Fn(u32, &mut Slice)) -> Scenario {
+    let scenario = Scenario::new(RAMP, &spec(expected), "cp1");
     (0..40_u32).fold(scenario, |scenario, second| {
         let stage = second / 10 + 1;
         let from = FAULT + f64::from(second);
@@ -55,7 +55,7 @@ fn ramp(wanted: &str, change: impl Fn(u32, &mut Slice)) -> Scenario {
     })
 }
 
-fn refused(slice: &mut Slice, count: u64) {
+fn rejected(slice: &mut Slice, count: u64) {
     let verb = slice.verbs.get_mut(&LoadVerb::Get).expect("gets");
     verb.answered -= count;
     verb.throttled = count;
@@ -106,7 +106,7 @@ fn a_sustained_load_has_no_knee() {
 fn rejections_mark_the_knee_and_the_required_rate_decides() {
     let busy = |stage, slice: &mut Slice| {
         if stage >= 3 {
-            refused(slice, slice.due / 20);
+            rejected(slice, slice.due / 20);
         }
     };
     let result = ramp("200/s", busy).judged();
@@ -124,7 +124,7 @@ fn rejections_mark_the_knee_and_the_required_rate_decides() {
 /// Leaders that renew every 26 s (a retry period that OpenShift recommends) must not fail the first rate.
 #[test]
 fn a_lease_may_go_without_renewal_for_as_long_as_its_settings_say() {
-    let mut scenario = ramp("400/s", |_, _| {}).answering("lease/", |_, _, t| {
+    let mut scenario = ramp("400/s", |_, _| {}).responding("lease/", |_, _, t| {
         Ok(Observed::Lease { holder: "cp1_a".into(), renewed: ((t / 26.0) as u64).to_string() })
     });
     assert_eq!(scenario.judged().verdict, Verdict::Fail, "too long for the defaults");
@@ -157,7 +157,7 @@ fn an_overloaded_generator_says_nothing_about_the_cluster() {
         move |stage: u32, slice: &mut Slice| {
             if stage == at {
                 slice.late = slice.due / 10;
-                refused(slice, slice.due / 2);
+                rejected(slice, slice.due / 2);
             }
         }
     };
@@ -179,7 +179,7 @@ fn unsent_requests_are_not_on_time() {
     let result = ramp("400/s", |stage, slice| {
         if stage == 1 {
             slice.sent -= 10;
-            refused(slice, 0);
+            rejected(slice, 0);
         }
     })
     .judged();
@@ -208,7 +208,7 @@ fn a_deadline_missed_within_one_stage_is_attributed_to_that_stage() {
 #[test]
 fn an_attempt_that_is_missed_in_a_later_stage_leaves_the_earlier_one_unclear() {
     // The change began at 300/s and missed its deadline at 400/s, so either rate may be the cause.
-    let of = |wanted| converged(&ramp(wanted, |_, _| {}), 36.5, 12.0);
+    let of = |expected| converged(&ramp(expected, |_, _| {}), 36.5, 12.0);
     let result = of("300/s");
     assert_eq!(states(&result), [Held, Held, Unclear, Ceased]);
     assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
@@ -227,7 +227,7 @@ fn a_lease_that_changes_its_holder_or_is_not_renewed_is_a_knee() {
     let result = ramp("200/s", |_, _| {}).leads(|t| if t < 35.0 { "cp1_a" } else { "cp2_b" }).judged();
     assert_eq!(states(&result), [Held, Held, Ceased, Held]);
     assert!(summary(&result).contains("the Lease kube-scheduler changed its holder"), "{}", summary(&result));
-    let scenario = ramp("100/s", |_, _| {}).answering("lease/kube-scheduler", |_, n, t| {
+    let scenario = ramp("100/s", |_, _| {}).responding("lease/kube-scheduler", |_, n, t| {
         let renewed = if (22.0..42.0).contains(&t) { "stuck".to_owned() } else { n.to_string() };
         Ok(Observed::Lease { holder: "cp1_a".into(), renewed })
     });

@@ -19,7 +19,7 @@ fn judged_every(period: &str, fails: fn(&str, &str, u64) -> bool) -> AssertionRe
         format!("  probes: {{mesh: {{enabled: true, period: {period}}}}}\n  assertions:\n    - mesh: {{}}");
     let scenario = Scenario::new("drop: {between: [zone-1, zone-2], for: 20s}", &lines, "cp1");
     let scenario =
-        Scenario { undo: Some(FAULT + 20.0), ..scenario }.answering("mesh/", move |stream, n, t| {
+        Scenario { undo: Some(FAULT + 20.0), ..scenario }.responding("mesh/", move |stream, n, t| {
             let Observation::Mesh { from, to } = &stream.observation else { panic!("{}", stream.name) };
             let lasts = (FAULT..FAULT + 19.9).contains(&t);
             if lasts && fails(from, to, n) { Err(FailureClass::Timeout) } else { Ok(Observed::Answered) }

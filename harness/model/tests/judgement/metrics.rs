@@ -27,8 +27,9 @@ fn first(result: &ExperimentResult) -> &AssertionResult {
 
 /// A reading with this event count and process start time.
 fn reading(name: &str, count: f64, started: f64) -> Result<Observed, FailureClass> {
-    let whole = |value: f64| (value * 1e6).round() as i64;
-    let values = BTreeMap::from([(name.to_owned(), whole(count)), (STARTED.to_owned(), whole(started))]);
+    let millionths = |value: f64| (value * 1e6).round() as i64;
+    let values =
+        BTreeMap::from([(name.to_owned(), millionths(count)), (STARTED.to_owned(), millionths(started))]);
     Ok(Observed::Metrics { values })
 }
 
@@ -52,7 +53,7 @@ const CHANGES: &str = "{component: etcd, metric: leaderChanges, atLeast: 2x}";
 #[test]
 fn an_election_is_detected_only_if_the_member_counts_it() {
     let counted = |after: f64| {
-        scenario(CHANGES).answering("metrics/etcd/cp2", move |_, _, t| {
+        scenario(CHANGES).responding("metrics/etcd/cp2", move |_, _, t| {
             reading("leaderChanges", if t > 20.0 { after } else { 3.0 }, 1.0)
         })
     };
@@ -76,8 +77,8 @@ fn an_election_is_detected_only_if_the_member_counts_it() {
 
 #[test]
 fn an_unresponsive_metrics_endpoint_is_inconclusive() {
-    let silent = scenario(CHANGES).answering("metrics/etcd/cp2", |_, _, _| Err(FailureClass::Refused));
-    let silent = silent.answering("metrics/", |_, _, _| reading("leaderChanges", 3.0, 1.0)).judged();
+    let silent = scenario(CHANGES).responding("metrics/etcd/cp2", |_, _, _| Err(FailureClass::Refused));
+    let silent = silent.responding("metrics/", |_, _, _| reading("leaderChanges", 3.0, 1.0)).judged();
     assert_eq!(first(&silent).verdict, Verdict::Inconclusive);
     assert!(
         first(&silent).detail.contains("all 14 attempts to scrape the metrics on cp2 failed"),
@@ -99,7 +100,7 @@ fn an_unresponsive_metrics_endpoint_is_inconclusive() {
 fn a_reset_counter_counts_from_zero() {
     let failed = "{component: etcd, metric: proposalsFailed, atLeast: 2x}";
     let restarted = |after: f64| {
-        scenario(failed).answering("metrics/etcd/cp2", move |_, _, t| match t > 30.0 {
+        scenario(failed).responding("metrics/etcd/cp2", move |_, _, t| match t > 30.0 {
             true => reading("proposalsFailed", after, 30.0),
             false => reading("proposalsFailed", 500.0, 1.0),
         })
@@ -114,7 +115,7 @@ fn a_reset_counter_counts_from_zero() {
 #[test]
 fn a_clock_adjustment_is_not_reported_as_a_restart() {
     let restarted = |by: f64| {
-        let scenario = scenario(CHANGES).answering("metrics/etcd", move |_, _, t| {
+        let scenario = scenario(CHANGES).responding("metrics/etcd", move |_, _, t| {
             reading("leaderChanges", 3.0, 1000.0 + if t > 30.0 { by } else { 0.0 })
         });
         scenario.judged().bystanders.len()
@@ -127,7 +128,7 @@ fn a_clock_adjustment_is_not_reported_as_a_restart() {
 fn a_slow_disk_shows_in_mean_and_percentile() {
     let slow = "{component: etcd, metric: walFsync, atLeast: 5x}";
     let syncs =
-        |during: f64| scenario(slow).answering("metrics/etcd/cp2", move |_, _, t| syncs(t, 0.0015, during));
+        |during: f64| scenario(slow).responding("metrics/etcd/cp2", move |_, _, t| syncs(t, 0.0015, during));
     let result = syncs(0.04).judged();
     assert_eq!(first(&result).verdict, Verdict::Pass, "{}", first(&result).detail);
     let moved: Vec<Statistic> =
@@ -147,7 +148,7 @@ fn a_slow_disk_shows_in_mean_and_percentile() {
 fn a_delay_cannot_show_in_a_metric_that_was_already_high() {
     let slow = "{component: etcd, metric: walFsync, atLeast: 3x}";
     let syncs = |before: f64, during: f64| {
-        scenario(slow).answering("metrics/etcd/cp2", move |_, _, t| syncs(t, before, during)).judged()
+        scenario(slow).responding("metrics/etcd/cp2", move |_, _, t| syncs(t, before, during)).judged()
     };
     // The network delay is 50 ms, but tripling 30 ms would need 60 ms.
     let busy = syncs(0.03, 0.06);
@@ -168,18 +169,18 @@ fn a_delay_cannot_show_in_a_metric_that_was_already_high() {
 #[test]
 fn a_metric_must_exceed_its_baseline_variation() {
     let gauge = "{component: kube-apiserver, metric: inflight, atLeast: 2x, on: any}";
-    let restless = scenario(gauge).answering("metrics/kube-apiserver/cp1", |_, n, t| {
+    let unsteady = scenario(gauge).responding("metrics/kube-apiserver/cp1", |_, n, t| {
         let most = if (FAULT..UNDO).contains(&t) { 110.0 } else { 50.0 };
         reading("inflight", if n.is_multiple_of(2) { most } else { 1.0 }, 1.0)
     });
     let result =
-        restless.answering("metrics/kube-apiserver", |_, _, _| reading("inflight", 1.0, 1.0)).judged();
+        unsteady.responding("metrics/kube-apiserver", |_, _, _| reading("inflight", 1.0, 1.0)).judged();
     // The baseline varies between 1 and 50, so 110 exceeds its variation.
     assert_eq!(first(&result).verdict, Verdict::Pass, "{}", first(&result).detail);
-    let less = scenario(gauge).answering("metrics/kube-apiserver/cp1", |_, n, t| {
+    let less = scenario(gauge).responding("metrics/kube-apiserver/cp1", |_, n, t| {
         let most = if (FAULT..UNDO).contains(&t) { 90.0 } else { 45.0 };
         reading("inflight", if n.is_multiple_of(2) { most } else { 0.0 }, 1.0)
     });
-    let result = less.answering("metrics/kube-apiserver", |_, _, _| reading("inflight", 1.0, 1.0)).judged();
+    let result = less.responding("metrics/kube-apiserver", |_, _, _| reading("inflight", 1.0, 1.0)).judged();
     assert_eq!(first(&result).verdict, Verdict::Inconclusive, "{}", first(&result).detail);
 }

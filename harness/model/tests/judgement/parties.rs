@@ -5,7 +5,7 @@ use recoup_model::{
     plan::App,
     record::event::Event,
     result::{
-        ExperimentResult, Kind,
+        ExperimentResult, ReasonKind,
         Verdict::{self, Fail, Inconclusive, Pass, Skipped},
     },
     streams::streams,
@@ -78,7 +78,7 @@ fn failures_are_equal_whatever_was_measured_and_whichever_version_stored_them() 
     assert_ne!(short.reasons, long.reasons);
     let stored = ExperimentResult { grounds: Vec::new(), ..long.clone() };
     for result in [short, long, stored] {
-        assert_eq!(Vec::from_iter(result.failures()), [Kind::Gap.of("shop")]);
+        assert_eq!(Vec::from_iter(result.failures()), [ReasonKind::Gap.of("shop")]);
     }
 }
 

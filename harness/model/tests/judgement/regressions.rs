@@ -11,7 +11,7 @@ use recoup_model::{
         event::{Event, Record},
         processors::Processors,
     },
-    result::{ExperimentResult, Kind, Measure, Verdict},
+    result::{ExperimentResult, Measure, ReasonKind, Verdict},
 };
 
 /// The YAML for a milestone that requires stable writes through cp2 within `budget`.
@@ -274,7 +274,8 @@ fn contention_explains_a_side_effect_in_an_experiment_without_a_fault() {
     let judged = |others: fn(f64) -> u64| {
         let lines = asserted("gap: {of: workload/service/*, max: 1s}");
         let scenario = Scenario { more: used(others), ..Scenario::new("wait: 50s", &lines, "cp1") };
-        let scenario = scenario.answering("nodes", |_, _, t| Ok(nodes(if t > 45.0 { &["w2"] } else { &[] })));
+        let scenario =
+            scenario.responding("nodes", |_, _, t| Ok(nodes(if t > 45.0 { &["w2"] } else { &[] })));
         scenario.expecting(&lines).judged()
     };
     let contended = judged(|_| 650);
@@ -415,14 +416,14 @@ fn contention_does_not_explain_an_earlier_loss_of_a_lease() {
 
 #[test]
 fn a_busy_host_is_a_reason_for_an_unsteady_baseline_and_not_for_a_rejected_step() {
-    let blames_machine = |scenario: Scenario| {
+    let blames_host = |scenario: Scenario| {
         let mut records = scenario.records();
         records.extend(used(|_| 650));
         records.retain(|one| one.at < at(FAULT - 1.0));
-        scenario.judge(records).typed_reasons().iter().any(|one| one.kind() == Kind::BusyMachine)
+        scenario.judge(records).typed_reasons().iter().any(|one| one.kind() == ReasonKind::BusyMachine)
     };
     let scenario = || kill(&writes_within("5s"));
-    assert!(blames_machine(scenario().down("api/write/cp2", 1.0, 5.0)));
-    let refused = Event::ExperimentAborted { id: "a/b".into(), reason: "step 1 was rejected".into() };
-    assert!(!blames_machine(scenario().and(8.0, refused)));
+    assert!(blames_host(scenario().down("api/write/cp2", 1.0, 5.0)));
+    let rejected = Event::ExperimentAborted { id: "a/b".into(), reason: "step 1 was rejected".into() };
+    assert!(!blames_host(scenario().and(8.0, rejected)));
 }

@@ -6,7 +6,7 @@ use recoup_model::{
     plan::from_suite::load,
     record::{
         event::{Event, Phase, Record, Stage},
-        request::{ClientLog, EndedBy, Exchange, Instance, RuleHit},
+        request::{ClientLog, EndedBy, Exchange, Instance, RuleMatch},
     },
     result::{ExperimentResult, Measure, RequestOutcome, Verdict},
     time::Span,
@@ -18,7 +18,7 @@ use super::{
 };
 
 /// When the rule first matches a request, in seconds. This is some time after the step began.
-const HIT: f64 = FAULT + 4.0;
+const FIRST_MATCH: f64 = FAULT + 4.0;
 const CUT: &str = "requests: {of: {namespace: db}, watches: cut}";
 
 /// A record in which pods send requests such as `watch pods` or `update leases lock`.
@@ -50,22 +50,22 @@ impl Requests {
         exchange
     }
 
-    fn hit(&mut self, seconds: f64, Exchange { id, by, request, .. }: Exchange) {
-        let hit = RuleHit { step: 1, by, ids: vec![id], request: Some(request) };
-        self.0.push(record(seconds, Event::RuleHit(Box::new(hit))));
+    fn rule_match(&mut self, seconds: f64, Exchange { id, by, request, .. }: Exchange) {
+        let rule_match = RuleMatch { step: 1, by, ids: vec![id], request: Some(request) };
+        self.0.push(record(seconds, Event::RuleMatch(Box::new(rule_match))));
     }
 
     /// Pod `a` watches pods from the start, until the rule disconnects the watch.
     fn with_cut_watch() -> Requests {
         let mut requests = Requests::default();
         let watch = requests.send(1.0, "a", "watch pods", 200);
-        requests.hit(HIT, watch);
+        requests.rule_match(FIRST_MATCH, watch);
         requests
     }
 
     fn judged(mut self, step: &str, assertion: &str) -> ExperimentResult {
         let plan = plan(step, &format!("  assertions:\n    - {assertion}")).into();
-        let effective = self.0.iter().any(|one| matches!(one.event, Event::RuleHit(_)));
+        let effective = self.0.iter().any(|one| matches!(one.event, Event::RuleMatch(_)));
         let key = "requests".to_owned();
         let description = String::new();
         let node = String::new();
@@ -92,12 +92,12 @@ fn a_client_is_active_while_it_reads_but_not_while_it_only_holds_its_lease_and_i
     requests.send(1.2, "a", "update leases lock", 200);
     requests.send(1.9, "a", "update leases lock", 200);
     requests.send(1.9, "a", "watch pods", 200);
-    let is_at_work = |seconds: f64| {
+    let is_sending_requests = |seconds: f64| {
         let mut live = LiveJudge::new(&plan(CUT, "  assertions: [noPanic]").into(), &cluster());
         requests.0.iter().filter(|record| record.at <= at(seconds)).for_each(|record| live.push(record));
-        live.is_at_work(at(seconds))
+        live.is_sending_requests(at(seconds))
     };
-    assert_eq!([0.5, 1.4, 2.0].map(is_at_work), [false, true, false]);
+    assert_eq!([0.5, 1.4, 2.0].map(is_sending_requests), [false, true, false]);
 }
 
 #[test]
@@ -105,8 +105,8 @@ fn only_requests_that_were_executed_after_the_baseline_are_too_many() {
     let with_second = |status: u16| {
         let mut requests = Requests::with_cut_watch();
         requests.send(2.0, "a", "create pods", 200);
-        requests.send(HIT + 1.0, "a", "create pods", 200);
-        requests.send(HIT + 2.0, "a", "create pods", status);
+        requests.send(FIRST_MATCH + 1.0, "a", "create pods", 200);
+        requests.send(FIRST_MATCH + 2.0, "a", "create pods", status);
         requests.judged(CUT, "atMost: {match: {verb: create, resource: pods}, count: 1}").verdict
     };
     assert_eq!([with_second(409), with_second(200)], [Verdict::Pass, Verdict::Fail]);
@@ -138,15 +138,18 @@ const RETURN: &str = "watchesReturn: {within: 10s}";
 fn the_return_of_a_watch_is_timed_from_the_rule_match() {
     let back_after = |seconds: f64| {
         let mut requests = Requests::with_cut_watch();
-        requests.send(HIT + seconds - 0.005, "a", "watch pods", 200);
+        requests.send(FIRST_MATCH + seconds - 0.005, "a", "watch pods", 200);
         requests.judged(CUT, RETURN)
     };
     let soon = back_after(9.0);
-    assert_eq!((soon.verdict, soon.faults[0].from), (Verdict::Pass, at(HIT)), "{:?}", soon.reasons);
+    assert_eq!((soon.verdict, soon.faults[0].from), (Verdict::Pass, at(FIRST_MATCH)), "{:?}", soon.reasons);
     let Some(Measure::Measured { value, .. }) = soon.assertions[0].measure else { panic!("{soon:?}") };
     assert!((Span::millis(8999)..=Span::millis(9001)).contains(&value), "{value}");
     assert!(
-        soon.requests[0].spans.iter().any(|span| (span.outcome, span.from) == (RequestOutcome::Hit, at(HIT)))
+        soon.requests[0]
+            .spans
+            .iter()
+            .any(|span| (span.outcome, span.from) == (RequestOutcome::Hit, at(FIRST_MATCH)))
     );
     assert_eq!(back_after(11.0).verdict, Verdict::Fail);
 }
@@ -156,8 +159,8 @@ fn only_a_sustained_watch_of_the_pod_or_of_its_replacement_is_a_return() {
     let verdict = |pod: &str, request: &str, status: u16, ends_at_once: bool| {
         let mut requests = Requests::with_cut_watch();
         requests.send(1.0, "peer", "watch pods", 200);
-        let id = requests.send(HIT + 1.0, pod, request, status).id;
-        let end = record(HIT + 1.1, Event::ClientWatchEnded { id, by: EndedBy::Server });
+        let id = requests.send(FIRST_MATCH + 1.0, pod, request, status).id;
+        let end = record(FIRST_MATCH + 1.1, Event::ClientWatchEnded { id, by: EndedBy::Server });
         requests.0.extend(ends_at_once.then_some(end));
         requests.judged(CUT, RETURN).verdict
     };
@@ -174,7 +177,7 @@ fn a_rule_without_a_match_or_a_lost_relay_gives_no_verdict() {
     assert_eq!(missed.verdict, Verdict::Inconclusive);
     assert!(missed.reasons[0].contains("the requests were get nodes"), "{:?}", missed.reasons);
     let mut unseen = Requests::with_cut_watch();
-    unseen.0.push(record(HIT + 1.0, Event::RelayLost { node: "w1".into() }));
+    unseen.0.push(record(FIRST_MATCH + 1.0, Event::RelayLost { node: "w1".into() }));
     assert_eq!(unseen.judged(CUT, RETURN).verdict, Verdict::Inconclusive);
 }
 
@@ -183,9 +186,9 @@ fn a_storm_is_one_failed_request_that_is_repeated_too_often() {
     let verdict = |request: fn(u32) -> String, period: f64| {
         let mut requests = Requests::default();
         for n in 0..80 {
-            let seconds = HIT + f64::from(n) * period;
-            let refused = requests.send(seconds, "a", &request(n), 500);
-            requests.hit(seconds, refused);
+            let seconds = FIRST_MATCH + f64::from(n) * period;
+            let rejected = requests.send(seconds, "a", &request(n), 500);
+            requests.rule_match(seconds, rejected);
         }
         requests
             .judged("requests: {of: {namespace: db}, answer: 500, for: 16s}", "noRetryStorm: {max: 10/s}")
@@ -251,7 +254,7 @@ fn a_rule_that_cannot_work_is_rejected_with_its_field() {
 fn a_leader_that_the_proxy_has_delayed_is_no_steady_state() {
     let judged = |client: &str, stops: f64| {
         let lines = format!("  clients: [{client}]\n  assertions:\n    - sameHolder: kube-scheduler");
-        let scenario = kill(&lines).answering("lease/kube-scheduler", move |_, n, t| {
+        let scenario = kill(&lines).responding("lease/kube-scheduler", move |_, n, t| {
             let renewed = if (stops..FAULT).contains(&t) { "long ago".to_owned() } else { n.to_string() };
             Ok(Observed::Lease { holder: "cp1_a".into(), renewed })
         });
@@ -268,8 +271,8 @@ fn a_leader_that_the_proxy_has_delayed_is_no_steady_state() {
 fn a_rule_for_the_holder_shows_who_has_held_the_lock() {
     let verdict = |of: &str| {
         let mut requests = Requests::default();
-        let refused = requests.send(HIT, "a", "update configmaps lock", 500);
-        requests.hit(HIT, refused);
+        let rejected = requests.send(FIRST_MATCH, "a", "update configmaps lock", 500);
+        requests.rule_match(FIRST_MATCH, rejected);
         requests.send(25.0, "b", "update configmaps lock", 200);
         requests.send(26.0, "a", "patch pods x", 200);
         let step = format!("requests: {{of: {{{of}}}, answer: 500, for: 16s}}");
@@ -302,10 +305,10 @@ fn creations_of_different_objects_are_no_retries() {
     let verdict = |objects: u32| {
         let mut requests = Requests::default();
         for number in 0..80 {
-            let seconds = HIT + f64::from(number) * 0.05;
-            let refused = requests.send(seconds, "a", "create pods", 500);
+            let seconds = FIRST_MATCH + f64::from(number) * 0.05;
+            let rejected = requests.send(seconds, "a", "create pods", 500);
             requests.last().new_object = Some(number % objects);
-            requests.hit(seconds, refused);
+            requests.rule_match(seconds, rejected);
         }
         requests
             .judged("requests: {of: {namespace: db}, answer: 500, for: 16s}", "noRetryStorm: {max: 10/s}")

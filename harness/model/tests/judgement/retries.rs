@@ -47,12 +47,12 @@ fn lost_samples_or_an_ineffective_fault_invalidate_the_attempt() {
     let lost = |n: u64, t: f64| t > 20.0 && n.is_multiple_of(4);
     let few = kill(&asserted("gap: {of: api/write/cp2/reused, max: 5s}"));
     let few = few.fails("api/write/cp2", FailureClass::Observer, lost);
-    let blunt = Scenario { effective: false, ..gap("5s", 1.0) };
-    let restless = gap("5s", 1.0).answering("etcd/status", |stream, n, t| {
+    let ineffective = Scenario { effective: false, ..gap("5s", 1.0) };
+    let unsteady = gap("5s", 1.0).responding("etcd/status", |stream, n, t| {
         Ok(status(stream, Some(if t < 5.0 { "cp1" } else { "cp2" }), 2, n))
     });
     for (scenario, why) in
-        [(few, "recoup could not measure"), (blunt, "no effect"), (restless, "leader changed")]
+        [(few, "recoup could not measure"), (ineffective, "no effect"), (unsteady, "leader changed")]
     {
         let judged = inconclusive(&scenario);
         assert!(judged.spoiled(), "{:?} {:?}", judged.reasons, judged.findings);
@@ -64,7 +64,7 @@ fn lost_samples_or_an_ineffective_fault_invalidate_the_attempt() {
 #[test]
 fn a_node_that_joins_or_leaves_invalidates_the_experiment() {
     // The removal of the node may have caused the outage.
-    let changed = gap("5s", 20.0).answering("nodes", |_, _, t| match nodes(&[]) {
+    let changed = gap("5s", 20.0).responding("nodes", |_, _, t| match nodes(&[]) {
         Observed::Nodes(mut list) if t > 20.0 => {
             list[4].name = "w3".into();
             Ok(Observed::Nodes(list))
@@ -84,7 +84,7 @@ fn a_node_that_joins_or_leaves_invalidates_the_experiment() {
 fn a_node_that_a_vendor_operation_loses_invalidates_the_experiment() {
     let gap = asserted("gap: {of: api/write/lb/reused, max: 5s}");
     let fewer = Scenario::new("operation: {name: roll}", &gap, "provider");
-    let fewer = fewer.answering("nodes", |_, _, t| match nodes(&[]) {
+    let fewer = fewer.responding("nodes", |_, _, t| match nodes(&[]) {
         Observed::Nodes(list) if t > 20.0 => Ok(Observed::Nodes(list[..4].to_vec())),
         all => Ok(all),
     });
@@ -95,7 +95,7 @@ fn a_node_that_a_vendor_operation_loses_invalidates_the_experiment() {
 #[test]
 fn a_node_that_somebody_drains_invalidates_the_experiment() {
     for taint in ["node.kubernetes.io/unschedulable", "ToBeDeletedByClusterAutoscaler"] {
-        let drained = gap("5s", 20.0).answering("nodes", move |_, _, t| match nodes(&[]) {
+        let drained = gap("5s", 20.0).responding("nodes", move |_, _, t| match nodes(&[]) {
             Observed::Nodes(mut list) if t > 20.0 => {
                 list[4].taints.push(format!("{taint}:NoSchedule"));
                 Ok(Observed::Nodes(list))
@@ -121,22 +121,26 @@ fn a_finding_is_kept_in_an_invalid_attempt() {
 /// cause is unknown.
 #[test]
 fn an_outage_over_budget_is_not_retried_after_a_steady_baseline() {
-    let blunt = inconclusive(&Scenario { effective: false, ..gap("5s", 20.0) });
-    assert!(!blunt.spoiled());
-    assert!(blunt.reasons[1].starts_with("besides, gap api/write/cp2/reused: "), "{:?}", blunt.reasons);
+    let ineffective = inconclusive(&Scenario { effective: false, ..gap("5s", 20.0) });
+    assert!(!ineffective.spoiled());
+    assert!(
+        ineffective.reasons[1].starts_with("besides, gap api/write/cp2/reused: "),
+        "{:?}",
+        ineffective.reasons
+    );
     let leaders = |stream: &Stream, n, t| Ok(status(stream, Some(if t < 5.0 { "cp1" } else { "cp2" }), 2, n));
-    let restless = inconclusive(&gap("5s", 20.0).answering("etcd/status", leaders));
-    assert!(restless.spoiled());
+    let unsteady = inconclusive(&gap("5s", 20.0).responding("etcd/status", leaders));
+    assert!(unsteady.spoiled());
 }
 
 /// A retry reports the measurements of the invalid attempt before it.
 #[test]
 fn unmet_assertions_of_an_invalid_attempt_are_kept() {
     let milestone = kill(&within("{stable: api/write/cp2/reused}", "6s"));
-    let blunt = milestone.down("api/write/cp2", FAULT + 1.0, FAULT + 21.0);
-    let blunt = inconclusive(&Scenario { effective: false, ..blunt });
-    let seen = blunt.seen();
-    assert!(blunt.spoiled() && seen.len() == 1 && seen[0].contains("the budget is 6 s"), "{seen:?}");
+    let ineffective = milestone.down("api/write/cp2", FAULT + 1.0, FAULT + 21.0);
+    let ineffective = inconclusive(&Scenario { effective: false, ..ineffective });
+    let seen = ineffective.seen();
+    assert!(ineffective.spoiled() && seen.len() == 1 && seen[0].contains("the budget is 6 s"), "{seen:?}");
 }
 
 /// Results from older versions have no causes, and must not be mistaken for invalid attempts.

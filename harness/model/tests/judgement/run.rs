@@ -108,9 +108,9 @@ fn unknown_formats_and_invalid_records_are_rejected() {
     let other = RecordError::Format { found: FORMAT + 1, recoup: "0.1.0".into() };
     assert_eq!(run_result(&[start(FORMAT + 1)]), Err(other));
     assert_eq!(run_result(&run(ProviderKind::Kind)[1..]), Err(RecordError::NoStart));
-    let mut homeless = run(ProviderKind::Kind);
-    homeless.remove(1);
-    assert_eq!(run_result(&homeless), Err(RecordError::NoCluster("a/b".into())));
+    let mut without_cluster = run(ProviderKind::Kind);
+    without_cluster.remove(1);
+    assert_eq!(run_result(&without_cluster), Err(RecordError::NoCluster("a/b".into())));
 }
 
 /// A run with one repetition for each cluster identity.
@@ -156,7 +156,7 @@ fn repetitions_of_two_clusters_are_not_pooled_in_one_statistic() {
     let [outage] = &found.outages[..] else { panic!("{:?}", found.outages) };
     assert_eq!((outage.name.as_str(), outage.measured), ("gap api/write/lb/reused", 4));
     // A repetition that did not run belongs to no cluster.
-    assert_eq!(found.left_out, [7]);
+    assert_eq!(found.omitted, [7]);
 }
 
 #[test]

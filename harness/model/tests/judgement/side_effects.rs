@@ -8,7 +8,7 @@ use recoup_model::{
     cluster::observation::{ContainerState, Observed},
     plan::from_suite::load,
     record::event::{Event, Stage},
-    result::{Bystander, Cause, Change, ExperimentResult, Verdict},
+    result::{Cause, Change, ExperimentResult, SideEffect, Verdict},
     suite::Side,
 };
 
@@ -18,7 +18,7 @@ fn expects(entry: &str) -> String {
     format!("{EXPECTS_NOTHING}\n  expects:\n    - {entry}")
 }
 
-fn only(judged: &ExperimentResult) -> &Bystander {
+fn only(judged: &ExperimentResult) -> &SideEffect {
     let [one] = &judged.bystanders[..] else { panic!("{:?}", judged.bystanders) };
     one
 }
@@ -47,7 +47,7 @@ fn assert_reported(
 }
 
 fn not_ready(lines: &str, node: &'static str) -> Scenario {
-    kill(lines).answering("nodes", move |_, _, t| {
+    kill(lines).responding("nodes", move |_, _, t| {
         let down = [node];
         let lost = (FAULT + 20.0..FAULT + 40.0).contains(&t);
         Ok(nodes(if lost { &down } else { &[] }))
@@ -77,11 +77,11 @@ fn a_thawed_controller_manager_may_briefly_mark_nodes_as_not_ready() {
     let of = |holder: &'static str, from: f64, length: f64| {
         let step = "signal: {process: kube-controller-manager, on: {node: cp1}, signal: STOP, for: 30s}";
         let scenario = Scenario { undo: Some(FAULT + 30.0), ..Scenario::new(step, EXPECTS_NOTHING, "cp1") };
-        let scenario = scenario.answering("lease/kube-controller-manager", move |_, n, t| {
+        let scenario = scenario.responding("lease/kube-controller-manager", move |_, n, t| {
             let holder = if t < FAULT + 15.0 { holder } else { "cp2_b" };
             Ok(Observed::Lease { holder: holder.into(), renewed: n.to_string() })
         });
-        let scenario = scenario.answering("nodes", move |_, _, t| {
+        let scenario = scenario.responding("nodes", move |_, _, t| {
             Ok(nodes(if (from..from + length).contains(&t) { &["w2"] } else { &[] }))
         });
         let judged = scenario.expecting(EXPECTS_NOTHING).judged();
@@ -108,17 +108,17 @@ fn the_node_whose_own_control_plane_is_targeted_is_not_a_side_effect() {
 fn a_lease_that_moves_though_its_holder_was_not_targeted_is_reported() {
     let moves = |lines: &str| kill(lines).leads(|t| if t < FAULT + 15.0 { "cp1_a" } else { "cp2_b" });
     assert_reported(moves, Change::LeaseMoves, Side::Target, "leaseMoves: target", "leaseMoves: others");
-    let mut hit = moves(EXPECTS_NOTHING);
+    let mut targeted = moves(EXPECTS_NOTHING);
     let step = "signal: {process: kube-scheduler, on: {leaseHolder: kube-scheduler}, signal: KILL}";
-    hit.plan.steps = plan(step, EXPECTS_NOTHING).steps;
-    assert_eq!(hit.judged().bystanders, [], "the fault targeted the holder");
+    targeted.plan.steps = plan(step, EXPECTS_NOTHING).steps;
+    assert_eq!(targeted.judged().bystanders, [], "the fault targeted the holder");
 }
 
 /// A hanging request returned the new holder, after a later request had still returned the old one.
 #[test]
 fn a_lease_that_moved_once_is_reported_once() {
     let hung = |t: f64| (FAULT + 15.0..FAULT + 15.2).contains(&t);
-    let scenario = kill(EXPECTS_NOTHING).answering("lease/kube-scheduler", move |_, n, t| {
+    let scenario = kill(EXPECTS_NOTHING).responding("lease/kube-scheduler", move |_, n, t| {
         let holder = if hung(t) || t >= FAULT + 15.6 { "cp2_b" } else { "cp1_a" };
         Ok(Observed::Lease { holder: holder.into(), renewed: n.to_string() })
     });
@@ -128,7 +128,7 @@ fn a_lease_that_moved_once_is_reported_once() {
 }
 
 fn elected(scenario: Scenario) -> Scenario {
-    scenario.answering("etcd/status", |stream, n, t| {
+    scenario.responding("etcd/status", |stream, n, t| {
         // One member is late with the new term.
         let elected = if stream.name.ends_with("cp2") { FAULT + 5.3 } else { FAULT + 5.0 };
         let (leader, term) = if t < elected { ("cp1", 2) } else { ("cp3", 3) };
@@ -157,7 +157,7 @@ fn control_plane_changes_during_a_vendor_operation_are_expected() {
     let promised = load("operation.yaml", suite).unwrap_or_else(|error| panic!("{error}")).remove(0);
     let verdict = |node: &'static str| {
         let scenario = elected(Scenario::new("operation: {name: roll}", EXPECTS_NOTHING, "provider"));
-        let mut scenario = scenario.answering("nodes", move |_, _, t| {
+        let mut scenario = scenario.responding("nodes", move |_, _, t| {
             let down = [node];
             let restarts = (FAULT + 20.0..FAULT + 40.0).contains(&t);
             Ok(nodes(if restarts { &down } else { &[] }))
@@ -174,7 +174,7 @@ fn control_plane_changes_during_a_vendor_operation_are_expected() {
 /// may succeed.
 #[test]
 fn a_node_that_is_removed_is_no_finding() {
-    let scenario = kill(EXPECTS_NOTHING).answering("nodes", |_, _, t| {
+    let scenario = kill(EXPECTS_NOTHING).responding("nodes", |_, _, t| {
         let Observed::Nodes(mut all) = nodes(if t > FAULT + 20.0 { &["w2"] } else { &[] }) else {
             panic!("no nodes")
         };
@@ -218,7 +218,7 @@ fn a_container_that_is_restarted_elsewhere_is_reported() {
     let earlier = scenario(EXPECTS_NOTHING).and(FAULT - 0.5, again).judged();
     assert_eq!(earlier.bystanders, [], "they restarted before the fault");
     let restarted = |lines: &str| {
-        kill(lines).answering("pods", |_, _, t| {
+        kill(lines).responding("pods", |_, _, t| {
             let mut pods = [pod("p1", "w1"), pod("p2", "w2")];
             pods[1].restarts = u32::from(t > FAULT + 3.0);
             Ok(Observed::Pods(pods.into()))
@@ -293,10 +293,10 @@ fn an_election_belongs_to_a_step_that_declares_replaced_members() {
 
 #[test]
 fn a_lease_is_lost_by_design_only_if_the_fault_took_its_holders_api_server_for_long_enough() {
-    let verdict = |process: &str, hit: &str, silent: f64| {
-        let step = format!("signal: {{process: {process}, on: {{node: {hit}}}, signal: KILL}}");
+    let verdict = |process: &str, targeted: &str, silent: f64| {
+        let step = format!("signal: {{process: {process}, on: {{node: {targeted}}}, signal: KILL}}");
         let scenario =
-            Scenario::new(&step, EXPECTS_NOTHING, hit).down("api/write/cp1", FAULT, FAULT + silent);
+            Scenario::new(&step, EXPECTS_NOTHING, targeted).down("api/write/cp1", FAULT, FAULT + silent);
         let scenario = scenario.leads(|t| if t < FAULT + 15.0 { "cp1_a" } else { "cp2_b" });
         only(&scenario.expecting(EXPECTS_NOTHING).judged()).verdict
     };

@@ -14,7 +14,7 @@ use super::common::{FAULT, Scenario, cluster, record};
 
 /// An event between two writes.
 #[derive(Clone, Copy, Debug)]
-enum Happens {
+enum WatchAction {
     Nothing,
     /// The watch closes, and reopens before the next write.
     Closes,
@@ -27,23 +27,23 @@ enum Happens {
     Bookmark,
 }
 
-fn happens() -> impl Strategy<Value = Happens> {
+fn watch_actions() -> impl Strategy<Value = WatchAction> {
     prop_oneof![
-        4 => Just(Happens::Nothing),
-        1 => Just(Happens::Closes),
-        1 => (1..8_usize).prop_map(Happens::Lags),
-        1 => (0..8_usize).prop_map(Happens::Expires),
-        2 => Just(Happens::Flushes),
-        1 => Just(Happens::Bookmark),
+        4 => Just(WatchAction::Nothing),
+        1 => Just(WatchAction::Closes),
+        1 => (1..8_usize).prop_map(WatchAction::Lags),
+        1 => (0..8_usize).prop_map(WatchAction::Expires),
+        2 => Just(WatchAction::Flushes),
+        1 => Just(WatchAction::Bookmark),
     ]
 }
 
 const WRITES: usize = 80;
 
-static STORY: LazyLock<(Vec<Record>, recoup_model::plan::ResolvedPlan)> = LazyLock::new(|| {
+static SCENARIO: LazyLock<(Vec<Record>, recoup_model::plan::ResolvedPlan)> = LazyLock::new(|| {
     let lines = "  assertions:\n    - gap: {of: workload/pod/*, max: 5s}\n  probes: {workload: {period: 1s}}";
     let step = "signal: {process: kube-scheduler, on: controlPlane, signal: KILL}";
-    let mut scenario = Scenario::new(step, lines, "cp1").answering("api/write/lb", |_, n, _| {
+    let mut scenario = Scenario::new(step, lines, "cp1").responding("api/write/lb", |_, n, _| {
         // Other clients write too: the probe's writes are every third revision.
         let revision = (n < WRITES as u64).then_some(100 + 3 * n);
         Ok(Observed::Acknowledged { number: n, revision })
@@ -54,7 +54,7 @@ static STORY: LazyLock<(Vec<Record>, recoup_model::plan::ResolvedPlan)> = LazyLo
 
 /// Returns a correct watcher's events, the revisions it received by watching, and those of them that a list would also
 /// have returned.
-fn follow(course: &[Happens]) -> (Vec<WatchEvent>, Vec<u64>, Vec<u64>) {
+fn follow(course: &[WatchAction]) -> (Vec<WatchEvent>, Vec<u64>, Vec<u64>) {
     let mut news = vec![WatchEvent::Listed { revision: 99 }, WatchEvent::Opened { after: 99 }];
     let (mut pending, mut unseen, mut announced): (Vec<u64>, Vec<u64>, Vec<u64>) = Default::default();
     let mut known = 99;
@@ -92,21 +92,21 @@ fn follow(course: &[Happens]) -> (Vec<WatchEvent>, Vec<u64>, Vec<u64>) {
         pending.push(revision);
         announced.push(revision);
         known = revision;
-        let (leaves, gone) = match course.get(n).copied().unwrap_or(Happens::Nothing) {
-            Happens::Nothing => continue,
-            Happens::Flushes => {
+        let (leaves, gone) = match course.get(n).copied().unwrap_or(WatchAction::Nothing) {
+            WatchAction::Nothing => continue,
+            WatchAction::Flushes => {
                 flush(&mut pending, &mut news);
                 continue;
             }
-            Happens::Bookmark => {
+            WatchAction::Bookmark => {
                 flush(&mut pending, &mut news);
                 known = revision + 1;
                 news.push(WatchEvent::Bookmark { revision: known });
                 continue;
             }
-            Happens::Closes => (0, false),
-            Happens::Lags(writes) => (writes, false),
-            Happens::Expires(writes) => (writes, true),
+            WatchAction::Closes => (0, false),
+            WatchAction::Lags(writes) => (writes, false),
+            WatchAction::Expires(writes) => (writes, true),
         };
         flush(&mut pending, &mut news);
         news.push(WatchEvent::Closed { failure: None });
@@ -121,7 +121,7 @@ fn follow(course: &[Happens]) -> (Vec<WatchEvent>, Vec<u64>, Vec<u64>) {
 }
 
 fn judged(news: Vec<WatchEvent>) -> (Verdict, String) {
-    let (records, plan) = &*STORY;
+    let (records, plan) = &*SCENARIO;
     let mut records = records.clone();
     for (n, news) in (0_u32..).zip(news) {
         records.push(record(1.0 + f64::from(n) / 1000.0, Event::Watched { through: "api/lb".into(), news }));
@@ -151,7 +151,7 @@ proptest! {
 
     #[test]
     fn a_correct_watcher_passes_and_a_wrong_one_fails(
-        course in prop::collection::vec(happens(), WRITES),
+        course in prop::collection::vec(watch_actions(), WRITES),
         which in any::<Index>(),
         dropped in any::<bool>(),
     ) {
@@ -159,8 +159,8 @@ proptest! {
         let last = announced[announced.len() - 1];
         let (verdict, detail) = judged(news.clone());
         // A watcher disconnected at the end missed the last writes, so it cannot be verified.
-        let whole = last == 100 + 3 * (WRITES as u64 - 1);
-        prop_assert_eq!(verdict, if whole { Verdict::Pass } else { Verdict::Inconclusive }, "{}: {:?}", detail, news);
+        let complete = last == 100 + 3 * (WRITES as u64 - 1);
+        prop_assert_eq!(verdict, if complete { Verdict::Pass } else { Verdict::Inconclusive }, "{}: {:?}", detail, news);
 
         let revision = announced[which.index(announced.len())];
         // A dropped revision is undetectable if it is the last (it may be late) or a later list returns it.
@@ -176,8 +176,8 @@ proptest! {
             change(&mut news, revision, |revisions, n| revisions.insert(n, revision));
             let (verdict, detail) = judged(news.clone());
             prop_assert_eq!(verdict, Verdict::Fail, "{}: {:?}", detail, news);
-            let wanted = format!("delivered twice: revision {revision}");
-            prop_assert!(detail.contains(&wanted), "{}", detail);
+            let expected = format!("delivered twice: revision {revision}");
+            prop_assert!(detail.contains(&expected), "{}", detail);
         }
     }
 }

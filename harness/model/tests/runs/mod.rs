@@ -97,8 +97,8 @@ fn samples(rows: &Rows, period: i64) -> Vec<Record> {
                 }
                 rest = after;
             }
-            let answer = observed.filter(|_| failure.is_none());
-            let observed = answer.map(|n| rows.observed[usize::try_from(n).unwrap()].clone());
+            let response = observed.filter(|_| failure.is_none());
+            let observed = response.map(|n| rows.observed[usize::try_from(n).unwrap()].clone());
             let at = |units: u64| Offset(units * rows.step);
             let (due, sent, done) = (at(due), at(due + late), at((due + took).max(due + late)));
             let sample = Sample { stream: rows.stream, due, sent, done, observed, failure };

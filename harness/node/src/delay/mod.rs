@@ -79,7 +79,7 @@ fn bind_queue(mut socket: &File) -> io::Result<u16> {
         let code = loop {
             // The kernel queues its acknowledgement before the write returns.
             let length = socket.read(&mut buffer)?;
-            if let Some(Message::Answer(code)) = netlink::decode(&buffer[..length]).first() {
+            if let Some(Message::Response(code)) = netlink::decode(&buffer[..length]).first() {
                 break *code;
             }
         };

@@ -40,7 +40,7 @@ pub enum Message {
     /// A packet that needs a verdict. `length` is in bytes and includes the network layer header.
     Packet { id: u32, length: u32 },
     /// The result of a request: 0, or an error number.
-    Answer(i32),
+    Response(i32),
 }
 
 /// Encodes a request to bind a queue to this socket. The kernel acknowledges the request.
@@ -94,8 +94,9 @@ pub fn decode(mut bytes: &[u8]) -> Vec<Message> {
         let Some(body) = bytes.get(HEADER..length) else { break };
         match kind {
             MSG_ERROR => {
-                messages
-                    .extend(read_u32(body, 0).map(|code| Message::Answer(code.cast_signed().wrapping_neg())));
+                messages.extend(
+                    read_u32(body, 0).map(|code| Message::Response(code.cast_signed().wrapping_neg())),
+                );
             }
             MSG_PACKET => messages.extend(body.get(FAMILY..).and_then(decode_packet)),
             _ => {}
@@ -108,7 +109,7 @@ pub fn decode(mut bytes: &[u8]) -> Vec<Message> {
 fn decode_packet(mut attributes: &[u8]) -> Option<Message> {
     let mut id = None;
     let mut copied = 0;
-    let mut whole = None;
+    let mut full_length = None;
     while let (Some(length), Some(kind)) = (read_u16(attributes, 0), read_u16(attributes, 2)) {
         let length = usize::from(length);
         let value = attributes.get(ALIGN..length)?;
@@ -116,13 +117,13 @@ fn decode_packet(mut attributes: &[u8]) -> Option<Message> {
         // The two upper bits are flags.
         match kind & 0x3fff {
             PACKET_HDR => id = number(),
-            CAP_LEN => whole = number(),
+            CAP_LEN => full_length = number(),
             PAYLOAD => copied = u32::try_from(value.len()).unwrap_or(u32::MAX),
             _ => {}
         }
         attributes = attributes.get(length.next_multiple_of(ALIGN)..).unwrap_or_default();
     }
-    Some(Message::Packet { id: id?, length: whole.unwrap_or(copied) })
+    Some(Message::Packet { id: id?, length: full_length.unwrap_or(copied) })
 }
 
 fn read_u32(bytes: &[u8], at: usize) -> Option<u32> {
@@ -159,12 +160,12 @@ mod tests {
         assert_eq!(decode(&short), [Message::Packet { id: 9, length: 1 }], "the entire packet was copied");
         assert_eq!(decode(&packet(&[])), [], "a packet without an ID");
 
-        let mut answer = [36_u32.to_ne_bytes(), [0; 4], [0; 4], [0; 4], (-16_i32).to_ne_bytes()].concat();
-        answer[4..6].copy_from_slice(&MSG_ERROR.to_ne_bytes());
-        answer.resize(36, 0);
-        let both = [answer, short].concat();
-        assert_eq!(decode(&both), [Message::Answer(16), Message::Packet { id: 9, length: 1 }]);
-        assert_eq!(decode(&both[..50]), [Message::Answer(16)]);
+        let mut response = [36_u32.to_ne_bytes(), [0; 4], [0; 4], [0; 4], (-16_i32).to_ne_bytes()].concat();
+        response[4..6].copy_from_slice(&MSG_ERROR.to_ne_bytes());
+        response.resize(36, 0);
+        let both = [response, short].concat();
+        assert_eq!(decode(&both), [Message::Response(16), Message::Packet { id: 9, length: 1 }]);
+        assert_eq!(decode(&both[..50]), [Message::Response(16)]);
         assert_eq!(decode(&[0; 32]), [], "a length of zero stops decoding");
     }
 }

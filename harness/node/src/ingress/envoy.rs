@@ -5,9 +5,9 @@ use std::net::SocketAddr;
 use recoup_node::INGRESS_FOLDER;
 use serde_json::{Value, json};
 
-use super::{PROXY_TIMEOUT_SECONDS, ProxyKind, Routes};
+use super::{PROXY_TIMEOUT_SECONDS, ProxyType, Routes};
 
-pub(super) const PROXY: ProxyKind = ProxyKind {
+pub(super) const PROXY: ProxyType = ProxyType {
     program: "envoy",
     arguments: &["-c", "envoy.json", "--concurrency", "1", "--disable-hot-restart"],
     files,

@@ -3,7 +3,7 @@
 
 use std::{fmt::Write as _, net::SocketAddr};
 
-use super::{PROXY_TIMEOUT_SECONDS, ProxyKind, Routes};
+use super::{PROXY_TIMEOUT_SECONDS, ProxyType, Routes};
 
 /// The start of the configuration. Without `no strict-limits`, HAProxy does not start if the open file limit
 /// is too low for `maxconn`.
@@ -19,7 +19,7 @@ defaults
 /// The settings for `retry` mode: a request that times out is sent up to three times.
 const RETRIES: &str = "  retries 2\n  retry-on conn-failure response-timeout\n";
 
-pub(super) const PROXY: ProxyKind = ProxyKind {
+pub(super) const PROXY: ProxyType = ProxyType {
     program: "haproxy",
     arguments: &["-W", "-db", "-f", "haproxy.cfg"],
     files,

@@ -43,7 +43,7 @@ type Backends = BTreeMap<String, (String, u16)>;
 type Routes = BTreeMap<String, SocketAddr>;
 
 /// The settings that depend on the proxy.
-struct ProxyKind {
+struct ProxyType {
     program: &'static str,
     /// The proxy's arguments. Paths are relative to [`INGRESS_FOLDER`].
     arguments: &'static [&'static str],
@@ -55,7 +55,7 @@ struct ProxyKind {
     needs_signal: bool,
 }
 
-static PROXIES: [ProxyKind; 2] = [haproxy::PROXY, envoy::PROXY];
+static PROXIES: [ProxyType; 2] = [haproxy::PROXY, envoy::PROXY];
 
 /// Serves Ingresses forever. `mode` determines how changes are applied:
 ///
@@ -184,7 +184,7 @@ fn resolve(backends: &Backends, services: &Value) -> Routes {
 
 /// The proxy of this image.
 struct Proxy {
-    kind: &'static ProxyKind,
+    kind: &'static ProxyType,
     program: PathBuf,
     address: SocketAddr,
     running: Option<Child>,
@@ -277,8 +277,9 @@ mod tests {
             json!({ "metadata": metadata, "spec": { "clusterIP": ip } })
         };
         let services = json!({ "items": [service("one", "10.96.0.7"), service("headless", "None")] });
-        let wanted = ["one", "headless", "missing"].map(|name| backends(&ingress(INGRESS_CLASS, name, name)));
-        let routes = resolve(&wanted.into_iter().flatten().collect(), &services);
+        let desired =
+            ["one", "headless", "missing"].map(|name| backends(&ingress(INGRESS_CLASS, name, name)));
+        let routes = resolve(&desired.into_iter().flatten().collect(), &services);
         assert_eq!(routes, Routes::from([("one".to_owned(), ([10, 96, 0, 7], 8080).into())]));
     }
 }

@@ -36,7 +36,7 @@ pub fn read(node: &Node, query: &AuditQuery) -> Result<AuditLines> {
             }
         }
     }
-    let oldest = match files.first().filter(|_| files.len() > query.kept) {
+    let oldest = match files.first().filter(|_| files.len() > query.max_backups) {
         Some(first) => read_lines(first)?.next().transpose()?,
         None => None,
     };
@@ -65,26 +65,26 @@ mod tests {
     use recoup_action::time::Span;
 
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     #[test]
     fn recent_lines_of_components_are_found_in_all_files() {
-        let lab = Lab::new();
+        let fake = FakeNode::new();
         let now = now();
         let entry = |agent: &str, seconds| {
-            let time = lab.node.format_time(now - Duration::from_secs(seconds), TIME).unwrap();
+            let time = fake.node.format_time(now - Duration::from_secs(seconds), TIME).unwrap();
             format!(r#"{{"userAgent":"{agent}/v1","requestReceivedTimestamp":"{time}.250000Z"}}"#) + "\n"
         };
-        let read = |kept| {
-            let query = AuditQuery { folder: "/audit".into(), last: Span::seconds(60), kept };
-            read(&lab.node, &query)
+        let read = |max_backups| {
+            let query = AuditQuery { folder: "/audit".into(), last: Span::seconds(60), max_backups };
+            read(&fake.node, &query)
         };
         assert!(read(2).is_err(), "there is no such folder");
-        fs::create_dir(lab.node.path("/audit")).unwrap();
+        fs::create_dir(fake.node.path("/audit")).unwrap();
         assert_eq!(read(2).unwrap().lines, [""; 0], "an API server without lines has no file");
         let old = entry("kube-scheduler", 90) + &entry("kube-controller-manager", 50);
-        lab.write("/audit/audit-2026-11-21T16-00-00.000.log", &old);
-        lab.write("/audit/audit.log", &(entry("kubectl", 10) + &entry("kube-scheduler", 5)));
+        fake.write("/audit/audit-2026-11-21T16-00-00.000.log", &old);
+        fake.write("/audit/audit.log", &(entry("kubectl", 10) + &entry("kube-scheduler", 5)));
         let found = read(2).unwrap();
         assert_eq!(found.oldest, None, "no file has been dropped");
         assert!(u128::try_from(found.began).unwrap() >= now.as_micros() && found.ended >= found.began);

@@ -148,28 +148,33 @@ fn is_gone(node: &Node, process: Process, watched: &mut Vec<ProcessId>, none_lef
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     /// Allows for clock resolution and CPU contention. On an idle host, a change is detected within 40 ms.
     const TOLERANCE: Duration = Duration::from_millis(1500);
 
-    fn wait(lab: &Lab, change: ProcessChange, millis: u64, closed: &Receiver<()>) -> Result<ActionReport> {
+    fn wait(
+        fake: &FakeNode,
+        change: ProcessChange,
+        millis: u64,
+        closed: &Receiver<()>,
+    ) -> Result<ActionReport> {
         let wait = ProcessWait { process: Process::KubeScheduler, change, within: Span::millis(millis) };
-        wait_while_open(&lab.node, &wait, closed)
+        wait_while_open(&fake.node, &wait, closed)
     }
 
     #[test]
     fn the_reported_times_contain_the_moment_at_which_a_process_appears_or_ends() {
-        let (lab, (_open, closed)) = (Lab::new(), channel());
+        let (fake, (_open, closed)) = (FakeNode::new(), channel());
         let began = Instant::now();
         let (report, started, mut process) = thread::scope(|scope| {
             let starting = scope.spawn(|| {
                 thread::sleep(Duration::from_millis(700));
                 let before = began.elapsed();
-                let process = lab.start("kube-scheduler");
+                let process = fake.start("kube-scheduler");
                 ((before, began.elapsed()), process)
             });
-            let report = wait(&lab, ProcessChange::OtherThan(Vec::new()), 20_000, &closed).unwrap();
+            let report = wait(&fake, ProcessChange::OtherThan(Vec::new()), 20_000, &closed).unwrap();
             let (started, process) = starting.join().unwrap();
             (report, started, process)
         });
@@ -183,14 +188,14 @@ mod tests {
         let id = report.processes[0].id.clone();
         assert_eq!((id.pid, report.processes.len()), (process.0.id(), 1));
 
-        let known = wait(&lab, ProcessChange::OtherThan(vec![id.clone()]), 300, &closed).unwrap();
+        let known = wait(&fake, ProcessChange::OtherThan(vec![id.clone()]), 300, &closed).unwrap();
         assert!(
             !known.waited.unwrap().happened() && known.processes.len() == 1,
             "the process is known: {known:?}"
         );
         for change in [ProcessChange::Gone(vec![id]), ProcessChange::NoneLeft] {
             assert!(
-                !wait(&lab, change, 0, &closed).unwrap().waited.unwrap().happened(),
+                !wait(&fake, change, 0, &closed).unwrap().waited.unwrap().happened(),
                 "the process still exists"
             );
         }
@@ -200,7 +205,7 @@ mod tests {
                 process.0.kill().unwrap();
                 process.0.wait().unwrap();
             });
-            wait(&lab, ProcessChange::NoneLeft, 20_000, &closed).unwrap()
+            wait(&fake, ProcessChange::NoneLeft, 20_000, &closed).unwrap()
         });
         let waited = gone.waited.unwrap();
         assert!(waited.happened() && waited.missed_after.is_some() && gone.processes.is_empty(), "{gone:?}");
@@ -208,15 +213,15 @@ mod tests {
 
     /// A cancelled run must not leave a waiting process on the node.
     #[test]
-    fn a_wait_ends_when_nobody_waits_for_the_answer() {
-        let (lab, (open, closed)) = (Lab::new(), channel());
+    fn a_wait_ends_when_nobody_waits_for_the_response() {
+        let (fake, (open, closed)) = (FakeNode::new(), channel());
         let began = Instant::now();
         thread::scope(|scope| {
             scope.spawn(move || {
                 thread::sleep(Duration::from_millis(300));
                 drop(open);
             });
-            assert!(wait(&lab, ProcessChange::OtherThan(Vec::new()), 60_000, &closed).is_err());
+            assert!(wait(&fake, ProcessChange::OtherThan(Vec::new()), 60_000, &closed).is_err());
         });
         let took = began.elapsed();
         assert!(took >= Duration::from_millis(300) && took < Duration::from_secs(10), "{took:?}");

@@ -96,7 +96,7 @@ fn parse_conntrack(table: &str) -> Vec<ConntrackEntry> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     #[test]
     fn only_translated_flows_to_the_canary_port_are_reported() {
@@ -111,11 +111,11 @@ mod tests {
 
     #[test]
     fn the_undo_removes_every_file_and_is_idempotent() {
-        let lab = Lab::new();
-        prepare(&lab.node).unwrap();
-        set_static_pod(&lab.node, Some("{}")).unwrap();
-        assert_eq!(lab.node.text(STATIC_POD).unwrap(), "{}");
-        assert_eq!([(); 2].map(|()| remove(&lab.node).unwrap().changed), [true, false]);
-        assert!(!lab.node.path(DIRECTORY).exists() && !lab.node.path(STATIC_POD).exists());
+        let fake = FakeNode::new();
+        prepare(&fake.node).unwrap();
+        set_static_pod(&fake.node, Some("{}")).unwrap();
+        assert_eq!(fake.node.text(STATIC_POD).unwrap(), "{}");
+        assert_eq!([(); 2].map(|()| remove(&fake.node).unwrap().changed), [true, false]);
+        assert!(!fake.node.path(DIRECTORY).exists() && !fake.node.path(STATIC_POD).exists());
     }
 }

@@ -72,29 +72,29 @@ fn test_packet_filter(node: &Node) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     #[test]
     fn capabilities_depend_on_the_tools_and_files_of_the_node() {
-        let lab = Lab::new();
+        let fake = FakeNode::new();
         let install = |script| {
             for tool in ["systemctl", "iptables-save", "iptables-restore", "unshare"] {
-                lab.command(tool, script);
+                fake.command(tool, script);
             }
         };
         install("exit 1");
         assert_eq!(
-            find(&lab.node),
+            find(&fake.node),
             [Capability::StaticPods, Capability::EtcdAccess, Capability::Certificates],
             "a worker needs nothing"
         );
-        lab.write(&manifest(Process::Etcd), "");
-        lab.write(&manifest(Process::KubeApiserver), "");
-        assert_eq!(find(&lab.node), [Capability::StaticPods], "etcd's certificate is missing");
+        fake.write(&manifest(Process::Etcd), "");
+        fake.write(&manifest(Process::KubeApiserver), "");
+        assert_eq!(find(&fake.node), [Capability::StaticPods], "etcd's certificate is missing");
         install("true");
-        lab.write(KEY, "");
-        lab.write("/sys/fs/cgroup/cgroup.controllers", "");
-        lab.write("/etc/cni/net.d/10-kindnet.conflist", r#"{"ipam": {"type": "host-local"}}"#);
+        fake.write(KEY, "");
+        fake.write("/sys/fs/cgroup/cgroup.controllers", "");
+        fake.write("/etc/cni/net.d/10-kindnet.conflist", r#"{"ipam": {"type": "host-local"}}"#);
         let expected = [
             Capability::StaticPods,
             Capability::Systemd,
@@ -104,6 +104,6 @@ mod tests {
             Capability::SlowNetwork,
             Capability::PodAddresses,
         ];
-        assert_eq!(find(&lab.node), expected);
+        assert_eq!(find(&fake.node), expected);
     }
 }

@@ -104,8 +104,8 @@ pub fn check(node: &Node, process: Process) -> ActionReport {
     };
     let [ca, _] = authority(process);
     let options = ["--silent", "--show-error", "--noproxy", "*", "--max-time", "5", "--cacert", ca];
-    let answer = node.run("curl", &[options.as_slice(), &[url.as_str()]].concat());
-    let expired = answer.is_err_and(|error| error.full_message().contains("certificate has expired"));
+    let response = node.run("curl", &[options.as_slice(), &[url.as_str()]].concat());
+    let expired = response.is_err_and(|error| error.full_message().contains("certificate has expired"));
     ActionReport { expired: Some(expired), ..ActionReport::default() }
 }
 
@@ -173,8 +173,8 @@ fn element(der: &[u8]) -> Option<[&[u8]; 3]> {
     let long =
         || Some(der.get(2..2 + digits)?.iter().fold(0, |length, digit| length << 8 | usize::from(*digit)));
     let length = if digits == 0 { first } else { long()? };
-    let (whole, rest) = der.split_at_checked(2 + digits + length)?;
-    Some([whole, &whole[2 + digits..], rest])
+    let (complete, rest) = der.split_at_checked(2 + digits + length)?;
+    Some([complete, &complete[2 + digits..], rest])
 }
 
 fn encode(tag: u8, content: &[u8]) -> Vec<u8> {
@@ -188,20 +188,20 @@ mod tests {
     use std::os::unix::fs::{MetadataExt as _, PermissionsExt as _, symlink};
 
     use super::*;
-    use crate::node::{list, tests::Lab};
+    use crate::node::{list, tests::FakeNode};
 
     const RSA: &[&str] = &["-newkey", "rsa:2048"];
     const ECDSA: &[&str] = &["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"];
 
     /// Creates a fake control plane node with the component's CA and a certificate in each of `files`. `key`
     /// contains the key options for the host's openssl.
-    fn lab(key: &[&str], process: Process, files: &[&str]) -> Lab {
-        let lab = Lab::new();
-        lab.command("systemctl", r#"echo "$*" >> "$ROOT/calls""#);
-        let path = |file: &str| lab.write(file, "").display().to_string();
+    fn fake(key: &[&str], process: Process, files: &[&str]) -> FakeNode {
+        let fake = FakeNode::new();
+        fake.command("systemctl", r#"echo "$*" >> "$ROOT/calls""#);
+        let path = |file: &str| fake.write(file, "").display().to_string();
         let ([ca, ca_key], own_key) = (authority(process).map(path), path("own.key"));
         let request = |arguments: &[&str]| {
-            lab.node.run("openssl", &[&["req", "-x509", "-nodes"], key, arguments].concat()).unwrap();
+            fake.node.run("openssl", &[&["req", "-x509", "-nodes"], key, arguments].concat()).unwrap();
         };
         request(&["-subj", "/CN=kubernetes", "-keyout", &ca_key, "-out", &ca]);
         for file in files {
@@ -215,31 +215,31 @@ mod tests {
                 &format!("-out={}", path(file)),
             ]);
         }
-        lab
+        fake
     }
 
     /// Everything in a certificate except its dates and signature, and the result of its verification.
-    fn read(lab: &Lab, process: Process, path: &Path) -> (String, Result<String>) {
-        let [authority, _] = authority(process).map(|file| lab.node.path(file).display().to_string());
+    fn read(fake: &FakeNode, process: Process, path: &Path) -> (String, Result<String>) {
+        let [authority, _] = authority(process).map(|file| fake.node.path(file).display().to_string());
         let path = path.display().to_string();
         let options = ["x509", "-noout", "-text", "-certopt=no_validity,no_sigdump", "-in", &path];
-        let text = lab.node.run("openssl", &options).unwrap();
-        (text, lab.node.run("openssl", &["verify", "-CAfile", &authority, &path]))
+        let text = fake.node.run("openssl", &options).unwrap();
+        (text, fake.node.run("openssl", &["verify", "-CAfile", &authority, &path]))
     }
 
     #[test]
     fn only_the_dates_of_a_certificate_change_and_the_same_file_comes_back() {
         const SERVER: Process = Process::KubeApiserver;
-        let lab = lab(RSA, SERVER, &["/etc/kubernetes/pki/apiserver.crt"]);
-        let [path, original, _] = files(&lab.node, SERVER).unwrap().remove(0);
-        let before = read(&lab, SERVER, &path);
+        let fake = fake(RSA, SERVER, &["/etc/kubernetes/pki/apiserver.crt"]);
+        let [path, original, _] = files(&fake.node, SERVER).unwrap().remove(0);
+        let before = read(&fake, SERVER, &path);
         let inode = fs::metadata(&path).unwrap().ino();
         assert!(before.0.contains("DNS:kubernetes.default, IP Address:10.96.0.1") && before.1.is_ok());
         let names = || list(path.parent().unwrap()).len();
         let count = names();
         for _ in 0..2 {
-            assert!(expire(&lab.node, SERVER).unwrap().changed);
-            let (text, verified) = read(&lab, SERVER, &path);
+            assert!(expire(&fake.node, SERVER).unwrap().changed);
+            let (text, verified) = read(&fake, SERVER, &path);
             assert_eq!(text, before.0);
             // This is the first error that openssl finds, so the signature is good.
             assert!(
@@ -249,53 +249,55 @@ mod tests {
                     .contains("error 10 at 0 depth lookup: certificate has expired")
             );
         }
-        assert!(restore(&lab.node, SERVER).unwrap().changed && !restore(&lab.node, SERVER).unwrap().changed);
+        assert!(
+            restore(&fake.node, SERVER).unwrap().changed && !restore(&fake.node, SERVER).unwrap().changed
+        );
         assert_eq!((fs::metadata(&path).unwrap().ino(), names()), (inode, count));
         // Simulate an interruption before the certificate was replaced.
         fs::hard_link(&path, &original).unwrap();
-        restore(&lab.node, SERVER).unwrap();
+        restore(&fake.node, SERVER).unwrap();
         assert_eq!((fs::metadata(&path).unwrap().ino(), names()), (inode, count));
         // Simulate a certificate that another CA signed.
-        fs::copy(lab.node.path("own.key"), lab.node.path(authority(SERVER)[1])).unwrap();
-        assert!(expire(&lab.node, SERVER).is_err());
+        fs::copy(fake.node.path("own.key"), fake.node.path(authority(SERVER)[1])).unwrap();
+        assert!(expire(&fake.node, SERVER).is_err());
         assert_eq!(fs::metadata(&path).unwrap().ino(), inode);
     }
 
     #[test]
     fn both_certificates_of_etcd_are_replaced_and_signed_by_its_own_ca() {
         const FILES: [&str; 2] = ["/etc/kubernetes/pki/etcd/server.crt", "/etc/kubernetes/pki/etcd/peer.crt"];
-        let lab = lab(ECDSA, Process::Etcd, &FILES);
-        let verify = || FILES.map(|file| read(&lab, Process::Etcd, &lab.node.path(file)).1);
+        let fake = fake(ECDSA, Process::Etcd, &FILES);
+        let verify = || FILES.map(|file| read(&fake, Process::Etcd, &fake.node.path(file)).1);
         assert!(verify().iter().all(Result::is_ok));
-        expire(&lab.node, Process::Etcd).unwrap();
+        expire(&fake.node, Process::Etcd).unwrap();
         for verified in verify() {
             assert!(verified.unwrap_err().full_message().contains("certificate has expired"));
         }
-        assert!(restore(&lab.node, Process::Etcd).unwrap().changed);
+        assert!(restore(&fake.node, Process::Etcd).unwrap().changed);
         assert!(verify().iter().all(Result::is_ok));
     }
 
     #[test]
     fn the_private_key_and_the_link_of_a_kubelet_stay_as_they_are() {
         let file = "/var/lib/kubelet/pki/kubelet-client-2026.pem";
-        let lab = lab(ECDSA, Process::Kubelet, &[file]);
-        let [path, ..] = files(&lab.node, Process::Kubelet).unwrap().remove(0);
-        let pem = lab.node.text(file).unwrap() + &lab.node.text("own.key").unwrap();
-        fs::set_permissions(lab.write(file, &pem), fs::Permissions::from_mode(0o600)).unwrap();
+        let fake = fake(ECDSA, Process::Kubelet, &[file]);
+        let [path, ..] = files(&fake.node, Process::Kubelet).unwrap().remove(0);
+        let pem = fake.node.text(file).unwrap() + &fake.node.text("own.key").unwrap();
+        fs::set_permissions(fake.write(file, &pem), fs::Permissions::from_mode(0o600)).unwrap();
         symlink("kubelet-client-2026.pem", &path).unwrap();
-        let before = read(&lab, Process::Kubelet, &path);
+        let before = read(&fake, Process::Kubelet, &path);
         assert!(before.1.is_ok());
-        expire(&lab.node, Process::Kubelet).unwrap();
-        let after = read(&lab, Process::Kubelet, &path);
+        expire(&fake.node, Process::Kubelet).unwrap();
+        let after = read(&fake, Process::Kubelet, &path);
         assert!(
             after.0 == before.0 && after.1.unwrap_err().full_message().contains("certificate has expired")
         );
         assert!(fs::read_to_string(&path).unwrap().ends_with(pem.split_once(END).unwrap().1));
         assert_eq!(fs::metadata(&path).unwrap().mode() & 0o777, 0o600);
-        assert_eq!(lab.asked(), "", "the kubelet is not restarted yet");
-        assert!(restore(&lab.node, Process::Kubelet).unwrap().changed);
+        assert_eq!(fake.calls(), "", "the kubelet is not restarted yet");
+        assert!(restore(&fake.node, Process::Kubelet).unwrap().changed);
         assert_eq!(fs::read_link(&path).unwrap(), Path::new("kubelet-client-2026.pem"));
-        assert_eq!(lab.node.text(file).unwrap(), pem);
-        assert!(lab.asked().contains("restart kubelet.service"));
+        assert_eq!(fake.node.text(file).unwrap(), pem);
+        assert!(fake.calls().contains("restart kubelet.service"));
     }
 }

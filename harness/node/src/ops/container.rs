@@ -2,11 +2,11 @@
 //! the pod status.
 
 use recoup_action::action::{ActionReport, NodeAction, ProcessState, Signal};
-use recoup_node::Answer;
+use recoup_node::Response;
 
 use crate::{
     error::{Error, Result},
-    node::{Node, this_program, to_json},
+    node::{Node, agent_binary, to_json},
 };
 
 /// The minimum length of a container ID. Real IDs have 64 digits, and a short ID could match the cgroup paths
@@ -45,14 +45,14 @@ pub fn act_in(node: &Node, container: &str, action: &NodeAction) -> Result<Actio
         Some(process) => ("nsenter", format!("--net=/proc/{}/ns/net", process.id.pid)),
         None => ("unshare", "--net".to_owned()),
     };
-    let answer = node.run(enter, &[&network, &this_program()?, "act", &to_json(action)?])?;
-    Ok(crate::parse::<Answer>(&answer)?.report)
+    let response = node.run(enter, &[&network, &agent_binary()?, "act", &to_json(action)?])?;
+    Ok(crate::parse::<Response>(&response)?.report)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     #[test]
     fn a_short_id_matches_no_container() {
@@ -62,15 +62,15 @@ mod tests {
 
     #[test]
     fn the_undo_for_a_container_that_has_ended_stays_out_of_the_nodes_network() {
-        let lab = Lab::new();
-        let answer = to_json(&Answer {
+        let fake = FakeNode::new();
+        let response = to_json(&Response {
             began: Default::default(),
             ended: Default::default(),
             report: ActionReport::default(),
         })
         .unwrap();
-        lab.command("unshare", &format!(r#"echo "unshare $1 $3" >> "$ROOT/calls"; echo '{answer}'"#));
-        act_in(&lab.node, &"a".repeat(64), &NodeAction::SlowRemove { tag: "t".into() }).unwrap();
-        assert_eq!(lab.asked(), "unshare --net act\n");
+        fake.command("unshare", &format!(r#"echo "unshare $1 $3" >> "$ROOT/calls"; echo '{response}'"#));
+        act_in(&fake.node, &"a".repeat(64), &NodeAction::SlowRemove { tag: "t".into() }).unwrap();
+        assert_eq!(fake.calls(), "unshare --net act\n");
     }
 }

@@ -19,7 +19,7 @@ use recoup_node::{NOTED_UNDOS, Note};
 use super::act;
 use crate::{
     error::Result,
-    node::{Node, now, remove_file, this_program, to_json, write},
+    node::{Node, agent_binary, now, remove_file, to_json, write},
 };
 
 /// The number of attempts at an undo, one second apart.
@@ -45,7 +45,7 @@ pub fn set(node: &Node, id: &str, after: Span, undo: &NodeAction, step: u32) -> 
 /// Schedules the `undo` command with a systemd timer, or with a detached process as a fallback. Returns the
 /// method used.
 fn schedule(node: &Node, id: &str, after: Span, token: &str) -> Result<String> {
-    let program = this_program()?;
+    let program = agent_binary()?;
     let millis = after.0.as_millis().to_string();
     let unit = format!("recoup-{id}");
     let after = format!("{millis}ms");
@@ -61,7 +61,7 @@ fn schedule(node: &Node, id: &str, after: Span, token: &str) -> Result<String> {
 
 /// Performs a pending undo after `millis` milliseconds, unless it was cancelled or replaced. Keeps the note
 /// if the undo fails.
-pub fn carry_out(node: &Node, id: &str, token: &str, millis: &str) -> Result<()> {
+pub fn execute(node: &Node, id: &str, token: &str, millis: &str) -> Result<()> {
     let after = Duration::from_millis(millis.parse().unwrap_or_default());
     let began = Instant::now();
     let file = note(node, id);
@@ -109,68 +109,68 @@ mod tests {
     use recoup_action::action::{StaticPod, Unit};
 
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     /// A node with a systemd that logs its arguments; no unit is active.
-    fn lab() -> Lab {
-        let lab = Lab::new();
-        lab.command("systemctl", r#"echo "$*" >> "$ROOT/calls"; [ "$1" != is-active ]"#);
-        lab.command("systemd-run", r#"echo "systemd-run $*" >> "$ROOT/calls""#);
-        lab
+    fn fake() -> FakeNode {
+        let fake = FakeNode::new();
+        fake.command("systemctl", r#"echo "$*" >> "$ROOT/calls"; [ "$1" != is-active ]"#);
+        fake.command("systemd-run", r#"echo "systemd-run $*" >> "$ROOT/calls""#);
+        fake
     }
 
     const UNDO: NodeAction = NodeAction::StaticPodRestore { pod: StaticPod::Etcd };
 
-    fn read_note(lab: &Lab, id: &str) -> Option<Note> {
-        lab.node.read_note(&format!("{NOTED_UNDOS}/{id}.json")).unwrap()
+    fn read_note(fake: &FakeNode, id: &str) -> Option<Note> {
+        fake.node.read_note(&format!("{NOTED_UNDOS}/{id}.json")).unwrap()
     }
 
     #[test]
     fn a_node_that_is_frozen_or_off_only_notes_its_undo() {
-        let lab = lab();
+        let fake = fake();
         for (id, undo) in [("run-2", NodeAction::Unpause), ("run-3", NodeAction::StartNode)] {
-            let report = set(&lab.node, id, Span::seconds(9), &undo, 1).unwrap();
-            assert!(report.changed && report.how.is_none() && read_note(&lab, id).is_some());
+            let report = set(&fake.node, id, Span::seconds(9), &undo, 1).unwrap();
+            assert!(report.changed && report.how.is_none() && read_note(&fake, id).is_some());
         }
-        assert_eq!(lab.asked(), "", "the node starts no timer");
+        assert_eq!(fake.calls(), "", "the node starts no timer");
     }
 
     #[test]
     fn an_undo_is_noted_until_it_was_carried_out() {
-        let lab = lab();
-        let report = set(&lab.node, "run-1", Span::millis(1500), &UNDO, 3).unwrap();
+        let fake = fake();
+        let report = set(&fake.node, "run-1", Span::millis(1500), &UNDO, 3).unwrap();
         assert_eq!(report.how.as_deref(), Some("systemd timer"));
-        let note = read_note(&lab, "run-1").unwrap();
+        let note = read_note(&fake, "run-1").unwrap();
         assert_eq!((note.step, &note.undo), (3, &UNDO));
-        let asked = lab.asked();
+        let calls = fake.calls();
         let command = format!(" undo run-1 {} 0\n", note.token);
-        assert!(asked.contains(" --on-active 1500ms ") && asked.ends_with(&command), "{asked}");
+        assert!(calls.contains(" --on-active 1500ms ") && calls.ends_with(&command), "{calls}");
 
-        lab.write("/etc/kubernetes/recoup-held/etcd.yaml", "kind: Pod\n");
-        carry_out(&lab.node, "run-1", "another", "0").unwrap();
-        assert!(read_note(&lab, "run-1").is_some(), "the deadline of an earlier note with this id");
-        fs::create_dir_all(lab.node.path("/etc/kubernetes/manifests")).unwrap();
-        carry_out(&lab.node, "run-1", &note.token, "50").unwrap();
-        assert!(lab.node.path("/etc/kubernetes/manifests/etcd.yaml").exists());
-        assert!(read_note(&lab, "run-1").is_none() && !clear(&lab.node, "run-1").unwrap().changed);
+        fake.write("/etc/kubernetes/recoup-held/etcd.yaml", "kind: Pod\n");
+        execute(&fake.node, "run-1", "another", "0").unwrap();
+        assert!(read_note(&fake, "run-1").is_some(), "the deadline of an earlier note with this id");
+        fs::create_dir_all(fake.node.path("/etc/kubernetes/manifests")).unwrap();
+        execute(&fake.node, "run-1", &note.token, "50").unwrap();
+        assert!(fake.node.path("/etc/kubernetes/manifests/etcd.yaml").exists());
+        assert!(read_note(&fake, "run-1").is_none() && !clear(&fake.node, "run-1").unwrap().changed);
     }
 
     #[test]
     fn a_cancelled_undo_is_not_carried_out_and_a_failed_one_stays_noted() {
-        let lab = lab();
+        let fake = fake();
         let set = || {
             let undo = NodeAction::UnitStart { unit: Unit::Kubelet };
-            set(&lab.node, "run-1", Span::seconds(9), &undo, 1).unwrap();
-            read_note(&lab, "run-1").unwrap().token
+            set(&fake.node, "run-1", Span::seconds(9), &undo, 1).unwrap();
+            read_note(&fake, "run-1").unwrap().token
         };
         let token = set();
-        assert!(clear(&lab.node, "run-1").unwrap().changed && !clear(&lab.node, "run-1").unwrap().changed);
-        assert!(lab.asked().contains("stop recoup-run-1.timer\n"), "{}", lab.asked());
-        carry_out(&lab.node, "run-1", &token, "0").unwrap();
-        assert!(!lab.asked().contains("start kubelet.service"), "the undo was cancelled");
+        assert!(clear(&fake.node, "run-1").unwrap().changed && !clear(&fake.node, "run-1").unwrap().changed);
+        assert!(fake.calls().contains("stop recoup-run-1.timer\n"), "{}", fake.calls());
+        execute(&fake.node, "run-1", &token, "0").unwrap();
+        assert!(!fake.calls().contains("start kubelet.service"), "the undo was cancelled");
         let token = set();
-        lab.command("systemctl", "exit 1");
-        assert!(carry_out(&lab.node, "run-1", &token, "0").is_err());
-        assert!(read_note(&lab, "run-1").is_some());
+        fake.command("systemctl", "exit 1");
+        assert!(execute(&fake.node, "run-1", &token, "0").is_err());
+        assert!(read_note(&fake, "run-1").is_some());
     }
 }

@@ -46,7 +46,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        node::tests::Lab,
+        node::tests::FakeNode,
         packet_filter,
         sockets::{ESTABLISHED, LISTEN},
     };
@@ -59,12 +59,12 @@ mod tests {
 
     #[test]
     fn only_connections_that_the_component_has_opened_and_new_ones_are_cut() {
-        let lab = Lab::new();
-        packet_filter::tests::install(&lab);
-        let process = lab.start("kube-proxy");
+        let fake = FakeNode::new();
+        packet_filter::tests::install(&fake);
+        let process = fake.start("kube-proxy");
         let folder = format!("/proc/{}", process.0.id());
         assert!(
-            cut(&lab.node, Process::KubeProxy, "run-1")
+            cut(&fake.node, Process::KubeProxy, "run-1")
                 .unwrap_err()
                 .full_message()
                 .contains("has no connection")
@@ -82,16 +82,16 @@ mod tests {
             line(([0; 4], 10_256), ([0; 4], 0), LISTEN, 14),
             line((node, 10_256), (server, 40_004), ESTABLISHED, 15),
         ];
-        lab.write(&format!("{folder}/net/tcp"), &sockets.join("\n"));
-        fs::create_dir(lab.node.path(&format!("{folder}/fd"))).unwrap();
+        fake.write(&format!("{folder}/net/tcp"), &sockets.join("\n"));
+        fs::create_dir(fake.node.path(&format!("{folder}/fd"))).unwrap();
         for inode in [11, 13, 14, 15] {
-            let file = lab.node.path(&format!("{folder}/fd/{inode}"));
+            let file = fake.node.path(&format!("{folder}/fd/{inode}"));
             symlink(format!("socket:[{inode}]"), file).unwrap();
         }
-        let report = cut(&lab.node, Process::KubeProxy, "run-1").unwrap();
+        let report = cut(&fake.node, Process::KubeProxy, "run-1").unwrap();
         assert!(report.changed && report.processes.len() == 1);
-        let asked = lab.asked();
-        let mut rules: Vec<&str> = asked.lines().filter(|line| line.starts_with("-I ")).collect();
+        let calls = fake.calls();
+        let mut rules: Vec<&str> = calls.lines().filter(|line| line.starts_with("-I ")).collect();
         rules.sort_unstable();
         let end = "-m comment --comment recoup:run-1 -j DROP";
         assert_eq!(

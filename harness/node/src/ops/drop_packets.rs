@@ -109,23 +109,23 @@ pub fn count(node: &Node, tag: &str) -> Result<ActionReport> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{node::tests::Lab, packet_filter};
+    use crate::{node::tests::FakeNode, packet_filter};
 
     /// Returns the rules that are added on a node with routes to the pod CIDRs of other nodes.
     fn rules(peers: &[&str], ports: &[u16], only: Option<Direction>) -> Result<Vec<String>> {
-        let lab = Lab::new();
+        let fake = FakeNode::new();
         let routes = r#"case $1 in
             -4) echo "default via 172.18.0.7 dev eth0
 10.244.1.0/24 via 172.18.0.8 dev eth0
 10.244.2.0/24 via 172.18.0.7 dev eth0" ;;
             -6) echo "fd00:10:2::/64 via fc00::7 dev eth0 metric 1024" ;;
         esac"#;
-        lab.command("ip", routes);
-        packet_filter::tests::install(&lab);
-        lab.write("/v6", "");
+        fake.command("ip", routes);
+        packet_filter::tests::install(&fake);
+        fake.write("/v6", "");
         let peers = peers.iter().map(ToString::to_string).collect();
-        add(&lab.node, &DropRule { tag: "run-1/2".into(), peers, ports: ports.to_vec(), only })?;
-        Ok(lab.asked().lines().filter(|line| line.contains("-I ")).map(str::to_owned).collect())
+        add(&fake.node, &DropRule { tag: "run-1/2".into(), peers, ports: ports.to_vec(), only })?;
+        Ok(fake.calls().lines().filter(|line| line.contains("-I ")).map(str::to_owned).collect())
     }
 
     #[test]
@@ -171,21 +171,21 @@ mod tests {
     #[test]
     fn a_kubelet_that_reaches_the_api_at_another_port_loses_it_too() {
         let rules = |flag: &str, server: &str| {
-            let lab = Lab::new();
-            packet_filter::tests::install(&lab);
-            lab.write("/v6", "");
-            lab.command("ip", "true");
+            let fake = FakeNode::new();
+            packet_filter::tests::install(&fake);
+            fake.write("/v6", "");
+            fake.command("ip", "true");
             let names = r"printf '10.0.1.7 STREAM\n10.0.1.7 RAW\nfd00::7 STREAM\n'";
-            lab.command("getent", &format!("[ $2 = api.example.com ] && {names}"));
-            let kubelet = lab.start("kubelet");
-            lab.command("systemctl", &format!("echo {}", kubelet.0.id()));
+            fake.command("getent", &format!("[ $2 = api.example.com ] && {names}"));
+            let kubelet = fake.start("kubelet");
+            fake.command("systemctl", &format!("echo {}", kubelet.0.id()));
             let flags =
                 format!("kubelet\0--bootstrap-kubeconfig=/other\0--kubeconfig{flag}/kubeconfig\0--v=2\0");
-            lab.write(&format!("/proc/{}/cmdline", kubelet.0.id()), &flags);
-            lab.write("/kubeconfig", &format!("clusters:\n- cluster:\n    server: {server}\n  name: c\n"));
-            add(&lab.node, &DropRule { tag: "1".into(), peers: vec![], ports: vec![6443], only: None })?;
-            let asked = lab.asked();
-            let added = asked.lines().filter(|line| line.contains("-I ") && !line.contains("port 6443"));
+            fake.write(&format!("/proc/{}/cmdline", kubelet.0.id()), &flags);
+            fake.write("/kubeconfig", &format!("clusters:\n- cluster:\n    server: {server}\n  name: c\n"));
+            add(&fake.node, &DropRule { tag: "1".into(), peers: vec![], ports: vec![6443], only: None })?;
+            let calls = fake.calls();
+            let added = calls.lines().filter(|line| line.contains("-I ") && !line.contains("port 6443"));
             Ok::<_, Error>(added.map(str::to_owned).collect::<Vec<_>>())
         };
         let both = |family: &str, ip: &str, port: u16| {
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_not_an_address_is_refused() {
+    fn a_peer_that_is_not_an_address_is_rejected() {
         assert!(rules(&["worker2"], &[], None).is_err());
     }
 }

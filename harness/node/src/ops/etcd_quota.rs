@@ -29,8 +29,8 @@ const FREEING: &str = "freeing";
 
 /// Returns the active alarms, each with its type (`alarm`) and the member that raised it (`memberID`).
 fn read_alarms(node: &Node) -> Result<Vec<Value>> {
-    let answer = call(node, LOCAL, "maintenance/alarm", &json!({ "action": "GET" }))?;
-    Ok(answer["alarms"].as_array().cloned().unwrap_or_default())
+    let response = call(node, LOCAL, "maintenance/alarm", &json!({ "action": "GET" }))?;
+    Ok(response["alarms"].as_array().cloned().unwrap_or_default())
 }
 
 /// Reads the database size, quota and alarms of the node's etcd member.
@@ -108,7 +108,7 @@ pub fn fill(node: &Node) -> Result<ActionReport> {
         let put = json!({ "key": encode(node, &format!("{FIRST_KEY}{written}"))?, "value": value });
         let error = match send(node, &format!("{LOCAL}/v3/kv/put"), Some(&put), TIMEOUT) {
             Ok((200, _)) => continue,
-            Ok((_, answer)) if answer.contains("database space exceeded") => break,
+            Ok((_, response)) if response.contains("database space exceeded") => break,
             Ok((status, body)) => Error::EtcdStatus { status, body },
             Err(error) => error,
         };
@@ -183,8 +183,8 @@ fn free_members(node: &Node, range: &Value, full: &[Value]) -> Vec<Error> {
         Err(error) => failures.push(failed("delete the filler keys", error)),
     }
     match call(node, LOCAL, "cluster/member/list", &json!({})) {
-        Ok(answer) => {
-            let members = answer["members"].as_array().into_iter().flatten();
+        Ok(response) => {
+            let members = response["members"].as_array().into_iter().flatten();
             for url in members.filter_map(|member| member["clientURLs"][0].as_str()) {
                 if let Err(error) = call(node, url, "maintenance/defragment", &json!({})) {
                     failures.push(failed("defragment a member", error));
@@ -206,44 +206,46 @@ fn free_members(node: &Node, range: &Value, full: &[Value]) -> Vec<Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     /// Creates a node with a fake `curl`. `cases` are shell `case` branches that match the URL and the
     /// request body.
-    fn lab(cases: &str) -> Lab {
-        let lab = Lab::new();
+    fn fake(cases: &str) -> FakeNode {
+        let fake = FakeNode::new();
         let script = format!(
             "for url; do :; done\nbody=\ncase $* in *@-*) body=$(cat) ;; esac\nasked=\"$url $body\"\n\
              echo \"$asked\" >> \"$ROOT/calls\"\ncase $asked in\n{cases}\nesac"
         );
-        lab.command("curl", &script);
-        lab
+        fake.command("curl", &script);
+        fake
     }
 
     #[test]
     fn space_and_alarms_are_read_as_a_member_reports_them() {
         // etcd 3.5 writes numbers as strings or with an exponent, and its spacing varies.
-        let lab = lab(r#"
+        let fake = fake(
+            r#"
             */metrics*) printf 'etcd_mvcc_db_total_size_in_bytes 6.1e+07\netcd_mvcc_db_total_size_in_use_in_bytes 24576\netcd_server_quota_backend_bytes 2.147483648e+09\n\n200' ;;
-            */alarm*) printf '{"header":{"member_id":"7", "revision":"54"}, "alarms":[{"memberID":"11", "alarm":"NOSPACE"},{"memberID":"12","alarm":"NOSPACE"}]}\n200' ;;"#);
-        let space = inspect(&lab.node).unwrap().space.unwrap();
+            */alarm*) printf '{"header":{"member_id":"7", "revision":"54"}, "alarms":[{"memberID":"11", "alarm":"NOSPACE"},{"memberID":"12","alarm":"NOSPACE"}]}\n200' ;;"#,
+        );
+        let space = inspect(&fake.node).unwrap().space.unwrap();
         assert_eq!((space.size, space.in_use, space.quota), (61_000_000, 24_576, 2_147_483_648));
         assert_eq!(space.alarms, ["NOSPACE"]);
-        assert_eq!(fill(&lab.node).unwrap_err().full_message(), "etcd already has an active alarm: NOSPACE");
+        assert_eq!(fill(&fake.node).unwrap_err().full_message(), "etcd already has an active alarm: NOSPACE");
     }
 
     #[test]
     fn a_refusal_is_an_error() {
-        let refusal =
+        let rejection =
             r#"*) printf '{"code":8, "message":"etcdserver: mvcc: database space exceeded"}\n429' ;;"#;
-        let error = call(&lab(refusal).node, LOCAL, "kv/put", &json!({})).unwrap_err().full_message();
+        let error = call(&fake(rejection).node, LOCAL, "kv/put", &json!({})).unwrap_err().full_message();
         assert!(error.contains("kv/put") && error.contains("space exceeded"), "{error}");
-        assert!(inspect(&lab("*) exit 7 ;;").node).is_err(), "etcd does not respond");
+        assert!(inspect(&fake("*) exit 7 ;;").node).is_err(), "etcd does not respond");
     }
 
     /// Creates a fake member with `free` bytes of quota left, which rejects the fourth write.
-    fn lab_to_fill(free: u64) -> Lab {
-        lab(&format!(
+    fn fake_with_free_quota(free: u64) -> FakeNode {
+        fake(&format!(
             r#"*/metrics*) printf 'etcd_mvcc_db_total_size_in_bytes 1\netcd_mvcc_db_total_size_in_use_in_bytes 1\netcd_server_quota_backend_bytes {}\n\n200' ;;
             */kv/put*) echo x >> "$ROOT/puts"
                 if [ "$(wc -l < "$ROOT/puts")" -ge 4 ]; then printf 'mvcc: database space exceeded\n429'; else printf '{{}}\n200'; fi ;;
@@ -254,12 +256,12 @@ mod tests {
 
     #[test]
     fn a_quota_is_used_up_unless_too_much_is_free() {
-        let lab = lab_to_fill(64 * MIB);
-        let filled = fill(&lab.node).unwrap();
+        let fake = fake_with_free_quota(64 * MIB);
+        let filled = fill(&fake.node).unwrap();
         assert!(filled.changed && filled.space.unwrap().alarms == ["NOSPACE"]);
-        assert_eq!(lab.node.text("/puts").unwrap().lines().count(), 4);
-        assert!(lab.node.path(NOTE).exists(), "the space must still be freed");
-        let error = fill(&lab_to_fill(1 << 30).node).unwrap_err().full_message();
+        assert_eq!(fake.node.text("/puts").unwrap().lines().count(), 4);
+        assert!(fake.node.path(NOTE).exists(), "the space must still be freed");
+        let error = fill(&fake_with_free_quota(1 << 30).node).unwrap_err().full_message();
         assert!(error.contains(r#"'flags: {etcd: {quota-backend-bytes: "67108864"}}'"#), "{error}");
     }
 
@@ -268,7 +270,7 @@ mod tests {
     /// `range` prints the response to the query for filler keys, `note` is the initial note, and `cases`
     /// override the default responses.
     fn try_free(range: &str, note: &str, cases: &str) -> (String, String) {
-        let lab = lab(&format!(
+        let fake = fake(&format!(
             r#"{cases}
             */metrics*) printf 'etcd_mvcc_db_total_size_in_bytes 1\netcd_mvcc_db_total_size_in_use_in_bytes 1\netcd_server_quota_backend_bytes 1\n\n200' ;;
             */kv/range*) {range} ;;
@@ -277,15 +279,15 @@ mod tests {
             *) printf '{{"header":{{"revision":"54"}}}}\n200' ;;"#
         ));
         if !note.is_empty() {
-            lab.write(NOTE, note);
+            fake.write(NOTE, note);
         }
-        let error = free(&lab.node).err().map(|error| error.full_message()).unwrap_or_default();
+        let error = free(&fake.node).err().map(|error| error.full_message()).unwrap_or_default();
         assert_eq!(
             error.is_empty(),
-            !lab.node.path(NOTE).exists(),
+            !fake.node.path(NOTE).exists(),
             "the note stays until all is freed: {error}"
         );
-        (lab.asked(), error)
+        (fake.calls(), error)
     }
 
     const NO_ALARM: &str = r#"*'"GET"'*) printf '{}\n200' ;;"#;
@@ -293,20 +295,20 @@ mod tests {
     const THREE: &str = r#"printf '{"count":"3"}\n200'"#;
 
     #[test]
-    fn a_member_is_freed_if_something_is_left_and_it_answers() {
-        let (asked, error) = try_free("exit 7", FREEING, NO_ALARM);
+    fn a_member_is_freed_if_something_is_left_and_it_responds() {
+        let (calls, error) = try_free("exit 7", FREEING, NO_ALARM);
         assert!(
-            !error.is_empty() && !asked.contains("deleterange"),
-            "a member that does not respond: {asked}"
+            !error.is_empty() && !calls.contains("deleterange"),
+            "a member that does not respond: {calls}"
         );
         for (range, note, is_freed) in [
             (NOTHING, "", false),
             (THREE, "", true),
             /* an interrupted attempt */ (NOTHING, FREEING, true),
         ] {
-            let (asked, error) = try_free(range, note, NO_ALARM);
+            let (calls, error) = try_free(range, note, NO_ALARM);
             assert_eq!(error, "");
-            assert_eq!(asked.contains("kv/deleterange") && asked.contains("defragment"), is_freed, "{asked}");
+            assert_eq!(calls.contains("kv/deleterange") && calls.contains("defragment"), is_freed, "{calls}");
         }
     }
 
@@ -324,13 +326,13 @@ mod tests {
             ("*m1:2379*defragment*) exit 7 ;;", "defragment failed on the etcd member at https://m1:2379"),
             (r#"*DEACTIVATE*'"11"'*) exit 7 ;;"#, "cannot disarm an alarm"),
         ] {
-            let (asked, error) = try_free(THREE, "", fails);
+            let (calls, error) = try_free(THREE, "", fails);
             assert!(error.contains(expected) && error.is_empty() == expected.is_empty(), "{fails}: {error}");
             let disarms =
                 |line: &str| line.contains(r#""DEACTIVATE""#) && line.contains(r#""memberID":"12""#);
-            assert!(asked.lines().any(disarms), "{fails}: {asked}");
-            let defragments = asked.contains("m2:2379/v3/maintenance/defragment");
-            assert!(defragments || expected.starts_with("cannot list"), "{fails}: {asked}");
+            assert!(calls.lines().any(disarms), "{fails}: {calls}");
+            let defragments = calls.contains("m2:2379/v3/maintenance/defragment");
+            assert!(defragments || expected.starts_with("cannot list"), "{fails}: {calls}");
         }
     }
 }

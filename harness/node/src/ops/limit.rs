@@ -10,7 +10,7 @@ use recoup_action::{
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    cgroup::{Group, Setting},
+    cgroup::{Cgroup, Setting},
     error::{Error, Result, with_path},
     node::{Node, remove_with_folder, to_json, write},
 };
@@ -28,10 +28,11 @@ const PAGE: u64 = 64 << 10;
 /// A changed setting, with its values before and after the change.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 struct Change {
-    group: Group,
+    group: Cgroup,
     setting: Setting,
     before: String,
-    wanted: String,
+    #[serde(rename = "wanted")]
+    desired: String,
 }
 
 /// The file that lists the changes that were made for a component.
@@ -46,8 +47,8 @@ pub fn set(node: &Node, process: Process, limit: &Limit) -> Result<ActionReport>
     clear(node, process)?;
     let changes = plan_changes(node, first.id.pid, limit)?;
     write(&node.path(&note(process)), &to_json(&changes)?)?;
-    for Change { group, setting, wanted, .. } in &changes {
-        if let Err(source) = group.set(setting, wanted) {
+    for Change { group, setting, desired, .. } in &changes {
+        if let Err(source) = group.set(setting, desired) {
             clear(node, process)?;
             return Err(Error::LimitRejected { path: group.path.clone(), source });
         }
@@ -58,9 +59,9 @@ pub fn set(node: &Node, process: Process, limit: &Limit) -> Result<ActionReport>
 /// Returns the cgroup changes that a limit requires, in the order to apply them.
 fn plan_changes(node: &Node, pid: u32, limit: &Limit) -> Result<Vec<Change>> {
     let mut changes = Vec::new();
-    let mut add = |group: &Group, setting: Setting, wanted: String| {
+    let mut add = |group: &Cgroup, setting: Setting, desired: String| {
         let before = group.get(&setting).map_err(with_path(&group.path))?;
-        changes.push(Change { group: group.clone(), setting, before, wanted });
+        changes.push(Change { group: group.clone(), setting, before, desired });
         Ok::<_, Error>(())
     };
     if let Some(cores) = limit.cpu {
@@ -83,20 +84,22 @@ fn plan_changes(node: &Node, pid: u32, limit: &Limit) -> Result<Vec<Change>> {
     if disks.is_empty() {
         return Err(Error::NoWritableDisk { pid });
     }
-    let bearer = node.component_group(pid, DISK)?;
-    let mut groups = vec![bearer.clone()];
-    if bearer.version == 1 {
+    let limit_target = node.component_group(pid, DISK)?;
+    let mut groups = vec![limit_target.clone()];
+    if limit_target.version == 1 {
         // In v1, child cgroups do not inherit I/O limits, so limit each one. See
         // <https://docs.kernel.org/admin-guide/cgroup-v1/blkio-controller.html>.
-        groups = bearer.with_descendants().into_iter().map(|path| Group { version: 1, path }).collect();
-    } else if !bearer.path.join("io.max").exists() {
+        groups =
+            limit_target.with_descendants().into_iter().map(|path| Cgroup { version: 1, path }).collect();
+    } else if !limit_target.path.join("io.max").exists() {
         // Enable the `io` controller in every ancestor, starting at the root.
-        let parents = bearer.path.ancestors().skip(1).map(|path| Group { version: 2, path: path.to_owned() });
-        let lacks_io = |group: &Group| {
+        let parents =
+            limit_target.path.ancestors().skip(1).map(|path| Cgroup { version: 2, path: path.to_owned() });
+        let lacks_io = |group: &Cgroup| {
             group.path.join("cgroup.subtree_control").exists()
                 && group.get(&Setting::IoController).is_ok_and(|value| value == "-io")
         };
-        let lacking: Vec<Group> = parents.take_while(lacks_io).collect();
+        let lacking: Vec<Cgroup> = parents.take_while(lacks_io).collect();
         for group in lacking.iter().rev() {
             add(group, Setting::IoController, "+io".to_owned())?;
         }
@@ -141,7 +144,7 @@ pub fn count(node: &Node, process: Process) -> Result<ActionReport> {
             && processes.iter().all(|process| is_limited(node, process.id.pid, &changes))
             && changes
                 .iter()
-                .all(|change| change.group.get(&change.setting).is_ok_and(|value| value == change.wanted)),
+                .all(|change| change.group.get(&change.setting).is_ok_and(|value| value == change.desired)),
         peak_memory: processes
             .iter()
             .filter(|_| changes.iter().any(|change| change.setting == Setting::Memory))
@@ -163,7 +166,7 @@ fn read_peak(node: &Node, pid: u32) -> Option<u64> {
 fn is_limited(node: &Node, pid: u32, changes: &[Change]) -> bool {
     [CPU, DISK, MEMORY].into_iter().all(|controller| {
         let own = node.own_group(pid, controller);
-        let applies = |group: &Group| {
+        let applies = |group: &Cgroup| {
             // In v1, child cgroups do not inherit I/O limits.
             let inherits = controller != DISK || group.version == 2;
             own.as_ref().is_some_and(|own| {
@@ -171,27 +174,27 @@ fn is_limited(node: &Node, pid: u32, changes: &[Change]) -> bool {
                     || (inherits && own.version == group.version && own.path.starts_with(&group.path))
             })
         };
-        let has_kind = |change: &&Change| match change.setting {
+        let uses_controller = |change: &&Change| match change.setting {
             Setting::Quota => controller == CPU,
             Setting::Memory => controller == MEMORY,
             Setting::Disk { .. } => controller == DISK,
             Setting::IoController => false,
         };
-        let mut groups = changes.iter().filter(has_kind).map(|change| &change.group).peekable();
+        let mut groups = changes.iter().filter(uses_controller).map(|change| &change.group).peekable();
         groups.peek().is_none() || groups.any(applies)
     })
 }
 
 fn read_counters(node: &Node, changes: &[Change]) -> Limited {
     let mut limited = Limited::default();
-    let mut bearers = Vec::new();
+    let mut limit_targets = Vec::new();
     // Sorted by path, so that the pod's cgroup comes before its children.
     let mut groups = BTreeSet::new();
     let mut disks = BTreeSet::new();
     for Change { group, setting, .. } in changes {
         match setting {
             Setting::Quota => {
-                bearers.push(group.path.display().to_string());
+                limit_targets.push(group.path.display().to_string());
                 let counter = |name| group.cpu_counter(name);
                 limited.periods = counter("nr_periods").unwrap_or_default();
                 limited.throttled = counter("nr_throttled").unwrap_or_default();
@@ -205,16 +208,16 @@ fn read_counters(node: &Node, changes: &[Change]) -> Limited {
                 disks.insert(disk.clone());
             }
             Setting::IoController => {}
-            Setting::Memory => bearers.push(group.path.display().to_string()),
+            Setting::Memory => limit_targets.push(group.path.display().to_string()),
         }
     }
-    bearers.extend(groups.first().map(|(path, _)| path.display().to_string()));
-    bearers.dedup();
-    limited.cgroup = bearers.join(", ");
+    limit_targets.extend(groups.first().map(|(path, _)| path.display().to_string()));
+    limit_targets.dedup();
+    limited.cgroup = limit_targets.join(", ");
     limited.disks = u32::try_from(disks.len()).unwrap_or(u32::MAX);
     let stacks = node.stacks(&disks);
     for (path, version) in groups {
-        let group = Group { version, path: path.clone() };
+        let group = Cgroup { version, path: path.clone() };
         // The kernel counts a write on every disk in a stack. Use the busiest disk, which is the one that
         // gets throttled.
         for stack in &stacks {
@@ -259,14 +262,14 @@ mod tests {
     use recoup_action::quantity::Millicores;
 
     use super::*;
-    use crate::node::tests::{Lab, TestProcess};
+    use crate::node::tests::{FakeNode, TestProcess};
 
     const ETCD: Process = Process::Etcd;
 
     /// Creates a node with etcd in a pod's cgroup. Also returns the cgroup's CPU and I/O directories.
-    fn lab_with_pod(version: u8) -> (Lab, TestProcess, [String; 2]) {
-        let lab = Lab::new();
-        let etcd = lab.start("etcd");
+    fn fake_with_pod(version: u8) -> (FakeNode, TestProcess, [String; 2]) {
+        let fake = FakeNode::new();
+        let etcd = fake.start("etcd");
         let pid = etcd.0.id();
         let pod = "k/pod1";
         let (cgroup, mounts, dirs) = match version {
@@ -277,46 +280,49 @@ mod tests {
             ),
             _ => (format!("0::/{pod}/c\n"), "2 1 0:9 / /all rw - cgroup2 cgroup2 rw\n", ["all", "all"]),
         };
-        lab.write("/proc/self/mountinfo", mounts);
-        lab.write(&format!("/proc/{pid}/cgroup"), &cgroup);
-        lab.write(&format!("/proc/{pid}/mountinfo"), "1 0 8:0 / / rw - ext4 /dev/sda rw\n");
-        lab.write("/sys/dev/block/8:0/dev", "8:0\n");
+        fake.write("/proc/self/mountinfo", mounts);
+        fake.write(&format!("/proc/{pid}/cgroup"), &cgroup);
+        fake.write(&format!("/proc/{pid}/mountinfo"), "1 0 8:0 / / rw - ext4 /dev/sda rw\n");
+        fake.write("/sys/dev/block/8:0/dev", "8:0\n");
         let dirs = dirs.map(|dir| format!("/{dir}/{pod}"));
         for dir in &dirs {
-            lab.write(&format!("{dir}/c/x"), "");
+            fake.write(&format!("{dir}/c/x"), "");
         }
-        (lab, etcd, dirs)
+        (fake, etcd, dirs)
     }
 
     #[test]
     fn a_snapshot_has_the_quota_of_a_pod_once_however_many_processes_it_has() {
-        let (lab, _etcd, [cpu, _]) = lab_with_pod(2);
-        lab.write(&format!("{cpu}/cpu.max"), "10000 100000\n");
-        let child = lab.start("etcd");
-        lab.write(&format!("/proc/{}/cgroup", child.0.id()), "0::/k/pod1/c\n");
-        assert_eq!(lab.node.find_component(ETCD).len(), 2);
+        let (fake, _etcd, [cpu, _]) = fake_with_pod(2);
+        fake.write(&format!("{cpu}/cpu.max"), "10000 100000\n");
+        let child = fake.start("etcd");
+        fake.write(&format!("/proc/{}/cgroup", child.0.id()), "0::/k/pod1/c\n");
+        assert_eq!(fake.node.find_component(ETCD).len(), 2);
         let mut snapshot = Vec::new();
-        crate::ops::snapshot::add_limits(&lab.node, &mut snapshot);
+        crate::ops::snapshot::add_limits(&fake.node, &mut snapshot);
         assert_eq!(snapshot, ["processor quota of etcd: 10000 100000"]);
     }
 
     #[test]
     fn a_component_is_limited_in_both_versions_until_the_limit_is_cleared() {
         for version in [1, 2] {
-            let (lab, _etcd, [cpu, io]) = lab_with_pod(version);
-            let node = &lab.node;
+            let (fake, _etcd, [cpu, io]) = fake_with_pod(version);
+            let node = &fake.node;
             let (quota_file, unlimited) = if version == 1 {
-                lab.write(&format!("{cpu}/cpu.cfs_period_us"), "100000\n");
+                fake.write(&format!("{cpu}/cpu.cfs_period_us"), "100000\n");
                 for dir in [&io, &format!("{io}/c")] {
-                    lab.write(&format!("{dir}/blkio.throttle.write_iops_device"), "");
+                    fake.write(&format!("{dir}/blkio.throttle.write_iops_device"), "");
                 }
                 (format!("{cpu}/cpu.cfs_quota_us"), "-1\n")
             } else {
-                lab.write(&format!("{io}/io.max"), "");
+                fake.write(&format!("{io}/io.max"), "");
                 (format!("{cpu}/cpu.max"), "max 100000\n")
             };
-            lab.write(&quota_file, unlimited);
-            lab.write(&format!("{cpu}/cpu.stat"), "nr_periods 31\nnr_throttled 30\nthrottled_usec 4131901\n");
+            fake.write(&quota_file, unlimited);
+            fake.write(
+                &format!("{cpu}/cpu.stat"),
+                "nr_periods 31\nnr_throttled 30\nthrottled_usec 4131901\n",
+            );
             assert_eq!(count(node, ETCD).unwrap().limited, None, "nothing is limited");
             let limit = Limit { cpu: Some(Millicores(50)), write_iops: Some(20), ..Limit::default() };
             assert_eq!(set(node, ETCD, &limit).unwrap().processes.len(), 1);
@@ -326,7 +332,7 @@ mod tests {
             assert_eq!(limited.throttled_for.0.as_micros(), 4_131_901);
             assert!(node.text(&quota_file).unwrap().starts_with("5000"));
             // Another process overwrites the quota, so the limit is not in force.
-            lab.write(&quota_file, "7 100000\n");
+            fake.write(&quota_file, "7 100000\n");
             assert!(!count(node, ETCD).unwrap().limited.unwrap().in_force);
             assert!(clear(node, ETCD).unwrap().changed && !clear(node, ETCD).unwrap().changed);
             assert_eq!(node.text(&quota_file).unwrap(), unlimited);
@@ -342,19 +348,19 @@ mod tests {
 
     #[test]
     fn a_write_counts_once_however_many_disks_it_passes() {
-        let lab = Lab::new();
-        crate::disks::tests::install(&lab);
+        let fake = FakeNode::new();
+        crate::disks::tests::install(&fake);
         let stat =
             ["253:1 wios=20", "253:0 wios=20", "9:0 wios=20", "8:0 wios=21", "8:16 wios=20", "8:32 wios=5"];
-        lab.write("/pod/io.stat", &stat.join("\n"));
+        fake.write("/pod/io.stat", &stat.join("\n"));
         let writes = |limited: &[&str]| {
             let change = |disk: &&str| Change {
-                group: Group { version: 2, path: lab.node.path("/pod") },
+                group: Cgroup { version: 2, path: fake.node.path("/pod") },
                 setting: Setting::Disk { limit: "wiops".into(), disk: (*disk).into() },
                 before: "max".into(),
-                wanted: "20".into(),
+                desired: "20".into(),
             };
-            read_counters(&lab.node, &limited.iter().map(change).collect::<Vec<_>>()).writes
+            read_counters(&fake.node, &limited.iter().map(change).collect::<Vec<_>>()).writes
         };
         assert_eq!(
             [writes(&["253:1"]), writes(&["253:1", "8:0", "8:16"]), writes(&["253:1", "8:32"])],
@@ -364,30 +370,30 @@ mod tests {
 
     #[test]
     fn groups_without_the_controller_get_it_from_the_top_down() {
-        let (lab, etcd, _) = lab_with_pod(2);
-        lab.write("/all/cgroup.subtree_control", "cpu\n");
-        lab.write("/all/k/cgroup.subtree_control", "cpu\n");
+        let (fake, etcd, _) = fake_with_pod(2);
+        fake.write("/all/cgroup.subtree_control", "cpu\n");
+        fake.write("/all/k/cgroup.subtree_control", "cpu\n");
         let limit = Limit { read_iops: Some(20), ..Limit::default() };
-        let changes = plan_changes(&lab.node, etcd.0.id(), &limit).unwrap();
+        let changes = plan_changes(&fake.node, etcd.0.id(), &limit).unwrap();
         let groups: Vec<_> = changes.iter().map(|change| change.group.path.clone()).collect();
-        assert_eq!(groups, ["/all", "/all/k", "/all/k/pod1"].map(|path| lab.node.path(path)));
-        let values: Vec<_> = changes.iter().map(|change| [&*change.before, &*change.wanted]).collect();
+        assert_eq!(groups, ["/all", "/all/k", "/all/k/pod1"].map(|path| fake.node.path(path)));
+        let values: Vec<_> = changes.iter().map(|change| [&*change.before, &*change.desired]).collect();
         assert_eq!(values, [["-io", "+io"], ["-io", "+io"], ["max", "20"]]);
     }
 
     #[test]
     fn a_note_of_another_version_stays_and_is_an_error() {
-        let lab = Lab::new();
-        let note = lab.write(&note(ETCD), "cpu /group max 100000\n");
-        let error = clear(&lab.node, ETCD).unwrap_err().full_message();
+        let fake = FakeNode::new();
+        let note = fake.write(&note(ETCD), "cpu /group max 100000\n");
+        let error = clear(&fake.node, ETCD).unwrap_err().full_message();
         assert!(error.contains("another version of recoup") && note.exists(), "{error}");
     }
 
     #[test]
-    fn a_missing_component_is_refused() {
+    fn a_missing_component_is_rejected() {
         let limit = Limit { cpu: Some(Millicores(50)), ..Limit::default() };
         assert_eq!(
-            set(&Lab::new().node, ETCD, &limit).unwrap_err().full_message(),
+            set(&FakeNode::new().node, ETCD, &limit).unwrap_err().full_message(),
             "etcd is not running on this node"
         );
     }

@@ -8,7 +8,7 @@ use std::{
 };
 
 use recoup_action::time::Span;
-use recoup_node::{LOCK, LockAnswer};
+use recoup_node::{LOCK, LockResponse};
 
 use crate::{
     error::{Result, with_path},
@@ -23,8 +23,8 @@ pub fn hold(node: &Node, holder: &str, input: &mut impl Read, mut output: impl W
     let path = node.path(LOCK);
     create_folder_of(&path)?;
     let file = File::options().append(true).create(true).open(&path).map_err(with_path(&path))?;
-    let mut answer = |answer: &LockAnswer| {
-        let text = to_json(answer)?;
+    let mut response = |response: &LockResponse| {
+        let text = to_json(response)?;
         // Fails if the caller is gone.
         let _ = writeln!(output, "{text}").and_then(|()| output.flush());
         Ok(())
@@ -42,14 +42,14 @@ pub fn hold(node: &Node, holder: &str, input: &mut impl Read, mut output: impl W
     match locked {
         Ok(()) => {}
         Err(TryLockError::WouldBlock) => {
-            return answer(&LockAnswer::Held { by: fs::read_to_string(&path).unwrap_or_default() });
+            return response(&LockResponse::Held { by: fs::read_to_string(&path).unwrap_or_default() });
         }
         Err(TryLockError::Error(error)) => return Err(with_path(&path)(error)),
     }
     let freed = path.with_added_extension("free");
     let free_for = read_free_time(node, &freed);
     fs::write(&path, format!("{holder}\n")).map_err(with_path(&path))?;
-    answer(&LockAnswer::Taken { free_for })?;
+    response(&LockResponse::Taken { free_for })?;
     let _ = io::copy(input, &mut io::sink());
     fs::write(&freed, node.uptime().written()).map_err(with_path(&freed))
 }
@@ -65,33 +65,36 @@ mod tests {
     use std::thread;
 
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
-    fn try_hold(lab: &Lab, holder: &str, input: &mut impl Read) -> LockAnswer {
+    fn try_hold(fake: &FakeNode, holder: &str, input: &mut impl Read) -> LockResponse {
         let mut output = Vec::new();
-        hold(&lab.node, holder, input, &mut output).unwrap();
+        hold(&fake.node, holder, input, &mut output).unwrap();
         serde_json::from_slice(&output).unwrap()
     }
 
     #[test]
     fn a_lock_has_one_holder_until_its_input_ends_and_knows_how_long_it_was_free() {
-        let lab = Lab::new();
+        let fake = FakeNode::new();
         let (mut reader, writer) = io::pipe().unwrap();
         thread::scope(|scope| {
-            let first = scope.spawn(|| try_hold(&lab, "first", &mut reader));
-            while lab.node.text(LOCK).as_deref() != Some("first\n") {
+            let first = scope.spawn(|| try_hold(&fake, "first", &mut reader));
+            while fake.node.text(LOCK).as_deref() != Some("first\n") {
                 thread::sleep(Duration::from_millis(5));
             }
-            assert_eq!(try_hold(&lab, "second", &mut io::empty()), LockAnswer::Held { by: "first\n".into() });
+            assert_eq!(
+                try_hold(&fake, "second", &mut io::empty()),
+                LockResponse::Held { by: "first\n".into() }
+            );
             drop(writer);
-            assert!(matches!(first.join().unwrap(), LockAnswer::Taken { .. }));
+            assert!(matches!(first.join().unwrap(), LockResponse::Taken { .. }));
         });
         thread::sleep(Duration::from_millis(50));
-        let third = try_hold(&lab, "third", &mut io::empty());
-        let LockAnswer::Taken { free_for: Some(time) } = third else { panic!("{third:?}") };
+        let third = try_hold(&fake, "third", &mut io::empty());
+        let LockResponse::Taken { free_for: Some(time) } = third else { panic!("{third:?}") };
         assert!(time >= Span::millis(30), "{time:?}");
         // Simulate a reboot of the host.
-        lab.write("/kind/recoup/lock.free", "100000000s");
-        assert_eq!(try_hold(&lab, "fourth", &mut io::empty()), LockAnswer::Taken { free_for: None });
+        fake.write("/kind/recoup/lock.free", "100000000s");
+        assert_eq!(try_hold(&fake, "fourth", &mut io::empty()), LockResponse::Taken { free_for: None });
     }
 }

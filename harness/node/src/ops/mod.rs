@@ -49,7 +49,7 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         }
         NodeAction::AwaitProcess(wait) => await_process::wait(node, wait),
         NodeAction::StaticPodHold { pod, kill, by: HoldMethod::Manifest } => {
-            static_pod::refuse_copies(node, pod.process())?;
+            static_pod::reject_duplicate_manifests(node, pod.process())?;
             static_pod::hold_manifest(node, pod.process(), *kill)
         }
         NodeAction::StaticPodHold { pod, kill, by: HoldMethod::Runtime } => {
@@ -83,7 +83,7 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         NodeAction::CertificateExpire { process } => certificate::expire(node, *process),
         NodeAction::CertificateRestore { process } => certificate::restore(node, *process),
         NodeAction::CertificateCheck { process } => Ok(certificate::check(node, *process)),
-        NodeAction::CertificateReissue(wanted) => reissue::sign(node, wanted),
+        NodeAction::CertificateReissue(desired) => reissue::sign(node, desired),
         NodeAction::RelayStart(settings) => relay::start(node, settings),
         NodeAction::RelayStop => relay::stop(node),
         NodeAction::CanariesPrepare => canaries::prepare(node),
@@ -99,7 +99,7 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         NodeAction::DeadlineSet { id, after, undo, step } => deadline::set(node, id, *after, undo, *step),
         NodeAction::DeadlineClear { id } => deadline::clear(node, id),
         NodeAction::Snapshot => snapshot::take(node),
-        NodeAction::Maintain { task } => maintenance::carry_out(node, task),
+        NodeAction::Maintain { task } => maintenance::execute(node, task),
         NodeAction::Pause
         | NodeAction::Unpause
         | NodeAction::StopNode

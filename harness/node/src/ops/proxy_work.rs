@@ -119,7 +119,7 @@ mod tests {
     use std::{net::TcpListener, thread};
 
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     /// Reads from a fake kube-proxy in nftables mode that serves `metrics`.
     fn read_from(metrics: &'static str) -> Result<ProxyWork> {
@@ -132,7 +132,7 @@ mod tests {
                 stream.write_all(response.as_bytes()).unwrap();
             }
         });
-        read(&Lab::new().node, port).map(|report| report.proxy.unwrap())
+        read(&FakeNode::new().node, port).map(|report| report.proxy.unwrap())
     }
 
     #[test]
@@ -158,30 +158,30 @@ mod tests {
 
     #[test]
     fn rules_are_counted_where_the_metrics_do_not_have_them() {
-        let lab = Lab::new();
+        let fake = FakeNode::new();
         let table = "table ip kube-proxy { # handle 1\n\tchain services { # handle 20\n\t\t\
                      ip daddr . meta l4proto . th dport vmap @service-ips # handle 120\n\t\t\
                      numgen random mod 2 vmap { 0 : goto a, 1 : goto b } # handle 121\n\t}\n}\n";
-        lab.write("/table", table);
-        lab.command("nft", "cat \"$ROOT/table\"");
+        fake.write("/table", table);
+        fake.command("nft", "cat \"$ROOT/table\"");
         let servers = "IP Virtual Server version 1.2.1 (size=4096)\nProt LocalAddress:Port Scheduler Flags\n  \
                        -> RemoteAddress:Port Forward Weight ActiveConn InActConn\nTCP  0A600001:01BB rr\n  \
                        -> AC120002:192B      Masq    1      0          0\n  \
                        -> AC120003:192B      Masq    1      0          0\n";
-        lab.write("/proc/net/ip_vs", servers);
-        let count = |mode| count_rules(&lab.node, mode);
+        fake.write("/proc/net/ip_vs", servers);
+        let count = |mode| count_rules(&fake.node, mode);
         assert_eq!(["nftables", "ipvs", "userspace"].map(count), [Some(2), Some(3), None]);
     }
 
     #[test]
     fn cpu_time_includes_programs_that_have_ended_or_still_run() {
-        let lab = Lab::new();
-        lab.write("/proc/7/stat", "7 (kube-proxy) S 1 7 7 0 -1 0 0 0 0 0 100 50 30 20 20 0 9 0 1000 0 0\n");
-        lab.write(
+        let fake = FakeNode::new();
+        fake.write("/proc/7/stat", "7 (kube-proxy) S 1 7 7 0 -1 0 0 0 0 0 100 50 30 20 20 0 9 0 1000 0 0\n");
+        fake.write(
             "/proc/8/stat",
             "8 (iptables-restor) R 7 7 7 0 -1 0 0 0 0 0 200 100 0 0 20 0 1 0 1000 0 0\n",
         );
-        lab.write("/proc/9/stat", "9 (kubelet) R 1 9 9 0 -1 0 0 0 0 0 700 100 0 0 20 0 1 0 1000 0 0\n");
-        assert_eq!(cpu_time_with_children(&lab.node, &[7]), Duration::from_secs(5));
+        fake.write("/proc/9/stat", "9 (kubelet) R 1 9 9 0 -1 0 0 0 0 0 700 100 0 0 20 0 1 0 1000 0 0\n");
+        assert_eq!(cpu_time_with_children(&fake.node, &[7]), Duration::from_secs(5));
     }
 }

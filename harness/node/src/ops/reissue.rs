@@ -18,21 +18,21 @@ const SERVER: &str = "/etc/kubernetes/pki/apiserver.crt";
 
 /// Signs a copy of a certificate with the same subject. Rejects originals that have expired or were signed by
 /// another CA.
-pub fn sign(node: &Node, wanted: &Reissue) -> Result<ActionReport> {
+pub fn sign(node: &Node, desired: &Reissue) -> Result<ActionReport> {
     let folder = node.path(&format!("/run/recoup-reissue-{}", std::process::id()));
-    let signed = sign_in(node, &folder, wanted);
+    let signed = sign_in(node, &folder, desired);
     fs::remove_dir_all(&folder).map_err(with_path(&folder))?;
     Ok(ActionReport { reissued: Some(signed?), ..ActionReport::default() })
 }
 
-fn sign_in(node: &Node, folder: &Path, wanted: &Reissue) -> Result<Reissued> {
+fn sign_in(node: &Node, folder: &Path, desired: &Reissue) -> Result<Reissued> {
     let file = |name: &str, text: &str| {
         let path = folder.join(name);
         write(&path, text).map(|()| path.display().to_string())
     };
-    let public_key = file("key", &wanted.public_key)?;
+    let public_key = file("key", &desired.public_key)?;
     let openssl = |arguments: &[&str], input: &str| node.run_with_input("openssl", arguments, input);
-    let (original, extensions) = match &wanted.of {
+    let (original, extensions) = match &desired.of {
         Original::Client(certificate) => (certificate.clone(), "extendedKeyUsage=clientAuth".to_owned()),
         Original::Server(addresses) => {
             let original = node.read_text(SERVER)?;
@@ -62,30 +62,30 @@ fn sign_in(node: &Node, folder: &Path, wanted: &Reissue) -> Result<Reissued> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::{list, tests::Lab};
+    use crate::node::{list, tests::FakeNode};
 
     #[test]
     fn a_copy_has_the_same_user_and_groups_and_only_certificates_of_the_ca_are_copied() {
-        let lab = Lab::new();
-        let path = |file: &str| lab.write(file, "").display().to_string();
+        let fake = FakeNode::new();
+        let path = |file: &str| fake.write(file, "").display().to_string();
         let ([ca, ca_key], key) = (authority(Process::KubeApiserver).map(path), path("own.key"));
         let create = |arguments: &[&str]| {
             let new = ["req", "-x509", "-nodes", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256"];
-            lab.node.run("openssl", &[&new, arguments].concat()).unwrap()
+            fake.node.run("openssl", &[&new, arguments].concat()).unwrap()
         };
         create(&["-subj", "/CN=kubernetes", "-keyout", &ca_key, "-out", &ca]);
         let subject = ["-subj", "/O=a/O=b/CN=user", "-keyout", &key];
         let signed = create(&[&subject[..], &["-CA", &ca, "-CAkey", &ca_key]].concat());
         let foreign = create(&subject);
-        let public_key = lab.node.run("openssl", &["pkey", "-in", &key, "-pubout"]).unwrap();
+        let public_key = fake.node.run("openssl", &["pkey", "-in", &key, "-pubout"]).unwrap();
         let copy =
-            |of| sign(&lab.node, &Reissue { public_key: public_key.clone(), of: Original::Client(of) });
+            |of| sign(&fake.node, &Reissue { public_key: public_key.clone(), of: Original::Client(of) });
 
         let certificate = copy(signed).unwrap().reissued.unwrap().certificate;
         let shown = ["x509", "-noout", "-subject", "-nameopt", "RFC2253", "-pubkey"];
-        let shown = lab.node.run_with_input("openssl", &shown, &certificate).unwrap();
+        let shown = fake.node.run_with_input("openssl", &shown, &certificate).unwrap();
         assert_eq!(shown, format!("subject=CN=user,O=b,O=a\n{public_key}"));
         assert!(copy(foreign).unwrap_err().full_message().contains("openssl verify"));
-        assert!(list(&lab.node.path("/run")).is_empty());
+        assert!(list(&fake.node.path("/run")).is_empty());
     }
 }

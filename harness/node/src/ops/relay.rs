@@ -29,8 +29,9 @@ pub fn start(node: &Node, settings: &RelaySettings) -> Result<ActionReport> {
     }
     // Fails if the relay has already exited.
     let _ = child.kill();
-    let said = child.stderr.take().and_then(|stderr| io::read_to_string(stderr).ok()).unwrap_or_default();
-    Err(Error::HelperStart { command: "relay", stderr: said.trim().to_owned() })
+    let error_output =
+        child.stderr.take().and_then(|stderr| io::read_to_string(stderr).ok()).unwrap_or_default();
+    Err(Error::HelperStart { command: "relay", stderr: error_output.trim().to_owned() })
 }
 
 /// Stops the relay. Removes the rules first, so that disconnected clients reconnect directly to the API

@@ -13,9 +13,9 @@ use crate::{
 pub fn is_active(node: &Node) -> bool {
     let object = || {
         let key = json!({ "key": etcd::encode(node, &format!("/registry/namespaces/{LOAD_NAMESPACE}"))? });
-        let (_, answer) = etcd::send(node, &format!("{LOCAL}/v3/kv/range"), Some(&key), 2)?;
-        let answer: Value = serde_json::from_str(&answer).unwrap_or_default();
-        node.run_with_input("base64", &["--decode"], answer["kvs"][0]["value"].as_str().unwrap_or_default())
+        let (_, response) = etcd::send(node, &format!("{LOCAL}/v3/kv/range"), Some(&key), 2)?;
+        let response: Value = serde_json::from_str(&response).unwrap_or_default();
+        node.run_with_input("base64", &["--decode"], response["kvs"][0]["value"].as_str().unwrap_or_default())
     };
     object().is_ok_and(|object| object.contains("Active"))
 }
@@ -23,16 +23,16 @@ pub fn is_active(node: &Node) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     #[test]
     fn a_namespace_is_active_only_if_etcd_says_so() {
         let is_active = |script: &str| {
-            let lab = Lab::new();
-            lab.command("curl", script);
-            is_active(&lab.node)
+            let fake = FakeNode::new();
+            fake.command("curl", script);
+            is_active(&fake.node)
         };
-        let answer = |phase: &str| {
+        let response = |phase: &str| {
             let value = etcd::encode(&Node::this(), &format!("k8s\0 {phase}\x1a")).unwrap();
             format!(
                 r#"case "$* $(cat)" in
@@ -40,7 +40,7 @@ mod tests {
                 esac"#
             )
         };
-        assert!(is_active(&answer("Active")) && !is_active(&answer("Terminating")));
+        assert!(is_active(&response("Active")) && !is_active(&response("Terminating")));
         assert!(!is_active(r#"printf '{"header":{"revision":"7"}}\n200'"#), "the namespace does not exist");
         assert!(!is_active("echo 'curl: (28) it took too long' >&2; exit 28"));
     }

@@ -85,29 +85,29 @@ fn only_certificates(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     #[test]
-    fn existing_settings_are_read_and_the_others_are_left_out() {
-        let lab = Lab::new();
+    fn existing_settings_are_read_and_the_others_are_skipped() {
+        let fake = FakeNode::new();
         let manifest_text = "- command:\n  - kube-scheduler\n  - \"--config=/etc/s.yaml\"\n";
-        lab.write(&manifest(Process::KubeScheduler), manifest_text);
-        let _scheduler = lab.start("kube-scheduler");
-        lab.write("/etc/s.yaml", "leaderElection: {}\n");
-        let kubelet = lab.start("kubelet");
+        fake.write(&manifest(Process::KubeScheduler), manifest_text);
+        let _scheduler = fake.start("kube-scheduler");
+        fake.write("/etc/s.yaml", "leaderElection: {}\n");
+        let kubelet = fake.start("kubelet");
         let script =
             format!("case $* in *MainPID*) echo {} ;; *) echo Restart=always ;; esac", kubelet.0.id());
-        lab.command("systemctl", &script);
+        fake.command("systemctl", &script);
         let certificate = "-----BEGIN CERTIFICATE-----\nabc\n-----END CERTIFICATE-----\n";
         let with_key =
             format!("-----BEGIN EC PRIVATE KEY-----\nsecret\n-----END EC PRIVATE KEY-----\n{certificate}");
-        lab.write("/var/lib/kubelet/pki/kubelet-client-current.pem", &with_key);
-        lab.write(
+        fake.write("/var/lib/kubelet/pki/kubelet-client-current.pem", &with_key);
+        fake.write(
             "/etc/kubernetes/admin.conf",
             "    client-certificate-data: YWJj\n    client-key-data: c2Vj\n",
         );
-        lab.write("/etc/kubernetes/pki/ca.key", "secret");
-        let settings = read(&lab.node);
+        fake.write("/etc/kubernetes/pki/ca.key", "secret");
+        let settings = read(&fake.node);
         let names: Vec<&str> = settings.keys().map(String::as_str).collect();
         let expected = [
             "certificate /etc/kubernetes/admin.conf",

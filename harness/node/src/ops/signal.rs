@@ -23,17 +23,17 @@ pub fn send_to_pod(node: &Node, pod: &str, signal: Signal) -> ActionReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     #[test]
     fn the_workload_is_found_by_the_whole_name_of_its_pod() {
-        let lab = Lab::new();
-        let mut first = lab.start_in_pod(WORKLOAD_PROGRAM, "test-1");
-        let tenth = lab.start_in_pod(WORKLOAD_PROGRAM, "test-10");
-        let killed = send_to_pod(&lab.node, "test-1", Signal::Kill);
+        let fake = FakeNode::new();
+        let mut first = fake.start_in_pod(WORKLOAD_PROGRAM, "test-1");
+        let tenth = fake.start_in_pod(WORKLOAD_PROGRAM, "test-10");
+        let killed = send_to_pod(&fake.node, "test-1", Signal::Kill);
         assert!(killed.changed && killed.processes.len() == 1, "{killed:?}");
         first.0.wait().unwrap();
-        assert_eq!(send_to_pod(&lab.node, "test-1", Signal::Kill), ActionReport::default(), "no such pod");
-        assert_eq!(send_to_pod(&lab.node, "test-10", Signal::Kill).processes[0].id.pid, tenth.0.id());
+        assert_eq!(send_to_pod(&fake.node, "test-1", Signal::Kill), ActionReport::default(), "no such pod");
+        assert_eq!(send_to_pod(&fake.node, "test-10", Signal::Kill).processes[0].id.pid, tenth.0.id());
     }
 }

@@ -20,7 +20,7 @@ use recoup_action::{
 use crate::{
     delay::{DelaySettings, Statistics},
     error::{Error, Result, with_path},
-    node::{Node, create_folder_of, this_program, to_json, write},
+    node::{Node, agent_binary, create_folder_of, to_json, write},
     packet_filter::{RuleSet, V4, parse_peers},
 };
 
@@ -45,24 +45,24 @@ pub fn add(
     let ours = RuleSet::new(node, TABLE, &rule.tag)?;
     // Validate the rule before anything is changed.
     parse_peers(&rule.peers)?;
-    ours.let_pass()?;
+    ours.remove_delay()?;
     let added = match by {
-        Some(DelayMethod::Nfqueue) => ours.add_program(rule, life, seed),
+        Some(DelayMethod::Nfqueue) => ours.add_nfqueue(rule, life, seed),
         Some(DelayMethod::Netem) => ours.add_netem(rule),
         None => ours.add_netem(rule).or_else(|_| {
-            ours.let_pass()?;
-            ours.add_program(rule, life, seed)
+            ours.remove_delay()?;
+            ours.add_nfqueue(rule, life, seed)
         }),
     };
     if added.is_err() {
-        ours.let_pass()?;
+        ours.remove_delay()?;
     }
     Ok(ActionReport { changed: true, how: Some(added?.name().to_owned()), ..ActionReport::default() })
 }
 
 /// Removes a delay rule, and reports its final counters.
 pub fn remove(node: &Node, tag: &str) -> Result<ActionReport> {
-    RuleSet::new(node, TABLE, tag)?.let_pass()
+    RuleSet::new(node, TABLE, tag)?.remove_delay()
 }
 
 /// Reports a rule's current counters, if the rule is in effect.
@@ -110,7 +110,7 @@ impl RuleSet<'_> {
     }
 
     /// Removes the rule: first from the packet filter, then netem or the `delay` process.
-    fn let_pass(&self) -> Result<ActionReport> {
+    fn remove_delay(&self) -> Result<ActionReport> {
         let mut report = ActionReport { changed: self.remove()?, ..ActionReport::default() };
         let folder = self.file("");
         if !folder.exists() {
@@ -171,7 +171,7 @@ impl RuleSet<'_> {
         Ok(DelayMethod::Netem)
     }
 
-    fn add_program(&self, rule: &SlowRule, life: Span, seed: u64) -> Result<DelayMethod> {
+    fn add_nfqueue(&self, rule: &SlowRule, life: Span, seed: u64) -> Result<DelayMethod> {
         let log = self.file("log");
         create_folder_of(&log)?;
         let output = File::create(&log).map_err(with_path(&log))?;
@@ -227,9 +227,10 @@ fn create_netem(node: &Node, device: &str, options: &str) -> Result<()> {
     tc(format!("qdisc add dev {device} parent {CLASS} handle {NETEM} netem {options}"))
 }
 
-/// Runs [`test_means`] in a temporary network namespace.
-fn is_supported(node: &Node, means: DelayMethod) -> bool {
-    this_program().is_ok_and(|program| node.run("unshare", &["--net", &program, "try", means.name()]).is_ok())
+/// Runs [`test_method`] in a temporary network namespace.
+fn is_supported(node: &Node, method: DelayMethod) -> bool {
+    agent_binary()
+        .is_ok_and(|program| node.run("unshare", &["--net", &program, "try", method.name()]).is_ok())
 }
 
 pub fn is_possible(node: &Node) -> bool {
@@ -237,13 +238,13 @@ pub fn is_possible(node: &Node) -> bool {
 }
 
 /// Tries a method of delaying packets on the loopback device of the current network namespace.
-pub fn test_means(node: &Node, means: &str) -> Result<()> {
+pub fn test_method(node: &Node, method: &str) -> Result<()> {
     let add_rule = |chain: &str, target: &str| {
         let rule =
             format!("-A {chain} -s 192.0.2.1 -p tcp --dport 1 -m comment --comment recoup:try -j {target}");
         RuleSet::new(node, TABLE, "try")?.apply(V4, &[rule])
     };
-    if means == DelayMethod::Netem.name() {
+    if method == DelayMethod::Netem.name() {
         create_netem(node, "lo", "limit 20000 delay 1000us 100us loss random 0.1000%")?;
         return add_rule("POSTROUTING -o lo", &format!("CLASSIFY --set-class {CLASS}"));
     }
@@ -259,7 +260,7 @@ mod tests {
     use recoup_action::quantity::{Bitrate, Percent};
 
     use super::*;
-    use crate::{node::tests::Lab, packet_filter};
+    use crate::{node::tests::FakeNode, packet_filter};
 
     /// A fake `tc` that logs its arguments and tracks the root qdisc, because few test hosts have netem. The
     /// tests in tests/kernel use the real netem.
@@ -272,13 +273,13 @@ mod tests {
             *netem*) [ ! -e "$ROOT/rejects" ] ;;
         esac"#;
 
-    fn lab() -> Lab {
-        let lab = Lab::new();
-        packet_filter::tests::install(&lab);
-        lab.command("tc", TC);
-        lab.command("unshare", "");
-        lab.write("/before", "qdisc noqueue 0: root refcnt 2\n");
-        lab
+    fn fake() -> FakeNode {
+        let fake = FakeNode::new();
+        packet_filter::tests::install(&fake);
+        fake.command("tc", TC);
+        fake.command("unshare", "");
+        fake.write("/before", "qdisc noqueue 0: root refcnt 2\n");
+        fake
     }
 
     fn rule(peers: &[&str]) -> SlowRule {
@@ -293,16 +294,16 @@ mod tests {
         }
     }
 
-    fn add_netem(lab: &Lab, rule: &SlowRule) -> Result<ActionReport> {
-        add(&lab.node, rule, Span::seconds(60), 1, Some(DelayMethod::Netem))
+    fn add_netem(fake: &FakeNode, rule: &SlowRule) -> Result<ActionReport> {
+        add(&fake.node, rule, Span::seconds(60), 1, Some(DelayMethod::Netem))
     }
 
     #[test]
     fn netem_is_added_in_a_class_of_its_own_and_removed_completely() {
-        let lab = lab();
-        let added = add_netem(&lab, &rule(&["172.18.0.7"])).unwrap();
-        assert!(added.changed && added.how.as_deref() == Some("netem"), "{}", lab.asked());
-        let asked = lab.asked();
+        let fake = fake();
+        let added = add_netem(&fake, &rule(&["172.18.0.7"])).unwrap();
+        assert!(added.changed && added.how.as_deref() == Some("netem"), "{}", fake.calls());
+        let calls = fake.calls();
         for expected in [
             " root handle 7265: prio bands 4\n",
             " parent 7265:4 handle 7266: netem limit 20000 delay 100000us 10000us loss random 1.0000% rate 1000000bit\n",
@@ -310,35 +311,35 @@ mod tests {
             "-d 172.18.0.7 -p tcp --sport 2380 -m comment --comment recoup:run-1/2 -j CLASSIFY --set-class 7265:4\n",
             "-d 172.18.0.7 -p tcp --dport 2380 -m comment --comment recoup:run-1/2 -j CLASSIFY --set-class 7265:4\n",
         ] {
-            assert!(asked.contains(expected), "{expected:?} is missing: {asked}");
+            assert!(calls.contains(expected), "{expected:?} is missing: {calls}");
         }
         let slowed = Some(Slowed { packets: 6, lost: 1, ..Slowed::default() });
-        assert_eq!(count(&lab.node, "run-1/2").unwrap().slowed, slowed);
-        let removed = remove(&lab.node, "run-1/2").unwrap();
-        assert_eq!((removed.changed, removed.slowed), (true, slowed), "{}", lab.asked());
-        assert!(!lab.node.path("/added").exists() && !lab.node.path("/run/recoup").exists());
-        assert_eq!(remove(&lab.node, "run-1/2").unwrap(), ActionReport::default(), "removed twice");
+        assert_eq!(count(&fake.node, "run-1/2").unwrap().slowed, slowed);
+        let removed = remove(&fake.node, "run-1/2").unwrap();
+        assert_eq!((removed.changed, removed.slowed), (true, slowed), "{}", fake.calls());
+        assert!(!fake.node.path("/added").exists() && !fake.node.path("/run/recoup").exists());
+        assert_eq!(remove(&fake.node, "run-1/2").unwrap(), ActionReport::default(), "removed twice");
     }
 
     #[test]
     fn a_queueing_discipline_of_somebody_else_is_left_alone() {
-        let lab = lab();
-        lab.write("/before", "qdisc tbf 8001: root refcnt 2 rate 1Mbit\n");
-        assert!(add_netem(&lab, &rule(&[])).is_err());
-        let asked = lab.asked();
-        assert!(!asked.contains("qdisc add") && !asked.contains("qdisc del"), "{asked}");
-        assert!(!lab.node.path("/run").exists(), "files were left behind");
+        let fake = fake();
+        fake.write("/before", "qdisc tbf 8001: root refcnt 2 rate 1Mbit\n");
+        assert!(add_netem(&fake, &rule(&[])).is_err());
+        let calls = fake.calls();
+        assert!(!calls.contains("qdisc add") && !calls.contains("qdisc del"), "{calls}");
+        assert!(!fake.node.path("/run").exists(), "files were left behind");
     }
 
     #[test]
     fn a_partly_configured_netem_is_removed() {
-        let lab = lab();
-        lab.write("/rejects", "");
-        assert!(add_netem(&lab, &rule(&[])).is_err());
+        let fake = fake();
+        fake.write("/rejects", "");
+        assert!(add_netem(&fake, &rule(&[])).is_err());
         assert!(
-            !lab.node.path("/added").exists() && !lab.node.path("/run/recoup").exists(),
+            !fake.node.path("/added").exists() && !fake.node.path("/run/recoup").exists(),
             "{}",
-            lab.asked()
+            fake.calls()
         );
     }
 }

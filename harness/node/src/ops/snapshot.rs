@@ -15,7 +15,7 @@ use recoup_node::{AGENT, LOAD_NAMESPACE, NOTED_UNDOS};
 
 use super::{request_load, slow_network};
 use crate::{
-    cgroup::{Group, Setting},
+    cgroup::{Cgroup, Setting},
     error::Result,
     node::{Node, file_name, list},
     packet_filter::{V4, V6},
@@ -147,7 +147,8 @@ fn find_frozen(node: &Node) -> BTreeSet<String> {
         true => (root, "cgroup.freeze", "1"),
         false => (root.join("freezer"), "freezer.state", "FROZEN"),
     };
-    let files = Group { version: 2, path: root }.with_descendants().into_iter().map(|group| group.join(file));
+    let files =
+        Cgroup { version: 2, path: root }.with_descendants().into_iter().map(|group| group.join(file));
     let is_frozen = |file: &PathBuf| fs::read_to_string(file).is_ok_and(|text| text.trim() == frozen);
     files.filter(is_frozen).map(|file| file.display().to_string()).collect()
 }
@@ -237,31 +238,31 @@ fn hash(node: &Node, path: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{node::tests::Lab, ops::static_pod, sys};
+    use crate::{node::tests::FakeNode, ops::static_pod, sys};
 
     /// Creates a node whose fake commands print output captured on a kind node.
-    fn lab() -> Lab {
-        let lab = Lab::new();
-        lab.command("iptables-save", r#"cat "$ROOT/rules" 2> /dev/null; true"#);
+    fn fake() -> FakeNode {
+        let fake = FakeNode::new();
+        fake.command("iptables-save", r#"cat "$ROOT/rules" 2> /dev/null; true"#);
         for missing in ["ip6tables-save", "nft", "curl"] {
-            lab.command(missing, "exit 1");
+            fake.command(missing, "exit 1");
         }
-        lab.command("tc", "echo 'qdisc noqueue 0: root refcnt 2 '");
-        lab.command("ip", "echo '9: eth0    inet 172.18.0.3/16 brd 172.18.255.255 scope global eth0'");
-        lab.command("systemctl", "[ \"$1\" = list-units ] || echo active");
-        lab.write("/etc/kubernetes/manifests/etcd.yaml", "kind: Pod\n");
-        lab
+        fake.command("tc", "echo 'qdisc noqueue 0: root refcnt 2 '");
+        fake.command("ip", "echo '9: eth0    inet 172.18.0.3/16 brd 172.18.255.255 scope global eth0'");
+        fake.command("systemctl", "[ \"$1\" = list-units ] || echo active");
+        fake.write("/etc/kubernetes/manifests/etcd.yaml", "kind: Pod\n");
+        fake
     }
 
-    fn take_lines(lab: &Lab) -> Vec<String> {
-        let root = lab.dir.path().display().to_string();
-        take(&lab.node).unwrap().snapshot.iter().map(|line| line.replace(&root, "")).collect()
+    fn take_lines(fake: &FakeNode) -> Vec<String> {
+        let root = fake.dir.path().display().to_string();
+        take(&fake.node).unwrap().snapshot.iter().map(|line| line.replace(&root, "")).collect()
     }
 
     #[test]
     fn everything_that_a_fault_leaves_behind_has_a_line() {
-        let lab = lab();
-        let before = take_lines(&lab);
+        let fake = fake();
+        let before = take_lines(&fake);
         let undisturbed = [
             "address 172.18.0.3/16",
             "manifest etcd.yaml: sha256 af0e5d10555f1d22",
@@ -271,7 +272,7 @@ mod tests {
             "state of kubelet.service: active",
         ];
         assert_eq!(before, undisturbed);
-        lab.write(
+        fake.write(
             "/rules",
             "*filter\n:INPUT DROP [0:0]\n:KUBE-FIREWALL - [0:0]\n\
              -A INPUT -m comment --comment recoup:run-1 -j DROP\n\
@@ -279,19 +280,19 @@ mod tests {
              -A INPUT -m comment --comment \"kubernetes firewall\" -j DROP\n\
              -A KUBE-FIREWALL -j DROP\n-A INPUT -j ACCEPT\nCOMMIT\n",
         );
-        lab.write("/run/systemd/system/kubelet.service.d/90-recoup.conf", "");
-        lab.write("/run/recoup/limit-etcd", "");
-        std::fs::create_dir_all(lab.node.path(recoup_action::canary::DIRECTORY)).unwrap();
-        lab.write(&static_pod::held_manifest(Process::Etcd), "");
-        lab.write(&format!("{NOTED_UNDOS}/run-1.json"), "{}");
+        fake.write("/run/systemd/system/kubelet.service.d/90-recoup.conf", "");
+        fake.write("/run/recoup/limit-etcd", "");
+        std::fs::create_dir_all(fake.node.path(recoup_action::canary::DIRECTORY)).unwrap();
+        fake.write(&static_pod::held_manifest(Process::Etcd), "");
+        fake.write(&format!("{NOTED_UNDOS}/run-1.json"), "{}");
         let unit = "recoup-run-1.timer loaded active waiting x";
-        lab.command("systemctl", &format!("[ \"$1\" = list-units ] && echo '{unit}' || echo active"));
-        let stopped = lab.start("recoup-stopped");
+        fake.command("systemctl", &format!("[ \"$1\" = list-units ] && echo '{unit}' || echo active"));
+        let stopped = fake.start("recoup-stopped");
         sys::send_signal(stopped.0.id(), libc::SIGSTOP).unwrap();
-        while !lab.node.stat(stopped.0.id()).is_some_and(|stat| is_stopped(stat.state)) {
+        while !fake.node.stat(stopped.0.id()).is_some_and(|stat| is_stopped(stat.state)) {
             std::thread::sleep(Duration::from_millis(5));
         }
-        let new: Vec<String> = take_lines(&lab).into_iter().filter(|line| !before.contains(line)).collect();
+        let new: Vec<String> = take_lines(&fake).into_iter().filter(|line| !before.contains(line)).collect();
         let expected = [
             "drop-in /run/systemd/system/kubelet.service.d/90-recoup.conf: sha256 e3b0c44298fc1c14",
             "packet filter: iptables filter: -A INPUT -m comment --comment recoup:run-1 -j DROP",
@@ -313,7 +314,7 @@ mod tests {
         let find_left = |states: &[&[&str]]| {
             let mut states = states.iter().chain(std::iter::repeat(states.last().unwrap()));
             let find = |_: &Node| states.next().unwrap().iter().map(ToString::to_string).collect();
-            find_left_frozen(&Lab::new().node, find).into_iter().collect::<Vec<_>>()
+            find_left_frozen(&FakeNode::new().node, find).into_iter().collect::<Vec<_>>()
         };
         assert_eq!(find_left(&[&["/a", "/b.c"]]), ["/a", "/b.c"]);
         assert_eq!(find_left(&[&["/a", "/b.c"], &["/b.c", "/bxc"]]), ["/b.c"]);
@@ -322,17 +323,17 @@ mod tests {
 
     #[test]
     fn frozen_groups_are_found_in_both_versions() {
-        let lab = Lab::new();
+        let fake = FakeNode::new();
         let find = || {
-            let frozen = find_frozen(&lab.node).into_iter();
+            let frozen = find_frozen(&fake.node).into_iter();
             frozen.map(|path| path.rsplit('/').nth(1).unwrap().to_owned()).collect::<Vec<_>>()
         };
-        lab.write("/sys/fs/cgroup/freezer/a/b/freezer.state", "FROZEN\n");
-        lab.write("/sys/fs/cgroup/freezer/a/freezer.state", "THAWED\n");
+        fake.write("/sys/fs/cgroup/freezer/a/b/freezer.state", "FROZEN\n");
+        fake.write("/sys/fs/cgroup/freezer/a/freezer.state", "THAWED\n");
         assert_eq!(find(), ["b"]);
-        lab.write("/sys/fs/cgroup/cgroup.controllers", "cpu io\n");
-        lab.write("/sys/fs/cgroup/c/cgroup.freeze", "1\n");
-        lab.write("/sys/fs/cgroup/cgroup.freeze", "0\n");
+        fake.write("/sys/fs/cgroup/cgroup.controllers", "cpu io\n");
+        fake.write("/sys/fs/cgroup/c/cgroup.freeze", "1\n");
+        fake.write("/sys/fs/cgroup/cgroup.freeze", "0\n");
         assert_eq!(find(), ["c"]);
     }
 }

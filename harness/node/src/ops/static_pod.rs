@@ -30,7 +30,7 @@ fn frozen_list(process: Process) -> String {
 
 /// Fails if a copy of the manifest would keep the pod running. The kubelet reads every file whose name does
 /// not start with a dot: <https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/>.
-pub fn refuse_copies(node: &Node, process: Process) -> Result<()> {
+pub fn reject_duplicate_manifests(node: &Node, process: Process) -> Result<()> {
     let own = manifest(process);
     let defines_pod = |text: String| match serde_json::from_str::<serde_json::Value>(&text) {
         Ok(pod) => pod["metadata"]["name"] == process.to_string(),
@@ -156,7 +156,7 @@ mod tests {
 
     use super::*;
     use crate::{
-        node::tests::{Lab, TestProcess, copy},
+        node::tests::{FakeNode, TestProcess, copy},
         process::is_stopped,
     };
 
@@ -164,13 +164,13 @@ mod tests {
 
     #[test]
     fn a_manifest_is_moved_aside_once_and_restored_once() {
-        let lab = Lab::new();
-        let hold = || hold_manifest(&lab.node, SCHEDULER, true);
+        let fake = FakeNode::new();
+        let hold = || hold_manifest(&fake.node, SCHEDULER, true);
         assert!(hold().is_err(), "there is no such pod");
-        lab.write(&manifest(Process::KubeApiserver), "");
-        assert!(restore(&lab.node, SCHEDULER).unwrap_err().full_message().contains("is missing"));
-        let manifest = lab.write(&manifest(SCHEDULER), "kind: Pod\n");
-        let mut process = lab.start("kube-scheduler");
+        fake.write(&manifest(Process::KubeApiserver), "");
+        assert!(restore(&fake.node, SCHEDULER).unwrap_err().full_message().contains("is missing"));
+        let manifest = fake.write(&manifest(SCHEDULER), "kind: Pod\n");
+        let mut process = fake.start("kube-scheduler");
         let pid = process.0.id();
         // Reap the process, as the container runtime would.
         let reaper = thread::spawn(move || process.0.wait());
@@ -178,80 +178,80 @@ mod tests {
         assert!(report.changed && report.processes[0].id.pid == pid && !manifest.exists(), "{report:?}");
         reaper.join().unwrap().unwrap();
         assert_eq!(hold().unwrap(), ActionReport::default(), "held already");
-        assert!(restore(&lab.node, SCHEDULER).unwrap().changed);
+        assert!(restore(&fake.node, SCHEDULER).unwrap().changed);
         assert_eq!(fs::read_to_string(&manifest).unwrap(), "kind: Pod\n");
-        assert!(!lab.node.path("/etc/kubernetes/recoup-held").exists(), "files were left behind");
-        assert!(!restore(&lab.node, SCHEDULER).unwrap().changed);
+        assert!(!fake.node.path("/etc/kubernetes/recoup-held").exists(), "files were left behind");
+        assert!(!restore(&fake.node, SCHEDULER).unwrap().changed);
         // Another manifest was created in the meantime.
-        let held = lab.write(&held_manifest(SCHEDULER), "old");
-        assert!(restore(&lab.node, SCHEDULER).unwrap().changed && !held.exists());
+        let held = fake.write(&held_manifest(SCHEDULER), "old");
+        assert!(restore(&fake.node, SCHEDULER).unwrap().changed && !held.exists());
         assert_eq!(fs::read_to_string(manifest).unwrap(), "kind: Pod\n");
     }
 
     /// Starts a fake scheduler as the child of a process called `parent`.
-    fn start_pod(lab: &Lab, parent: &str) -> TestProcess {
-        let shell = lab.dir.path().join(parent);
+    fn start_pod(fake: &FakeNode, parent: &str) -> TestProcess {
+        let shell = fake.dir.path().join(parent);
         copy("/bin/sh".as_ref(), &shell);
-        let script = format!("'{}' 60; exit", lab.sleeper("kube-scheduler").display());
+        let script = format!("'{}' 60; exit", fake.sleeper("kube-scheduler").display());
         let parent = TestProcess(Command::new(shell).args(["-c", &script]).spawn().unwrap());
-        lab.show(parent.0.id());
-        let machine = Node::this();
+        fake.show(parent.0.id());
+        let host = Node::this();
         let is_child = |pid: &u32| {
-            machine.stat(*pid).is_some_and(|stat| stat.parent == parent.0.id())
-                && machine.program_of(*pid).is_some_and(|name| name == "kube-scheduler")
+            host.stat(*pid).is_some_and(|stat| stat.parent == parent.0.id())
+                && host.program_of(*pid).is_some_and(|name| name == "kube-scheduler")
         };
         let scheduler = loop {
-            match machine.pids().into_iter().find(is_child) {
+            match host.pids().into_iter().find(is_child) {
                 Some(pid) => break pid,
                 None => thread::sleep(Duration::from_millis(10)),
             }
         };
-        lab.show(scheduler);
+        fake.show(scheduler);
         parent
     }
 
     #[test]
     fn the_runtimes_process_is_frozen_before_the_pod_ends_and_thawed_again() {
-        let lab = Lab::new();
-        let hold = || freeze_runtime(&lab.node, SCHEDULER, true);
+        let fake = FakeNode::new();
+        let hold = || freeze_runtime(&fake.node, SCHEDULER, true);
         assert!(hold().unwrap_err().full_message().contains("kube-scheduler is not running"));
-        let mut systemd = start_pod(&lab, "systemd");
+        let mut systemd = start_pod(&fake, "systemd");
         let error = hold().unwrap_err().full_message();
         assert!(error.contains("the parent of kube-scheduler is systemd"), "{error}");
-        assert!(!lab.node.path("/etc/kubernetes/recoup-held").exists(), "files were left behind");
-        let unharmed = lab.node.find_component(SCHEDULER);
-        assert_eq!(unharmed.len(), 1);
-        lab.node.signal(Signal::Kill, unharmed);
+        assert!(!fake.node.path("/etc/kubernetes/recoup-held").exists(), "files were left behind");
+        let running = fake.node.find_component(SCHEDULER);
+        assert_eq!(running.len(), 1);
+        fake.node.signal(Signal::Kill, running);
         systemd.0.wait().unwrap();
 
-        let mut shim = start_pod(&lab, "containerd-shim");
+        let mut shim = start_pod(&fake, "containerd-shim");
         let report = hold().unwrap();
         assert!(report.changed && report.processes.len() == 1, "{report:?}");
         // On a busy host, both signals take a moment to arrive.
-        while !lab.node.stat(shim.0.id()).is_some_and(|stat| is_stopped(stat.state))
-            || !lab.node.find_component(SCHEDULER).is_empty()
+        while !fake.node.stat(shim.0.id()).is_some_and(|stat| is_stopped(stat.state))
+            || !fake.node.find_component(SCHEDULER).is_empty()
         {
             thread::sleep(Duration::from_millis(5));
         }
         assert!(shim.0.try_wait().unwrap().is_none(), "the frozen shim cannot notice the exit");
         assert_eq!(hold().unwrap(), ActionReport::default(), "held already");
-        assert!(restore(&lab.node, SCHEDULER).unwrap().changed);
+        assert!(restore(&fake.node, SCHEDULER).unwrap().changed);
         shim.0.wait().unwrap();
-        assert!(!restore(&lab.node, SCHEDULER).unwrap().changed);
-        assert!(!lab.node.path("/etc/kubernetes/recoup-held").exists(), "files were left behind");
+        assert!(!restore(&fake.node, SCHEDULER).unwrap().changed);
+        assert!(!fake.node.path("/etc/kubernetes/recoup-held").exists(), "files were left behind");
     }
 
     #[test]
     fn a_copy_that_the_kubelet_reads_is_named() {
-        let lab = Lab::new();
+        let fake = FakeNode::new();
         let pod = "kind: Pod\nmetadata:\n  name: kube-scheduler\nspec: {}\n";
-        lab.write(&manifest(SCHEDULER), pod);
-        lab.write(&format!("{MANIFESTS}/.hidden"), pod);
-        lab.write(&format!("{MANIFESTS}/second.yaml"), &pod.replace("scheduler", "scheduler-2"));
-        refuse_copies(&lab.node, SCHEDULER).unwrap();
-        lab.write(&format!("{MANIFESTS}/old.bak"), pod);
+        fake.write(&manifest(SCHEDULER), pod);
+        fake.write(&format!("{MANIFESTS}/.hidden"), pod);
+        fake.write(&format!("{MANIFESTS}/second.yaml"), &pod.replace("scheduler", "scheduler-2"));
+        reject_duplicate_manifests(&fake.node, SCHEDULER).unwrap();
+        fake.write(&format!("{MANIFESTS}/old.bak"), pod);
         assert!(
-            refuse_copies(&lab.node, SCHEDULER)
+            reject_duplicate_manifests(&fake.node, SCHEDULER)
                 .unwrap_err()
                 .full_message()
                 .contains("manifests/old.bak: move")

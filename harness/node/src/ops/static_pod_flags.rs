@@ -127,7 +127,7 @@ pub fn find_processes(node: &Node, process: Process, flags: &BTreeMap<String, St
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     const SCHEDULER: Process = Process::KubeScheduler;
     const MANIFEST: &str = "kind: Pod\nspec:\n  containers:\n  - command:\n    - kube-scheduler\n    - --leader-elect=true\n    \
@@ -158,12 +158,12 @@ mod tests {
 
     #[test]
     fn flags_are_changed_twice_and_restored_once() {
-        let lab = Lab::new();
-        let node = &lab.node;
-        let path = lab.node.path(&manifest(SCHEDULER));
+        let fake = FakeNode::new();
+        let node = &fake.node;
+        let path = fake.node.path(&manifest(SCHEDULER));
         let change = |name, value| change(node, SCHEDULER, &flags(name, value));
         assert!(change("port", "1").is_err(), "there is no such pod");
-        lab.write(&manifest(SCHEDULER), MANIFEST);
+        fake.write(&manifest(SCHEDULER), MANIFEST);
         assert!(change("port", "1").unwrap().changed && change("port", "2").unwrap().changed);
         assert!(
             change("v", "2").unwrap_err().full_message().contains("also sets --v outside"),
@@ -175,7 +175,7 @@ mod tests {
         assert!(!node.path("/etc/kubernetes/recoup-original").exists(), "files were left behind");
         // A pod that was stopped in the meantime stays stopped.
         change("port", "1").unwrap();
-        let held = lab.write(&held_manifest(SCHEDULER), "changed");
+        let held = fake.write(&held_manifest(SCHEDULER), "changed");
         fs::remove_file(&path).unwrap();
         assert!(restore(node, SCHEDULER).unwrap().changed && !path.exists());
         assert_eq!(fs::read_to_string(held).unwrap(), MANIFEST);
@@ -183,15 +183,15 @@ mod tests {
 
     #[test]
     fn processes_are_found_by_all_of_their_flags() {
-        let lab = Lab::new();
-        let scheduler = lab.start("kube-scheduler");
-        assert_eq!(find_processes(&lab.node, SCHEDULER, &BTreeMap::new()).processes.len(), 1);
-        assert_eq!(find_processes(&lab.node, SCHEDULER, &flags("port", "1")).processes, []);
+        let fake = FakeNode::new();
+        let scheduler = fake.start("kube-scheduler");
+        assert_eq!(find_processes(&fake.node, SCHEDULER, &BTreeMap::new()).processes.len(), 1);
+        assert_eq!(find_processes(&fake.node, SCHEDULER, &flags("port", "1")).processes, []);
         let words = format!("/proc/{}/cmdline", scheduler.0.id());
-        fs::remove_file(lab.node.path(&words)).unwrap();
-        lab.write(&words, "kube-scheduler\0--port=1\0--port=2\0");
+        fs::remove_file(fake.node.path(&words)).unwrap();
+        fake.write(&words, "kube-scheduler\0--port=1\0--port=2\0");
         for (port, found) in [("1", 0), ("2", 1)] {
-            let processes = find_processes(&lab.node, SCHEDULER, &flags("port", port)).processes;
+            let processes = find_processes(&fake.node, SCHEDULER, &flags("port", port)).processes;
             assert_eq!(processes.len(), found, "the last value counts, not {port}");
         }
     }

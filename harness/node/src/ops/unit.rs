@@ -82,14 +82,14 @@ pub fn remove_override(node: &Node, unit: Unit) -> Result<ActionReport> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     const KUBELET: Unit = Unit::Kubelet;
 
     /// A node whose kubelet runs while the file `active` exists.
-    fn lab() -> Lab {
-        let lab = Lab::new();
-        lab.command(
+    fn fake() -> FakeNode {
+        let fake = FakeNode::new();
+        fake.command(
             "systemctl",
             r#"echo "$*" >> "$ROOT/calls"
             case $1 in
@@ -99,41 +99,41 @@ mod tests {
                 show) echo 0 ;;
             esac"#,
         );
-        lab.write("/active", "");
-        lab
+        fake.write("/active", "");
+        fake
     }
 
     #[test]
     fn a_unit_is_stopped_and_started_once_even_after_its_start_limit() {
-        let lab = lab();
-        assert!(stop(&lab.node, KUBELET).unwrap().changed && !stop(&lab.node, KUBELET).unwrap().changed);
-        let start = |verb| start(&lab.node, verb, KUBELET).unwrap().changed;
+        let fake = fake();
+        assert!(stop(&fake.node, KUBELET).unwrap().changed && !stop(&fake.node, KUBELET).unwrap().changed);
+        let start = |verb| start(&fake.node, verb, KUBELET).unwrap().changed;
         assert!(start("start") && !start("start") && start("restart"));
-        let asked = lab.asked();
-        assert!(asked.contains("reset-failed kubelet.service\nstart kubelet.service\n"), "{asked}");
+        let calls = fake.calls();
+        assert!(calls.contains("reset-failed kubelet.service\nstart kubelet.service\n"), "{calls}");
     }
 
     #[test]
     fn a_kubelet_that_requires_its_runtime_is_not_stopped_with_it() {
-        let lab = lab();
-        assert!(stop(&lab.node, Unit::Containerd).unwrap().changed);
-        let asked = lab.asked();
-        assert!(asked.contains("stop --job-mode=ignore-requirements containerd.service\n"), "{asked}");
+        let fake = fake();
+        assert!(stop(&fake.node, Unit::Containerd).unwrap().changed);
+        let calls = fake.calls();
+        assert!(calls.contains("stop --job-mode=ignore-requirements containerd.service\n"), "{calls}");
     }
 
     #[test]
     fn an_interrupted_removal_of_an_override_is_completed_by_the_next_one() {
-        let lab = lab();
-        let file = lab.node.path(&drop_in(KUBELET));
+        let fake = fake();
+        let file = fake.node.path(&drop_in(KUBELET));
         let set = |name: &str, value: &str| {
-            override_settings(&lab.node, KUBELET, &BTreeMap::from([(name.to_owned(), value.to_owned())]))
+            override_settings(&fake.node, KUBELET, &BTreeMap::from([(name.to_owned(), value.to_owned())]))
         };
         assert!(set("Restart", "no").is_ok() && set("RestartSec", "10s").is_ok());
         assert_eq!(fs::read_to_string(&file).unwrap(), "[Service]\nRestartSec=10s\n");
         fs::rename(&file, file.with_extension("removing")).unwrap();
-        fs::remove_file(lab.node.path("/active")).unwrap();
-        assert!(remove_override(&lab.node, KUBELET).unwrap().changed);
-        assert!(lab.node.path("/active").exists(), "the unit was not started");
-        assert!(!file.parent().unwrap().exists() && !remove_override(&lab.node, KUBELET).unwrap().changed);
+        fs::remove_file(fake.node.path("/active")).unwrap();
+        assert!(remove_override(&fake.node, KUBELET).unwrap().changed);
+        assert!(fake.node.path("/active").exists(), "the unit was not started");
+        assert!(!file.parent().unwrap().exists() && !remove_override(&fake.node, KUBELET).unwrap().changed);
     }
 }

@@ -12,15 +12,15 @@ use std::{
 };
 
 use recoup_action::{action::Signal, relay::RelaySettings};
-use recoup_node::relay_protocol::{Notice, Opened, Order, Proof};
+use recoup_node::relay_protocol::{InterceptionCheck, Opened, RelayCommand, RelayEvent};
 
 use super::{
     owner::{Owner, Owners},
     pods::sandboxes,
     redirect::MARK,
+    rule_manager::RuleManager,
     spawn,
     sync::lock,
-    upkeep::Upkeep,
 };
 use crate::{node::Node, sys};
 
@@ -40,7 +40,7 @@ struct Offered {
 pub struct Connections {
     node: Node,
     pub settings: RelaySettings,
-    pub upkeep: Upkeep,
+    pub rule_manager: RuleManager,
     /// When the last redirected connection came from each address.
     arrivals: Mutex<BTreeMap<IpAddr, Instant>>,
     owners: Owners,
@@ -52,7 +52,7 @@ pub struct Connections {
 impl Connections {
     pub fn new(node: Node, settings: RelaySettings) -> Connections {
         Connections {
-            upkeep: Upkeep::new(node.clone()),
+            rule_manager: RuleManager::new(node.clone()),
             node,
             settings,
             arrivals: Mutex::default(),
@@ -67,16 +67,16 @@ impl Connections {
         *lock(&self.control) = Some(control);
     }
 
-    pub fn tell(&self, notice: &Notice) -> io::Result<()> {
+    pub fn notify(&self, notice: &RelayEvent) -> io::Result<()> {
         let line = serde_json::to_string(notice)? + "\n";
         lock(&self.control).as_mut().ok_or(io::ErrorKind::NotConnected)?.write_all(line.as_bytes())
     }
 
     /// Tests whether a pod's connections reach the relay, by connecting to the `kubernetes` Service from its
     /// network namespace. `pod` is the pod's UID. The calling thread stays in that namespace.
-    pub fn prove(&self, pod: &str) -> Proof {
+    pub fn prove(&self, pod: &str) -> InterceptionCheck {
         let Some((sandbox, service)) = sandboxes(&self.node).remove(pod).zip(self.settings.service) else {
-            return Proof::NotRunning;
+            return InterceptionCheck::NotRunning;
         };
         let began = Instant::now();
         let connected = sys::enter_network(&self.node.path(&format!("/proc/{}/ns/net", sandbox.pid)))
@@ -84,21 +84,21 @@ impl Connections {
             .and_then(|stream| Ok((stream.local_addr()?.ip(), stream)));
         let (address, _open) = match connected {
             Ok(connected) => connected,
-            Err(_) if self.node.find_process(&sandbox).is_none() => return Proof::NotRunning,
-            Err(error) => return Proof::Failed(error.to_string()),
+            Err(_) if self.node.find_process(&sandbox).is_none() => return InterceptionCheck::NotRunning,
+            Err(error) => return InterceptionCheck::Failed(error.to_string()),
         };
         let has_arrived = || lock(&self.arrivals).get(&address).is_some_and(|at| *at >= began);
         self.node.wait_until(has_arrived, PROOF_LOOKS, PROOF_LIMIT / PROOF_LOOKS);
-        if has_arrived() { Proof::Intercepted } else { Proof::Bypassed }
+        if has_arrived() { InterceptionCheck::Intercepted } else { InterceptionCheck::Bypassed }
     }
 
     /// Resets a client whose server is unreachable. While the server returns "connection refused", new
     /// clients get the same error.
-    fn turn_away(&self, client: TcpStream, server: SocketAddr) -> io::Result<()> {
+    fn reject_client(&self, client: TcpStream, server: SocketAddr) -> io::Result<()> {
         sys::reset_on_close(&client)?;
-        if self.upkeep.mirror_refusal(server) {
+        if self.rule_manager.mirror_refusal(server) {
             drop(client);
-            self.upkeep.await_return(server);
+            self.rule_manager.await_return(server);
         }
         Ok(())
     }
@@ -113,7 +113,7 @@ impl Connections {
         let server = match sys::connect_with_mark(to, MARK) {
             Ok(server) => server,
             Err(error) if error.kind() == io::ErrorKind::ConnectionRefused => {
-                return self.turn_away(client, to);
+                return self.reject_client(client, to);
             }
             Err(_) => return sys::reset_on_close(&client),
         };
@@ -130,7 +130,7 @@ impl Connections {
         let container = owner.container_number();
         lock(&self.offered)
             .insert(id, Offered { client, server: Some(server), owner, is_dead: Arc::default() });
-        self.tell(&Notice::Opened(Opened { id, process, pod, container }))
+        self.notify(&RelayEvent::Opened(Opened { id, process, pod, container }))
     }
 
     pub fn hand_over_client(&self, id: u64, proxy: TcpStream) {
@@ -152,22 +152,22 @@ impl Connections {
     }
 
     /// Executes a command from recoup. Commands for closed connections are ignored.
-    pub fn carry_out(&self, order: Order) {
+    pub fn execute(&self, order: RelayCommand) {
         let mut offered = lock(&self.offered);
         match order {
-            Order::Pass(id) => {
+            RelayCommand::Pass(id) => {
                 if let Some(Offered { client, server: Some(server), .. }) = offered.remove(&id) {
                     spawn(move || join(client, server, Arc::default()));
                 }
             }
-            Order::Close(id) => {
+            RelayCommand::Close(id) => {
                 if let Some(closed) = offered.remove(&id) {
                     // Both calls fail if the client has already closed the connection.
                     let _ = sys::reset_on_close(&closed.client);
                     let _ = closed.client.shutdown(Shutdown::Both);
                 }
             }
-            Order::Deaden(id) => {
+            RelayCommand::Blackhole(id) => {
                 if let Some(one) = offered.get(&id) {
                     one.is_dead.store(true, Ordering::SeqCst);
                     // If the filter cannot be attached, the client still gets no data, but the kernel
@@ -175,7 +175,7 @@ impl Connections {
                     let _ = sys::ignore_packets(&one.client);
                 }
             }
-            Order::Kill(id) => {
+            RelayCommand::Kill(id) => {
                 if let Some(one) = offered.get(&id) {
                     self.node.signal(Signal::Kill, one.owner.container(&self.node));
                 }

@@ -8,8 +8,8 @@ mod connections;
 mod owner;
 mod pods;
 mod redirect;
+mod rule_manager;
 mod sync;
-mod upkeep;
 
 use std::{
     collections::BTreeSet,
@@ -23,7 +23,7 @@ use std::{
 use recoup_action::relay::RelaySettings;
 use recoup_node::{
     hash_token,
-    relay_protocol::{Hello, Notice, RELAY_PORT, Wants},
+    relay_protocol::{ConnectionPurpose, Hello, RELAY_PORT, RelayEvent},
 };
 
 pub use self::redirect::remove_rules;
@@ -64,9 +64,9 @@ pub fn run(node: &Node, settings: RelaySettings) -> Result<()> {
     }
     if let Ok(control) = control.recv_timeout(CONTROL_LIMIT) {
         // Any error means that recoup is gone.
-        let _ = obey(node, &connections, &control, for_pods);
+        let _ = serve_control_connection(node, &connections, &control, for_pods);
     }
-    connections.upkeep.end()?;
+    connections.rule_manager.end()?;
     remove_with_folder(&file).map(drop)
 }
 
@@ -94,7 +94,7 @@ fn accept(
             };
             let connections = Arc::clone(&connections);
             let control = control.clone();
-            spawn(move || drop(sort(stream, own, &connections, &control)));
+            spawn(move || drop(dispatch(stream, own, &connections, &control)));
         }
     });
 }
@@ -103,16 +103,16 @@ fn accept(
 /// interrupted pods.
 fn redirect(node: &Node, connections: &Arc<Connections>, for_pods: SocketAddr) -> Result<BTreeSet<String>> {
     let settings = &connections.settings;
-    let bystanders = pods::bystanders(node, settings);
-    connections.upkeep.begin(Redirection {
+    let exempt_pods = pods::exempt_pods(node, settings);
+    connections.rule_manager.begin(Redirection {
         for_node: SocketAddr::new(settings.address, RELAY_PORT),
         for_pods,
         service: settings.service,
-        bystanders: bystanders.keys().copied().collect(),
+        exempt_pods: exempt_pods.keys().copied().collect(),
         refusing: BTreeSet::new(),
     })?;
     let following = Arc::clone(connections);
-    spawn(move || following.upkeep.follow_bystanders(bystanders));
+    spawn(move || following.rule_manager.expire_exemptions(exempt_pods));
     pods::close_connections(node, settings)
 }
 
@@ -123,7 +123,7 @@ fn spawn(work: impl FnOnce() + Send + 'static) {
 }
 
 /// Dispatches an accepted connection, which was either redirected or opened by recoup.
-fn sort(
+fn dispatch(
     stream: TcpStream,
     own: SocketAddr,
     connections: &Connections,
@@ -136,10 +136,10 @@ fn sort(
     let hello = read_hello(&stream)?;
     match hello.wants {
         _ if hash_token(&hello.token) != connections.settings.token_hash => {}
-        Wants::Control => drop(control.send(stream)),
-        Wants::Proof(pod) => serde_json::to_writer(stream, &connections.prove(&pod))?,
-        Wants::Client(id) => connections.hand_over_client(id, stream),
-        Wants::Server(id) => connections.hand_over_server(id, stream),
+        ConnectionPurpose::Control => drop(control.send(stream)),
+        ConnectionPurpose::InterceptionCheck(pod) => serde_json::to_writer(stream, &connections.prove(&pod))?,
+        ConnectionPurpose::Client(id) => connections.hand_over_client(id, stream),
+        ConnectionPurpose::Server(id) => connections.hand_over_server(id, stream),
     }
     Ok(())
 }
@@ -157,7 +157,7 @@ fn read_hello(mut stream: &TcpStream) -> io::Result<Hello> {
     Ok(serde_json::from_slice(&line)?)
 }
 
-fn obey(
+fn serve_control_connection(
     node: &Node,
     connections: &Arc<Connections>,
     control: &TcpStream,
@@ -165,12 +165,12 @@ fn obey(
 ) -> io::Result<()> {
     connections.report_to(control.try_clone()?);
     match redirect(node, connections, for_pods) {
-        Ok(pods) => connections.tell(&Notice::Interrupted(pods))?,
-        Err(error) => return connections.tell(&Notice::Refused(error.full_message())),
+        Ok(pods) => connections.notify(&RelayEvent::Interrupted(pods))?,
+        Err(error) => return connections.notify(&RelayEvent::Refused(error.full_message())),
     }
-    connections.tell(&Notice::Ready)?;
+    connections.notify(&RelayEvent::Ready)?;
     for line in BufReader::new(control).lines() {
-        connections.carry_out(serde_json::from_str(&line?)?);
+        connections.execute(serde_json::from_str(&line?)?);
     }
     Ok(())
 }
@@ -180,7 +180,7 @@ mod tests {
     use std::io::Write as _;
 
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     #[test]
     fn only_the_holder_of_the_token_gets_control_and_nothing_after_the_hello_is_consumed() {
@@ -193,12 +193,13 @@ mod tests {
             service: None,
             pods: Vec::new(),
         };
-        let connections = Connections::new(Lab::new().node, settings);
+        let connections = Connections::new(FakeNode::new().node, settings);
         let (found, control) = mpsc::channel();
         for token in ["wrong", "right"] {
-            let hello = to_json(&Hello { token: token.to_owned(), wants: Wants::Control }).unwrap();
+            let hello =
+                to_json(&Hello { token: token.to_owned(), wants: ConnectionPurpose::Control }).unwrap();
             write!(TcpStream::connect(own).unwrap(), "{hello}\n{token}").unwrap();
-            sort(listener.accept().unwrap().0, own, &connections, &found).unwrap();
+            dispatch(listener.accept().unwrap().0, own, &connections, &found).unwrap();
         }
         let rest: Vec<String> = control.try_iter().map(|one| io::read_to_string(one).unwrap()).collect();
         assert_eq!(rest, ["right"]);

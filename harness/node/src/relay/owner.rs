@@ -27,11 +27,11 @@ pub struct Owner {
 /// watches at once. Searches are therefore serialized, and each caches all connections of the process that it
 /// finds.
 #[derive(Default)]
-pub struct Owners(Mutex<BTreeMap<IpAddr, Found>>);
+pub struct Owners(Mutex<BTreeMap<IpAddr, CachedOwner>>);
 
 /// The most recently found owner for a source IP address.
 #[derive(Default)]
-struct Found {
+struct CachedOwner {
     pid: u32,
     /// The file descriptor and inode of each of the process's sockets, by local and peer address.
     sockets: BTreeMap<(SocketAddr, SocketAddr), (i32, u64)>,
@@ -43,14 +43,14 @@ impl Owners {
         let mut known = lock(&self.0);
         let last = known.get(&own.ip());
         if !last.is_some_and(|last| last.has(node, own, peer)) {
-            let found = Found::search(node, last.map(|last| last.pid), own, peer)?;
+            let found = CachedOwner::search(node, last.map(|last| last.pid), own, peer)?;
             known.insert(own.ip(), found);
         }
         Some(Owner::of(node, known[&own.ip()].pid))
     }
 }
 
-impl Found {
+impl CachedOwner {
     /// Whether the process still has the cached socket. If not, another process may have reused the
     /// addresses.
     fn has(&self, node: &Node, own: SocketAddr, peer: SocketAddr) -> bool {
@@ -59,12 +59,12 @@ impl Found {
     }
 
     /// Searches all processes for the connection, starting with `likely`.
-    fn search(node: &Node, likely: Option<u32>, own: SocketAddr, peer: SocketAddr) -> Option<Found> {
+    fn search(node: &Node, likely: Option<u32>, own: SocketAddr, peer: SocketAddr) -> Option<CachedOwner> {
         let network = |pid: u32| fs::read_link(node.path(&format!("/proc/{pid}/ns/net"))).ok();
         let pids = || likely.into_iter().chain(node.pids());
-        let mut asked = BTreeSet::new();
+        let mut visited = BTreeSet::new();
         let (found, inode, table) = pids().find_map(|pid| {
-            let network = network(pid).filter(|one| asked.insert(one.clone()))?;
+            let network = network(pid).filter(|one| visited.insert(one.clone()))?;
             let table = node.sockets(pid);
             let inode = table.iter().find(|one| one.own == own && one.peer == peer)?.inode;
             Some((network, inode, table))
@@ -74,7 +74,7 @@ impl Found {
             inside.map(|pid| (pid, node.socket_files(pid))).find(|(_, files)| files.contains_key(&inode))?;
         let sockets =
             table.iter().filter_map(|one| Some(((one.own, one.peer), (*files.get(&one.inode)?, one.inode))));
-        Some(Found { pid, sockets: sockets.collect() })
+        Some(CachedOwner { pid, sockets: sockets.collect() })
     }
 }
 
@@ -145,7 +145,7 @@ mod tests {
         let owners = Owners::default();
         let pid = std::process::id();
         // Seed the cache, so that the search does not inspect other processes on the host.
-        lock(&owners.0).insert(server.ip(), Found { pid, ..Found::default() });
+        lock(&owners.0).insert(server.ip(), CachedOwner { pid, ..CachedOwner::default() });
         let found = owners.find(&node, first.local_addr().unwrap(), server);
         assert_eq!(found.map(|owner| owner.pid), Some(pid));
         let own = second.local_addr().unwrap();

@@ -26,7 +26,7 @@ pub fn sandboxes(node: &Node) -> BTreeMap<String, ProcessId> {
 
 /// Returns the addresses and sandboxes of the exempt pods: running pods that are not clients in the
 /// experiment.
-pub fn bystanders(node: &Node, settings: &RelaySettings) -> BTreeMap<IpAddr, ProcessId> {
+pub fn exempt_pods(node: &Node, settings: &RelaySettings) -> BTreeMap<IpAddr, ProcessId> {
     let mut found = BTreeMap::new();
     if settings.service.is_none_or(|service| service.is_ipv6()) {
         return found;

@@ -30,7 +30,7 @@ pub struct Redirection {
     /// The address of the Service `kubernetes`, if pods are redirected.
     pub service: Option<SocketAddr>,
     /// The addresses of the exempt pods, which bypass the relay.
-    pub bystanders: BTreeSet<IpAddr>,
+    pub exempt_pods: BTreeSet<IpAddr>,
     /// The servers that return "connection refused". The rules give their clients the same error.
     pub refusing: BTreeSet<SocketAddr>,
 }
@@ -69,7 +69,7 @@ impl Redirection {
             rules.push(Rule::Server { hook: Hook::Output, server, to: closed });
         }
         if let Some(service) = self.service {
-            rules.extend(self.bystanders.iter().map(|&pod| Rule::Exempt { pod, service }));
+            rules.extend(self.exempt_pods.iter().map(|&pod| Rule::Exempt { pod, service }));
             let to = if self.refusing.contains(&service) { closed } else { self.for_pods };
             rules.push(Rule::Server { hook: Hook::Prerouting, server: service, to });
             rules.push(Rule::Server { hook: Hook::Output, server: service, to: self.for_node });
@@ -166,14 +166,14 @@ pub fn remove_rules(node: &Node) -> Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     fn with_pods() -> Redirection {
         Redirection {
             for_node: ([172, 18, 0, 3], 10903).into(),
             for_pods: ([172, 18, 0, 3], 6443).into(),
             service: Some(([10, 96, 0, 1], 443).into()),
-            bystanders: BTreeSet::new(),
+            exempt_pods: BTreeSet::new(),
             refusing: BTreeSet::new(),
         }
     }
@@ -197,9 +197,9 @@ mod tests {
     }
 
     #[test]
-    fn a_bystander_is_exempt_and_a_client_is_refused_while_its_server_refuses() {
+    fn an_untargeted_pod_is_exempt_and_a_client_is_rejected_while_its_server_refuses() {
         let mut redirection = with_pods();
-        redirection.bystanders.insert([10, 244, 0, 7].into());
+        redirection.exempt_pods.insert([10, 244, 0, 7].into());
         redirection.refusing.extend(redirection.service);
         let rules = prerouting(&redirection);
         assert!(
@@ -211,12 +211,12 @@ mod tests {
 
     #[test]
     fn the_rules_come_before_those_of_a_kube_proxy_in_nftables_mode() {
-        let lab = Lab::new();
-        let script = lab.write("/script", "");
+        let fake = FakeNode::new();
+        let script = fake.write("/script", "");
         let nft =
             format!("if [ $1 = list ]; then echo 'table ip kube-proxy'; else cat >{}; fi", script.display());
-        lab.command("nft", &nft);
-        with_pods().apply(&lab.node).unwrap();
+        fake.command("nft", &nft);
+        with_pods().apply(&fake.node).unwrap();
         let script = std::fs::read_to_string(script).unwrap();
         assert!(script.contains("hook prerouting priority -101;"), "{script}");
         assert!(

@@ -18,7 +18,7 @@ use std::{
 use hmac_sha256::HMAC;
 use recoup_node::{CommandOutput, FOLDER, to_hex};
 
-use super::http::{Answer, message, parameter};
+use super::http::{Response, message, parameter};
 use crate::{
     error::{Error, Result, with_operation, with_path},
     node::{create_folder_of, to_json},
@@ -49,13 +49,13 @@ impl Agent {
         Ok(Agent { key, nonces: Mutex::default() })
     }
 
-    pub fn answer(&self, target: &str) -> Answer {
-        let answer = match target.split_once('?') {
+    pub fn respond(&self, target: &str) -> Response {
+        let response = match target.split_once('?') {
             None if target == "/nonce" => self.new_nonce().map(|nonce| (200, nonce)),
             Some(("/run", query)) => self.run(query),
             _ => return message(404, "path not found"),
         };
-        answer.unwrap_or_else(|error| message(400, &error.full_message()))
+        response.unwrap_or_else(|error| message(400, &error.full_message()))
     }
 
     fn new_nonce(&self) -> Result<String> {
@@ -71,7 +71,7 @@ impl Agent {
         Ok(nonce)
     }
 
-    fn run(&self, query: &str) -> Result<Answer> {
+    fn run(&self, query: &str) -> Result<Response> {
         let find = |name: &str| parameter(query, name).unwrap_or_default();
         let nonce = find("nonce");
         let command = find("command");
@@ -153,19 +153,19 @@ mod tests {
         let key = "k".repeat(32);
         assert!(Agent::new("short".to_owned()).is_err());
         let agent = Agent::new(key.clone()).unwrap();
-        let ask = |nonce: &str, key: &str| {
+        let send_request = |nonce: &str, key: &str| {
             let command = to_hex(br#"["true"]"#);
             let mac = to_hex(&HMAC::mac(format!("{nonce}{command}"), key));
-            agent.answer(&format!("/run?nonce={nonce}&command={command}&mac={mac}")).0
+            agent.respond(&format!("/run?nonce={nonce}&command={command}&mac={mac}")).0
         };
-        assert_eq!(ask("0", &key), 403, "the agent did not issue this nonce");
-        let (_, nonce) = agent.answer("/nonce");
-        assert_eq!(ask(&nonce, "another"), 403);
-        assert_eq!(ask(&nonce, &key), 403, "the nonce was already used");
-        let (_, nonce) = agent.answer("/nonce");
-        assert_ne!(ask(&nonce, &key), 403);
-        assert_eq!(ask(&nonce, &key), 403, "the request cannot be replayed");
-        assert_eq!(agent.answer("/").0, 404);
+        assert_eq!(send_request("0", &key), 403, "the agent did not issue this nonce");
+        let (_, nonce) = agent.respond("/nonce");
+        assert_eq!(send_request(&nonce, "another"), 403);
+        assert_eq!(send_request(&nonce, &key), 403, "the nonce was already used");
+        let (_, nonce) = agent.respond("/nonce");
+        assert_ne!(send_request(&nonce, &key), 403);
+        assert_eq!(send_request(&nonce, &key), 403, "the request cannot be replayed");
+        assert_eq!(agent.respond("/").0, 404);
     }
 
     #[test]

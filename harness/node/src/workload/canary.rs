@@ -16,7 +16,7 @@ use recoup_action::{
 
 use super::{
     all_addresses,
-    http::{Answer, message},
+    http::{Response, message},
     listen, variable,
 };
 use crate::{
@@ -100,7 +100,7 @@ struct Probes {
 
 impl Probes {
     /// `/startup` succeeds from the end of the initialization until the first readiness probe.
-    fn respond(&self, path: &str, uptime: Duration) -> Answer {
+    fn respond(&self, path: &str, uptime: Duration) -> Response {
         if path == "/startup" {
             if uptime < STARTUP_TIME || self.is_serving.load(Relaxed) {
                 return message(503, "the canary is still initializing or is already serving");

@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use recoup_node::Fetched;
+use recoup_node::FetchResult;
 
 use super::fetch::{measure, while_doing};
 
@@ -17,7 +17,7 @@ const HEADER: usize = 12;
 /// Queries an A or AAAA record, depending on the server's IP family. The result is mapped to an HTTP status:
 /// 200 with the first address as the body, 404 if the name has no address, or 503 if the server reports an
 /// error.
-pub fn look_up(server: SocketAddr, name: &str, timeout: Duration) -> Fetched {
+pub fn look_up(server: SocketAddr, name: &str, timeout: Duration) -> FetchResult {
     measure(timeout, |_| {
         let (any, kind): (IpAddr, _) =
             if server.is_ipv4() { ([0; 4].into(), A) } else { ([0_u16; 8].into(), AAAA) };
@@ -27,16 +27,16 @@ pub fn look_up(server: SocketAddr, name: &str, timeout: Duration) -> Fetched {
         let query = query(id, name, kind);
         let sent = socket.connect(server).and_then(|()| socket.set_read_timeout(Some(timeout)));
         sent.and_then(|()| socket.send(&query)).map_err(while_doing("send"))?;
-        let mut answer = [0; 512];
-        let length = socket.recv(&mut answer).map_err(while_doing("receive"))?;
+        let mut response = [0; 512];
+        let length = socket.recv(&mut response).map_err(while_doing("receive"))?;
         let malformed = || {
             (
                 "receive",
                 io::Error::new(ErrorKind::InvalidData, "the DNS response is malformed or has the wrong ID"),
             )
         };
-        let (status, body) = read(&answer[..length], &query).ok_or_else(malformed)?;
-        Ok(Fetched { ok: true, status, body, ..Fetched::default() })
+        let (status, body) = read(&response[..length], &query).ok_or_else(malformed)?;
+        Ok(FetchResult { ok: true, status, body, ..FetchResult::default() })
     })
 }
 
@@ -52,9 +52,9 @@ fn query(id: u16, name: &str, kind: u16) -> Vec<u8> {
 }
 
 /// Maps a DNS response to an HTTP status and body. Returns `None` if the response is malformed.
-fn read(answer: &[u8], query: &[u8]) -> Option<(u16, String)> {
-    let number = |at: usize| Some(u16::from_be_bytes(answer.get(at..at + 2)?.try_into().ok()?));
-    if answer.get(..HEADER)?[..2] != query[..2] {
+fn read(response: &[u8], query: &[u8]) -> Option<(u16, String)> {
+    let number = |at: usize| Some(u16::from_be_bytes(response.get(at..at + 2)?.try_into().ok()?));
+    if response.get(..HEADER)?[..2] != query[..2] {
         return None;
     }
     match number(2)? & 0xf {
@@ -66,11 +66,11 @@ fn read(answer: &[u8], query: &[u8]) -> Option<(u16, String)> {
     let mut at = query.len();
     for _ in 0..number(6)? {
         // A name ends with an empty label, or with a pointer of two bytes.
-        while (1..0xc0).contains(answer.get(at)?) {
-            at += usize::from(answer[at]) + 1;
+        while (1..0xc0).contains(response.get(at)?) {
+            at += usize::from(response[at]) + 1;
         }
-        at += if answer[at] == 0 { 1 } else { 2 };
-        let data = answer.get(at + 10..at + 10 + usize::from(number(at + 8)?))?;
+        at += if response[at] == 0 { 1 } else { 2 };
+        let data = response.get(at + 10..at + 10 + usize::from(number(at + 8)?))?;
         match number(at)? {
             A => return Some((200, IpAddr::from(<[u8; 4]>::try_from(data).ok()?).to_string())),
             AAAA => return Some((200, IpAddr::from(<[u8; 16]>::try_from(data).ok()?).to_string())),
@@ -88,14 +88,14 @@ mod tests {
     fn an_address_is_found_behind_an_alias_and_errors_are_told_apart() {
         let query = query(7, "web.shop.", A);
         assert_eq!(&query[HEADER..], b"\x03web\x04shop\0\0\x01\0\x01");
-        let answer = |code, count, records: &[u8]| {
+        let response = |code, count, records: &[u8]| {
             [&[0, 7, 0x81, code, 0, 1, 0, count, 0, 0, 0, 0], &query[HEADER..], records].concat()
         };
         let records =
             b"\xc0\x0c\0\x05\0\x01\0\0\0\x05\0\x03\x01x\0\x01x\0\0\x01\0\x01\0\0\0\x05\0\x04\x0a\0\0\x09";
-        let whole = answer(0, 2, records);
-        assert_eq!(read(&whole, &query), Some((200, "10.0.0.9".to_owned())));
-        assert!((0..whole.len()).all(|length| read(&whole[..length], &query).is_none()));
-        assert_eq!([0, 3, 2].map(|code| read(&answer(code, 0, b""), &query).unwrap().0), [404, 404, 503]);
+        let complete = response(0, 2, records);
+        assert_eq!(read(&complete, &query), Some((200, "10.0.0.9".to_owned())));
+        assert!((0..complete.len()).all(|length| read(&complete[..length], &query).is_none()));
+        assert_eq!([0, 3, 2].map(|code| read(&response(code, 0, b""), &query).unwrap().0), [404, 404, 503]);
     }
 }

@@ -6,7 +6,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use recoup_node::Fetched;
+use recoup_node::FetchResult;
 
 use super::http::{header, read_head};
 
@@ -16,27 +16,30 @@ const MAX_BODY: u64 = 64 * 1024;
 const MAX_EXCERPT: usize = 1024;
 
 /// The operation that failed, for example `connect`, and its error.
-pub type Failed = (&'static str, io::Error);
+pub type FailedOperation = (&'static str, io::Error);
 
 /// Requests `path` of a host at `address` on a new connection.
-pub fn fetch(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> Fetched {
+pub fn fetch(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> FetchResult {
     measure(timeout, |deadline| {
         let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\nConnection: close\r\n\r\n");
         let mut stream = send(address, &request, deadline)?;
-        let (answer, _) = read_answer(&mut stream).map_err(while_doing("receive"))?;
-        Ok(Fetched { connected: stream.get_ref().connected, ..answer })
+        let (response, _) = read_response(&mut stream).map_err(while_doing("receive"))?;
+        Ok(FetchResult { connected: stream.get_ref().connected, ..response })
     })
 }
 
 /// Calls `exchange` with a deadline, and returns its result with the elapsed time.
-pub fn measure(timeout: Duration, exchange: impl FnOnce(Instant) -> Result<Fetched, Failed>) -> Fetched {
+pub fn measure(
+    timeout: Duration,
+    exchange: impl FnOnce(Instant) -> Result<FetchResult, FailedOperation>,
+) -> FetchResult {
     let began = Instant::now();
-    let result = exchange(began + timeout).unwrap_or_else(|(doing, error)| Fetched {
+    let result = exchange(began + timeout).unwrap_or_else(|(doing, error)| FetchResult {
         class: classify(&error).to_owned(),
         message: format!("{doing}: {error}"),
-        ..Fetched::default()
+        ..FetchResult::default()
     });
-    Fetched { micros: micros_since(began), ..result }
+    FetchResult { micros: micros_since(began), ..result }
 }
 
 fn micros_since(began: Instant) -> u64 {
@@ -44,12 +47,16 @@ fn micros_since(began: Instant) -> u64 {
 }
 
 /// Returns a `map_err` closure that adds the name of the operation.
-pub fn while_doing(doing: &'static str) -> impl FnOnce(io::Error) -> Failed {
+pub fn while_doing(doing: &'static str) -> impl FnOnce(io::Error) -> FailedOperation {
     move |error| (doing, error)
 }
 
 /// Connects and sends a request.
-pub fn send(address: SocketAddr, request: &str, deadline: Instant) -> Result<BufReader<Connection>, Failed> {
+pub fn send(
+    address: SocketAddr,
+    request: &str,
+    deadline: Instant,
+) -> Result<BufReader<Connection>, FailedOperation> {
     let began = Instant::now();
     let mut stream = time_left(deadline)
         .and_then(|left| TcpStream::connect_timeout(&address, left))
@@ -87,7 +94,7 @@ impl Read for Connection {
 }
 
 /// Reads a response. Also returns whether it has the header `Connection: close`.
-pub fn read_answer(reader: &mut impl BufRead) -> io::Result<(Fetched, bool)> {
+pub fn read_response(reader: &mut impl BufRead) -> io::Result<(FetchResult, bool)> {
     let closed =
         |when| io::Error::new(ErrorKind::UnexpectedEof, format!("connection closed {when} the response"));
     let head = read_head(reader)?.ok_or_else(|| closed("before"))?;
@@ -103,7 +110,7 @@ pub fn read_answer(reader: &mut impl BufRead) -> io::Result<(Fetched, bool)> {
     body.truncate(MAX_EXCERPT);
     let body = String::from_utf8_lossy(&body).into_owned();
     let closes = header(&head, "connection").is_some_and(|value| value.eq_ignore_ascii_case("close"));
-    Ok((Fetched { ok: true, status, body, ..Fetched::default() }, closes))
+    Ok((FetchResult { ok: true, status, body, ..FetchResult::default() }, closes))
 }
 
 /// The Linux error numbers for exhausted resources: EMFILE, ENFILE, ENOMEM, EADDRNOTAVAIL and ENOBUFS.
@@ -131,25 +138,25 @@ mod tests {
     use super::*;
 
     /// Fetches from a server that sends a fixed response and closes the connection after `wait`.
-    fn fetch_answer(answer: &'static str, wait: Duration) -> Fetched {
+    fn fetch_response(response: &'static str, wait: Duration) -> FetchResult {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         thread::spawn(move || {
             let (mut stream, _) = listener.accept().unwrap();
             let _ = stream.read(&mut [0; 1024]).unwrap();
-            stream.write_all(answer.as_bytes()).unwrap();
+            stream.write_all(response.as_bytes()).unwrap();
             thread::sleep(wait);
         });
         fetch(address, "host", "/", Duration::from_millis(500))
     }
 
     #[test]
-    fn an_answer_ends_after_its_length_or_with_the_connection() {
+    fn a_response_ends_after_its_length_or_with_the_connection() {
         let busy = "HTTP/1.1 503 Busy\r\ncontent-length: 2\r\n\r\nno";
-        let fetched = fetch_answer(busy, Duration::from_secs(5));
+        let fetched = fetch_response(busy, Duration::from_secs(5));
         assert_eq!((fetched.ok, fetched.status, fetched.body.as_str()), (true, 503, "no"));
         assert!(fetched.micros < 400_000 && (1..=fetched.micros).contains(&fetched.connected), "{fetched:?}");
-        let fetched = fetch_answer("HTTP/1.1 200 OK\r\n\r\nhello", Duration::ZERO);
+        let fetched = fetch_response("HTTP/1.1 200 OK\r\n\r\nhello", Duration::ZERO);
         assert_eq!((fetched.ok, fetched.body.as_str()), (true, "hello"));
     }
 
@@ -159,15 +166,15 @@ mod tests {
         assert_eq!(fetch(unused, "host", "/", Duration::from_millis(500)).class, "refused");
         let half = "HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\nhal";
         let long = Duration::from_secs(5);
-        for (answer, wait, class) in [
+        for (response, wait, class) in [
             ("", long, "timeout"),
             ("", Duration::ZERO, "reset"),
             (half, long, "timeout"),
             (half, Duration::ZERO, "reset"),
             ("SSH-2.0-x\r\n\r\n", Duration::ZERO, "malformed"),
         ] {
-            let fetched = fetch_answer(answer, wait);
-            assert!(fetched.class == class && fetched.micros < 2_000_000, "{answer:?}: {fetched:?}");
+            let fetched = fetch_response(response, wait);
+            assert!(fetched.class == class && fetched.micros < 2_000_000, "{response:?}: {fetched:?}");
         }
         // EMFILE is a local failure, not the server's.
         assert_eq!(classify(&io::Error::from_raw_os_error(24)), "local");

@@ -14,10 +14,10 @@ const MAX_HEAD: u64 = 64 * 1024;
 pub const STACK: usize = 256 * 1024;
 
 /// The status and JSON body of a response.
-pub type Answer = (u16, String);
+pub type Response = (u16, String);
 
 /// Builds a response whose body is `{"message": ...}`.
-pub fn message(status: u16, message: &str) -> Answer {
+pub fn message(status: u16, message: &str) -> Response {
     (status, json!({ "message": message }).to_string())
 }
 
@@ -52,7 +52,7 @@ pub fn parameter<'a>(query: &'a str, name: &str) -> Option<&'a str> {
 }
 
 /// Writes the headers and body of a response in one TCP segment.
-pub fn write_answer(mut stream: &TcpStream, (status, body): &Answer, keep_alive: bool) -> io::Result<()> {
+pub fn write_response(mut stream: &TcpStream, (status, body): &Response, keep_alive: bool) -> io::Result<()> {
     let reason = match status {
         200 => "OK",
         400 => "Bad Request",
@@ -62,9 +62,9 @@ pub fn write_answer(mut stream: &TcpStream, (status, body): &Answer, keep_alive:
     };
     let connection = if keep_alive { "keep-alive" } else { "close" };
     let length = body.len();
-    let answer = format!(
+    let response = format!(
         "HTTP/1.1 {status} {reason}\r\nContent-Type: application/json\r\nContent-Length: {length}\r\n\
          Connection: {connection}\r\n\r\n{body}"
     );
-    stream.write_all(answer.as_bytes())
+    stream.write_all(response.as_bytes())
 }

@@ -12,7 +12,7 @@ pub mod canary;
 mod dns;
 mod fetch;
 mod http;
-mod kept;
+mod keep_alive;
 mod server;
 mod tunnel;
 mod websocket;
@@ -31,7 +31,7 @@ use serde_json::json;
 
 use crate::error::{Error, Result};
 pub use agent::{PATH, enter, install};
-use http::{Answer, message, parameter};
+use http::{Response, message, parameter};
 
 /// The maximum number of incoming connections.
 ///
@@ -52,7 +52,7 @@ pub fn serve_workload() -> Result<()> {
     });
     let identity = identity.to_string();
     let hash = variable(TOKEN_HASH);
-    listen(&all_addresses(WORKLOAD_PORT), move |target| answer_as_workload(&identity, &hash, target))
+    listen(&all_addresses(WORKLOAD_PORT), move |target| respond_as_workload(&identity, &hash, target))
 }
 
 pub fn serve_prober() -> Result<()> {
@@ -60,12 +60,12 @@ pub fn serve_prober() -> Result<()> {
     if hash.is_empty() {
         return Err(Error::MissingTokenHash);
     }
-    listen(&[on_node(PROBER_PORT)?], move |target| answer_as_prober(&hash, target))
+    listen(&[on_node(PROBER_PORT)?], move |target| respond_as_prober(&hash, target))
 }
 
 pub fn serve_agent() -> Result<()> {
     let agent = agent::Agent::new(variable("AGENT_KEY"))?;
-    listen(&[on_node(AGENT_PORT)?], move |target| agent.answer(target))
+    listen(&[on_node(AGENT_PORT)?], move |target| agent.respond(target))
 }
 
 /// Returns the wildcard addresses for a port: dual-stack first, then IPv4 as a fallback for hosts without
@@ -81,7 +81,10 @@ pub fn on_node(port: u16) -> Result<SocketAddr> {
 }
 
 /// Serves `handler` on the first of `addresses` that can be bound.
-fn listen(addresses: &[SocketAddr], handler: impl Fn(&str) -> Answer + Send + Sync + 'static) -> Result<()> {
+fn listen(
+    addresses: &[SocketAddr],
+    handler: impl Fn(&str) -> Response + Send + Sync + 'static,
+) -> Result<()> {
     let listener = TcpListener::bind(addresses)
         .map_err(|source| Error::Listen { addresses: addresses.to_vec(), source })?;
     server::serve(&listener, MAX_CONNECTIONS, handler)
@@ -91,19 +94,19 @@ fn listen(addresses: &[SocketAddr], handler: impl Fn(&str) -> Answer + Send + Sy
 /// relays a request.
 ///
 /// The `/fetch` path has no `?`, because it is embedded in a query to the prober, which appends the token.
-fn answer_as_workload(identity: &str, hash: &str, target: &str) -> Answer {
+fn respond_as_workload(identity: &str, hash: &str, target: &str) -> Response {
     if target == "/" {
         return (200, identity.to_owned());
     }
     match target.strip_prefix("/fetch/").and_then(|rest| rest.split_once('/')) {
         Some((address, rest)) => fetch_for(hash, &format!("addr={address}&path=/&timeoutMs={rest}")),
-        None => answer_late(target).unwrap_or_else(|| message(404, "path not found")),
+        None => respond_late(target).unwrap_or_else(|| message(404, "path not found")),
     }
 }
 
 /// Handles `/slow/MILLISECONDS`, which sleeps even if the client disconnects, and `/slow`, which returns the
 /// counters. Returns `None` for other paths.
-fn answer_late(target: &str) -> Option<Answer> {
+fn respond_late(target: &str) -> Option<Response> {
     let rest = target.strip_prefix("/slow")?;
     if rest.is_empty() {
         let count = SlowCount { begun: SLOW_BEGUN.load(Relaxed), ended: SLOW_ENDED.load(Relaxed) };
@@ -116,7 +119,7 @@ fn answer_late(target: &str) -> Option<Answer> {
     Some((200, json!({}).to_string()))
 }
 
-fn answer_as_prober(hash: &str, target: &str) -> Answer {
+fn respond_as_prober(hash: &str, target: &str) -> Response {
     match target.split_once('?') {
         None if target == "/" => (200, json!({ "node": variable("NODE_NAME") }).to_string()),
         Some(("/fetch", query)) => fetch_for(hash, query),
@@ -150,7 +153,7 @@ fn destination(query: &str) -> Option<(SocketAddr, Duration)> {
 /// - `host=NAME` sets the Host header.
 /// - `kept=http` uses a keep-alive connection.
 /// - `kept=websocket` sends a ping on a persistent WebSocket.
-fn fetch_for(hash: &str, query: &str) -> Answer {
+fn fetch_for(hash: &str, query: &str) -> Response {
     let Some(token) = token(hash, query) else { return message(403, NO_TOKEN) };
     let (Some((address, timeout)), Some(path)) = (destination(query), parameter(query, "path")) else {
         return message(400, "addr=IP:PORT, path or timeoutMs=N is missing");
@@ -159,7 +162,7 @@ fn fetch_for(hash: &str, query: &str) -> Answer {
     let host = parameter(query, "host").map_or_else(|| address.to_string(), str::to_owned);
     let fetched = match parameter(query, "kept") {
         Some("websocket") => websocket::ping(address, &host, path, timeout),
-        Some(_) => kept::fetch(address, &host, path, timeout),
+        Some(_) => keep_alive::fetch(address, &host, path, timeout),
         None => fetch::fetch(address, &host, path, timeout),
     };
     (200, serde_json::to_string(&fetched).unwrap_or_default())
@@ -196,27 +199,27 @@ mod tests {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             let address = listener.local_addr().unwrap();
             thread::spawn(move || {
-                server::serve(&listener, 4, |target| answer_as_workload("me", &hash_token("t"), target))
+                server::serve(&listener, 4, |target| respond_as_workload("me", &hash_token("t"), target))
             });
             address
         };
         let one = serve();
         let other = serve();
-        let ask = |path: &str| {
-            answer_as_prober(
+        let send_request = |path: &str| {
+            respond_as_prober(
                 &hash_token("t"),
                 &format!("/fetch?addr={one}&path={path}&timeoutMs=2000&token=t"),
             )
             .1
         };
-        let body = ask(&format!("/fetch/{other}/1000"));
+        let body = send_request(&format!("/fetch/{other}/1000"));
         assert!(body.contains(r#"{\"ok\":true,\"status\":200,\"body\":\"me\""#), "{body}");
         for (path, status) in [("/", 200), ("/fetch/nobody/1000", 400), ("/other", 404)] {
-            let body = ask(path);
+            let body = send_request(path);
             assert!(body.contains(&format!("\"status\":{status}")), "{body}");
         }
         assert_eq!(
-            answer_as_prober(&hash_token("t"), "/fetch?addr=127.0.0.1:1&path=/&timeoutMs=soon&token=t").0,
+            respond_as_prober(&hash_token("t"), "/fetch?addr=127.0.0.1:1&path=/&timeoutMs=soon&token=t").0,
             400
         );
     }
@@ -230,11 +233,11 @@ mod tests {
         for token in
             [String::new(), "&token=".to_owned(), "&token=other".to_owned(), format!("&token={hash}")]
         {
-            let asked = format!("/fetch?addr={target}&path=/&timeoutMs=100{token}");
-            assert_eq!(answer_as_prober(&hash, &asked).0, 403, "{token}");
+            let request = format!("/fetch?addr={target}&path=/&timeoutMs=100{token}");
+            assert_eq!(respond_as_prober(&hash, &request).0, 403, "{token}");
             for hash in [&*hash, ""] {
                 assert_eq!(
-                    answer_as_workload("me", hash, &format!("/fetch/{target}/100{token}")).0,
+                    respond_as_workload("me", hash, &format!("/fetch/{target}/100{token}")).0,
                     403,
                     "{token}"
                 );
@@ -245,40 +248,41 @@ mod tests {
 
     #[test]
     fn slow_requests_are_counted_when_they_begin_and_when_they_end() {
-        let count = || -> SlowCount { serde_json::from_str(&answer_late("/slow").unwrap().1).unwrap() };
+        let count = || -> SlowCount { serde_json::from_str(&respond_late("/slow").unwrap().1).unwrap() };
         assert_eq!(count(), SlowCount { begun: 0, ended: 0 });
-        let slow = thread::spawn(|| answer_late("/slow/1000").unwrap().0);
+        let slow = thread::spawn(|| respond_late("/slow/1000").unwrap().0);
         while count().begun == 0 {
             thread::sleep(Duration::from_millis(5));
         }
         assert_eq!(slow.join().unwrap(), 200);
         assert_eq!(count(), SlowCount { begun: 1, ended: 1 });
-        assert!(answer_late("/slow/soon").is_none() && answer_late("/slower").is_none());
+        assert!(respond_late("/slow/soon").is_none() && respond_late("/slower").is_none());
     }
 
     #[test]
     fn only_a_prober_opens_tunnels_and_only_with_the_token() {
         use std::io::{BufReader, Write as _};
-        let start = |handler: fn(&str) -> Answer| {
+        let start = |handler: fn(&str) -> Response| {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             let address = listener.local_addr().unwrap();
             thread::spawn(move || server::serve(&listener, 8, handler));
             address
         };
-        let prober = start(|target| answer_as_prober(&hash_token("t"), target));
-        let pod = start(|target| answer_as_workload("me", &hash_token("t"), target));
-        let ask = |stream: &mut BufReader<std::net::TcpStream>, target: &str| {
+        let prober = start(|target| respond_as_prober(&hash_token("t"), target));
+        let pod = start(|target| respond_as_workload("me", &hash_token("t"), target));
+        let send_request = |stream: &mut BufReader<std::net::TcpStream>, target: &str| {
             stream.get_mut().write_all(format!("GET {target} HTTP/1.1\r\n\r\n").as_bytes()).unwrap();
-            fetch::read_answer(stream).unwrap().0
+            fetch::read_response(stream).unwrap().0
         };
         for (server, token, status) in [(prober, "t", 200), (prober, "x", 403), (pod, "t", 404)] {
             let mut stream = BufReader::new(std::net::TcpStream::connect(server).unwrap());
-            let opened = ask(&mut stream, &format!("/tunnel?addr={pod}&timeoutMs=5000&token={token}"));
+            let opened =
+                send_request(&mut stream, &format!("/tunnel?addr={pod}&timeoutMs=5000&token={token}"));
             assert_eq!(opened.status, status);
-            assert_eq!(ask(&mut stream, "/").body == "me", status != 403);
+            assert_eq!(send_request(&mut stream, "/").body == "me", status != 403);
         }
         assert_eq!(
-            answer_as_prober(&hash_token("t"), &format!("/dns?addr={pod}&timeoutMs=1&token=x")).0,
+            respond_as_prober(&hash_token("t"), &format!("/dns?addr={pod}&timeoutMs=1&token=x")).0,
             403
         );
     }

@@ -10,9 +10,9 @@ use std::{
 
 use super::{
     destination,
-    http::{Answer, STACK, header, message, read_head, write_answer},
+    http::{Response, STACK, header, message, read_head, write_response},
     tunnel::relay,
-    websocket_server::answer_pings,
+    websocket_server::respond_to_pings,
 };
 
 /// An idle connection is closed after this time, which is longer than clients keep one.
@@ -27,7 +27,7 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(5);
 pub fn serve(
     listener: &TcpListener,
     limit: usize,
-    handler: impl Fn(&str) -> Answer + Send + Sync + 'static,
+    handler: impl Fn(&str) -> Response + Send + Sync + 'static,
 ) -> ! {
     // Each connection holds a reference, so the reference count tracks the open connections.
     let handler = Arc::new(handler);
@@ -38,7 +38,7 @@ pub fn serve(
             continue;
         };
         if Arc::strong_count(&handler) > limit {
-            let _ = write_answer(&stream, &message(503, "too many connections"), false);
+            let _ = write_response(&stream, &message(503, "too many connections"), false);
             continue;
         }
         let handler = Arc::clone(&handler);
@@ -47,7 +47,7 @@ pub fn serve(
     }
 }
 
-fn serve_connection(stream: &TcpStream, handler: &impl Fn(&str) -> Answer) -> io::Result<()> {
+fn serve_connection(stream: &TcpStream, handler: &impl Fn(&str) -> Response) -> io::Result<()> {
     stream.set_nodelay(true)?;
     stream.set_read_timeout(Some(IDLE_TIMEOUT))?;
     stream.set_write_timeout(Some(WRITE_TIMEOUT))?;
@@ -55,21 +55,21 @@ fn serve_connection(stream: &TcpStream, handler: &impl Fn(&str) -> Answer) -> io
     while let Some(head) = read_head(&mut reader)? {
         let mut words = head.split_whitespace();
         let (Some("GET"), Some(target)) = (words.next(), words.next()) else {
-            return write_answer(stream, &message(400, "only GET is supported"), false);
+            return write_response(stream, &message(400, "only GET is supported"), false);
         };
         if header(&head, "upgrade").is_some_and(|protocol| protocol.eq_ignore_ascii_case("websocket")) {
-            return answer_pings(stream, &mut reader);
+            return respond_to_pings(stream, &mut reader);
         }
         let is_persistent = words.next() == Some("HTTP/1.1");
         let keep_alive = header(&head, "connection")
             .map_or(is_persistent, |connection| !connection.eq_ignore_ascii_case("close"));
-        let answer = handler(target);
+        let response = handler(target);
         if let (200, Some((address, timeout))) =
-            (answer.0, target.strip_prefix("/tunnel?").and_then(destination))
+            (response.0, target.strip_prefix("/tunnel?").and_then(destination))
         {
             return relay(&mut reader, address, timeout);
         }
-        write_answer(stream, &answer, keep_alive)?;
+        write_response(stream, &response, keep_alive)?;
         if !keep_alive {
             break;
         }
@@ -91,21 +91,21 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_serves_many_requests_and_too_many_connections_are_refused() {
+    fn a_connection_serves_many_requests_and_too_many_connections_are_rejected() {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
         thread::spawn(move || serve(&listener, 1, |target| (200, format!("{target:?}"))));
         let connect = || TcpStream::connect(address).unwrap();
         let mut first = connect();
         for target in ["/a", "/b?c=d", "/c"] {
-            let answer = request(&mut first, &format!("GET {target} HTTP/1.1\r\nHost: x")).unwrap();
-            assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
-            assert!(answer.ends_with(&format!("Connection: keep-alive\r\n\r\n{target:?}")), "{answer}");
+            let response = request(&mut first, &format!("GET {target} HTTP/1.1\r\nHost: x")).unwrap();
+            assert!(response.starts_with("HTTP/1.1 200 OK\r\n"), "{response}");
+            assert!(response.ends_with(&format!("Connection: keep-alive\r\n\r\n{target:?}")), "{response}");
         }
         // The server closes the connection without reading it, so the reset may discard the 503.
-        let refused = request(&mut connect(), "GET / HTTP/1.1");
+        let rejected = request(&mut connect(), "GET / HTTP/1.1");
         assert!(
-            refused.map_or(true, |answer| answer.starts_with("HTTP/1.1 503")),
+            rejected.map_or(true, |response| response.starts_with("HTTP/1.1 503")),
             "the limit is one connection"
         );
         drop(first);
@@ -116,9 +116,9 @@ mod tests {
         ] {
             let answered = (0..100).any(|_| {
                 thread::sleep(Duration::from_millis(10));
-                let answer = request(&mut connect(), head).unwrap_or_default();
-                answer.starts_with(&format!("HTTP/1.1 {status}"))
-                    && answer.contains(&format!("Connection: {connection}\r\n"))
+                let response = request(&mut connect(), head).unwrap_or_default();
+                response.starts_with(&format!("HTTP/1.1 {status}"))
+                    && response.contains(&format!("Connection: {connection}\r\n"))
             });
             assert!(answered, "a closed connection makes room for {head:?}");
         }

@@ -7,11 +7,11 @@ use std::{
     time::Duration,
 };
 
-use recoup_node::Fetched;
+use recoup_node::FetchResult;
 
 use super::{
     fetch::{measure, while_doing},
-    http::{STACK, write_answer},
+    http::{STACK, write_response},
 };
 
 /// Connects to `address`, reports the result to the client, and then copies data in both directions until
@@ -20,10 +20,10 @@ pub fn relay(client: &mut BufReader<&TcpStream>, address: SocketAddr, timeout: D
     let mut server = None;
     let connected = measure(timeout, |_| {
         server = Some(TcpStream::connect_timeout(&address, timeout).map_err(while_doing("connect"))?);
-        Ok(Fetched { ok: true, status: 200, ..Fetched::default() })
+        Ok(FetchResult { ok: true, status: 200, ..FetchResult::default() })
     });
     let stream = *client.get_ref();
-    write_answer(stream, &(200, serde_json::to_string(&connected)?), server.is_some())?;
+    write_response(stream, &(200, serde_json::to_string(&connected)?), server.is_some())?;
     let Some(server) = server else { return Ok(()) };
     server.set_nodelay(true)?;
     // When one direction finishes, shut down both sockets to unblock the other.

@@ -7,18 +7,18 @@ use std::{
     time::{Duration, Instant},
 };
 
-use recoup_node::Fetched;
+use recoup_node::FetchResult;
 
 use super::{
-    fetch::{Connection, Failed, measure, send, while_doing},
+    fetch::{Connection, FailedOperation, measure, send, while_doing},
     http::read_head,
-    kept::{keep, take},
+    keep_alive::{keep, take},
     websocket_server::{KEY, PING, PONG, malformed},
 };
 
 /// Sends a ping on the pooled WebSocket to `address` and `host`, and opens one if needed. If the pooled
 /// WebSocket was closed, the ping fails and the next ping reconnects.
-pub fn ping(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> Fetched {
+pub fn ping(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> FetchResult {
     measure(timeout, |deadline| {
         let purpose = ("websocket", address, host.to_owned());
         let mut connection = match take(&purpose) {
@@ -32,11 +32,16 @@ pub fn ping(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> F
             return Err(("ping on an open WebSocket", malformed("the response is not a pong frame")));
         }
         keep(purpose, connection.stream);
-        Ok(Fetched { ok: true, status: 200, ..Fetched::default() })
+        Ok(FetchResult { ok: true, status: 200, ..FetchResult::default() })
     })
 }
 
-fn open(address: SocketAddr, host: &str, path: &str, deadline: Instant) -> Result<Connection, Failed> {
+fn open(
+    address: SocketAddr,
+    host: &str,
+    path: &str,
+    deadline: Instant,
+) -> Result<Connection, FailedOperation> {
     let request = format!(
         "GET {path} HTTP/1.1\r\nHost: {host}\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
          Sec-WebSocket-Key: {KEY}\r\nSec-WebSocket-Version: 13\r\n\r\n"
@@ -56,7 +61,7 @@ mod tests {
     use std::{io::BufReader, net::TcpListener, thread};
 
     use super::*;
-    use crate::workload::{server::serve, websocket_server::answer_pings};
+    use crate::workload::{server::serve, websocket_server::respond_to_pings};
 
     fn pings(address: SocketAddr) -> Vec<String> {
         let ping = |_| ping(address, "host", "/", Duration::from_secs(5)).class;
@@ -81,7 +86,7 @@ mod tests {
                 let mut reader = BufReader::new(&stream);
                 read_head(&mut reader).unwrap();
                 // Close the connection after one ping.
-                let _ = answer_pings(&stream, &mut reader.take(PING.len() as u64));
+                let _ = respond_to_pings(&stream, &mut reader.take(PING.len() as u64));
             }
         });
         assert_eq!(pings(address), ["", "reset", "", "reset"]);

@@ -18,12 +18,12 @@ pub fn malformed(message: &str) -> io::Error {
 }
 
 /// Accepts a WebSocket, and responds to pings until the client closes it.
-pub fn answer_pings(mut stream: &TcpStream, reader: &mut impl Read) -> io::Result<()> {
-    let answer = format!(
+pub fn respond_to_pings(mut stream: &TcpStream, reader: &mut impl Read) -> io::Result<()> {
+    let response = format!(
         "HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\n\
          Sec-WebSocket-Accept: {ACCEPT}\r\n\r\n"
     );
-    stream.write_all(answer.as_bytes())?;
+    stream.write_all(response.as_bytes())?;
     let mut ping = [0; PING.len()];
     loop {
         reader.read_exact(&mut ping)?;

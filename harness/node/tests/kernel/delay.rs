@@ -11,7 +11,7 @@ use crate::fixture::{
     agent::{self, Undo, act, capabilities},
     command::{run, until},
     network::{
-        DEVICE, IN_POD, Network, OTHER_HOST, OTHER_PORT, PEER, POD, TARGET, answers, echoes, round_trip,
+        DEVICE, IN_POD, Network, OTHER_HOST, OTHER_PORT, PEER, POD, TARGET, echoes, responds, round_trip,
     },
     pod::{CONTAINER, Pod},
 };
@@ -53,7 +53,7 @@ fn assert_only_the_target_is_late(network: &Network, undo: Undo) {
     let [late, other_port, other_host] = [TARGET, OTHER_PORT, OTHER_HOST].map(round_trip);
     let of_pod = network.handshakes_of_pod(TARGET, 3)[1];
     let packets = counters().packets;
-    undo.carry_out();
+    undo.execute();
     let after = round_trip(TARGET);
     print!("{late} ms, {of_pod} from a pod, {other_port} and {other_host} unmatched, {after} after: ");
     assert!(LATE.contains(&late) && LATE.contains(&of_pod));
@@ -87,8 +87,8 @@ fn the_snapshot_has_netem_on_any_device_and_the_delaying_process() {
     let other = SlowRule { tag: "run-1/3".into(), ports: vec![6443], ..rule() };
     let second = slow_down(other, None, DelayMethod::Nfqueue);
     second.assert_pending(&["recoup's process: "]);
-    second.carry_out();
-    first.carry_out();
+    second.execute();
+    first.execute();
 }
 
 /// Calico owns the upper 16 bits of the mark.
@@ -112,7 +112,7 @@ fn both_methods_lose_and_count_their_share_of_packets() {
         let undo = slow_down(lossy, Some(by), by);
         let lost = u64::from(400 - echoes(TARGET, 400).0);
         let counted = counters().lost;
-        undo.carry_out();
+        undo.execute();
         print!("{} loses {lost} of 400 and counts {counted}: ", by.name());
         // Expect 120 lost packets, plus or minus five standard deviations.
         assert!((74..=166).contains(&lost) && counted == lost);
@@ -128,7 +128,7 @@ fn both_methods_limit_the_bandwidth() {
         let undo =
             slow_down(SlowRule { ports: vec![], delay: Span::default(), bandwidth, ..rule() }, Some(by), by);
         let (returned, took) = echoes(TARGET, 75);
-        undo.carry_out();
+        undo.execute();
         print!("{} takes {took:.2?} for 600 kbit: ", by.name());
         assert!(returned == 75 && (1.4..2.0).contains(&took.as_secs_f64()), "{returned} returned");
     }
@@ -139,12 +139,12 @@ fn both_methods_limit_the_bandwidth() {
 fn a_pod_is_delayed_in_its_own_network() {
     let _network = Network::new();
     let _pod = Pod::start_with(IN_POD, &format!("serve {POD}"));
-    until("the pod responds", || answers(POD));
+    until("the pod responds", || responds(POD));
     let inside = |action| NodeAction::InContainer { container: CONTAINER.into(), action: Box::new(action) };
     let undo = Undo::prepare(inside(NodeAction::SlowRemove { tag: TAG.into() }));
     assert_eq!(act(&inside(add(SlowRule { peers: vec![], ..rule() }, None))).how.as_deref(), Some("netem"));
     let [late, of_node] = [POD, TARGET].map(round_trip);
-    undo.carry_out();
+    undo.execute();
     let after = round_trip(POD);
     print!("{late} ms, {of_node} from the node, {after} after: ");
     assert!(LATE.contains(&late) && QUICK.contains(&of_node) && QUICK.contains(&after));

@@ -37,7 +37,7 @@ fn assert_slowed(folder: &str, limit: Limit) {
         let limited = pod.limited();
         [pod.writes(), if limit.write_iops.is_some() { limited.writes } else { limited.write_bytes / 4096 }]
     });
-    undo.carry_out();
+    undo.execute();
     let [after] = rates(1, || [pod.writes()]);
     print!("{before:.0} syncs/s, {slowed:.1} with {counted:.1} writes/s counted, {after:.0} after: ");
     assert!(slowed > 0.0 && slowed < 24.0 && before.min(after) > 2.0 * slowed, "the process is not slowed");

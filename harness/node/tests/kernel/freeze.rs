@@ -26,7 +26,7 @@ fn a_frozen_container_gets_no_processor_time() {
     assert!(act(&send(Signal::Stop)).changed);
     undo.assert_pending(&["stopped process: etcd"]);
     let frozen = pod.processor_share(1);
-    undo.carry_out();
+    undo.execute();
     let after = pod.processor_share(1);
     print!("{frozen:.2} cores, {after:.2} after: ");
     assert!(frozen == 0.0 && after > 0.5);

@@ -17,7 +17,7 @@ fn a_process_gets_its_quota_and_no_more() {
     let limited = pod.processor_share(3);
     let last = pod.limited();
     undo.assert_pending(&["processor quota of etcd: 10000 100000"]);
-    undo.carry_out();
+    undo.execute();
     let after = pod.processor_share(1);
     let throttled = last.throttled - first.throttled;
     print!("{before:.2} cores, {limited:.2} in {throttled} throttled periods, {after:.2} after: ");

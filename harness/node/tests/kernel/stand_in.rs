@@ -24,7 +24,7 @@ fn main() -> io::Result<()> {
             }
         }
         ["serve", ref addresses @ ..] => {
-            addresses.iter().try_for_each(|address| answer(address))?;
+            addresses.iter().try_for_each(|address| respond(address))?;
             loop {
                 thread::park();
             }
@@ -33,7 +33,7 @@ fn main() -> io::Result<()> {
     }
 }
 
-fn answer(address: &str) -> io::Result<()> {
+fn respond(address: &str) -> io::Result<()> {
     let udp = UdpSocket::bind(address)?;
     let tcp = TcpListener::bind(address)?;
     thread::spawn(move || tcp.incoming().for_each(drop));

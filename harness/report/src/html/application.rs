@@ -8,7 +8,7 @@ use super::{
     state_rows::Names,
     tables::{chip, table},
 };
-use crate::{figures::sentence, printable};
+use crate::{printable, wording::sentence};
 
 /// The number of application logs that are expanded initially.
 const OPEN: usize = 4;

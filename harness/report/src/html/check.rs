@@ -9,12 +9,12 @@ use recoup_model::{
 use super::tables::{chip, table};
 use crate::{
     check::{Detail, WITH_FAULT, WITHOUT_FAULT, also, counts, fix, heading, is_partial, notes, other_names},
-    figures::{INCOMPLETE, sentence},
     text::prose,
+    wording::{INCOMPLETE, sentence},
 };
 
 /// The maximum number of experiment sections, in addition to those of findings. A section takes about 20 kB.
-const MOST_SECTIONS: usize = 100;
+const MAX_SECTIONS: usize = 100;
 
 /// Returns the indices of the experiments that have a section: those of findings, then others that did not
 /// pass.
@@ -24,7 +24,7 @@ pub(super) fn detailed(run: &RunResult, check: &CheckResult) -> Vec<usize> {
     for (place, experiment) in run.experiments.iter().enumerate() {
         if check.findings.iter().any(|finding| finding.experiment == experiment.id) {
             of_findings.push(place);
-        } else if experiment.verdict > Verdict::Skipped && others.len() < MOST_SECTIONS {
+        } else if experiment.verdict > Verdict::Skipped && others.len() < MAX_SECTIONS {
             others.push(place);
         }
     }
@@ -76,7 +76,7 @@ pub(super) fn head(run: &RunResult, check: &CheckResult) -> Markup {
             details { summary { "Not run (" (untried) ")" } (table("matrix", &["outcome", "fault", "details"], &rows(false))) }
         }
         p.quiet {
-            "This page shows the experiment of each finding, and up to " (MOST_SECTIONS) " others that did not pass; "
+            "This page shows the experiment of each finding, and up to " (MAX_SECTIONS) " others that did not pass; "
             "results.json contains all experiments. An experiment marked " (chip(Verdict::Fail))
             " becomes a finding only if the same symptom appears again on a fresh installation."
         }
@@ -136,11 +136,11 @@ fn grid(trials: &[&CheckTrial]) -> Markup {
 
 fn cell(trials: &[&CheckTrial], fault: &str) -> Markup {
     const WORST_FIRST: [(TrialOutcome, &str); 6] = [
-        (TrialOutcome::Harmful, "chip fail"),
+        (TrialOutcome::Failed, "chip fail"),
         (TrialOutcome::Undecided, "chip inconclusive"),
         (TrialOutcome::Unmeasured, "chip inconclusive"),
         (TrialOutcome::NotRepeated, "chip inconclusive"),
-        (TrialOutcome::Harmless, "pass"),
+        (TrialOutcome::Passed, "pass"),
         (TrialOutcome::NotTried, "quiet"),
     ];
     let outcomes: Vec<TrialOutcome> =
@@ -154,8 +154,8 @@ fn cell(trials: &[&CheckTrial], fault: &str) -> Markup {
 
 fn word(outcome: TrialOutcome) -> &'static str {
     match outcome {
-        TrialOutcome::Harmless => "passed",
-        TrialOutcome::Harmful => "failed",
+        TrialOutcome::Passed => "passed",
+        TrialOutcome::Failed => "failed",
         TrialOutcome::NotRepeated => "flaky",
         TrialOutcome::Undecided => "undecided",
         TrialOutcome::Unmeasured => "no result",

@@ -124,7 +124,7 @@ fn boxed(part: &WindowResult, axis: &Axis, top: f64) -> Markup {
             (text("aside", LEFT + 8.0, middle + 4.0, "no attempts"))
         };
     };
-    let figures =
+    let measurements =
         [p50, p90, p99].map(|found| found.estimate.to_string().replace("more than ", ">")).join(" · ");
     let failed = if part.failed > 0 { format!(", {} failed", part.failed) } else { String::new() };
     let x = |found: Length| axis.at(seconds(found));
@@ -145,7 +145,7 @@ fn boxed(part: &WindowResult, axis: &Axis, top: f64) -> Markup {
                 @let end = ends.1.max(ends.0 + 2.5);
                 path class=(class) d=(format!("M{} {}l8 6l-8 6Z", n(end), n(middle - 6.0))) {}
             }
-            (text("figure", RIGHT + 10.0, middle + 4.0, &fit(&format!("{figures}{failed}"), WIDTH - RIGHT - 12.0)))
+            (text("figure", RIGHT + 10.0, middle + 4.0, &fit(&format!("{measurements}{failed}"), WIDTH - RIGHT - 12.0)))
         }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 use recoup_model::{
-    figure,
+    humanize,
     result::{ExperimentResult, Length, StreamResult, WindowResult},
     suite::Window,
 };
@@ -64,7 +64,11 @@ impl<'a> Pair<'a> {
             (Some(failures), _) => format!("{failures} during the fault"),
             (None, Some(before)) if self.is_slower(Window::During) => {
                 let during = self.median(Window::During).unwrap_or_default();
-                format!("{} during the fault, {} before", figure::duration(during), figure::duration(before))
+                format!(
+                    "{} during the fault, {} before",
+                    humanize::duration(during),
+                    humanize::duration(before)
+                )
             }
             _ => return None,
         };
@@ -78,12 +82,12 @@ impl<'a> Pair<'a> {
             None if self.median(window).is_some() => "good",
             None => "",
         };
-        let text = self.failures(window).or_else(|| self.median(window).map(figure::duration));
+        let text = self.failures(window).or_else(|| self.median(window).map(humanize::duration));
         let connect = self.window(window).and_then(|window| window.connect);
         html! {
             td class=(class) {
                 (text.unwrap_or_else(|| "–".into()))
-                @if let Some(connect) = connect { br; span.quiet { "TCP " (figure::duration(connect.0)) } }
+                @if let Some(connect) = connect { br; span.quiet { "TCP " (humanize::duration(connect.0)) } }
             }
         }
     }

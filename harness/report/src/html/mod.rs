@@ -21,7 +21,7 @@ mod waterfall;
 use maud::Markup;
 use recoup_model::{acceptance::Answered, result::RunResult, trials::versions::Versions};
 
-use crate::printable::is_obeyed;
+use crate::printable::is_display_control;
 
 /// A page with all styles, drawings and scripts inside. The page can be read without the scripts.
 pub fn html(run: &RunResult) -> String {
@@ -43,7 +43,7 @@ fn render(page: Markup) -> String {
     let text = page.into_string().replace("\r\n", "\n");
     let mut out = String::with_capacity(text.len());
     for letter in text.chars() {
-        if is_obeyed(letter) {
+        if is_display_control(letter) {
             out += &format!("\\u{:04x}", u32::from(letter));
         } else {
             out.push(letter);

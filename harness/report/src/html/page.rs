@@ -24,10 +24,10 @@ use super::{
 use crate::{
     acceptance::{answers_html, conclusion},
     debrief::{debrief_html, headline},
-    figures::{self, INCOMPLETE, SIMULATED},
     parties,
     repetition::{self, Group},
     text::prose,
+    wording::{self, INCOMPLETE, SIMULATED},
 };
 
 const STYLE: &str = include_str!("style.css");
@@ -39,10 +39,10 @@ const FEW: usize = 8;
 const POLICY: &str = "default-src 'none'; style-src 'unsafe-inline'; script-src 'unsafe-inline'";
 
 pub(super) fn page(run: &RunResult, answers: &[Answered<'_>]) -> Markup {
-    let simulated = figures::simulated(run);
+    let simulated = wording::simulated(run);
     let names = Names::of(run);
     let prefix = if simulated { "SIMULATED " } else { "" };
-    let counts = run.check.as_ref().map_or_else(|| figures::counts(run), crate::check::counts);
+    let counts = run.check.as_ref().map_or_else(|| wording::counts(run), crate::check::counts);
     let counts = run.exploration.as_ref().map_or(counts, crate::exploration::counts);
     html! {
         (DOCTYPE)
@@ -139,8 +139,8 @@ fn head(run: &RunResult, answers: &[Answered<'_>], names: &Names) -> Markup {
     html! {
         header {
             @if !answers.is_empty() { p.warning { (conclusion(answers)) } }
-            h1 { (chip(run.verdict())) " " (figures::sentence(summary)) }
-            p.counts { (total) (of_experiments) " " (noun) ": " (figures::counts(run)) "." }
+            h1 { (chip(run.verdict())) " " (wording::sentence(summary)) }
+            p.counts { (total) (of_experiments) " " (noun) ": " (wording::counts(run)) "." }
             @if run.incomplete { p.warning { (INCOMPLETE) } }
         }
         @if total > 1 || has_app { (matrix(run, names)) }
@@ -156,7 +156,7 @@ fn about(run: &RunResult) -> Markup {
         p.quiet {
             "recoup " (run.recoup) ", run " code { (run.run) } ", started " time datetime=(run.started) { (run.started) }
             ", seed " (run.seed)
-            @if let Some(overhead) = figures::overhead(run) { "; " (overhead) }
+            @if let Some(overhead) = wording::overhead(run) { "; " (overhead) }
             "."
         }
     }
@@ -218,10 +218,10 @@ fn matrix(run: &RunResult, names: &Names) -> Markup {
                 }
                 td {
                     @if group.repetition.is_some() { span.quiet { "Repetition " (worst.trial) ": " } }
-                    @if let Some(fault) = figures::first_fault(worst) {
-                        span.quiet { (figures::sentence(&names.shorten(&fault.description))) } " "
+                    @if let Some(fault) = wording::first_fault(worst) {
+                        span.quiet { (wording::sentence(&names.shorten(&fault.description))) } " "
                     }
-                    (prose(&names.shorten(&figures::summarize(worst))))
+                    (prose(&names.shorten(&wording::summarize(worst))))
                 }
                 td { (used_budget(group)) }
             }
@@ -283,7 +283,7 @@ fn filter(groups: &[Group]) -> Markup {
 
 /// A bar for the milestone that used most of its budget.
 fn used_budget(group: &Group) -> Markup {
-    let Some((used, one)) = figures::tightest_budget(group.trials.iter().map(|(_, trial)| *trial)) else {
+    let Some((used, one)) = wording::tightest_budget(group.trials.iter().map(|(_, trial)| *trial)) else {
         return html! { span.quiet { "–" } };
     };
     let percent = (used * 100.0).round();
@@ -302,19 +302,19 @@ fn used_budget(group: &Group) -> Markup {
 /// The section for an experiment, or for one repetition of it.
 fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Names) -> Markup {
     let scale = Scale::of(experiment);
-    let reasons = figures::further_reasons(experiment);
+    let reasons = wording::further_reasons(experiment);
     html! {
         section class=(class(experiment.verdict)) id=(format!("e{number}")) {
             h2 {
                 (chip(experiment.verdict)) " " (experiment.id) (trial)
                 @if experiment.simulated { " " span.chip.sim { "SIMULATED" } }
             }
-            p.synopsis { (prose(&names.shorten(&figures::summarize(experiment)))) }
-            p.hypothesis { span.quiet { "Hypothesis: " } (prose(&figures::sentence(&experiment.hypothesis))) }
+            p.synopsis { (prose(&names.shorten(&wording::summarize(experiment)))) }
+            p.hypothesis { span.quiet { "Hypothesis: " } (prose(&wording::sentence(&experiment.hypothesis))) }
             @if !reasons.is_empty() {
                 ul.reasons { @for reason in reasons { li { (prose(&reason.text)) } } }
             }
-            @for line in figures::earlier_tries(experiment) { p.note { (figures::sentence(&line)) } }
+            @for line in wording::earlier_attempts(experiment) { p.note { (wording::sentence(&line)) } }
             @if experiment.verdict != Verdict::Skipped {
                 @if !experiment.milestones.is_empty() {
                     h3 { "Milestones" }
@@ -342,7 +342,7 @@ fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Na
                     p.quiet { "CPU time" @if !experiment.faults.is_empty() { " after the fault" } ": " (machine) }
                 }
             }
-            @for line in crate::figures::cures(experiment) { p.note { (crate::figures::sentence(&line)) } }
+            @for line in crate::wording::cures(experiment) { p.note { (crate::wording::sentence(&line)) } }
             @for note in &experiment.notes { p.note { "Note: " (note) } }
         }
     }

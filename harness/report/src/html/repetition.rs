@@ -11,8 +11,8 @@ use super::{
     tables::{chip, class, table, tone},
 };
 use crate::{
-    figures,
     repetition::{self, Group},
+    wording,
 };
 
 const WIDTH: f64 = 480.0;
@@ -38,8 +38,8 @@ pub(super) fn trials(run: &RunResult, group: &Group, found: &Repetition) -> Mark
                 (chip(verdict)) " " (found.id) ", " (found.trials) " repetitions"
                 @if found.simulated { " " span.chip.sim { "SIMULATED" } }
             }
-            p.synopsis { (figures::sentence(&found.verdicts.to_string())) }
-            @for line in [repetition::elsewhere(found), repetition::left_out(found)].iter().flatten() { p.warning { (line) } }
+            p.synopsis { (wording::sentence(&found.verdicts.to_string())) }
+            @for line in [repetition::elsewhere(found), repetition::omitted(found)].iter().flatten() { p.warning { (line) } }
             @if found.times().next().is_some() {
                 h3 { "Milestones and outages in all repetitions" }
                 (statistics(found))
@@ -142,7 +142,7 @@ fn drawing(group: &Group, milestone: &Distribution) -> Markup {
 
 fn point(x: f64, y: f64, trial: u32, one: &MilestoneResult) -> Markup {
     let style = format!("dot {}", tone(one));
-    let title = format!("repetition {trial}: {}", figures::bounded_time(&one.measure));
+    let title = format!("repetition {trial}: {}", wording::bounded_time(&one.measure));
     // Points towards the true value.
     let arrow = |up: f64| format!("M{} {}L{} {}L{} {}Z", n(x - 4.5), n(y), n(x + 4.5), n(y), n(x), n(y - up));
     match one.measure {

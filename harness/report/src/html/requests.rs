@@ -2,7 +2,7 @@
 
 use maud::{Markup, html};
 use recoup_model::{
-    figure::count,
+    humanize::count,
     result::{RequestOutcome, RequestRow, RequestSpan},
 };
 

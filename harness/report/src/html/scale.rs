@@ -2,13 +2,13 @@
 
 use maud::{Markup, html};
 use recoup_model::{
-    figure,
+    humanize,
     result::{ExperimentResult, Measure},
     time::Offset,
 };
 
 use super::svg::{Axis, line, n, text};
-use crate::figures;
+use crate::wording;
 
 /// Left edge of the plot; the names of the rows are before it.
 pub(super) const LEFT: f64 = 250.0;
@@ -33,7 +33,7 @@ pub(super) struct Scale {
 impl Scale {
     /// An axis for the part of the experiment with failures, changes and milestones.
     pub(super) fn of(experiment: &ExperimentResult) -> Scale {
-        let zero = figures::fault_time(experiment);
+        let zero = wording::fault_time(experiment);
         let relative = |at: Offset| at.seconds() - zero.seconds();
         let mut seen = Vec::new();
         for fault in &experiment.faults {
@@ -132,13 +132,13 @@ impl Scale {
     }
 
     /// A sentence about the time outside the axis.
-    pub(super) fn left_out(&self) -> Option<String> {
+    pub(super) fn omitted(&self) -> Option<String> {
         let before = (self.from - self.started).max(0.0);
         let after = (self.ended - self.to).max(0.0);
         let parts: Vec<String> = [(before, "before"), (after, "after")]
             .into_iter()
             .filter(|(seconds, _)| *seconds >= 0.5)
-            .map(|(seconds, side)| format!("{} {side}", figure::seconds(seconds)))
+            .map(|(seconds, side)| format!("{} {side}", humanize::seconds(seconds)))
             .collect();
         (!parts.is_empty())
             .then(|| format!("Not shown: {} this period, with no failures or changes.", parts.join(" and ")))
@@ -173,7 +173,7 @@ mod tests {
         assert!((scale.x(Offset(0)) - LEFT).abs() < 1e-9);
         assert!((scale.x(Offset(90_000_000)) - RIGHT).abs() < 1e-9);
         assert!(scale.beyond(Offset(90_000_000)));
-        let said = scale.left_out().unwrap_or_default();
+        let said = scale.omitted().unwrap_or_default();
         assert!(said.contains("9 s before and 51 s after"), "{said}");
     }
 }

@@ -1,7 +1,7 @@
 //! Common parts of the drawings.
 
 use maud::{Markup, html};
-use recoup_model::figure;
+use recoup_model::humanize;
 
 /// A coordinate with at most one decimal.
 pub(super) fn n(value: f64) -> String {
@@ -71,7 +71,7 @@ impl Axis {
     /// Coordinates and labels of the powers of ten.
     pub(super) fn ticks(&self) -> impl Iterator<Item = (f64, String)> {
         let decades = (self.values.0 as i32..=self.values.1 as i32).map(|decade| 10_f64.powi(decade));
-        decades.map(|seconds| (self.at(seconds), figure::seconds(seconds)))
+        decades.map(|seconds| (self.at(seconds), humanize::seconds(seconds)))
     }
 }
 

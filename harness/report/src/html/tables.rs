@@ -5,9 +5,9 @@ use recoup_model::result::{ExperimentResult, MetricMove, MilestoneResult, StateR
 
 use super::{scale::Scale, state_rows::Names};
 use crate::{
-    figures::{self, bounded_time},
     metrics, predicted,
     text::prose,
+    wording::{self, bounded_time},
 };
 
 /// A table; `rows` are its `tr` elements.
@@ -25,7 +25,7 @@ pub(super) fn table(class: &str, columns: &[&str], rows: &Markup) -> Markup {
 pub(crate) fn chip(verdict: Verdict) -> Markup {
     html! {
         span class=(format!("chip {}", class(verdict))) {
-            span aria-hidden="true" { (figures::sign(verdict)) } " " (verdict)
+            span aria-hidden="true" { (wording::sign(verdict)) } " " (verdict)
         }
     }
 }
@@ -41,7 +41,7 @@ pub(super) fn class(verdict: Verdict) -> &'static str {
 
 /// The style class of a milestone.
 pub(super) fn tone(one: &MilestoneResult) -> &'static str {
-    if figures::budget(one).is_some() { class(one.verdict) } else { "plain" }
+    if wording::budget(one).is_some() { class(one.verdict) } else { "plain" }
 }
 
 pub(super) fn evidence(experiment: &ExperimentResult, scale: &Scale) -> Markup {
@@ -58,8 +58,8 @@ pub(super) fn evidence(experiment: &ExperimentResult, scale: &Scale) -> Markup {
                         }
                         ul {
                             @for (check, effective, seen) in &fault.evidence {
-                                @let (class, answer) = if *effective { ("pass", "✓ yes") } else { ("fail", "✗ no") };
-                                li { span class=(class) { (answer) } ": " (check) " " span.quiet { (seen) } }
+                                @let (class, response) = if *effective { ("pass", "✓ yes") } else { ("fail", "✗ no") };
+                                li { span class=(class) { (response) } ": " (check) " " span.quiet { (seen) } }
                             }
                             // Steps that break nothing need no evidence.
                             @if fault.evidence.is_empty() && experiment.verdict == Verdict::Inconclusive {
@@ -76,13 +76,13 @@ pub(super) fn evidence(experiment: &ExperimentResult, scale: &Scale) -> Markup {
 pub(super) fn conditions(experiment: &ExperimentResult) -> Markup {
     let rows = html! {
         @for one in &experiment.milestones {
-            @let budget = figures::budget(one);
+            @let budget = wording::budget(one);
             tr {
                 td { @if budget.is_some() { (chip(one.verdict)) } @else { span.quiet { "for information" } } }
                 td { (one.milestone.name) }
                 td { (bounded_time(&one.measure)) }
                 td.short { (budget.unwrap_or_else(|| "–".into())) }
-                td { (prose(figures::without_time(&one.detail, Some(&one.measure)))) }
+                td { (prose(wording::without_time(&one.detail, Some(&one.measure)))) }
             }
         }
         @for one in experiment.assertions.iter().chain(&experiment.invariants) {
@@ -91,7 +91,7 @@ pub(super) fn conditions(experiment: &ExperimentResult) -> Markup {
                 td { (one.name) }
                 td { (one.measure.as_ref().map_or_else(|| "–".into(), bounded_time)) }
                 td { "–" }
-                td { (prose(figures::without_time(&one.detail, one.measure.as_ref()))) }
+                td { (prose(wording::without_time(&one.detail, one.measure.as_ref()))) }
             }
         }
     };
@@ -184,7 +184,7 @@ pub(super) fn streams(experiment: &ExperimentResult) -> Markup {
         ["probe", "every", "p50", "p99", "attempts", "failed", "missed", "outages", "longest outage"];
     let rows = html! {
         @for stream in &experiment.streams {
-            @let longest = figures::longest_outage(stream, experiment.ended);
+            @let longest = wording::longest_outage(stream, experiment.ended);
             tr {
                 td { code { (stream.name) } }
                 td { (stream.period) }
@@ -192,7 +192,7 @@ pub(super) fn streams(experiment: &ExperimentResult) -> Markup {
                 @for count in [stream.attempts, stream.failed, stream.lost] { td { (count) } }
                 td { (stream.outages.len()) }
                 td.longest {
-                    (longest.map_or_else(dash, |outage| figures::duration(outage.length(experiment.ended))))
+                    (longest.map_or_else(dash, |outage| wording::duration(outage.length(experiment.ended))))
                     @if let Some((why, _)) = longest.and_then(|outage| outage.reasons.first()) { " " span.quiet { (why) } }
                 }
             }

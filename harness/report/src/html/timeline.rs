@@ -14,7 +14,7 @@ use super::{
     state_rows::{Names, arrange, is_drawn},
     svg::{NARROWEST, bar, fit, line, n, text, text_width},
 };
-use crate::figures::{duration, longest_outage};
+use crate::wording::{duration, longest_outage};
 
 const TOP: f64 = 30.0;
 const FAULT: f64 = 24.0;
@@ -163,7 +163,7 @@ fn outage(
     let end = scale.x(last.to.unwrap_or(experiment.ended));
     let several = if found.len() > 1 { format!("{} outages, ", found.len()) } else { String::new() };
     let length: Duration = found.iter().map(|one| one.length(experiment.ended)).sum();
-    let whole = last.to.unwrap_or(experiment.ended).since(first.from);
+    let total = last.to.unwrap_or(experiment.ended).since(first.from);
     let failed: u64 = found.iter().map(|one| one.failed).sum();
     let until = last.to.map_or_else(|| "the end of observation".into(), |to| scale.moment(to));
     let reasons = group(found.iter().flat_map(|one| &one.reasons).map(|(why, count)| (why, count)));
@@ -178,7 +178,7 @@ fn outage(
     let size = if lasted { duration(length) } else { format!("{failed} failed") };
     let label = format!("{several}{size}{open}");
     let (class, inside) = match last.to {
-        _ if found.len() > 1 && length < whole / 2 => ("bad", "value"),
+        _ if found.len() > 1 && length < total / 2 => ("bad", "value"),
         Some(_) => ("outage", "length"),
         None => ("outage open", "length"),
     };
@@ -246,7 +246,7 @@ fn state(row: &StateRow, scale: &Scale, names: &Names, values: &[&str], top: f64
 fn not_drawn(experiment: &ExperimentResult, calm: &[&StreamResult], scale: &Scale) -> Markup {
     let states: Vec<&StateRow> = experiment.states.iter().filter(|row| !is_drawn(row, experiment)).collect();
     html! {
-        @if let Some(left_out) = scale.left_out() { p.note { (left_out) } }
+        @if let Some(omitted) = scale.omitted() { p.note { (omitted) } }
         @if !calm.is_empty() || !states.is_empty() {
             details.calm {
                 summary { (calm.len()) " more probes without an outage, " (states.len()) " states without a change" }

@@ -29,14 +29,14 @@ pub(super) fn compared(run: &RunResult) -> Markup {
                     @if one.simulated { " " span.chip.sim { "SIMULATED" } }
                 }
                 div.dots { figure { figcaption { "Lower is faster, further left has fewer writes." } (plot(one)) } }
-                (figures(one))
+                (measurements(one))
                 p.note { (NOTE) }
             }
         }
     }
 }
 
-fn figures(of: &Tradeoff<'_>) -> Markup {
+fn measurements(of: &Tradeoff<'_>) -> Markup {
     let rows = html! {
         @for point in &of.points {
             tr { @for cell in row(point) { td { (cell) } } }

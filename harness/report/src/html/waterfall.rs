@@ -11,7 +11,7 @@ use super::{
     svg::{bar, fit, line, n, text, text_width},
     tables::tone,
 };
-use crate::figures;
+use crate::wording;
 
 const TOP: f64 = 30.0;
 const ROW: f64 = 30.0;
@@ -44,11 +44,11 @@ fn milestone(one: &MilestoneResult, scale: &Scale, top: f64) -> Markup {
         step @ Since::Step(_) => format!(" (after {step})"),
     };
     let name = format!("{}{since}", one.milestone.name);
-    let limit = figures::budget(one);
-    let verdict = if limit.is_some() { figures::sign(one.verdict) } else { "" };
+    let limit = wording::budget(one);
+    let verdict = if limit.is_some() { wording::sign(one.verdict) } else { "" };
     let tone = tone(one);
-    let time = figures::time(&one.measure);
-    let bounded_time = figures::bounded_time(&one.measure);
+    let time = wording::time(&one.measure);
+    let bounded_time = wording::bounded_time(&one.measure);
     let (title, figure) = match limit {
         Some(limit) => (format!("{name}: {bounded_time}; {limit}"), format!("{time} · {limit}")),
         None => (format!("{name}: {bounded_time}"), time),

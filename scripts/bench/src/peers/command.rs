@@ -17,9 +17,9 @@ use super::{
     experiments::{ALL, Experiment},
     gate::Gate,
     shop::{Shop, State},
-    tools::{Outcome, Tool},
+    tools::{Tool, ToolResult},
 };
-use crate::{machine::Machine, table::write};
+use crate::{machine::HostInfo, table::write};
 
 /// The lengths of the outages in milliseconds, and how often each occurs.
 const LENGTHS: [u64; 6] = [30, 60, 120, 300, 600, 1200];
@@ -59,7 +59,7 @@ struct Verdict {
     experiment: &'static str,
     is_broken: bool,
     tool: String,
-    outcome: Outcome,
+    outcome: ToolResult,
 }
 
 /// The outages that one tool noticed.
@@ -69,7 +69,7 @@ struct Noticed {
     tool: String,
     /// For each of [`LENGTHS`], the number of outages during which the tool sent a request.
     met: Vec<usize>,
-    outcome: Outcome,
+    outcome: ToolResult,
 }
 
 /// The shortest length such that the tool sent a request during every outage of at least that length.
@@ -90,7 +90,7 @@ struct Bench<'a> {
 /// # Errors
 /// If a tool cannot be run, or a verdict is wrong; the tables are written first.
 pub fn run(args: &Args) -> Result<()> {
-    let machine = Machine::read();
+    let machine = HostInfo::read();
     let runtime = real_time()?;
     let secret = tempfile::tempdir()?;
     fs::create_dir_all(&args.out).with_context(|| args.out.display().to_string())?;
@@ -114,7 +114,7 @@ pub fn run(args: &Args) -> Result<()> {
 }
 
 impl Bench<'_> {
-    fn run(&self, tool: Tool, experiment: &Experiment, state: State) -> Result<Outcome> {
+    fn run(&self, tool: Tool, experiment: &Experiment, state: State) -> Result<ToolResult> {
         let dir = self.dir.join(format!("{}, {state:?}, {}", experiment.name, tool.name()));
         let outcome = tool.run(self.args, &self.shop, experiment, &self.gate.url, &dir)?;
         eprintln!("{}, {state:?}, {}: {}", experiment.name, tool.name(), outcome.verdict);
@@ -158,8 +158,8 @@ impl Bench<'_> {
     }
 }
 
-fn markdown(machine: &Machine, verdicts: &[Verdict], noticed: &[Noticed]) -> Result<String> {
-    let cost = |one: &Outcome| format!("{:.1} s | {:.0} MiB", one.cpu_seconds, one.memory_mib);
+fn markdown(machine: &HostInfo, verdicts: &[Verdict], noticed: &[Noticed]) -> Result<String> {
+    let cost = |one: &ToolResult| format!("{:.1} s | {:.0} MiB", one.cpu_seconds, one.memory_mib);
     let mut text = format!("# recoup compared with other tools\n\n{}.\n\n", machine.describe());
     text +=
         "| experiment | shop | tool | verdict | CPU | memory |\n| --- | --- | --- | --- | ---: | ---: |\n";

@@ -27,7 +27,7 @@ pub struct Gate {
 #[derive(Default)]
 struct Shared {
     is_closed: AtomicBool,
-    refused: AtomicU32,
+    rejected: AtomicU32,
 }
 
 impl Gate {
@@ -39,7 +39,7 @@ impl Gate {
         runtime.spawn(async move {
             while let Ok((mut client, _)) = listener.accept().await {
                 if shared.is_closed.load(SeqCst) {
-                    shared.refused.fetch_add(1, SeqCst);
+                    shared.rejected.fetch_add(1, SeqCst);
                     continue;
                 }
                 tokio::spawn(async move {
@@ -52,10 +52,10 @@ impl Gate {
 
     /// Rejects new connections for `length`. Returns true if any connection was rejected.
     pub fn outage(&self, length: Duration) -> bool {
-        self.shared.refused.store(0, SeqCst);
+        self.shared.rejected.store(0, SeqCst);
         self.shared.is_closed.store(true, SeqCst);
         thread::sleep(length);
         self.shared.is_closed.store(false, SeqCst);
-        self.shared.refused.load(SeqCst) > 0
+        self.shared.rejected.load(SeqCst) > 0
     }
 }

@@ -30,7 +30,7 @@ pub enum Tool {
 /// A tool's verdict and resource usage.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub struct Outcome {
+pub struct ToolResult {
     /// `pass`, `fail` or `inconclusive`.
     pub verdict: String,
     /// The number of outages that the tool reported.
@@ -60,7 +60,7 @@ impl Tool {
         experiment: &Experiment,
         url: &str,
         dir: &Path,
-    ) -> Result<Outcome> {
+    ) -> Result<ToolResult> {
         fs::create_dir_all(dir)?;
         fs::write(dir.join("experiment.json"), format!("{:#}", experiment.for_chaos_toolkit(url)))?;
         let mut command = Command::new("time");
@@ -106,7 +106,7 @@ impl Tool {
             let cost = fs::read_to_string(dir.join("cost"))?;
             let cost: Vec<f64> = cost.split_whitespace().map(str::parse).collect::<Result<_, _>>()?;
             let [user, system, kib] = cost[..] else { bail!("unexpected output from GNU time: {cost:?}") };
-            Ok(Outcome { verdict, outages, cpu_seconds: user + system, memory_mib: kib / 1024.0 })
+            Ok(ToolResult { verdict, outages, cpu_seconds: user + system, memory_mib: kib / 1024.0 })
         };
         read().with_context(|| format!("{} has no result; see {}", self.name(), dir.join("output").display()))
     }

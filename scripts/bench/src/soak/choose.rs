@@ -73,7 +73,7 @@ pub fn candidates(profile: &str, only: &str) -> Result<Vec<Candidate>> {
                 continue;
             }
             let short = BASELINES.iter().find_map(|baseline| {
-                let text = alone(text, &plan.id, baseline);
+                let text = single_variant(text, &plan.id, baseline);
                 let plans = load(&file, &text).ok()?;
                 (plans.len() == 1).then_some(())?;
                 Some(Candidate { plan: plans.into_iter().find(|one| one.id == plan.id)?, text })
@@ -85,7 +85,7 @@ pub fn candidates(profile: &str, only: &str) -> Result<Vec<Candidate>> {
 }
 
 /// Keeps the candidates that the cluster supports, and reports the others.
-pub fn carried(mut candidates: Vec<Candidate>, cluster: &dyn Cluster) -> Vec<Candidate> {
+pub fn supported(mut candidates: Vec<Candidate>, cluster: &dyn Cluster) -> Vec<Candidate> {
     candidates.retain(|one| {
         let lacks = cluster_lacks(&one.plan, cluster);
         if !lacks.is_empty() {
@@ -97,13 +97,13 @@ pub fn carried(mut candidates: Vec<Candidate>, cluster: &dyn Cluster) -> Vec<Can
 }
 
 /// Reduces the suite to one variant. Edits the text, because untyped YAML parses a key such as `on` as a boolean.
-fn alone(whole: &str, id: &str, baseline: &str) -> String {
+fn single_variant(suite: &str, id: &str, baseline: &str) -> String {
     // A single variant called `default` adds nothing to the id.
     let variant = id.split('/').nth(2).unwrap_or("default");
     let mut text = String::new();
     let mut listed = false;
     let mut kept = true;
-    for line in whole.lines() {
+    for line in suite.lines() {
         let indented = line.len() - line.trim_start().len();
         let empty = line.trim().is_empty() || line.trim_start().starts_with('#');
         if !empty && indented <= 2 {

@@ -22,9 +22,9 @@ use tokio::runtime::Runtime;
 
 use super::{
     Soak,
-    choose::{Candidate, candidates, carried, choose, length},
+    choose::{Candidate, candidates, choose, length, supported},
     kill::{Heal, Kill, OVER, REAPER_LIMIT_MS},
-    process::{end_host_deadlines, end_reaper, is_reaper, reaper_gone, reaper_of},
+    process::{is_reaper, kill_host_timers, kill_reaper, reaper_gone, reaper_of},
     snapshot::{Snapshot, differences, snapshot},
 };
 
@@ -37,9 +37,9 @@ const HEALTHY_LIMIT: Duration = Duration::from_secs(600);
 /// Restart back-offs are reset if the cluster stays unhealthy for this long.
 const TIMEOUT: Duration = Duration::from_secs(20);
 /// Time between node snapshots.
-const LOOK: Duration = Duration::from_millis(500);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-struct Place<'a> {
+struct SoakContext<'a> {
     soak: &'a Soak,
     recoup: PathBuf,
     runs: PathBuf,
@@ -64,10 +64,10 @@ pub fn soak(soak: &Soak, mut numbers: Range<u64>, on_kill: &mut dyn FnMut(Kill) 
     let profile = cluster.fingerprint().profile.clone();
     let nodes = cluster.fingerprint().nodes.iter().map(|node| node.name.clone()).collect();
     let mut place =
-        Place { soak, recoup, runs, runtime, provider, cluster, nodes, before: Snapshot::default() };
+        SoakContext { soak, recoup, runs, runtime, provider, cluster, nodes, before: Snapshot::default() };
     place.healthy(Instant::now())?;
     place.before = place.snapshot();
-    let candidates = carried(candidates(&profile, &soak.only)?, &*place.cluster);
+    let candidates = supported(candidates(&profile, &soak.only)?, &*place.cluster);
     ensure!(!candidates.is_empty(), "no experiment on profile {profile} begins with {:?}", soak.only);
     let mut setup = SETUP_S;
     while let Some(number) = numbers.next() {
@@ -124,12 +124,12 @@ async fn connect(name: &str) -> Result<(KindProvider, Arc<dyn Cluster>)> {
         .find(|one| one.name == name)
         .with_context(|| format!("there is no cluster {name}"))?;
     let profile = one.profile.with_context(|| format!("cluster {name} was not created by recoup"))?;
-    let wanted = ClusterRequest { adopt: true, ..ClusterRequest::new(&profile, Some(name.to_owned()))? };
-    let (cluster, _) = provider.obtain(&wanted, &|message| eprintln!("{message}")).await?;
+    let requested = ClusterRequest { adopt: true, ..ClusterRequest::new(&profile, Some(name.to_owned()))? };
+    let (cluster, _) = provider.obtain(&requested, &|message| eprintln!("{message}")).await?;
     Ok((provider, cluster))
 }
 
-impl Place<'_> {
+impl SoakContext<'_> {
     fn snapshot(&self) -> Snapshot {
         self.runtime.block_on(async {
             match self.provider.nodes(&self.soak.name).await {
@@ -164,7 +164,7 @@ impl Place<'_> {
         if let (true, false, Some(pid), Some(run)) = (alone || whole_tree, over, reaper, &run)
             && is_reaper(pid, run)
         {
-            end_reaper(pid, run)?;
+            kill_reaper(pid, run)?;
         }
         // Send SIGKILL only to the main process.
         child.kill().or_else(|error| if over { Ok(()) } else { Err(error) })?;
@@ -192,9 +192,9 @@ impl Place<'_> {
         }
         if whole_tree && !over {
             if let Some(run) = &run {
-                end_host_deadlines(run)?;
+                kill_host_timers(run)?;
             }
-            fs::remove_dir_all(self.place_of(number)).ok();
+            fs::remove_dir_all(self.runs_dir(number)).ok();
             kill.heal = self.heal(number)?;
         }
         self.watch(&mut kill, candidate, run.as_deref(), reaper, killed);
@@ -210,7 +210,7 @@ impl Place<'_> {
         // Objects created by a request load cannot be listed while etcd is unavailable.
         kill.found_later(differences(&self.before, &self.snapshot()));
         if kill.failures().is_empty() {
-            fs::remove_dir_all(self.place_of(number)).ok();
+            fs::remove_dir_all(self.runs_dir(number)).ok();
             fs::remove_file(self.runs.join(format!("{number}.log"))).ok();
         }
         Ok(kill)
@@ -223,20 +223,20 @@ impl Place<'_> {
         let mut command = Command::new(&self.recoup);
         // Adopt the cluster, so that an unhealthy one causes a failure instead of being replaced.
         command.arg("run").arg(&suite).args(["--cluster", "kind", "--adopt", &self.soak.name]);
-        command.arg("--seed").arg(seed.to_string()).arg("--runs").arg(self.place_of(number));
+        command.arg("--seed").arg(seed.to_string()).arg("--runs").arg(self.runs_dir(number));
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         Ok((command.spawn()?, Instant::now()))
     }
 
     /// The runs directory for one kill. Each kill has its own, so that a run that died before creating its directory is
     /// not confused with the previous run.
-    fn place_of(&self, number: u64) -> PathBuf {
+    fn runs_dir(&self, number: u64) -> PathBuf {
         self.runs.join("runs").join(number.to_string())
     }
 
     /// The canonical path of the run directory, which appears in the reaper's arguments.
     fn run_of(&self, number: u64) -> Option<PathBuf> {
-        let entries = fs::read_dir(self.place_of(number)).ok()?;
+        let entries = fs::read_dir(self.runs_dir(number)).ok()?;
         entries.flatten().map(|entry| entry.path()).find(|path| path.is_dir())?.canonicalize().ok()
     }
 
@@ -268,14 +268,14 @@ impl Place<'_> {
             if killed.elapsed() >= limit {
                 return;
             }
-            std::thread::sleep(LOOK);
+            std::thread::sleep(POLL_INTERVAL);
         }
     }
 
     /// The result of `recoup heal` for the killed run; `None` if its undo log was empty.
     fn heal(&self, number: u64) -> Result<Option<Heal>> {
         let mut command = Command::new(&self.recoup);
-        let said = command.arg("heal").arg("--runs").arg(self.place_of(number)).output()?;
+        let said = command.arg("heal").arg("--runs").arg(self.runs_dir(number)).output()?;
         let said = String::from_utf8_lossy(&said.stdout).into_owned();
         let count = |what: &str| said.lines().filter(|line| line.contains(what)).count();
         let heal = Heal {

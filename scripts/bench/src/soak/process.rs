@@ -27,7 +27,7 @@ pub fn is_reaper(pid: u32, run: &Path) -> bool {
 ///
 /// # Errors
 /// If the reaper has already exited.
-pub fn end_reaper(pid: u32, run: &Path) -> Result<()> {
+pub fn kill_reaper(pid: u32, run: &Path) -> Result<()> {
     ensure!(is_reaper(pid, run), "process {pid} is not the reaper of {}", run.display());
     let killed = Command::new("kill").args(["-s", "KILL", &pid.to_string()]).status()?;
     ensure!(killed.success(), "process {pid} could not be killed");
@@ -38,7 +38,7 @@ pub fn end_reaper(pid: u32, run: &Path) -> Result<()> {
 ///
 /// # Errors
 /// If a timer cannot be killed.
-pub fn end_host_deadlines(run: &Path) -> Result<()> {
+pub fn kill_host_timers(run: &Path) -> Result<()> {
     let run = run.file_name().unwrap_or_default().to_string_lossy().into_owned();
     for entry in fs::read_dir("/proc")?.flatten() {
         let line = fs::read(entry.path().join("cmdline")).unwrap_or_default();

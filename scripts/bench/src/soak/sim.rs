@@ -12,7 +12,7 @@ use tokio::{runtime::Builder, time::Instant};
 
 use super::{
     Soak,
-    choose::{Candidate, candidates, carried, choose, length},
+    choose::{Candidate, candidates, choose, length, supported},
     kill::{Heal, Kill, OVER},
     snapshot::{Snapshot, differences, snapshot},
 };
@@ -33,7 +33,7 @@ pub fn soak(soak: &Soak, mut numbers: Range<u64>, on_kill: &mut dyn FnMut(Kill) 
     let runtime = Builder::new_current_thread().enable_all().start_paused(true).build()?;
     for profile in PROFILES {
         let cluster = runtime.block_on(create_cluster(&SimProvider::default(), profile, soak.seed))?;
-        all.extend(carried(candidates(profile, &soak.only)?, &*cluster));
+        all.extend(supported(candidates(profile, &soak.only)?, &*cluster));
     }
     anyhow::ensure!(!all.is_empty(), "no experiment begins with {:?}", soak.only);
     while let Some(number) = numbers.next() {
@@ -50,8 +50,8 @@ pub fn soak(soak: &Soak, mut numbers: Range<u64>, on_kill: &mut dyn FnMut(Kill) 
 }
 
 async fn create_cluster(provider: &SimProvider, profile: &str, seed: u64) -> Result<Arc<dyn Cluster>> {
-    let wanted = ClusterRequest { seed, ..ClusterRequest::new(profile, None)? };
-    Ok(provider.obtain(&wanted, &|_| ()).await?.0)
+    let requested = ClusterRequest { seed, ..ClusterRequest::new(profile, None)? };
+    Ok(provider.obtain(&requested, &|_| ()).await?.0)
 }
 
 async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<Kill> {
@@ -211,7 +211,7 @@ mod tests {
         let cluster = runtime
             .block_on(create_cluster(&SimProvider::default(), "ha", soak.seed))
             .expect("it is simulated");
-        for one in carried(candidates("ha", "soak/").expect("some"), &*cluster) {
+        for one in supported(candidates("ha", "soak/").expect("some"), &*cluster) {
             for how in [(false, false), (true, false), (false, true)] {
                 let met = |kill: &&Kill| {
                     kill.experiment == one.plan.id && (kill.alone, kill.whole_tree) == how && kill.armed > 0

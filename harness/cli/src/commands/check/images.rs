@@ -19,7 +19,7 @@ const RBAC_PROXY: &str = "kube-rbac-proxy";
 const PLACEHOLDER: &str = "controller";
 
 /// An image that the manifests reference.
-struct Used {
+struct ImageUse {
     image: String,
     is_manager: bool,
     /// The image belongs to a regular container of the application that may be the operator.
@@ -31,7 +31,7 @@ struct Used {
 
 /// The images in a setup's manifests, and their replacements.
 pub(super) struct Images {
-    used: Vec<Used>,
+    used: Vec<ImageUse>,
     /// The images that the setup already loads.
     loaded: Vec<String>,
     replacements: Vec<ReplaceImage>,
@@ -54,7 +54,7 @@ impl Images {
             let is_application = matches!(step, SetupStep::Apply(_));
             for manifest in apply.manifests() {
                 visit_images(&mut manifest.clone(), &mut |used| {
-                    images.used.push(Used {
+                    images.used.push(ImageUse {
                         is_manager: used.container() == Some(MANAGER) && is_application,
                         is_candidate: is_application
                             && used
@@ -85,15 +85,15 @@ impl Images {
             (Some(given), _) => given,
             (None, Some(manager)) => (repository(&manager.image), option),
             (None, None) => {
-                return Err(self.refusal(option, "recoup cannot tell which container is the operator"));
+                return Err(self.invalid_option(option, "recoup cannot tell which container is the operator"));
             }
         };
         if !is_reference(with) {
-            return Err(self.refusal(option, "this is not a valid image name"));
+            return Err(self.invalid_option(option, "this is not a valid image name"));
         }
-        let matching: Vec<&Used> = self.used.iter().filter(|used| is_named(&used.image, name)).collect();
+        let matching: Vec<&ImageUse> = self.used.iter().filter(|used| is_named(&used.image, name)).collect();
         if matching.is_empty() {
-            return Err(self.refusal(option, &format!("no manifest uses the image {name}")));
+            return Err(self.invalid_option(option, &format!("no manifest uses the image {name}")));
         }
         if matching.iter().any(|used| used.is_in_chart) {
             let message =
@@ -104,7 +104,7 @@ impl Images {
         Ok(())
     }
 
-    fn refusal(&self, option: &str, why: &str) -> CliError {
+    fn invalid_option(&self, option: &str, why: &str) -> CliError {
         let mut names: Vec<&str> = self.used.iter().map(|used| repository(&used.image)).collect();
         names.sort_unstable();
         names.dedup();
@@ -119,8 +119,8 @@ impl Images {
     pub fn use_loaded_tags(&mut self) {
         for image in &self.loaded {
             let name = repository(image);
-            let alike: Vec<&Used> = self.used.iter().filter(|used| is_named(&used.image, name)).collect();
-            let is_free = |used: &&Used| {
+            let alike: Vec<&ImageUse> = self.used.iter().filter(|used| is_named(&used.image, name)).collect();
+            let is_free = |used: &&ImageUse| {
                 !used.is_in_chart && !self.is_loaded(&used.image) && self.replacement(used).is_none()
             };
             if !alike.is_empty() && alike.iter().all(is_free) {
@@ -133,7 +133,7 @@ impl Images {
         self.loaded.iter().any(|loaded| is_same(loaded, image))
     }
 
-    fn replacement(&self, used: &Used) -> Option<&str> {
+    fn replacement(&self, used: &ImageUse) -> Option<&str> {
         let replacement =
             self.replacements.iter().find(|replacement| is_named(&used.image, &replacement.name))?;
         Some(&replacement.with)
@@ -146,14 +146,15 @@ impl Images {
         built: Option<String>,
         is_in_docker: impl Fn(&str) -> bool,
     ) -> Result<(), CliError> {
-        let is_chosen = |used: &&Used| self.replacement(used).is_some() || self.is_loaded(&used.image);
+        let is_chosen = |used: &&ImageUse| self.replacement(used).is_some() || self.is_loaded(&used.image);
         let has_manager = self.used.iter().any(|used| used.is_manager);
-        let operators: Vec<&Used> = self
+        let operators: Vec<&ImageUse> = self
             .used
             .iter()
             .filter(|used| if has_manager { used.is_manager } else { used.is_candidate })
             .collect();
-        let Some(Used { image, .. }) = operators.first().filter(|_| !operators.iter().any(is_chosen)) else {
+        let Some(ImageUse { image, .. }) = operators.first().filter(|_| !operators.iter().any(is_chosen))
+        else {
             return Ok(());
         };
         if !has_manager {
@@ -179,9 +180,10 @@ impl Images {
 
     /// Fails if a container has a variable such as `${IMG}` as its image.
     pub fn reject_variables(&self) -> Result<(), CliError> {
-        let is_variable =
-            |used: &&Used| used.is_container && used.image.contains('$') && self.replacement(used).is_none();
-        let Some(Used { image, .. }) = self.used.iter().find(is_variable) else { return Ok(()) };
+        let is_variable = |used: &&ImageUse| {
+            used.is_container && used.image.contains('$') && self.replacement(used).is_none()
+        };
+        let Some(ImageUse { image, .. }) = self.used.iter().find(is_variable) else { return Ok(()) };
         Err(usage(
             &format!("a container has the placeholder {image} as its image"),
             &format!("add --use-image '{}=IMAGE'", repository(image)),
@@ -190,7 +192,7 @@ impl Images {
 
     /// Describes the origin of each image in one line. `steps` is the result of [`Images::steps`].
     pub fn describe(&self, steps: &[SetupStep]) -> BTreeSet<String> {
-        let describe = |used: &Used| {
+        let describe = |used: &ImageUse| {
             let image = self.replacement(used).unwrap_or(&used.image);
             let is_local = self.is_loaded(image) || steps.contains(&SetupStep::LoadImage(image.to_owned()));
             let origin = if is_local { "loaded from the local Docker" } else { "pulled from its registry" };
@@ -207,7 +209,7 @@ impl Images {
     /// The loaded images that the kubelet would pull anyway, because of a chart's image pull policy.
     pub fn pulled_by_charts(&self) -> impl Iterator<Item = &str> {
         let is_pulled =
-            |used: &&Used| used.is_in_chart && used.is_always_pulled && self.is_loaded(&used.image);
+            |used: &&ImageUse| used.is_in_chart && used.is_always_pulled && self.is_loaded(&used.image);
         self.used.iter().filter(is_pulled).map(|used| used.image.as_str())
     }
 

@@ -46,7 +46,7 @@ pub(super) fn read(args: &Args) -> Result<Input> {
     if let Some(path) = args.paths.iter().find(|path| is_application(path)) {
         return of_file(path, args);
     }
-    let mut paths: Vec<PathBuf> = args.paths.iter().map(|path| whole(path)).collect();
+    let mut paths: Vec<PathBuf> = args.paths.iter().map(|path| root_path(path)).collect();
     let name = application_name(&paths[0]);
     let mut notes = Vec::new();
     let mut source = Source::Manifests;
@@ -63,7 +63,7 @@ pub(super) fn read(args: &Args) -> Result<Input> {
     }
     notes.extend(unread_subfolders(&paths));
     let mut setup: Vec<Value> = args.load_image.iter().map(|image| json!({ "loadImage": image })).collect();
-    setup.extend(args.prerequisite.iter().map(|path| json!({ "prerequisite": apply(&whole(path)) })));
+    setup.extend(args.prerequisite.iter().map(|path| json!({ "prerequisite": apply(&root_path(path)) })));
     setup.extend(applies(&paths, args)?.iter().map(|apply| json!({ "apply": apply })));
     if !args.command.is_empty() {
         // controller-runtime's webhook server does not start without a certificate, so kubebuilder disables
@@ -124,7 +124,7 @@ fn require(path: &Path) -> Result<(), CliError> {
 }
 
 /// Maps the main file of a chart, a kustomization or a project to its directory. Other paths are unchanged.
-pub(super) fn whole(path: &Path) -> PathBuf {
+pub(super) fn root_path(path: &Path) -> PathBuf {
     let is_main = KUSTOMIZATIONS.iter().chain(&["Chart.yaml", "PROJECT"]).any(|name| path.ends_with(name));
     if is_main && path.is_file() { path.with_file_name(".").components().collect() } else { path.to_owned() }
 }
@@ -230,12 +230,12 @@ pub(super) fn drop_duplicate_namespace(setup: &mut Vec<SetupStep>) {
     }
 }
 
-/// Returns the name of the file, or of the first folder above it, that is not generic and passes `is_wanted`.
-fn first_name(path: &Path, is_wanted: fn(&str) -> bool) -> String {
-    let whole = path.canonicalize().unwrap_or_default();
-    let mut names = whole.ancestors().filter_map(|folder| Some(slug(folder.file_stem()?.to_str()?)));
+/// Returns the name of the file, or of the first folder above it, that is not generic and passes `is_selected`.
+fn first_name(path: &Path, is_selected: fn(&str) -> bool) -> String {
+    let root_path = path.canonicalize().unwrap_or_default();
+    let mut names = root_path.ancestors().filter_map(|folder| Some(slug(folder.file_stem()?.to_str()?)));
     names
-        .find(|name| !name.is_empty() && !GENERIC.contains(&name.as_str()) && is_wanted(name))
+        .find(|name| !name.is_empty() && !GENERIC.contains(&name.as_str()) && is_selected(name))
         .unwrap_or_else(|| "application".to_owned())
 }
 
@@ -306,7 +306,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subfolder_that_is_left_out_is_named() {
+    fn a_subfolder_that_is_skipped_is_named() {
         let (_root, shop) = shop(&["web.yaml", "db/db.yaml"]);
         assert!(of(&[&shop]).unwrap().notes[0].contains("shop/db is not read"));
         assert!(of(&[&shop, &format!("{shop}/db")]).unwrap().notes.is_empty());

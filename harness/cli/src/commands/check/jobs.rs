@@ -7,14 +7,14 @@ use std::{
 
 use anyhow::Result;
 use futures::future::{Either, MaybeDone, join, join_all, maybe_done, select};
-use recoup_check::{Check, Lab as _};
+use recoup_check::{Check, TestEnvironment as _};
 use recoup_clusters::kind::room_for;
-use recoup_engine::{EngineError, Job, signals::Signals};
+use recoup_engine::{EngineError, WorkerRole, signals::Signals};
 use recoup_model::plan::Plan;
 use recoup_runner::{Run, Runner};
 use tokio::sync::Mutex;
 
-use super::{lab::RunningLab, progress::Narration};
+use super::{environment::ClusterEnvironment, progress::JobProgress};
 use crate::{
     args::check::Args,
     commands::launch,
@@ -23,14 +23,14 @@ use crate::{
 };
 
 /// More jobs save little time, because the learning phase and the longest trial then dominate.
-const MOST_BY_DEFAULT: usize = 4;
+const MAX_DEFAULT_JOBS: usize = 4;
 const WITHOUT_TRIALS: &str = "this job cannot run trials";
 
 /// The test environments of a check, one for each job.
 pub(super) struct Jobs {
     /// The job that learns the application's behaviour. Its directory is the run directory.
-    pub first: RunningLab,
-    further: Vec<RunningLab>,
+    pub first: ClusterEnvironment,
+    further: Vec<ClusterEnvironment>,
 }
 
 /// Rejects `--jobs` above 1 if the check must use one existing cluster.
@@ -57,7 +57,7 @@ impl Jobs {
         signals: &Signals,
     ) -> Result<Jobs> {
         let settings = &runner.options().settings;
-        let wanted = settings.wanted(profile)?;
+        let requested = settings.cluster_request(profile)?;
         let mut setup = runner.options().app.iter().flat_map(|app| &app.spec.setup);
         // A local process or a kind configuration may bind host ports.
         let is_one_cluster = setup.any(|step| step.process().is_some())
@@ -67,29 +67,30 @@ impl Jobs {
             _ if args.list => 1,
             Some(count) => usize::from(count),
             None if is_one_cluster || !args.only.is_empty() => 1,
-            None => room_for(&wanted.profile).await.min(MOST_BY_DEFAULT),
+            None => room_for(&requested.profile).await.min(MAX_DEFAULT_JOBS),
         };
-        let start = |runner: &Runner, job: usize| -> Result<RunningLab> {
-            let narration = Narration::new(job, count, began);
+        let start = |runner: &Runner, job: usize| -> Result<ClusterEnvironment> {
+            let narration = JobProgress::new(job, count, began);
             let run = runner.start(&[], narration.listener(), Some(signals))?;
-            Ok(RunningLab::new(run, runner.options().clone(), args, narration))
+            Ok(ClusterEnvironment::new(run, runner.options().clone(), args, narration))
         };
         if count == 1 {
             return Ok(Jobs {
-                first: start(&runner.for_job(Job::First, settings.name.clone()), 1)?,
+                first: start(&runner.for_job(WorkerRole::First, settings.name.clone()), 1)?,
                 further: Vec::new(),
             });
         }
         say(&format!(
             "running {count} jobs, each with its own cluster and installation; use --jobs to change this"
         ));
-        let first = start(&runner.for_job(Job::First, Some(wanted.name.clone())), 1)?;
+        let first = start(&runner.for_job(WorkerRole::First, Some(requested.name.clone())), 1)?;
         let mut further = Vec::new();
         for number in 2..=count {
-            let job = Job::Further { run: first.run.dir().to_owned() };
-            let mut lab = start(&runner.for_job(job, Some(format!("{}-{number}", wanted.name))), number)?;
-            lab.out.clone_from(&first.out);
-            further.push(lab);
+            let job = WorkerRole::Additional { run: first.run.dir().to_owned() };
+            let mut environment =
+                start(&runner.for_job(job, Some(format!("{}-{number}", requested.name))), number)?;
+            environment.out.clone_from(&first.out);
+            further.push(environment);
         }
         Ok(Jobs { first, further })
     }
@@ -100,15 +101,17 @@ impl Jobs {
         let turn: Mutex<()> = Mutex::new(());
         let mut further: Vec<Pin<Box<MaybeDone<_>>>> = (2..)
             .zip(&mut self.further)
-            .map(|(job, lab)| Box::pin(maybe_done(install(lab, check.installation(job), &turn))))
+            .map(|(job, environment)| {
+                Box::pin(maybe_done(install(environment, check.installation(job), &turn)))
+            })
             .collect();
         let planned = match select(pin!(check.plan(&mut self.first)), join_all(&mut further)).await {
             Either::Left((planned, _)) => planned,
             Either::Right((_, planning)) => planning.await,
         };
-        let ready = further.into_iter().map(|mut lab| async move {
-            lab.as_mut().await;
-            lab.as_mut().take_output().flatten()
+        let ready = further.into_iter().map(|mut environment| async move {
+            environment.as_mut().await;
+            environment.as_mut().take_output().flatten()
         });
         if planned.is_err() {
             // An installation must not be dropped halfway.
@@ -120,7 +123,8 @@ impl Jobs {
 
     /// Finishes the additional jobs. Returns the first job's run, and the first error of any other job.
     pub async fn finish(self) -> (Run, Result<()>) {
-        let finishing = self.further.into_iter().map(|lab| launch::finish_further_job(lab.run));
+        let finishing =
+            self.further.into_iter().map(|environment| launch::finish_further_job(environment.run));
         let (ended, ()) = join(join_all(finishing), self.first.run.uninstall()).await;
         let error = ended.into_iter().find_map(Result::err);
         (self.first.run, error.map_or(Ok(()), Err))
@@ -133,20 +137,24 @@ pub(super) fn is_interruption(error: &anyhow::Error) -> bool {
 
 /// Installs the application for an additional job. Returns `None` on failure, because the check can continue
 /// without that job.
-async fn install<'l>(lab: &'l mut RunningLab, plan: Plan, turn: &Mutex<()>) -> Option<&'l mut RunningLab> {
+async fn install<'l>(
+    environment: &'l mut ClusterEnvironment,
+    plan: Plan,
+    turn: &Mutex<()>,
+) -> Option<&'l mut ClusterEnvironment> {
     let installing = async {
         // Clusters that start together on a small host come close to kubeadm's timeouts.
         let turn = turn.lock().await;
-        lab.connect(plan.clone()).await?;
+        environment.connect(plan.clone()).await?;
         drop(turn);
-        lab.run(plan).await
+        environment.run(plan).await
     };
-    let obstacle = match installing.await {
-        Ok(ran) => ran.obstacle(),
+    let failure_reason = match installing.await {
+        Ok(ran) => ran.failure_reason(),
         Err(error) if is_interruption(&error) => return None,
         Err(error) => Some(error.to_string()),
     };
-    let Some(why) = obstacle else { return Some(lab) };
-    lab.say(&format!("{WITHOUT_TRIALS}: {why}"));
+    let Some(why) = failure_reason else { return Some(environment) };
+    environment.say(&format!("{WITHOUT_TRIALS}: {why}"));
     None
 }

@@ -1,10 +1,10 @@
 //! `recoup check`: finds the weaknesses of an application.
 
 mod dry_run;
+mod environment;
 mod images;
 mod input;
 mod jobs;
-mod lab;
 mod next_step;
 mod prerequisites;
 mod progress;
@@ -18,7 +18,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use recoup_check::{Check, Knowledge, Limits, Ownership, misspelled_type};
+use recoup_check::{AppModel, Check, Limits, Ownership, misspelled_type};
 use recoup_clusters::manifests::{Programs, require_preview};
 use recoup_engine::{runtime, signals::Signals};
 use recoup_model::{
@@ -59,7 +59,7 @@ pub fn check(args: &Args) -> Result<Exit> {
     let mut file = application(args, &mut options)?;
     let first = first_plan(&file);
     let ownership = if options.settings.adopt { Ownership::Foreign } else { Ownership::Own };
-    let known = Knowledge::of(file.clone(), ownership).map_err(|error| {
+    let known = AppModel::of(file.clone(), ownership).map_err(|error| {
         CliError::new(
             Exit::Usage,
             error.to_string(),
@@ -131,7 +131,7 @@ fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
     options.app = Some(file.clone());
     file.spec.setup = options.prepare(vec![first_plan(&file)])?[0].shared_setup().to_vec();
     require_charts(&mut file, options)?;
-    let root = input::whole(&args.paths[0]);
+    let root = input::root_path(&args.paths[0]);
     let setup = &mut file.spec.setup;
     if source != Source::ApplicationFile {
         input::drop_duplicate_namespace(setup);
@@ -147,7 +147,7 @@ fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
         }
         samples::require_valid(setup)?;
     }
-    prerequisites::refuse_second_controller(&file.spec.setup)?;
+    prerequisites::reject_second_controller(&file.spec.setup)?;
     let mut images = Images::of(&file.spec.setup);
     args.use_image.iter().try_for_each(|option| images.replace(option))?;
     let settings = &options.settings;
@@ -183,7 +183,7 @@ fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
 /// is optional only if the Application file lists `pods`.
 fn require_charts(file: &mut ApplicationFile, options: &Options) -> Result<(), RunnerError> {
     let kubernetes = options.settings.version.clone().unwrap_or_else(|| format!("1.{DEFAULT_MINOR}"));
-    let programs = if options.consent.programs { Programs::Allowed } else { Programs::Refused };
+    let programs = if options.consent.programs { Programs::Allowed } else { Programs::Denied };
     for step in &mut file.spec.setup {
         if let SetupStep::Apply(apply) = step
             && file.spec.pods.is_empty()
@@ -227,7 +227,7 @@ async fn run(
         let (_, results) = finish_and_show(run, cleaned_up.and(ran), signals).await?;
         return Ok(Exit::of_verdict(results.verdict()));
     };
-    run.finish().await.tear_down(say, launch::name_kept).await?;
+    run.finish().await.tear_down(say, launch::report_retained_cluster).await?;
     terminal().finish();
     print(&table(&trials))?;
     Ok(Exit::Passed)

@@ -88,7 +88,7 @@ pub(super) fn suggest(
         .into_iter()
         .flat_map(|outcome| check.with(outcome));
     let unsettled: Vec<&str> = unsettled.map(|trial| trial.id.trim_start_matches("check/")).collect();
-    let has_learned = check.doubts.is_empty() && !check.trials.is_empty();
+    let has_learned = check.inconclusive_reasons.is_empty() && !check.trials.is_empty();
     let is_own_cluster = !line.has("--adopt") && !line.has("--disrupt");
     let cannot_start =
         check.last_errors.iter().any(|text| CANNOT_START.iter().any(|words| text.contains(words)));

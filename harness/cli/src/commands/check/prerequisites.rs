@@ -13,7 +13,7 @@ use crate::exit::CliError;
 
 /// Rejects a controller in the manifests if the operator runs as a local process. The second controller would
 /// repair the effects of faults on that process.
-pub(super) fn refuse_second_controller(setup: &[SetupStep]) -> Result<(), CliError> {
+pub(super) fn reject_second_controller(setup: &[SetupStep]) -> Result<(), CliError> {
     let Some(process) = setup.iter().find_map(SetupStep::process) else { return Ok(()) };
     let own = setup.iter().filter(|step| matches!(step, SetupStep::Apply(_))).filter_map(SetupStep::applied);
     for manifest in own.flat_map(|apply| apply.manifests()) {

@@ -10,21 +10,21 @@ use std::{
 
 use recoup_check::Progress;
 use recoup_engine::Listener;
-use recoup_model::{figure, record::event::Event};
+use recoup_model::{humanize, record::event::Event};
 
 use crate::output::{bars::Status, describe::join_lines, is_verbose, progress, terminal::terminal};
 
 /// Prints the progress of one job.
 #[derive(Clone, Copy)]
-pub(super) struct Narration {
+pub(super) struct JobProgress {
     /// The job's number, starting at 1. `None` if the check has only one job.
     job: Option<usize>,
     began: Instant,
 }
 
-impl Narration {
-    pub fn new(job: usize, jobs: usize, began: Instant) -> Narration {
-        Narration { job: (jobs > 1).then_some(job), began }
+impl JobProgress {
+    pub fn new(job: usize, jobs: usize, began: Instant) -> JobProgress {
+        JobProgress { job: (jobs > 1).then_some(job), began }
     }
 
     /// The time since the check began.
@@ -42,7 +42,7 @@ impl Narration {
         let Progress { trial, done, trials, fault, findings, left } = progress;
         let left = format!("about {} min left", left.as_secs() / 60 + 1);
         self.say(&format!("trial {trial} of {trials}, {left}: {fault}"));
-        let state = format!("trials done, {}, {left}", figure::count(findings, "finding"));
+        let state = format!("trials done, {}, {left}", humanize::count(findings, "finding"));
         terminal().show(Status { experiment: Some((done + 1, trials, state)), ..Status::default() });
     }
 

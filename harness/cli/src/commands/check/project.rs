@@ -49,10 +49,10 @@ pub(super) fn built_image(root: &Path) -> Option<String> {
 }
 
 impl Project {
-    /// Returns `None` if `root` is not a project. `wanted` is the kustomization to install, relative to
+    /// Returns `None` if `root` is not a project. `requested` is the kustomization to install, relative to
     /// `root`.
-    pub fn find(root: &Path, wanted: &str) -> Result<Option<Project>, CliError> {
-        let installation = root.join(wanted);
+    pub fn find(root: &Path, requested: &str) -> Result<Option<Project>, CliError> {
+        let installation = root.join(requested);
         let is_project =
             root.join("PROJECT").is_file() || (root.join("go.mod").is_file() && installation.is_dir());
         if !is_project || is_kustomization(root) || root.join("Chart.yaml").is_file() {
@@ -67,7 +67,7 @@ impl Project {
                 help += &format!("; there are kustomizations in {}", others.join(", "));
             }
             let message =
-                format!("{} is an operator project, but {wanted} is not a kustomization", root.display());
+                format!("{} is an operator project, but {requested} is not a kustomization", root.display());
             return Err(CliError::new(Exit::Usage, message, help));
         }
         let samples = Some(root.join(SAMPLES)).filter(|folder| has_manifests(folder));

@@ -5,13 +5,13 @@ use std::{cell::RefCell, time::Instant};
 use anyhow::{Context as _, Result};
 use futures::future::join_all;
 use recoup_clusters::{Cluster, ClusterError};
-use recoup_engine::{Conducted, EngineError, recorder::Recorder};
+use recoup_engine::{EngineError, Execution, recorder::Recorder};
 use recoup_explore::{Search, Task};
 use recoup_model::{
     faults::Step,
     plan::from_suite,
     record::event::Event,
-    result::{ExperimentResult, ExplorationResult, Kind},
+    result::{ExperimentResult, ExplorationResult, ReasonKind},
 };
 use recoup_runner::{Options, Prepared, Run};
 use tokio::sync::Mutex;
@@ -119,7 +119,7 @@ impl Explorer {
                 )
                 .into());
             }
-            let is_unhealthy = result.grounds.iter().any(|one| one.topic.kind == Kind::Health);
+            let is_unhealthy = result.grounds.iter().any(|one| one.topic.kind == ReasonKind::Health);
             damage = (is_unhealthy || failed_starts == FAILED_STARTS - 1).then_some(reasons);
         }
         Ok(())
@@ -150,8 +150,8 @@ impl Explorer {
         let cluster = run.cluster(plan).await?;
         let began = Instant::now();
         let mut result = match run.experiment(plan, None).await? {
-            Conducted::Ran(result) => *result,
-            Conducted::Skipped { why } => ExperimentResult::because(Kind::Unmet.of("").spoiled(why)),
+            Execution::Ran(result) => *result,
+            Execution::Skipped { why } => ExperimentResult::because(ReasonKind::Unmet.of("").spoiled(why)),
         };
         if let Some(diagnostics) = &mut result.diagnostics {
             // Each job has its own directory.

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use recoup_clusters::kind::room_for;
-use recoup_engine::{Job, profile_of_file, signals::Signals};
+use recoup_engine::{WorkerRole, profile_of_file, signals::Signals};
 use recoup_explore::{Search, SearchSettings, SuiteSettings};
 use recoup_model::{cluster::topology::NodeRole, plan::Plan, record::event::Event, remedy::Remedy};
 use recoup_runner::{Options, Run, Runner};
@@ -89,7 +89,7 @@ async fn start_jobs(
     signals: &Signals,
 ) -> Result<Vec<Run>> {
     let Options { settings, app, .. } = runner.options();
-    let cluster = settings.wanted(profile)?;
+    let cluster = settings.cluster_request(profile)?;
     // Other jobs would slow down the application, and a kind configuration may bind host ports.
     let needs_one_cluster = app.is_some() || settings.name.is_some() || settings.kind_config.is_some();
     let jobs = match args.jobs {
@@ -100,7 +100,7 @@ async fn start_jobs(
     };
     let mut runs = vec![runner.start(&[], progress.listener(), Some(signals))?];
     for number in 2..=jobs.min(args.scenarios.unwrap_or(u32::MAX) as usize) {
-        let job = Job::Further { run: runs[0].dir().to_owned() };
+        let job = WorkerRole::Additional { run: runs[0].dir().to_owned() };
         let runner = runner.for_job(job, Some(format!("{}-{number}", cluster.name)));
         runs.push(runner.start(&[], progress.listener(), Some(signals))?);
     }

@@ -12,7 +12,7 @@ use std::{
 use recoup_engine::Listener;
 use recoup_explore::{Purpose, Search, Task};
 use recoup_model::{
-    figure::count,
+    humanize::count,
     record::event::Event,
     result::{ExperimentResult, Verdict},
     time::Span,

@@ -58,19 +58,19 @@ enum Reply {
 }
 
 /// Sends a request to the game, and prints the response.
-pub fn ask(runs: &Path, request: &Request) -> Result<()> {
+pub fn send_request(runs: &Path, request: &Request) -> Result<()> {
     let Ok(mut game) = net::UnixStream::connect(runs.join(SOCKET)) else {
         let help =
             format!("start a game with `{}`, or pass the game's directory to --runs", Remedy::GameStart);
         bail!(CliError::new(Exit::Usage, format!("no game is running in {}", runs.display()), help));
     };
-    let mut answer = Vec::new();
+    let mut response = Vec::new();
     let mut exchange = || {
         game.set_read_timeout(Some(LIMIT * 2))?;
         game.write_all(&serde_json::to_vec(request)?)?;
         game.shutdown(Shutdown::Write)?;
-        game.read_to_end(&mut answer)?;
-        io::Result::Ok(serde_json::from_slice::<Reply>(&answer)?)
+        game.read_to_end(&mut response)?;
+        io::Result::Ok(serde_json::from_slice::<Reply>(&response)?)
     };
     match exchange().context("the game did not respond")? {
         Reply::Accepted(line) => print(&format!("{line}\n")),

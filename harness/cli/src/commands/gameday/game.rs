@@ -85,7 +85,7 @@ fn listener(progress: Arc<Progress>) -> Listener {
             Event::ClusterReady { .. } if !progress.is_connected.swap(true, Relaxed) => {
                 terminal().say("the cluster is ready; measuring the baseline");
             }
-            Event::Injected { .. } | Event::DeletionAnswered { .. } => {
+            Event::Injected { .. } | Event::DeletionResponse { .. } => {
                 progress.fault.store(record.at.0, Relaxed)
             }
             Event::Remarked { kind: RemarkKind::Mended, .. } => {
@@ -127,13 +127,13 @@ async fn play(runner: &Runner, plans: &[Prepared], signals: &Signals, seed: u64)
     };
     let played = tokio::select! {
         played = playing => played,
-        () = server.serve(|request| referee.answer(request, scenario.get())) => Ok(()),
+        () = server.serve(|request| referee.respond(request, scenario.get())) => Ok(()),
     };
     drop(server);
     fs::remove_file(&kubeconfig).ok();
     let mut finished = run.finish().await;
     let run = finished.recorded.take();
-    let ended = finished.tear_down(say, launch::name_kept).await;
+    let ended = finished.tear_down(say, launch::report_retained_cluster).await;
     terminal().finish();
     for result in run.iter().flat_map(|run| &run.experiments) {
         let mut text = result.debrief.as_ref().map_or_else(
@@ -202,7 +202,7 @@ struct Referee {
 }
 
 impl Referee {
-    fn answer(&mut self, request: Request, scenario: Option<&GameDay>) -> Result<String, RequestError> {
+    fn respond(&mut self, request: Request, scenario: Option<&GameDay>) -> Result<String, RequestError> {
         let begun = scenario.filter(|_| self.remote.injected.is_cancelled());
         let Some(scenario) = begun else {
             return Err(RequestError::NotStarted);

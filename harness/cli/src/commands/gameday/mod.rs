@@ -13,9 +13,9 @@ use crate::{args::gameday::Command, exit::Exit};
 pub fn gameday(command: &Command) -> Result<Exit> {
     match command {
         Command::Start(args) => return game::start(args),
-        Command::Note { words, runs } => channel::ask(&runs.dir, &Request::Note(words.join(" ")))?,
-        Command::Hint(runs) => channel::ask(&runs.dir, &Request::Hint)?,
-        Command::Stop(runs) => channel::ask(&runs.dir, &Request::Stop)?,
+        Command::Note { words, runs } => channel::send_request(&runs.dir, &Request::Note(words.join(" ")))?,
+        Command::Hint(runs) => channel::send_request(&runs.dir, &Request::Hint)?,
+        Command::Stop(runs) => channel::send_request(&runs.dir, &Request::Stop)?,
         Command::List => scenarios::list()?,
     }
     Ok(Exit::Passed)

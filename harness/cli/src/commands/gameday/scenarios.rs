@@ -36,11 +36,11 @@ pub fn list() -> Result<()> {
 pub fn select(named: &[String], limit: Option<Span>) -> Result<Vec<Plan>> {
     let known = scenarios()?;
     let mut plans = if named.is_empty() { known.clone() } else { Vec::new() };
-    for wanted in named {
-        if let Some(plan) = known.iter().find(|plan| name(plan) == wanted || plan.id == *wanted) {
+    for requested in named {
+        if let Some(plan) = known.iter().find(|plan| name(plan) == requested || plan.id == *requested) {
             plans.push(plan.clone());
-        } else if Path::new(wanted).exists() {
-            plans.extend(load_files(&require_suite_files(Path::new(wanted))?)?);
+        } else if Path::new(requested).exists() {
+            plans.extend(load_files(&require_suite_files(Path::new(requested))?)?);
         } else {
             let help = format!(
                 "the built-in scenarios are: {}",
@@ -48,7 +48,7 @@ pub fn select(named: &[String], limit: Option<Span>) -> Result<Vec<Plan>> {
             );
             bail!(CliError::new(
                 Exit::Usage,
-                format!("{wanted:?} is neither a scenario nor a suite file"),
+                format!("{requested:?} is neither a scenario nor a suite file"),
                 help
             ));
         }

@@ -23,7 +23,7 @@ use recoup_report::{observation, write_all};
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 
-use self::observed_command::Shortfall;
+use self::observed_command::IncompleteObservation;
 use crate::{
     args,
     exit::{CliError, Exit},
@@ -129,11 +129,11 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
         clean_up(&found, &signals).await;
         return Err(error.into());
     }
-    let mut fell_short = None;
+    let mut incomplete_exit = None;
     let until = async |recorder: &Recorder| {
-        if let Err(Shortfall { exit, reason }) = until(args, &interrupted, recorder).await {
+        if let Err(IncompleteObservation { exit, reason }) = until(args, &interrupted, recorder).await {
             recorder.record(Event::ExperimentAborted { id: ID.into(), reason });
-            fell_short = Some(exit);
+            incomplete_exit = Some(exit);
         }
     };
     let mut listener = progress::listener();
@@ -175,7 +175,7 @@ async fn observe_until_over(args: &args::Observe, declared: Streams, budgets: &[
     let measurements: String = run.experiments.iter().map(observation).collect();
     print(&format!("{headline}\n{text}\n{measurements}"))?;
     // An exceeded budget takes precedence over every other exit code.
-    Ok(fell_short.filter(|_| run.verdict() != Verdict::Fail).unwrap_or(Exit::of_verdict(run.verdict())))
+    Ok(incomplete_exit.filter(|_| run.verdict() != Verdict::Fail).unwrap_or(Exit::of_verdict(run.verdict())))
 }
 
 /// Removes the objects that recoup created, and reports any that remain.
@@ -276,13 +276,15 @@ async fn until(
     args: &args::Observe,
     interrupted: &CancellationToken,
     recorder: &Recorder,
-) -> Result<(), Shortfall> {
+) -> Result<(), IncompleteObservation> {
     if let Some((program, arguments)) = args.command.split_first() {
         return observed_command::run(program, arguments, interrupted, recorder).await;
     }
     let length = args.duration.map_or(Duration::MAX, |span| span.0);
     match (interrupted.run_until_cancelled(sleep(length)).await, args.duration) {
-        (None, Some(wanted)) => Err(Shortfall::interrupted(&format!("before --for {wanted} elapsed"))),
+        (None, Some(requested)) => {
+            Err(IncompleteObservation::interrupted(&format!("before --for {requested} elapsed")))
+        }
         _ => Ok(()),
     }
 }

@@ -15,7 +15,7 @@ use recoup_clusters::driver::{in_path, is_program};
 use recoup_engine::recorder::Recorder;
 use recoup_model::{
     credentials::{HIDDEN, SHORT, Secrets},
-    figure,
+    humanize,
     time::Span,
 };
 use rustix::process::{Pid, Signal, kill_process, kill_process_group};
@@ -42,17 +42,20 @@ const MARGIN: Duration = Duration::from_secs(5);
 
 /// Why an observation is incomplete: it was interrupted, or the observed command failed.
 #[derive(Debug)]
-pub struct Shortfall {
+pub struct IncompleteObservation {
     /// The exit code, unless a budget was exceeded.
     pub exit: Exit,
     /// The explanation for the reports.
     pub reason: String,
 }
 
-impl Shortfall {
+impl IncompleteObservation {
     /// The observation was interrupted by a signal. `when` is a phrase such as `before the command began`.
-    pub fn interrupted(when: &str) -> Shortfall {
-        Shortfall { exit: Exit::Interrupted, reason: format!("the observation was interrupted {when}") }
+    pub fn interrupted(when: &str) -> IncompleteObservation {
+        IncompleteObservation {
+            exit: Exit::Interrupted,
+            reason: format!("the observation was interrupted {when}"),
+        }
     }
 }
 
@@ -87,11 +90,11 @@ pub async fn run(
     arguments: &[OsString],
     interrupted: &CancellationToken,
     recorder: &Recorder,
-) -> Result<(), Shortfall> {
+) -> Result<(), IncompleteObservation> {
     let line = format!("{}{}", program.to_string_lossy(), format!(" {HIDDEN}").repeat(arguments.len()));
     // The record shows the cluster before the command, and the end of the last outage.
     if interrupted.run_until_cancelled(sleep(MARGIN)).await.is_none() {
-        return Err(Shortfall::interrupted("before the command began"));
+        return Err(IncompleteObservation::interrupted("before the command began"));
     }
     recorder.progress(format!("starting: {line}"));
     let began = Instant::now();
@@ -109,16 +112,19 @@ pub async fn run(
     });
     let status = status.await;
     if let Ok(status) = status {
-        recorder.note(format!("`{line}` exited after {}: {status}{last}", figure::duration(began.elapsed())));
+        recorder
+            .note(format!("`{line}` exited after {}: {status}{last}", humanize::duration(began.elapsed())));
     }
     let ended = match status {
         Err(error) => {
             let reason = format!("`{line}` could not be run or stopped: {error}");
-            return Err(Shortfall { exit: Exit::Usage, reason });
+            return Err(IncompleteObservation { exit: Exit::Usage, reason });
         }
-        Ok(_) if interrupted.is_cancelled() => Err(Shortfall::interrupted("while the command ran")),
+        Ok(_) if interrupted.is_cancelled() => {
+            Err(IncompleteObservation::interrupted("while the command ran"))
+        }
         Ok(status) if status.success() => Ok(()),
-        Ok(status) => Err(Shortfall {
+        Ok(status) => Err(IncompleteObservation {
             exit: Exit::of_failed_command(status),
             reason: format!("`{line}` failed: {status}"),
         }),
@@ -139,8 +145,8 @@ fn secrets_in(arguments: &[OsString]) -> Secrets {
             let attached = word.strip_prefix('-').filter(|rest| !rest.starts_with('-'));
             let parts =
                 word.split(['=', ':', '@', '/', ',', '&', '?', '#']).filter(|part| part.len() >= SHORT);
-            let whole = Some(word).filter(|word| word.len() >= SHORT || *word == argument);
-            let texts = [whole, value, attached.and_then(|rest| rest.get(1..))].into_iter().flatten();
+            let full_word = Some(word).filter(|word| word.len() >= SHORT || *word == argument);
+            let texts = [full_word, value, attached.and_then(|rest| rest.get(1..))].into_iter().flatten();
             all.extend(texts.chain(parts).filter(|text| !text.is_empty()).map(str::to_owned));
         }
     }

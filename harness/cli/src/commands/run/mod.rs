@@ -17,7 +17,7 @@ use recoup_model::{
     acceptance::selects,
     cluster::topology::{Fingerprint, ProviderKind},
     credentials::hide_in_urls,
-    figure::count,
+    humanize::count,
     plan::Plan,
     record::event::Event,
     result::{RunResult, Verdict},
@@ -157,7 +157,7 @@ pub fn run_plans(
         if runner.selected().kind == ProviderKind::Kind && io::stderr().is_terminal() {
             let provider = runner.provider();
             let plan = plans[0].clone();
-            let name = runner.options().settings.wanted(&plan.profile)?.name;
+            let name = runner.options().settings.cluster_request(&plan.profile)?.name;
             tokio::spawn(
                 async move { preview(&*provider, &name, plan).await.iter().for_each(|text| say(text)) },
             );
@@ -212,7 +212,7 @@ pub async fn finish_and_show(run: Run, ran: Result<()>, signals: &Signals) -> Re
     terminal().finish();
     say_reports(finished.written.as_deref().unwrap_or_default());
     let results = finished.recorded.take();
-    let ended = finished.tear_down(say, launch::name_kept).await;
+    let ended = finished.tear_down(say, launch::report_retained_cluster).await;
     terminal().finish();
     // Last, because the reader of stdout may be slow.
     let text =

@@ -4,7 +4,7 @@ use std::{slice, sync::Arc};
 
 use anyhow::{Result, ensure};
 use recoup_clusters::{ClusterError, Provider, select::ClusterOption};
-use recoup_engine::{Conducted, Settings, runtime};
+use recoup_engine::{Execution, Settings, runtime};
 use recoup_model::result::Verdict;
 use recoup_report::summarize;
 use recoup_runner::{Options, Prepared, Runner};
@@ -30,8 +30,8 @@ fn simulate(plan: &Prepared) -> Result<String> {
     let running = async {
         let mut run = runner.start(slice::from_ref(plan), Arc::new(|_| ()), None)?;
         match run.experiment(plan, None).await? {
-            Conducted::Ran(result) => Ok(*result),
-            Conducted::Skipped { why } => Err(anyhow::Error::msg(why)),
+            Execution::Ran(result) => Ok(*result),
+            Execution::Skipped { why } => Err(anyhow::Error::msg(why)),
         }
     };
     let result = runtime::virtual_time()?.block_on(running)?;

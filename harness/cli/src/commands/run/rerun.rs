@@ -5,9 +5,9 @@ use std::{collections::BTreeSet, path::Path};
 use anyhow::{Result, bail};
 use recoup_clusters::kind::Versions;
 use recoup_model::{
-    acceptance::LEFT_OUT,
+    acceptance::FAIL_FAST_PREFIX,
     cluster::topology::{Fingerprint, ProviderKind},
-    figure::count,
+    humanize::count,
     plan::{Plan, builtin::with_unsafe},
     remedy::{Remedy, command_line},
     result::{ExperimentResult, RunResult, Verdict},
@@ -111,7 +111,7 @@ pub fn needs_rerun(result: &ExperimentResult) -> bool {
     match result.verdict {
         Verdict::Pass => false,
         Verdict::Fail | Verdict::Inconclusive => true,
-        Verdict::Skipped => result.reasons.iter().any(|reason| reason.starts_with(LEFT_OUT)),
+        Verdict::Skipped => result.reasons.iter().any(|reason| reason.starts_with(FAIL_FAST_PREFIX)),
     }
 }
 

@@ -1,6 +1,6 @@
 //! `recoup verify`: checks the files of an acceptance bundle against their checksums and against its record.
 
-mod claims;
+mod consistency;
 
 use std::{collections::BTreeMap, fs, io::ErrorKind, path::Path};
 
@@ -15,7 +15,7 @@ use recoup_model::{
     trials::repetition::group,
 };
 
-use self::claims::Agreement;
+use self::consistency::Agreement;
 use crate::{
     commands::accept::{QUESTIONS, RESULTS, SUMS, derive_files, sums},
     exit::{CliError, Exit},
@@ -25,9 +25,9 @@ use crate::{
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The maximum number of entries in a bundle's directory. recoup writes nine.
-const MOST_FILES: usize = 1000;
+const MAX_FILES: usize = 1000;
 /// The maximum total size of a bundle. A run of all experiments takes about 20 MiB.
-const MOST_BYTES: u64 = 1 << 30;
+const MAX_BYTES: u64 = 1 << 30;
 
 /// The problems found in a bundle, and the parts that cannot be verified.
 #[derive(Default)]
@@ -131,9 +131,9 @@ fn check_entries(dir: &Path, found: &mut Findings) -> Result<()> {
             found.change(&name, "is not a regular file");
         }
         bytes = bytes.saturating_add(metadata.len());
-        if number >= MOST_FILES || bytes > MOST_BYTES {
+        if number >= MAX_FILES || bytes > MAX_BYTES {
             let message =
-                format!("{}: a bundle has at most {MOST_FILES} files and {} GiB", place(), MOST_BYTES >> 30);
+                format!("{}: a bundle has at most {MAX_FILES} files and {} GiB", place(), MAX_BYTES >> 30);
             return Err(CliError::new(Exit::Record, message, "pass the directory that `accept` wrote").into());
         }
     }
@@ -153,7 +153,7 @@ fn compare_checksums(dir: &Path, found: &mut Findings) -> Result<()> {
     let mut written = BTreeMap::new();
     for (number, line) in (1..).zip(text.lines()) {
         let is_new = line.split_once("  ").is_some_and(|(sum, name)| written.insert(name, sum).is_none());
-        if !is_new || number > MOST_FILES {
+        if !is_new || number > MAX_FILES {
             found.change(SUMS, &format!("was changed: line {number} is malformed or repeats a file name"));
             return Ok(());
         }
@@ -191,10 +191,10 @@ fn compare_files(dir: &Path, file: &AcceptanceFile, reading: &Reading, found: &m
         path.is_file().then(|| fs::read(&path).with_context(|| path.display().to_string())).transpose()
     };
     let is_own = reading.judged.recoup == VERSION;
-    let claimed = read(RESULTS)?.and_then(|bytes| serde_json::from_slice::<RunResult>(&bytes).ok());
+    let reported = read(RESULTS)?.and_then(|bytes| serde_json::from_slice::<RunResult>(&bytes).ok());
     // The record has the results as the other version judged them.
-    let (of_results, basis) = match &claimed {
-        Some(claimed) if !is_own => claims::results(claimed, reading),
+    let (of_results, basis) = match &reported {
+        Some(reported) if !is_own => consistency::results(reported, reading),
         _ => (Agreement::Contradicts, reading.judged.clone()),
     };
     if of_results != Agreement::Contradicts {
@@ -212,11 +212,11 @@ fn compare_files(dir: &Path, file: &AcceptanceFile, reading: &Reading, found: &m
         if found.changed.contains_key(name) {
             continue;
         }
-        match (read(name)?, &claimed) {
+        match (read(name)?, &reported) {
             (None, _) => found.change(name, "is missing"),
             (Some(bytes), _) if bytes == derived.as_bytes() => {}
-            (Some(_), Some(claimed)) if name == RESULTS => {
-                let verdicts = compare_verdicts(claimed, &reading.judged);
+            (Some(_), Some(reported)) if name == RESULTS => {
+                let verdicts = compare_verdicts(reported, &reading.judged);
                 if of_results == Agreement::Contradicts && !verdicts.is_empty() {
                     found.changed.insert(name.to_owned(), verdicts);
                 } else {
@@ -225,7 +225,7 @@ fn compare_files(dir: &Path, file: &AcceptanceFile, reading: &Reading, found: &m
             }
             (Some(_), _) if is_own || name == RESULTS => found.add(name, Agreement::Contradicts),
             (Some(bytes), _) => {
-                found.add(name, claims::file(name, &String::from_utf8_lossy(&bytes), &derived))
+                found.add(name, consistency::file(name, &String::from_utf8_lossy(&bytes), &derived))
             }
         }
     }
@@ -233,16 +233,16 @@ fn compare_files(dir: &Path, file: &AcceptanceFile, reading: &Reading, found: &m
 }
 
 /// Describes the verdicts in `results.json` that the record does not support.
-fn compare_verdicts(claimed: &RunResult, judged: &RunResult) -> Vec<String> {
-    let pairs = claimed.experiments.iter().zip(&judged.experiments);
+fn compare_verdicts(reported: &RunResult, judged: &RunResult) -> Vec<String> {
+    let pairs = reported.experiments.iter().zip(&judged.experiments);
     let differ = pairs.filter(|(one, other)| (&one.id, one.verdict) != (&other.id, other.verdict));
-    let describe = |(claimed, judged): (&ExperimentResult, &ExperimentResult)| {
+    let describe = |(reported, judged): (&ExperimentResult, &ExperimentResult)| {
         format!(
             "{RESULTS} has {}: {}, and the record gives {}: {}",
-            claimed.id, claimed.verdict, judged.id, judged.verdict
+            reported.id, reported.verdict, judged.id, judged.verdict
         )
     };
-    let has = claimed.experiments.len();
+    let has = reported.experiments.len();
     let gives = judged.experiments.len();
     let number = (has != gives).then(|| format!("{RESULTS} has {has} results, and the record gives {gives}"));
     differ.map(describe).chain(number).collect()

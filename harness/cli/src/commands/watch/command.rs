@@ -6,7 +6,7 @@ use anyhow::{Result, bail};
 use jiff::Timestamp;
 use recoup_clusters::{ClusterError, Holder, Provider, ownership::Role};
 use recoup_engine::{Settings, SharedSetup, heal, runtime, undo_log};
-use recoup_model::{objective::Ending, plan::Plan, remedy::Remedy, result::Verdict};
+use recoup_model::{objective::RoundOutcome, plan::Plan, remedy::Remedy, result::Verdict};
 use recoup_runner::Prepared;
 use tokio::time::{Instant, sleep};
 
@@ -29,9 +29,9 @@ use crate::{
 };
 
 /// How often to poll whether a suspension is over, or another replica has run a round.
-const LOOK_PERIOD: Duration = Duration::from_secs(10);
+const POLL_PERIOD: Duration = Duration::from_secs(10);
 /// With `--rounds`, the number of consecutive times that each experiment may fail to start.
-const SET_UP_TRIES: u64 = 3;
+const SETUP_ATTEMPTS: u64 = 3;
 
 pub fn watch(args: &Args) -> Result<Exit> {
     let mut options = launch::options(&args.options.without_repeats()?)?;
@@ -58,10 +58,10 @@ pub fn watch(args: &Args) -> Result<Exit> {
         return Ok(Exit::Passed);
     }
     let (store, mut state) = Store::open(&settings.runs, args.state.as_ref().filter(|_| !kind.simulated()))?;
-    let names = plans.iter().map(|plan| Ok(settings.wanted(&plan.profile)?.name));
+    let names = plans.iter().map(|plan| Ok(settings.cluster_request(&plan.profile)?.name));
     let names = Vec::from_iter(names.collect::<Result<BTreeSet<String>>>()?).join(",");
     let own_clusters = (!settings.adopt).then(|| format!("{kind} {names}"));
-    own_clusters.iter().for_each(|clusters| state.attend(clusters));
+    own_clusters.iter().for_each(|clusters| state.switch_cluster(clusters));
     let metrics = WatchMetrics::new(&plans)?;
     if let Some(listener) = side.block_on(metrics::listen(args.listen))? {
         side.spawn(Arc::clone(&metrics.streams).serve(listener));
@@ -102,35 +102,35 @@ pub fn watch(args: &Args) -> Result<Exit> {
 
 /// Rejects experiments that cannot be repeated, and adds the `--guard` streams to every plan.
 fn check(args: &Args, plans: &mut [Plan], guards: &Guards) -> Result<()> {
-    let refuse = |message: String, help: &str| Err(CliError::new(Exit::Usage, message, help).into());
+    let reject = |message: String, help: &str| Err(CliError::new(Exit::Usage, message, help).into());
     if args.options.delete {
-        return refuse(
+        return reject(
             "watch does not support --delete, because every round uses the same cluster".to_owned(),
             "delete the cluster afterwards",
         );
     }
     for plan in plans {
         if plan.gameday.is_some() {
-            return refuse(
+            return reject(
                 format!("{} is a game day, which cannot run unattended", plan.id),
                 "remove it from the selection",
             );
         }
         if plan.lacks_release() {
-            return refuse(
+            return reject(
                 format!("{} upgrades the cluster, which cannot be repeated", plan.id),
                 "remove it from the selection",
             );
         }
         for (name, stream) in &guards.streams {
             if stream.fails_at_first {
-                return refuse(
+                return reject(
                     format!("the stream {name} of --guard has `failsAtFirst`"),
                     "remove `failsAtFirst`: a guard stream must succeed from the start",
                 );
             }
             if plan.declared.insert(name.clone(), stream.clone()).is_some_and(|other| other != *stream) {
-                return refuse(
+                return reject(
                     format!("{} and --guard have different streams named {name}", plan.id),
                     "rename one of them",
                 );
@@ -152,17 +152,17 @@ impl Watch<'_> {
     fn is_stuck(&self) -> bool {
         self.args
             .rounds
-            .is_some_and(|rounds| self.tally.unready >= rounds.min(SET_UP_TRIES) * self.plans.len() as u64)
+            .is_some_and(|rounds| self.tally.unready >= rounds.min(SETUP_ATTEMPTS) * self.plans.len() as u64)
     }
 
     /// The remaining time, or `None` if the watch is over.
     fn time_left(&self) -> Option<Duration> {
-        let has_failed = self.plans.iter().any(|plan| self.tally.of(&plan.id, Ending::Fail) > 0);
+        let has_failed = self.plans.iter().any(|plan| self.tally.of(&plan.id, RoundOutcome::Fail) > 0);
         let is_over = self.settings.cancel.is_cancelled()
             || self.args.rounds.is_some_and(|rounds| self.tally.total() >= rounds)
             || self.args.options.fail_fast && has_failed
             || self.is_stuck()
-            || self.tally.is_hopeless(&self.plans);
+            || self.tally.are_all_skipped(&self.plans);
         let left =
             self.args.duration.map_or(Duration::MAX, |all| all.0.saturating_sub(self.started.1.elapsed()));
         (!is_over && !left.is_zero()).then_some(left)
@@ -171,13 +171,14 @@ impl Watch<'_> {
     async fn run(&mut self) -> Result<Exit> {
         let order = if self.args.random { "at random" } else { "in order" };
         let count = self.plans.len();
-        let experiments = recoup_model::figure::count(count, "experiment");
+        let experiments = recoup_model::humanize::count(count, "experiment");
         say(&format!(
             "watching {experiments} {order}, every {}, seed {}",
             self.args.interval, self.settings.seed
         ));
         while self.time_left().is_some() {
-            let pause = self.look(&*self.runner.provider()).await?.min(self.time_left().unwrap_or_default());
+            let pause =
+                self.poll_once(&*self.runner.provider()).await?.min(self.time_left().unwrap_or_default());
             self.settings.cancel.run_until_cancelled(sleep(pause)).await;
         }
         let is_healed = self.clean_up(&*self.runner.provider()).await?;
@@ -208,21 +209,21 @@ impl Watch<'_> {
     }
 
     /// Runs the next round if it is due and allowed. Returns the time until the next poll.
-    async fn look(&mut self, provider: &dyn Provider) -> Result<Duration> {
+    async fn poll_once(&mut self, provider: &dyn Provider) -> Result<Duration> {
         // The interval may have been longer before a restart, or the clock set back.
         self.state.next = self.state.next.min(self.seconds() + self.args.interval.max.0.as_secs());
         let cancel = self.settings.cancel.clone();
-        let Some(objection) = cancel.run_until_cancelled(self.ask(provider)).await else {
+        let Some(tripped_guard) = cancel.run_until_cancelled(self.evaluate_guards(provider)).await else {
             return Ok(Duration::ZERO);
         };
         self.metrics.show(&self.state, &self.plans, &self.args.objective, self.seconds());
         let wait = Duration::from_secs(self.state.next.saturating_sub(self.seconds()));
         if !wait.is_zero() {
-            return Ok(wait.min(LOOK_PERIOD));
+            return Ok(wait.min(POLL_PERIOD));
         }
-        let suspension = match objection? {
+        let suspension = match tripped_guard? {
             // A pause must not keep a fault in place.
-            Some(objection) => self.heal(provider).await?.or(Some(objection)),
+            Some(tripped_guard) => self.heal(provider).await?.or(Some(tripped_guard)),
             None => self.round().await?,
         };
         let Some(suspension) = suspension.filter(|_| !cancel.is_cancelled()) else {
@@ -230,16 +231,16 @@ impl Watch<'_> {
         };
         self.tally.unready += u64::from(suspension.reason == Reason::Unready);
         self.status.set(Some(suspension));
-        Ok(LOOK_PERIOD)
+        Ok(POLL_PERIOD)
     }
 
     /// Reads the shared state and, if a round is due, evaluates the guards that need no lock. A guard that
     /// does not respond suspends the watch.
-    async fn ask(&mut self, provider: &dyn Provider) -> Result<Option<Suspension>> {
+    async fn evaluate_guards(&mut self, provider: &dyn Provider) -> Result<Option<Suspension>> {
         let is_due = self.state.next <= self.seconds();
         let mut paused = None;
         if !self.kind.simulated() && (is_due || self.store.is_shared()) {
-            match provider.objects(&self.settings.wanted(&self.next_plan().profile)?.name).await {
+            match provider.objects(&self.settings.cluster_request(&self.next_plan().profile)?.name).await {
                 Ok(api) => {
                     // The round reads the state again under the lock, and reports any error.
                     self.store.refresh(&mut self.state, &*api).await.ok();
@@ -252,7 +253,7 @@ impl Watch<'_> {
         }
         match self.guards.hours(self.now()).or(paused) {
             None if self.state.next <= self.seconds() => Ok(self.guards.queries().await.unwrap_or_else(Some)),
-            objection => Ok(objection),
+            tripped_guard => Ok(tripped_guard),
         }
     }
 

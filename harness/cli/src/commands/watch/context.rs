@@ -8,7 +8,7 @@ use recoup_clusters::Cluster;
 use recoup_engine::{Settings, signals::Signals};
 use recoup_model::{
     cluster::topology::ProviderKind,
-    objective::Ending,
+    objective::RoundOutcome,
     plan::Plan,
     random::{SplitMix64, mixed},
     result::ExperimentResult,
@@ -80,7 +80,7 @@ impl Watch<'_> {
     /// Counts a round, prints its result, and schedules the next round.
     pub async fn count(
         &mut self,
-        ending: Ending,
+        ending: RoundOutcome,
         result: &ExperimentResult,
         dir: &Path,
         cluster: &dyn Cluster,
@@ -91,7 +91,7 @@ impl Watch<'_> {
         // Advance even if the round did not start, so that an experiment that can never start does not block
         // the others.
         self.state.turn += 1;
-        if ending != Ending::Unstarted {
+        if ending != RoundOutcome::Unstarted {
             let has_changed = self.state.count(ending, result, &self.args.objective, now);
             self.tally.add(ending, result);
             for objective in &self.args.objective {
@@ -112,12 +112,22 @@ impl Watch<'_> {
 
     /// Prints the result of a round. If the experiment changed between pass and fail, `changed` is the
     /// cluster's name, and the webhook is notified.
-    fn announce(&self, ending: Ending, result: &ExperimentResult, dir: &Path, changed: Option<&String>) {
+    fn announce(
+        &self,
+        ending: RoundOutcome,
+        result: &ExperimentResult,
+        dir: &Path,
+        changed: Option<&String>,
+    ) {
         let simulated = if result.simulated { " (SIMULATED)" } else { "" };
         let line =
             format!("{}{simulated}  {}: {}", ending.label().to_uppercase(), result.id, summarize(result));
         let report = dir.join("report.html");
-        say(&if ending == Ending::Pass { line.clone() } else { format!("{line} ({})", report.display()) });
+        say(&if ending == RoundOutcome::Pass {
+            line.clone()
+        } else {
+            format!("{line} ({})", report.display())
+        });
         for objective in self.args.objective.iter().filter(|one| one.is_met_by(ending, result) == Some(false))
         {
             say(&format!("objective {objective}: {}", self.state.standing(objective, self.seconds())));

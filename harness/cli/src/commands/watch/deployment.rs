@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, path::Path};
 use anyhow::{Result, bail};
 use recoup_clusters::{
     existing::deployment::{NAME, PORT, WatchDeployment},
-    kubernetes::rights::{OwnPods, Rights},
+    kubernetes::permissions::{OwnPods, Permissions},
 };
 use recoup_model::{plan::Plan, suite::is_kind_config};
 use recoup_runner::Runner;
@@ -26,7 +26,7 @@ pub async fn manifests(args: &Args, runner: &Runner, image: &str, plans: &[Plan]
         (Some(_), true) => OwnPods::Agents,
     };
     let api = runner.provider().objects(options.disrupt.as_deref().unwrap_or_default()).await?;
-    let rights = Rights::of(plans, pods, &*api).await?;
+    let permissions = Permissions::of(plans, pods, &*api).await?;
     let mut files = BTreeMap::new();
     let mut words = vec!["watch".to_owned()];
     let mut mount = |file: &Path| {
@@ -53,7 +53,7 @@ pub async fn manifests(args: &Args, runner: &Runner, image: &str, plans: &[Plan]
     let secrets = [("RECOUP_WEBHOOK", &args.webhook), ("RECOUP_PROMETHEUS", &args.prometheus)];
     let secrets: BTreeMap<_, _> =
         secrets.into_iter().filter_map(|(name, value)| Some((name, value.as_deref()?))).collect();
-    Ok(WatchDeployment { image, words, files, secrets, rights, max_size: args.max_size.0 }.manifests())
+    Ok(WatchDeployment { image, words, files, secrets, permissions, max_size: args.max_size.0 }.manifests())
 }
 
 /// Rejects a plan that refers to local files, which the pod would not have.

@@ -69,7 +69,7 @@ pub struct Suspension {
 }
 
 /// The result of a guard: `Ok(Some(_))` if it suspends the watch, and `Err` if it could not be evaluated.
-pub type Objection = Result<Option<Suspension>, Suspension>;
+pub type GuardResult = Result<Option<Suspension>, Suspension>;
 
 /// The guards that the user configured.
 pub struct Guards {
@@ -122,7 +122,7 @@ impl Guards {
         )
     }
 
-    pub async fn queries(&self) -> Objection {
+    pub async fn queries(&self) -> GuardResult {
         let mut unknown = None;
         for (query, client, url) in &self.queries {
             let asked = self.runtime.spawn(has_result(client.clone(), url.clone())).await;
@@ -170,7 +170,7 @@ async fn has_result(client: Client, url: Url) -> Result<bool, QueryError> {
 }
 
 /// Returns a suspension if the namespace kube-system has the pause annotation.
-pub async fn pause(api: &dyn Objects) -> Objection {
+pub async fn pause(api: &dyn Objects) -> GuardResult {
     let read = ApiAction::Get { object: ObjectRef::global("namespace", "kube-system"), part: Part::Whole };
     let unread = |failure| {
         Reason::Unreachable

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use anyhow::Result;
 use prometheus::{Counter, CounterVec, GaugeVec, HistogramVec};
 use recoup_model::{
-    objective::{Ending, Objective, time_names, times},
+    objective::{Objective, RoundOutcome, time_names, times},
     plan::Plan,
     result::{ExperimentResult, Measure, Verdict},
 };
@@ -87,7 +87,7 @@ impl WatchMetrics {
             streams: Arc::new(StreamMetrics::new(all)?),
         };
         for plan in plans {
-            Ending::COUNTED
+            RoundOutcome::COUNTED
                 .iter()
                 .for_each(|ending| drop(metrics.rounds.with_label_values(&[&*plan.id, ending.label()])));
             time_names(plan)
@@ -98,7 +98,7 @@ impl WatchMetrics {
         Ok(metrics)
     }
 
-    pub fn count(&self, ending: Ending, result: &ExperimentResult) {
+    pub fn count(&self, ending: RoundOutcome, result: &ExperimentResult) {
         self.rounds.with_label_values(&[&*result.id, ending.label()]).inc();
         for (name, measure) in
             times(result).filter(|_| matches!(result.verdict, Verdict::Pass | Verdict::Fail))

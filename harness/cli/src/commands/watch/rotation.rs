@@ -7,25 +7,26 @@ use std::{
 
 use anyhow::{Context, Result};
 use recoup_engine::undo_log;
-use recoup_model::objective::Ending;
+use recoup_model::objective::RoundOutcome;
 
 /// The marker file that holds a round's result. Directories without this file are never deleted.
 const MARK: &str = "round";
 
 /// Marks a directory as a round. `ending` is `None` while the round runs, and stays so if the process is
 /// killed.
-pub fn mark(dir: &Path, ending: Option<Ending>) -> Result<()> {
+pub fn mark(dir: &Path, ending: Option<RoundOutcome>) -> Result<()> {
     let file = dir.join(MARK);
-    fs::write(&file, ending.map_or("unfinished", Ending::label)).with_context(|| file.display().to_string())
+    fs::write(&file, ending.map_or("unfinished", RoundOutcome::label))
+        .with_context(|| file.display().to_string())
 }
 
 /// The retention priority of a round. Rounds with lower values are deleted first.
-fn worth(mark: &str) -> u8 {
-    let is = |ending: Ending| ending.label() == mark;
+fn retention_priority(mark: &str) -> u8 {
+    let is = |ending: RoundOutcome| ending.label() == mark;
     match () {
-        () if is(Ending::Unstarted) || is(Ending::Skipped) => 0,
-        () if is(Ending::Pass) => 1,
-        () if is(Ending::Fail) => 3,
+        () if is(RoundOutcome::Unstarted) || is(RoundOutcome::Skipped) => 0,
+        () if is(RoundOutcome::Pass) => 1,
+        () if is(RoundOutcome::Fail) => 3,
         () => 2,
     }
 }
@@ -44,8 +45,9 @@ fn size(dir: &Path) -> io::Result<u64> {
 pub fn rotate(runs: &Path, limit: u64, latest: &Path) -> Result<()> {
     let name = || runs.display().to_string();
     let dirs = fs::read_dir(runs).with_context(name)?.flatten().map(|entry| entry.path());
-    let marked = dirs
-        .filter_map(|dir| Some((worth(&fs::read_to_string(dir.join(MARK)).ok()?), size(&dir).ok()?, dir)));
+    let marked = dirs.filter_map(|dir| {
+        Some((retention_priority(&fs::read_to_string(dir.join(MARK)).ok()?), size(&dir).ok()?, dir))
+    });
     let mut rounds: Vec<(u8, u64, PathBuf)> = marked.collect();
     let mut total: u64 = rounds.iter().map(|(_, size, _)| size).sum();
     if total <= limit {
@@ -76,12 +78,12 @@ mod tests {
     fn failed_rounds_go_last_and_other_runs_never() {
         let runs = tempfile::tempdir().unwrap();
         let endings = [
-            Some(Ending::Fail),
+            Some(RoundOutcome::Fail),
             None,
-            Some(Ending::Pass),
-            Some(Ending::Inconclusive),
-            Some(Ending::Pass),
-            Some(Ending::Pass),
+            Some(RoundOutcome::Pass),
+            Some(RoundOutcome::Inconclusive),
+            Some(RoundOutcome::Pass),
+            Some(RoundOutcome::Pass),
         ];
         for (n, ending) in endings.iter().enumerate() {
             let dir = runs.path().join(n.to_string());

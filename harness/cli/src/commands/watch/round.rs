@@ -13,7 +13,7 @@ use anyhow::{Context, Result};
 use recoup_clusters::{Cluster, ClusterError};
 use recoup_engine::{EngineError, Listener, RemoteControl, undo_log};
 use recoup_model::{
-    objective::Ending,
+    objective::RoundOutcome,
     record::event::{Event, Phase},
     result::{ExperimentResult, Verdict},
 };
@@ -26,14 +26,14 @@ use super::{
     rotation,
 };
 use crate::{
-    commands::launch::name_kept,
+    commands::launch::report_retained_cluster,
     output::{is_verbose, progress, terminal::say},
 };
 
 /// How often the local guards are evaluated during a round.
 const GUARD_PERIOD: Duration = Duration::from_secs(1);
 /// How often the guards that query a server are evaluated during a round.
-const ASK_PERIOD: Duration = Duration::from_secs(3);
+const REMOTE_GUARD_PERIOD: Duration = Duration::from_secs(3);
 
 /// Converts an error to a suspension. Returns the error itself if waiting cannot resolve it.
 fn suspension_of(error: EngineError, is_unhealed: bool) -> Result<Suspension, EngineError> {
@@ -46,7 +46,7 @@ fn suspension_of(error: EngineError, is_unhealed: bool) -> Result<Suspension, En
         EngineError::Cluster(ClusterError::LeftBehind { .. }) | EngineError::Unhealed { .. } => {
             Reason::Undo.because(error)
         }
-        EngineError::Cluster(ClusterError::Blocked { .. } | ClusterError::Unfit { .. }) => {
+        EngineError::Cluster(ClusterError::Blocked { .. } | ClusterError::Unusable { .. }) => {
             Reason::Unready.because(error)
         }
         EngineError::Cluster(_) => Reason::Unreachable.because(error),
@@ -76,8 +76,8 @@ impl Watch<'_> {
                 error = ran.err();
                 cluster = Some(found);
             }
-            Ok(Err(objection)) => stopped = objection,
-            Err(refusal) => error = Some(refusal),
+            Ok(Err(tripped_guard)) => stopped = tripped_guard,
+            Err(admission_error) => error = Some(admission_error),
         }
         let mut finished = run.finish().await;
         self.metrics.streams.begin(&[]);
@@ -92,14 +92,14 @@ impl Watch<'_> {
             let is_aborted = matches!(error, Some(EngineError::Interrupted));
             let ending =
                 ending_of(&result, began.load(Relaxed), is_aborted, stopped.as_ref().map(|one| one.reason));
-            if ending == Ending::Unstarted && stopped.is_none() && error.is_none() {
+            if ending == RoundOutcome::Unstarted && stopped.is_none() && error.is_none() {
                 stopped = Some(self.unready(&result));
             }
             rotation::mark(&dir, Some(ending))?;
             // Update the shared state before the cluster's lock is released.
             self.count(ending, &result, &dir, &*cluster).await?;
         }
-        let error = match finished.keeping_objects().tear_down(say, name_kept).await {
+        let error = match finished.keeping_objects().tear_down(say, report_retained_cluster).await {
             Ok(_) => error,
             // The earlier error is more informative than a failed cleanup.
             Err(RunnerError::Engine(late @ (EngineError::Cluster(_) | EngineError::Interrupted))) => {
@@ -172,7 +172,7 @@ impl Watch<'_> {
         // Different clusters may have the same context name. A cluster that recoup created keeps its identity
         // when it is recreated.
         let identity = if found.instance.is_empty() { &found.cluster } else { &found.instance };
-        self.state.attend(self.own_clusters.as_ref().unwrap_or(identity));
+        self.state.switch_cluster(self.own_clusters.as_ref().unwrap_or(identity));
         if self.state.turn != turn {
             return Ok(Err(None));
         }
@@ -195,52 +195,52 @@ impl Watch<'_> {
         let remote = RemoteControl { abort: self.settings.cancel.child_token(), ..RemoteControl::default() };
         let recorder = run.recorder();
         let mut running = std::pin::pin!(run.experiment(plan, Some(remote.clone())));
-        let objection = tokio::select! {
+        let tripped_guard = tokio::select! {
             biased;
             ran = &mut running => return (ran.map(drop), None),
-            objection = self.own_objection() => objection,
-            objection = self.asked_objection(cluster) => objection,
+            tripped_guard = self.poll_local_guards() => tripped_guard,
+            tripped_guard = self.poll_remote_guards(cluster) => tripped_guard,
         };
-        recorder.note(format!("the round was stopped, because {}", objection.why));
+        recorder.note(format!("the round was stopped, because {}", tripped_guard.why));
         remote.abort.cancel();
-        (running.await.map(drop), Some(objection))
+        (running.await.map(drop), Some(tripped_guard))
     }
 
-    async fn own_objection(&self) -> Suspension {
+    async fn poll_local_guards(&self) -> Suspension {
         loop {
             sleep(GUARD_PERIOD).await;
-            if let Some(objection) =
+            if let Some(tripped_guard) =
                 self.guards.hours(self.now()).or_else(|| self.guards.outage(&self.metrics.streams))
             {
-                return objection;
+                return tripped_guard;
             }
         }
     }
 
     /// Waits until the pause annotation or a query stops the round. Failed requests are ignored, because the
     /// fault itself may make the server unavailable.
-    async fn asked_objection(&self, cluster: &dyn Cluster) -> Suspension {
+    async fn poll_remote_guards(&self, cluster: &dyn Cluster) -> Suspension {
         let pause = async {
             loop {
-                sleep(ASK_PERIOD).await;
+                sleep(REMOTE_GUARD_PERIOD).await;
                 if !self.kind.simulated()
-                    && let Ok(Some(objection)) = guard::pause(cluster).await
+                    && let Ok(Some(tripped_guard)) = guard::pause(cluster).await
                 {
-                    return objection;
+                    return tripped_guard;
                 }
             }
         };
         let query = async {
             loop {
-                sleep(ASK_PERIOD).await;
-                if let Ok(Some(objection)) = self.guards.queries().await {
-                    return objection;
+                sleep(REMOTE_GUARD_PERIOD).await;
+                if let Ok(Some(tripped_guard)) = self.guards.queries().await {
+                    return tripped_guard;
                 }
             }
         };
         tokio::select! {
-            objection = pause => objection,
-            objection = query => objection,
+            tripped_guard = pause => tripped_guard,
+            tripped_guard = query => tripped_guard,
         }
     }
 
@@ -257,15 +257,20 @@ impl Watch<'_> {
     }
 }
 
-fn ending_of(result: &ExperimentResult, began: bool, is_aborted: bool, guard: Option<Reason>) -> Ending {
+fn ending_of(
+    result: &ExperimentResult,
+    began: bool,
+    is_aborted: bool,
+    guard: Option<Reason>,
+) -> RoundOutcome {
     match result.verdict {
-        Verdict::Pass => Ending::Pass,
-        Verdict::Fail => Ending::Fail,
-        Verdict::Skipped if !is_aborted => Ending::Skipped,
-        _ if !began => Ending::Unstarted,
-        _ if matches!(guard, Some(Reason::Stream | Reason::Query)) => Ending::Tripped,
-        _ if is_aborted => Ending::Stopped,
-        _ => Ending::Inconclusive,
+        Verdict::Pass => RoundOutcome::Pass,
+        Verdict::Fail => RoundOutcome::Fail,
+        Verdict::Skipped if !is_aborted => RoundOutcome::Skipped,
+        _ if !began => RoundOutcome::Unstarted,
+        _ if matches!(guard, Some(Reason::Stream | Reason::Query)) => RoundOutcome::Tripped,
+        _ if is_aborted => RoundOutcome::Stopped,
+        _ => RoundOutcome::Inconclusive,
     }
 }
 
@@ -285,7 +290,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_guard_that_saw_harm_during_the_steps_makes_a_bad_round() {
+    fn only_a_guard_that_saw_a_failure_during_the_steps_makes_a_bad_round() {
         let result = ExperimentResult { verdict: Verdict::Inconclusive, ..ExperimentResult::default() };
         let objective: recoup_model::objective::Objective = "99% within 30s over 1h".parse().unwrap();
         let met = |began, guard| objective.is_met_by(ending_of(&result, began, true, Some(guard)), &result);

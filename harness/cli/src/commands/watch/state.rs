@@ -13,7 +13,7 @@ use recoup_clusters::Objects;
 use recoup_model::{
     actions::{ApiAction, Part, PatchKind},
     cluster::objects::ObjectRef,
-    objective::{Ending, Objective, Standing, Window},
+    objective::{Objective, ObjectiveStatus, RoundOutcome, Window},
     result::{ExperimentResult, Verdict},
     streams::Namespaced,
 };
@@ -68,7 +68,7 @@ pub struct Latest {
 impl State {
     /// Switches to the history of `cluster`. Rounds that were stored without a cluster are attributed to this
     /// one.
-    pub fn attend(&mut self, cluster: &str) {
+    pub fn switch_cluster(&mut self, cluster: &str) {
         let Some(former) = self.cluster.replace(cluster.to_owned()).filter(|former| former != cluster) else {
             return;
         };
@@ -81,7 +81,7 @@ impl State {
     /// Counts a round. True if its experiment has changed between pass and fail; a first failure is such a change.
     pub fn count(
         &mut self,
-        ending: Ending,
+        ending: RoundOutcome,
         result: &ExperimentResult,
         objectives: &[Objective],
         now: u64,
@@ -101,7 +101,7 @@ impl State {
         latest.failing != was_failing
     }
 
-    pub fn standing(&self, objective: &Objective, now: u64) -> Standing {
+    pub fn standing(&self, objective: &Objective, now: u64) -> ObjectiveStatus {
         self.windows.get(&objective.to_string()).unwrap_or(&Window::default()).standing(objective, now)
     }
 
@@ -199,7 +199,7 @@ mod tests {
         let mut state = State::default();
         let changes = [Pass, Fail, Inconclusive, Fail, Pass, Inconclusive, Pass].map(|verdict| {
             state.count(
-                Ending::Inconclusive,
+                RoundOutcome::Inconclusive,
                 &ExperimentResult { verdict, ..ExperimentResult::default() },
                 &[],
                 7,
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn format_1_is_read_and_a_later_one_is_refused() {
+    fn format_1_is_read_and_a_later_one_is_rejected() {
         let text = r#"{"experiments":{"a":{"failing":true,"passed":5}},"format":1,"next":9,"turn":3,"windows":{"99% over 1h":{"0":[2,1]}}}"#;
         let state = State::read(text).unwrap();
         assert_eq!(state.standing(&"99% over 1h".parse().unwrap(), 10).bad, 1);

@@ -8,7 +8,7 @@ use std::{
 use jiff::Timestamp;
 use recoup_model::{
     credentials::hide_in_urls,
-    objective::{Ending, Objective, Standing, breaks_invariant},
+    objective::{Objective, ObjectiveStatus, RoundOutcome, breaks_invariant},
     plan::Plan,
     result::{ExperimentResult, Verdict},
 };
@@ -67,36 +67,36 @@ impl Status {
 #[derive(Default)]
 pub struct Tally {
     /// The number of rounds, keyed by experiment ID and result.
-    rounds: BTreeMap<(String, Ending), u64>,
+    rounds: BTreeMap<(String, RoundOutcome), u64>,
     /// The experiments that violated an invariant.
     broken: BTreeSet<String>,
     /// The status of each objective after the last round, or when it was definitively missed. Keyed by the
     /// objective's text.
-    standings: BTreeMap<String, Standing>,
+    standings: BTreeMap<String, ObjectiveStatus>,
     /// How often an experiment could not begin since the last round.
     pub unready: u64,
 }
 
 impl Tally {
-    pub fn add(&mut self, ending: Ending, result: &ExperimentResult) {
+    pub fn add(&mut self, ending: RoundOutcome, result: &ExperimentResult) {
         *self.rounds.entry((result.id.clone(), ending)).or_default() += 1;
         self.broken.extend(breaks_invariant(result).then(|| result.id.clone()));
         self.unready = 0;
     }
 
     /// Records the status of an objective after a round.
-    pub fn follow(&mut self, objective: &Objective, standing: Standing, now: u64) {
+    pub fn follow(&mut self, objective: &Objective, standing: ObjectiveStatus, now: u64) {
         if self.missed(objective, now).is_none() {
             self.standings.insert(objective.to_string(), standing);
         }
     }
 
     /// The first completed window that missed the objective.
-    fn missed(&self, objective: &Objective, now: u64) -> Option<Standing> {
-        self.standings.get(&objective.to_string()).copied().filter(|one| one.is_missed_for_good(now))
+    fn missed(&self, objective: &Objective, now: u64) -> Option<ObjectiveStatus> {
+        self.standings.get(&objective.to_string()).copied().filter(|one| one.is_permanently_missed(now))
     }
 
-    pub fn of(&self, id: &str, ending: Ending) -> u64 {
+    pub fn of(&self, id: &str, ending: RoundOutcome) -> u64 {
         self.rounds.get(&(id.to_owned(), ending)).copied().unwrap_or_default()
     }
 
@@ -105,22 +105,23 @@ impl Tally {
     }
 
     /// True if every experiment was skipped, and none has ever run.
-    pub fn is_hopeless(&self, plans: &[Plan]) -> bool {
-        self.rounds.len() == plans.len() && self.rounds.keys().all(|(_, ending)| *ending == Ending::Skipped)
+    pub fn are_all_skipped(&self, plans: &[Plan]) -> bool {
+        self.rounds.len() == plans.len()
+            && self.rounds.keys().all(|(_, ending)| *ending == RoundOutcome::Skipped)
     }
 
     /// A line for each experiment and objective, and the verdict on all of them.
     pub fn conclude(
         &self,
         plans: &[Plan],
-        objectives: &[(&Objective, Standing)],
+        objectives: &[(&Objective, ObjectiveStatus)],
         now: u64,
     ) -> (String, Verdict) {
         let mut text = String::new();
         let mut worst = Verdict::Pass;
         for Plan { id, .. } in plans {
-            let counts = Ending::COUNTED.iter().map(|ending| (self.of(id, *ending), ending.label()));
-            let tripped = self.of(id, Ending::Tripped);
+            let counts = RoundOutcome::COUNTED.iter().map(|ending| (self.of(id, *ending), ending.label()));
+            let tripped = self.of(id, RoundOutcome::Tripped);
             let counts: Vec<String> = counts
                 .chain([(tripped, "stopped by a guard")])
                 .filter(|(rounds, _)| *rounds > 0)
@@ -137,7 +138,7 @@ impl Tally {
                 worst = worst.max(Verdict::Fail);
             }
             let may_fail = objectives.iter().any(|(objective, _)| objective.allows_failures_of(id));
-            worst = worst.max(match (self.of(id, Ending::Pass), self.of(id, Ending::Fail)) {
+            worst = worst.max(match (self.of(id, RoundOutcome::Pass), self.of(id, RoundOutcome::Fail)) {
                 (0, 0) => Verdict::Inconclusive,
                 (_, 1..) if !may_fail => Verdict::Fail,
                 _ if tripped > 0 && !may_fail => Verdict::Inconclusive,
@@ -177,7 +178,7 @@ mod tests {
         window.add(&objective, 0, true);
         let met = [(&objective, window.standing(&objective, 0))];
         let mut result = ExperimentResult { id: plans[0].id.clone(), verdict, ..ExperimentResult::default() };
-        tally.add(Ending::Fail, &result);
+        tally.add(RoundOutcome::Fail, &result);
         assert_eq!(tally.conclude(plans, &met, 0).1, Verdict::Pass);
         result.invariants.push(AssertionResult {
             name: "writes".into(),
@@ -186,7 +187,7 @@ mod tests {
             detail: String::new(),
             measure: None,
         });
-        tally.add(Ending::Fail, &result);
+        tally.add(RoundOutcome::Fail, &result);
         assert_eq!(tally.conclude(plans, &met, 0).1, Verdict::Fail);
     }
 }

@@ -15,7 +15,7 @@ use tokio::{
 use super::http::{self, HttpError};
 use crate::output::terminal::terminal;
 
-const TRIES: u32 = 6;
+const MAX_ATTEMPTS: u32 = 6;
 /// The initial backoff, which doubles after each attempt.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
 /// The maximum number of queued messages.
@@ -82,7 +82,7 @@ async fn deliver(
             Ok(response) => HttpError::Status(response.status()),
             Err(error) => HttpError::transport(error),
         };
-        if !source.is_transient() || attempt == TRIES {
+        if !source.is_transient() || attempt == MAX_ATTEMPTS {
             return Err(DeliveryError { attempt, source });
         }
         sleep(pause).await;

@@ -16,7 +16,7 @@ use crate::sync::lock;
 
 /// How long the full rate lasts after a failure, so that a second outage is timed just as precisely and
 /// metrics are read again.
-const WATCHFUL: Duration = Duration::from_secs(6);
+const FULL_RATE_DURATION: Duration = Duration::from_secs(6);
 
 /// The time of the last failure among the streams that share a [`Stream::subject`].
 ///
@@ -34,11 +34,11 @@ impl Alarm {
         self.raised.notify_waiters();
     }
 
-    /// Waits for a failure that is less than [`WATCHFUL`] old at `moment`, and returns its time.
+    /// Waits for a failure that is less than [`FULL_RATE_DURATION`] old at `moment`, and returns its time.
     async fn recent_at(&self, moment: Instant) -> Instant {
         loop {
             let raised = self.raised.notified();
-            if let Some(at) = lock(&self.last).filter(|at| *at + WATCHFUL > moment) {
+            if let Some(at) = lock(&self.last).filter(|at| *at + FULL_RATE_DURATION > moment) {
                 return at;
             }
             raised.await;

@@ -104,9 +104,9 @@ fn an_undo_log_stays_usable_after_a_full_disk() {
     let first = register_undo(&undo_log, "a");
     let full = OpenOptions::new().write(true).open("/dev/full").unwrap();
     let file = std::mem::replace(&mut lock(&undo_log.file).file, full);
-    let refused = undo_log.register_undo(ProviderKind::Kind, "c", "b", 1, NodeAction::Unpause);
+    let rejected = undo_log.register_undo(ProviderKind::Kind, "c", "b", 1, NodeAction::Unpause);
     assert!(
-        matches!(refused, Err(UndoLogError::File { .. })),
+        matches!(rejected, Err(UndoLogError::File { .. })),
         "a fault must not be injected unless its undo is on disk"
     );
     assert!(undo_log.done(first).is_err());

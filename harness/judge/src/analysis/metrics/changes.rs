@@ -3,7 +3,7 @@
 
 use recoup_model::{
     action::StaticPod,
-    cluster::metrics::{Kind, Metric, of},
+    cluster::metrics::{Metric, MetricType, of},
     result::{MetricMove, Statistic, WindowSpan},
     stats::{ALPHA, percentile::ranks},
     suite::Window,
@@ -17,10 +17,10 @@ use super::{
 use crate::analysis::timeline::{Series, Timeline};
 
 /// The minimum factor by which a metric must grow to count as increased.
-const MOVED: f64 = 2.0;
+const MIN_GROWTH_FACTOR: f64 = 2.0;
 
 /// The minimum number of observations for a histogram.
-const ENOUGH: f64 = 4.0;
+const MIN_SAMPLES: f64 = 4.0;
 
 /// The 97.5th percentile of the normal distribution.
 const Z: f64 = 1.96;
@@ -72,7 +72,7 @@ pub(crate) fn instance_moves(
                 after,
                 ratio,
                 beyond,
-                moved: beyond && ratio.is_none_or(|ratio| ratio >= MOVED),
+                moved: beyond && ratio.is_none_or(|ratio| ratio >= MIN_GROWTH_FACTOR),
             };
             found.push((strength, found_move));
         }
@@ -149,10 +149,10 @@ impl<'a> InstanceReadings<'a> {
 
     fn compare(&self, metric: &Metric) -> Vec<Comparison> {
         match metric.kind {
-            Kind::Gauge => vec![self.gauge(metric)],
-            Kind::Events => vec![self.counter(metric, Statistic::Count, |growth| growth.events)],
-            Kind::Rate => vec![self.counter(metric, Statistic::Rate, Growth::rate)],
-            Kind::Histogram => self.histogram(metric),
+            MetricType::Gauge => vec![self.gauge(metric)],
+            MetricType::Events => vec![self.counter(metric, Statistic::Count, |growth| growth.events)],
+            MetricType::Rate => vec![self.counter(metric, Statistic::Rate, Growth::rate)],
+            MetricType::Histogram => self.histogram(metric),
         }
     }
 
@@ -203,14 +203,15 @@ impl<'a> InstanceReadings<'a> {
         };
         let sum = |window: Window| {
             let all = self.intervals(window).filter_map(between);
-            all.reduce(|sum, next| sum.plus(&next)).filter(|sum| sum.count >= ENOUGH)
+            all.reduce(|sum, next| sum.plus(&next)).filter(|sum| sum.count >= MIN_SAMPLES)
         };
         let [before, during, after] = WINDOWS.map(sum);
         let before = before.or_else(|| self.history(metric));
         let all = [before.as_ref(), during.as_ref(), after.as_ref()];
         let grew = |values: [Option<f64>; 3]| matches!(values, [Some(before), Some(during), _] if during - before >= metric.floor);
 
-        let baseline = self.intervals(Window::Before).filter_map(between).filter(|one| one.count >= ENOUGH);
+        let baseline =
+            self.intervals(Window::Before).filter_map(between).filter(|one| one.count >= MIN_SAMPLES);
         let most = baseline.filter_map(|one| one.mean()).fold(0.0, f64::max);
         let means = all.map(|found| found.and_then(Histogram::mean));
         let beyond = grew(means) && means[1].is_some_and(|mean| mean > most);
@@ -229,17 +230,17 @@ impl<'a> InstanceReadings<'a> {
     fn history(&self, metric: &Metric) -> Option<Histogram> {
         let end = self.window(Window::Before)?.to;
         let (_, values) = self.readings.iter().rfind(|(at, _)| *at <= end)?;
-        Histogram::read(values, metric.name).filter(|all| all.count >= ENOUGH)
+        Histogram::read(values, metric.name).filter(|all| all.count >= MIN_SAMPLES)
     }
 }
 
 /// The ranks of a confidence interval are computed for at most this many observations, and scaled up for
 /// more.
-const MANY: f64 = 20_000.0;
+const MAX_RANKED_SAMPLES: f64 = 20_000.0;
 
 /// The bounds of the 99th percentile's confidence interval.
 fn p99_interval(found: &Histogram) -> (Option<f64>, Option<f64>) {
-    let draws = found.count.min(MANY) as usize;
+    let draws = found.count.min(MAX_RANKED_SAMPLES) as usize;
     let (low, high) = ranks(draws, 0.99, ALPHA);
     let at = |rank: usize| found.at_rank((rank as f64 / draws as f64 * found.count).round().max(1.0));
     (low.and_then(at), high.and_then(at))

@@ -11,7 +11,7 @@ use recoup_model::{
     time::Offset,
 };
 
-use crate::analysis::timeline::{Series, Timeline, answers};
+use crate::analysis::timeline::{Series, Timeline, responses};
 
 /// The values of one reading, in millionths.
 pub(crate) type Values = BTreeMap<String, i64>;
@@ -20,7 +20,7 @@ pub(crate) type Values = BTreeMap<String, i64>;
 ///
 /// A process recalculates its start time from the host's clock at each scrape, partly rounded to seconds. An
 /// adjustment of that clock moves the start time back, or forward by less than this.
-const ADJUSTED: i64 = 2_000_000;
+const MAX_CLOCK_ADJUSTMENT: i64 = 2_000_000;
 
 /// Converts a value of a reading from millionths to the unit of its metric.
 pub(crate) fn from_millionths(value: i64) -> f64 {
@@ -61,8 +61,8 @@ pub(crate) fn instances(timeline: &Timeline) -> impl Iterator<Item = (StaticPod,
 
 /// All readings of a series, in the order of arrival.
 pub(crate) fn readings(series: &Series) -> Vec<(Offset, &Values)> {
-    let mut readings: Vec<_> = answers(series)
-        .filter_map(|(_, done, answer)| match answer {
+    let mut readings: Vec<_> = responses(series)
+        .filter_map(|(_, done, response)| match response {
             Observed::Metrics { values } => Some((done, values)),
             _ => None,
         })
@@ -76,7 +76,7 @@ pub(crate) fn intervals<'a>(readings: &[(Offset, &'a Values)]) -> Vec<Interval<'
     pairs
         .map(|((from, earlier), (to, later))| {
             let same = match (earlier.get(STARTED), later.get(STARTED)) {
-                (Some(a), Some(b)) => b.saturating_sub(*a) < ADJUSTED,
+                (Some(a), Some(b)) => b.saturating_sub(*a) < MAX_CLOCK_ADJUSTMENT,
                 _ => true,
             };
             Interval { from: *from, to: *to, earlier: same.then_some(*earlier), later }

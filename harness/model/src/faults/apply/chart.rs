@@ -6,7 +6,7 @@
 
 use serde_json::Value;
 
-use super::objects::{Apply, Wanted, crds_of, evidence};
+use super::objects::{Apply, DesiredObject, crds_of, evidence};
 use crate::{
     actions::{ApiAction, ChartPart, Helm, MARK, Release, Rendered},
     cluster::objects::ObjectRef,
@@ -35,7 +35,7 @@ fn part(site: &Site<'_>) -> ChartPart {
     }
 }
 
-fn is_hook((manifest, _): &Wanted<'_>) -> bool {
+fn is_hook((manifest, _): &DesiredObject<'_>) -> bool {
     !hook_events(manifest).is_empty()
 }
 
@@ -54,22 +54,22 @@ impl Chart<'_> {
     }
 
     /// Builds the injection of the current phase. `own` holds the step's manifests that are not in the chart.
-    pub fn injection(&self, site: &Site<'_>, own: &[Wanted<'_>]) -> Result<Injection, InjectionError> {
+    pub fn injection(&self, site: &Site<'_>, own: &[DesiredObject<'_>]) -> Result<Injection, InjectionError> {
         let rendered = &site.found.last().ok_or(InjectionError::MissingReads)?.rendered;
-        let mut of_chart: Vec<Wanted<'_>> =
+        let mut of_chart: Vec<DesiredObject<'_>> =
             rendered.manifests.iter().map(|(manifest, found)| (manifest, found)).collect();
-        let (late, early): (Vec<Wanted<'_>>, Vec<Wanted<'_>>) =
+        let (late, early): (Vec<DesiredObject<'_>>, Vec<DesiredObject<'_>>) =
             own.iter().copied().partition(|one| needs_back_end(one.0));
         match part(site) {
             ChartPart::Prerequisites => {
-                let named = |one: &Wanted<'_>| ObjectRef::of_manifest(one.0, None);
+                let named = |one: &DesiredObject<'_>| ObjectRef::of_manifest(one.0, None);
                 of_chart.retain(|one| {
                     one.1.now.is_none() && !early.iter().any(|other| named(other) == named(one))
                 });
-                let wanted = [of_chart, early].concat();
-                let mut injection = self.apply.creation(site, &wanted)?;
+                let desired = [of_chart, early].concat();
+                let mut injection = self.apply.creation(site, &desired)?;
                 // The CRDs must be established before Helm looks up their kinds.
-                let definitions = wanted.iter().filter(|one| one.0["kind"] == "CustomResourceDefinition");
+                let definitions = desired.iter().filter(|one| one.0["kind"] == "CustomResourceDefinition");
                 let objects = definitions.map(named).collect();
                 injection.actions.extend(all([ApiAction::AwaitReady { objects, within: self.apply.within }]));
                 Ok(injection)
@@ -91,17 +91,17 @@ impl Chart<'_> {
         &self,
         site: &Site<'_>,
         rendered: &Rendered,
-        mut wanted: Vec<Wanted<'_>>,
+        mut desired: Vec<DesiredObject<'_>>,
     ) -> Result<Injection, InjectionError> {
         let Chart { apply, helm, release } = self;
         let with_hooks = helm.hooks != Some(false) && !rendered.has_release;
         let runs = |event: &String| with_hooks && (event.ends_with("-install") || event.ends_with("-delete"));
-        wanted.retain(|one| !is_hook(one) || hook_events(one.0).iter().any(runs));
+        desired.retain(|one| !is_hook(one) || hook_events(one.0).iter().any(runs));
         if rendered.has_release {
-            let lacking = wanted.iter().find(|(_, found)| found.now.is_none());
+            let lacking = desired.iter().find(|(_, found)| found.now.is_none());
             let used = match lacking {
                 Some((manifest, _)) => Err(InjectionError::NotFound(ObjectRef::of_manifest(manifest, None))),
-                None => apply.application(site, &wanted),
+                None => apply.application(site, &desired),
             };
             return used.map_err(|source| InjectionError::ReleaseExists {
                 release: release.clone(),
@@ -109,30 +109,30 @@ impl Chart<'_> {
             });
         }
         // Helm would reject, adopt or replace an existing object, and delete it on uninstall.
-        let is_taken = |one: &Wanted<'_>| {
+        let is_taken = |one: &DesiredObject<'_>| {
             let is_prepared = |now: &Value| {
                 release.owns(now) && !is_hook(one) && now["metadata"]["labels"][MARK] == site.mark
             };
             one.1.now.as_ref().is_some_and(|now| !is_prepared(now))
         };
-        let crds = crds_of(&wanted);
+        let crds = crds_of(&desired);
         let needs_own_kind =
-            |one: &Wanted<'_>| one.1.namespaced.is_none() && apply.object(*one, &crds).is_ok();
-        if wanted.iter().any(|one| is_taken(one) || rendered.refusal.is_some() && needs_own_kind(one)) {
+            |one: &DesiredObject<'_>| one.1.namespaced.is_none() && apply.object(*one, &crds).is_ok();
+        if desired.iter().any(|one| is_taken(one) || rendered.refusal.is_some() && needs_own_kind(one)) {
             // An install hook, such as a migration, is meant for an application that has never run.
-            let is_live = wanted
+            let is_live = desired
                 .iter()
                 .any(|one| is_taken(one) && !SHARED_KINDS.iter().any(|kind| one.0["kind"] == *kind));
-            wanted.retain(|one| is_installed(one.0) && !(is_live && is_hook(one)));
-            return apply.application(site, &wanted);
+            desired.retain(|one| is_installed(one.0) && !(is_live && is_hook(one)));
+            return apply.application(site, &desired);
         }
         if let Some(refusal) = &rendered.refusal {
             return Err(InjectionError::HelmRejected { output: refusal.clone() });
         }
         // A hook's kind may still be unknown, because an earlier hook installs its CRD.
-        let object = |one: &Wanted<'_>| apply.object(*one, &crds).ok();
-        let objects = wanted.iter().filter(|one| one.1.now.is_none()).filter_map(object).collect();
-        let hooks = wanted.iter().filter(|one| is_hook(one)).filter_map(object).collect();
+        let object = |one: &DesiredObject<'_>| apply.object(*one, &crds).ok();
+        let objects = desired.iter().filter(|one| one.1.now.is_none()).filter_map(object).collect();
+        let hooks = desired.iter().filter(|one| is_hook(one)).filter_map(object).collect();
         let helm = Box::new(Helm::clone(helm));
         let mark = site.mark.to_owned();
         Ok(Injection {

@@ -2,7 +2,7 @@ mod chart;
 mod objects;
 
 pub use objects::Apply;
-use objects::Wanted;
+use objects::DesiredObject;
 pub(super) use objects::{create, exists};
 use serde_json::Value;
 
@@ -13,7 +13,7 @@ use super::{
 use crate::{
     actions::{ApiAction, Helm, Release},
     cluster::objects::{ObjectRef, is_name},
-    credentials::NOT_KEPT,
+    credentials::REDACTED_VALUES_MESSAGE,
     time::Span,
 };
 
@@ -39,30 +39,30 @@ impl Fault for Apply {
         let chart = self.helm.iter().map(|helm| format!("the chart {}", helm.chart));
         let sources: Vec<String> =
             self.files.iter().chain(&self.kustomize).cloned().chain(chart).chain(inline).collect();
-        format!("{} applied{}", sources.join(", "), super::lasting(self.duration))
+        format!("{} applied{}", sources.join(", "), super::duration_suffix(self.duration))
     }
 
-    fn check(&self, refuse: &mut dyn FnMut(bool, &str, &str)) {
+    fn check(&self, reject_if: &mut dyn FnMut(bool, &str, &str)) {
         let nothing = self.files.is_empty()
             && self.objects.is_empty()
             && self.kustomize.is_none()
             && self.helm.is_none();
-        refuse(nothing, "", "needs at least one of `files`, `objects`, `kustomize` and `helm`");
-        refuse(self.within.0.is_zero(), ".within", "must be longer than 0 s");
-        refuse(!is_name(self.namespace()), ".namespace", "is not a valid namespace name");
-        refuse(
+        reject_if(nothing, "", "needs at least one of `files`, `objects`, `kustomize` and `helm`");
+        reject_if(self.within.0.is_zero(), ".within", "must be longer than 0 s");
+        reject_if(!is_name(self.namespace()), ".namespace", "is not a valid namespace name");
+        reject_if(
             self.helm.as_ref().is_some_and(|helm| !Release::is_name(&helm.release)),
             ".helm.release",
             "must have at most 53 lower-case letters, digits, `-` and `.`",
         );
-        refuse(
+        reject_if(
             self.helm.iter().flat_map(|helm| helm.set.values()).any(|value| value == Helm::HIDDEN),
             ".helm.set",
-            NOT_KEPT,
+            REDACTED_VALUES_MESSAGE,
         );
         for (n, awaited) in self.until.iter().enumerate() {
             let is_status = |text: &str| ["true", "false", "unknown"].contains(&&*text.to_lowercase());
-            refuse(
+            reject_if(
                 awaited.condition().is_some_and(|(kind, status)| kind.is_empty() || !is_status(status)),
                 &format!(".until[{n}].condition"),
                 "must be a condition type, for example `Available` or `Degraded=False`",
@@ -70,7 +70,7 @@ impl Fault for Apply {
         }
         for (n, manifest) in self.objects.iter().enumerate() {
             if let Err(error) = check_manifest(manifest) {
-                refuse(true, &format!(".objects[{n}]"), &error.to_string());
+                reject_if(true, &format!(".objects[{n}]"), &error.to_string());
             }
         }
     }
@@ -95,7 +95,7 @@ impl Fault for Apply {
 
     fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
         let found = site.found.iter().map(|report| &report.found);
-        let own: Vec<Wanted<'_>> = self.own_manifests().into_iter().zip(found).collect();
+        let own: Vec<DesiredObject<'_>> = self.own_manifests().into_iter().zip(found).collect();
         let mut injection = match chart::Chart::of(self) {
             Some(chart) => chart.injection(site, &own)?,
             None => self.application(site, &own)?,

@@ -11,7 +11,7 @@ use crate::{
     cluster::objects::ObjectRef,
     defaults::seconds,
     faults::{
-        AT_ONCE, Declared, EvidenceCheck, Injection, InjectionError, Site,
+        Declared, EvidenceCheck, IMMEDIATE_TIMEOUT, Injection, InjectionError, Site,
         manifests::{is_automatic, is_installed, is_namespaced_by, rank},
         shown,
     },
@@ -116,7 +116,7 @@ impl Apply {
     /// The object of a manifest. Its kind may be defined by one of `crds`.
     pub(super) fn object(
         &self,
-        (manifest, found): Wanted<'_>,
+        (manifest, found): DesiredObject<'_>,
         crds: &[&Value],
     ) -> Result<ObjectRef, InjectionError> {
         let defined = || is_namespaced_by(manifest, crds);
@@ -132,12 +132,12 @@ impl Apply {
     pub(super) fn creation(
         &self,
         site: &Site<'_>,
-        wanted: &[Wanted<'_>],
+        desired: &[DesiredObject<'_>],
     ) -> Result<Injection, InjectionError> {
         let mut injection = Injection::default();
         let mut seen = BTreeMap::new();
-        let crds = crds_of(wanted);
-        let mut ordered = wanted.to_vec();
+        let crds = crds_of(desired);
+        let mut ordered = desired.to_vec();
         ordered.sort_by_cached_key(|(manifest, _)| rank(manifest));
         for (manifest, found) in ordered {
             let object = self.object((manifest, found), &crds)?;
@@ -161,9 +161,9 @@ impl Apply {
     }
 
     /// The action that waits until the objects are ready, or `None` with `ready: false`.
-    pub(super) fn readiness(&self, wanted: &[Wanted<'_>]) -> Result<Option<Action>, InjectionError> {
-        let crds = crds_of(wanted);
-        let objects = wanted.iter().map(|one| self.object(*one, &crds)).collect::<Result<_, _>>()?;
+    pub(super) fn readiness(&self, desired: &[DesiredObject<'_>]) -> Result<Option<Action>, InjectionError> {
+        let crds = crds_of(desired);
+        let objects = desired.iter().map(|one| self.object(*one, &crds)).collect::<Result<_, _>>()?;
         Ok((self.ready != Some(false)).then(|| ApiAction::AwaitReady { objects, within: self.within }.into()))
     }
 
@@ -171,22 +171,22 @@ impl Apply {
     pub(super) fn application(
         &self,
         site: &Site<'_>,
-        wanted: &[Wanted<'_>],
+        desired: &[DesiredObject<'_>],
     ) -> Result<Injection, InjectionError> {
-        let mut injection = self.creation(site, wanted)?;
+        let mut injection = self.creation(site, desired)?;
         if injection.actions.is_empty() && !site.is_setup {
             return Err(InjectionError::AlreadyApplied);
         }
-        injection.actions.extend(self.readiness(wanted)?);
+        injection.actions.extend(self.readiness(desired)?);
         Ok(injection)
     }
 }
 
 /// A manifest and the current state of its object in the cluster.
-pub(super) type Wanted<'a> = (&'a Value, &'a Found);
+pub(super) type DesiredObject<'a> = (&'a Value, &'a Found);
 
 /// The CustomResourceDefinitions among the manifests.
-pub(super) fn crds_of<'a>(manifests: &[Wanted<'a>]) -> Vec<&'a Value> {
+pub(super) fn crds_of<'a>(manifests: &[DesiredObject<'a>]) -> Vec<&'a Value> {
     manifests
         .iter()
         .map(|one| one.0)
@@ -242,7 +242,7 @@ pub(crate) fn create(
 /// Evidence that an object exists.
 pub(crate) fn exists(site: &Site<'_>, object: &ObjectRef) -> EvidenceCheck {
     let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
-    EvidenceCheck::of_api_read(site.node, format!("{object} exists"), read, AT_ONCE, |seen| {
+    EvidenceCheck::of_api_read(site.node, format!("{object} exists"), read, IMMEDIATE_TIMEOUT, |seen| {
         shown(seen.found.now.is_some())
     })
 }

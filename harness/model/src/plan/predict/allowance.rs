@@ -84,7 +84,7 @@ allowances! {
 
 /// The allowance for CPU contention. All nodes share one host, which often has only two cores. Contention
 /// delays a process by a second or two, and longer work proportionally.
-pub(super) fn busy_machine(rest: Duration) -> Allowance {
+pub(super) fn busy_host(rest: Duration) -> Allowance {
     Allowance {
         value: (rest / 5).max(Duration::from_secs(2)),
         what: "delays on a busy host",

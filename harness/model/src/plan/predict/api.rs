@@ -5,7 +5,7 @@ use super::{
         API_START, DRAIN, ETCD_KEEPALIVE, HAND_OVER, LB_RETRIES, LIVENESS, PING, RESUME, STATIC_POD_GRACE,
         reconnect_to_etcd,
     },
-    context::{FaultImpact, How, Missing, PredictionContext},
+    context::{Disruption, FaultImpact, NoPrediction, PredictionContext},
     raft, restart,
     sum::Sum,
 };
@@ -21,16 +21,19 @@ fn streams(when: &When) -> Option<(&str, &str)> {
 }
 
 /// Predicts milestones that wait for `api/*` streams.
-pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
-    let (endpoint, conn) = streams(&context.milestone.when).ok_or(Missing::Formula)?;
+pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
+    let (endpoint, conn) = streams(&context.milestone.when).ok_or(NoPrediction::Formula)?;
     let server = context.only(Process::KubeApiserver).filter(|impact| impact.times == 1 && impact.count == 1);
     let member = context.only(Process::Etcd).filter(|impact| impact.times == 1);
     let balancer = context.config.balancer.as_ref();
     match (endpoint, balancer, server, member) {
-        ("lb", Some(balancer), Some(impact), _) if conn == "new" => {
-            taken_out(context, balancer, &impact, !matches!(impact.how, How::Stop(_)))
-        }
-        ("lb", Some(balancer), Some(impact), _) => kept(context, balancer, &impact),
+        ("lb", Some(balancer), Some(impact), _) if conn == "new" => removed_from_balancer(
+            context,
+            balancer,
+            &impact,
+            !matches!(impact.disruption, Disruption::Stop(_)),
+        ),
+        ("lb", Some(balancer), Some(impact), _) => keep_alive(context, balancer, &impact),
         // Without a load balancer, the target is the only API server.
         ("lb" | "@target", None, Some(impact), _) | ("@target", Some(_), Some(impact), _) => {
             Ok(restart::static_pod(context, &impact, &DRAIN, &API_START))
@@ -39,7 +42,7 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
         ("lb", Some(balancer), None, Some(impact))
             if conn == "new" && !raft::loses_quorum(context, &impact) =>
         {
-            taken_out(context, balancer, &impact, false)
+            removed_from_balancer(context, balancer, &impact, false)
         }
         ("@others", _, None, Some(impact))
             if *impact.on == Target::RaftLeader
@@ -50,10 +53,10 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
         }
         ("@target" | "*", _, None, Some(impact)) => member_back(context, &impact),
         ("lb", Some(balancer), None, Some(impact)) if conn != "new" => {
-            kept_without_etcd(context, balancer, &impact)
+            keep_alive_without_etcd(context, balancer, &impact)
         }
         ("lb", None, None, Some(impact)) => member_back(context, &impact),
-        _ => Err(Missing::Formula),
+        _ => Err(NoPrediction::Formula),
     }
 }
 
@@ -63,19 +66,19 @@ const NO_SERVER: &str = "the load balancer times out connecting to the failed AP
 ///
 /// Each health check starts one interval after the previous check finished. There is no lower bound, because
 /// only some connections go to the failed server.
-fn taken_out(
+fn removed_from_balancer(
     context: &PredictionContext<'_>,
     balancer: &Balancer,
     impact: &FaultImpact<'_>,
     refused: bool,
-) -> Result<Sum, Missing> {
+) -> Result<Sum, NoPrediction> {
     if context.counts_from_undo() {
-        return Err(Missing::Formula);
+        return Err(NoPrediction::Formula);
     }
     let fall = balancer.fall.value;
-    let sum = match impact.how {
-        How::Term if refused => Sum::new().allow(&DRAIN),
-        How::Term => Sum::new().allow(&HAND_OVER),
+    let sum = match impact.disruption {
+        Disruption::Term if refused => Sum::new().allow(&DRAIN),
+        Disruption::Term => Sum::new().allow(&HAND_OVER),
         _ => Sum::new(),
     };
     let interval = &balancer.interval;
@@ -91,23 +94,23 @@ fn taken_out(
 }
 
 /// The time until a keep-alive connection through the load balancer has a working server again.
-fn kept(
+fn keep_alive(
     context: &PredictionContext<'_>,
     balancer: &Balancer,
     impact: &FaultImpact<'_>,
-) -> Result<Sum, Missing> {
-    match impact.how {
+) -> Result<Sum, NoPrediction> {
+    match impact.disruption {
         // The load balancer keeps connections to a frozen server open. They recover when the server resumes
         // or when the client reconnects.
-        How::Stop(duration) if duration < PING.value => {
-            Ok(context.undone(duration).any_time().allow(&RESUME))
+        Disruption::Stop(duration) if duration < PING.value => {
+            Ok(context.undone(duration).without_lower_bound().allow(&RESUME))
         }
-        How::Stop(_) if context.counts_from_undo() => Ok(Sum::new().allow(&RESUME)),
-        How::Stop(_) => Ok(Sum::new()
+        Disruption::Stop(_) if context.counts_from_undo() => Ok(Sum::new().allow(&RESUME)),
+        Disruption::Stop(_) => Ok(Sum::new()
             .allow(&PING)
             .high_setting(&balancer.connect, "a new connection may be routed to the frozen API server")),
         _ => {
-            let sum = taken_out(context, balancer, impact, true)?;
+            let sum = removed_from_balancer(context, balancer, impact, true)?;
             Ok(if balancer.program == "haproxy" {
                 sum.allow(&LB_RETRIES)
             } else {
@@ -123,27 +126,27 @@ fn kept(
 /// The API server still responds to HTTP/2 pings, so the connection stays open. Health checks affect only new
 /// connections. Requests succeed again when the server reconnects to etcd, or when the kubelet restarts it
 /// because its liveness probe fails.
-fn kept_without_etcd(
+fn keep_alive_without_etcd(
     context: &PredictionContext<'_>,
     balancer: &Balancer,
     impact: &FaultImpact<'_>,
-) -> Result<Sum, Missing> {
+) -> Result<Sum, NoPrediction> {
     // There is no lower bound, because the connection may go to another API server.
-    let back = member_back(context, impact)?.any_time();
+    let back = member_back(context, impact)?.without_lower_bound();
     if context.counts_from_undo() || raft::loses_quorum(context, impact) {
         return Ok(back);
     }
     let ended =
         Sum::new().allow(&LIVENESS).allow(&STATIC_POD_GRACE).high_setting(&balancer.connect, NO_SERVER);
-    Ok(if ended.so_far() < back.so_far() { ended } else { back })
+    Ok(if ended.upper_bound() < back.upper_bound() { ended } else { back })
 }
 
 /// The time until the disrupted etcd members have recovered and their API servers have reconnected.
-fn member_back(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Result<Sum, Missing> {
+fn member_back(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Result<Sum, NoPrediction> {
     let back = raft::member_back(context, impact)?;
-    match impact.how {
+    match impact.disruption {
         // The connection survives a short freeze.
-        How::Stop(duration) if duration < ETCD_KEEPALIVE => Ok(back),
+        Disruption::Stop(duration) if duration < ETCD_KEEPALIVE => Ok(back),
         _ => {
             let reconnect = reconnect_to_etcd(raft::outage(&back, context, impact));
             Ok(back.allow(&reconnect))
@@ -152,8 +155,8 @@ fn member_back(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Res
 }
 
 /// The time until writes through every API server work again after a loss of quorum.
-pub(super) fn writes_back(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
+pub(super) fn writes_back(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
     let impact =
         context.only(Process::Etcd).filter(|impact| impact.times == 1 && raft::loses_quorum(context, impact));
-    member_back(context, &impact.ok_or(Missing::Formula)?)
+    member_back(context, &impact.ok_or(NoPrediction::Formula)?)
 }

@@ -14,7 +14,7 @@ use crate::{
 
 /// How a fault disrupts a process, and for how long.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum How {
+pub(super) enum Disruption {
     /// SIGKILL.
     Kill,
     /// SIGTERM.
@@ -30,7 +30,7 @@ pub(super) enum How {
 /// The effect of a fault on a process.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FaultImpact<'a> {
-    pub(super) how: How,
+    pub(super) disruption: Disruption,
     pub(super) on: &'a Target,
     /// The number of signals. `every` is the pause after each restart of the process.
     pub(super) times: u32,
@@ -42,9 +42,11 @@ pub(super) struct FaultImpact<'a> {
 impl FaultImpact<'_> {
     /// The fault's duration, or `None` for a fault that needs no undo.
     pub(super) fn duration(&self) -> Option<Duration> {
-        match self.how {
-            How::Stop(duration) | How::Held(duration) | How::Removed(duration) => Some(duration),
-            How::Kill | How::Term => None,
+        match self.disruption {
+            Disruption::Stop(duration) | Disruption::Held(duration) | Disruption::Removed(duration) => {
+                Some(duration)
+            }
+            Disruption::Kill | Disruption::Term => None,
         }
     }
 }
@@ -65,14 +67,16 @@ impl<'a> PredictionContext<'a> {
         let mut faults = self.plan.steps.iter().filter(|step| step.breaks() && !container(step));
         let first = faults.next()?;
         let other = faults.next();
-        impact(first).filter(|(hit, _)| *hit == process && other.is_none()).map(|(_, impact)| impact)
+        impact(first)
+            .filter(|(targeted, _)| *targeted == process && other.is_none())
+            .map(|(_, impact)| impact)
     }
 
     /// The `wait:` time and the number of node commands between the first fault and the first matching step.
-    pub(super) fn waits_before(&self, wanted: fn(&Step) -> bool) -> Option<(Duration, u32)> {
+    pub(super) fn waits_before(&self, expected: fn(&Step) -> bool) -> Option<(Duration, u32)> {
         let steps = &self.plan.steps;
         let first = steps.iter().position(Step::breaks)?;
-        let at = steps.iter().position(wanted).filter(|at| *at > first)?;
+        let at = steps.iter().position(expected).filter(|at| *at > first)?;
         let between = &steps[first..at];
         if between.iter().any(|step| matches!(step, Step::WaitFor(_))) {
             return None;
@@ -105,14 +109,15 @@ fn impact(step: &Step) -> Option<(Process, FaultImpact<'_>)> {
     let fault = step.fault();
     let duration = fault.duration().unwrap_or_default().0;
     let effects = fault.effects();
-    let (process, how, times, every) = effects.iter().find_map(|effect| match effect {
+    let (process, disruption, times, every) = effects.iter().find_map(|effect| match effect {
         Effect::Ends { process, graceful, times, every } => {
-            Some((*process, if *graceful { How::Term } else { How::Kill }, *times, every.0))
+            Some((*process, if *graceful { Disruption::Term } else { Disruption::Kill }, *times, every.0))
         }
-        Effect::Hangs { process } => Some((*process, How::Stop(duration), 1, Duration::ZERO)),
+        Effect::Hangs { process } => Some((*process, Disruption::Stop(duration), 1, Duration::ZERO)),
         Effect::StaysDown { process, manifest_removed, .. } => {
-            let how = if *manifest_removed { How::Removed(duration) } else { How::Held(duration) };
-            Some((*process, how, 1, Duration::ZERO))
+            let disruption =
+                if *manifest_removed { Disruption::Removed(duration) } else { Disruption::Held(duration) };
+            Some((*process, disruption, 1, Duration::ZERO))
         }
         Effect::Disconnected { .. }
         | Effect::NodeHangs
@@ -137,12 +142,12 @@ fn impact(step: &Step) -> Option<(Process, FaultImpact<'_>)> {
         | Effect::Maintained { .. }
         | Effect::Declared(_) => None,
     })?;
-    Some((process, FaultImpact { how, on: fault.on()?, times, every, count: fault.count() }))
+    Some((process, FaultImpact { disruption, on: fault.on()?, times, every, count: fault.count() }))
 }
 
 /// Why there is no prediction.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Missing {
+pub(super) enum NoPrediction {
     /// There is no formula for this milestone of this experiment.
     Formula,
     /// The fault may end before the milestone is reached.
@@ -154,12 +159,12 @@ pub(super) enum Missing {
     },
 }
 
-impl Missing {
+impl NoPrediction {
     /// The reason, as a clause.
     pub(super) fn describe(&self) -> String {
         match self {
-            Missing::Formula => "recoup has no formula for this milestone".into(),
-            Missing::Short { duration, needed } => {
+            NoPrediction::Formula => "recoup has no formula for this milestone".into(),
+            NoPrediction::Short { duration, needed } => {
                 let duration = Span(*duration);
                 let needed = Span(*needed);
                 format!(
@@ -170,10 +175,12 @@ impl Missing {
     }
 }
 
-/// Returns `sum`, or [`Missing::Short`] if the fault may end before the upper bound.
-pub(super) fn lasting(sum: Sum, duration: Option<Duration>) -> Result<Sum, Missing> {
+/// Returns `sum`, or [`NoPrediction::Short`] if the fault may end before the upper bound.
+pub(super) fn within_fault(sum: Sum, duration: Option<Duration>) -> Result<Sum, NoPrediction> {
     match duration {
-        Some(duration) if duration < sum.so_far() => Err(Missing::Short { duration, needed: sum.so_far() }),
+        Some(duration) if duration < sum.upper_bound() => {
+            Err(NoPrediction::Short { duration, needed: sum.upper_bound() })
+        }
         _ => Ok(sum),
     }
 }

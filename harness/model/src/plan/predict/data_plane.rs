@@ -8,7 +8,7 @@ use super::{
         PING, POD_START, POD_STOP, RESUME,
     },
     api,
-    context::{Missing, PredictionContext},
+    context::{NoPrediction, PredictionContext},
     sum::Sum,
 };
 use crate::{
@@ -47,28 +47,30 @@ fn delays_replacement(context: &PredictionContext<'_>) -> bool {
 }
 
 /// The time until a `deletePods` step starts, provided that the control plane is healthy.
-fn asked(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
+fn until_deletion(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
     if context.counts_from_undo() || delays_replacement(context) {
-        return Err(Missing::Formula);
+        return Err(NoPrediction::Formula);
     }
-    until(context, deletes).ok_or(Missing::Formula)
+    until(context, deletes).ok_or(NoPrediction::Formula)
 }
 
 /// The prediction for deletion, replacement and routes.
-pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
+pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
     match &context.milestone.when {
-        When::Deleted if context.counts_from_undo() => Ok(api::writes_back(context)?.any_time()),
-        When::Deleted => Ok(asked(context)?.allow(&CONTROLLER)),
+        When::Deleted if context.counts_from_undo() => Ok(api::writes_back(context)?.without_lower_bound()),
+        When::Deleted => Ok(until_deletion(context)?.allow(&CONTROLLER)),
         When::Replaced if context.counts_from_undo() => after_quorum(context),
         When::Replaced if context.plan.steps.iter().any(kills) && !delays_replacement(context) => {
             let mut earlier = context.plan.steps.iter().take_while(|step| !kills(step));
             if earlier.any(|step| matches!(step, Step::WaitFor(_))) {
-                return Err(Missing::Formula);
+                return Err(NoPrediction::Formula);
             }
             let killed = until(context, kills).unwrap_or_default();
             Ok(killed.allow(&CONTROLLER).allow(&CONTROLLER).allow(&POD_START))
         }
-        When::Replaced => Ok(asked(context)?.allow(&CONTROLLER).allow(&CONTROLLER).allow(&POD_START)),
+        When::Replaced => {
+            Ok(until_deletion(context)?.allow(&CONTROLLER).allow(&CONTROLLER).allow(&POD_START))
+        }
         When::Fails(pattern) if pattern.0 == "workload/service/@target" => {
             stale_proxy(context)?;
             let responds = context.plan.steps.iter().filter_map(|step| match step {
@@ -76,7 +78,7 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
                 _ => None,
             });
             let longer = responds.max().unwrap_or_default();
-            let sum = asked(context)?.each(longer, "longer grace period", "`grace` of the step");
+            let sum = until_deletion(context)?.each(longer, "longer grace period", "`grace` of the step");
             Ok(sum.allow(&CONTROLLER).allow(&GRACE).allow(&POD_STOP))
         }
         When::Stable(pattern) | When::Succeeds(pattern) | When::LastWrongAnswer(pattern)
@@ -87,35 +89,35 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
             let sum = follows.iter().fold(context.undone(duration), |sum, one| sum.allow(one));
             Ok(sum.high_setting(&sync, "minimum time between two changes of kube-proxy's rules"))
         }
-        _ => Err(Missing::Formula),
+        _ => Err(NoPrediction::Formula),
     }
 }
 
 /// How long kube-proxy misses pod deletions, and the allowances for catching up afterwards.
-fn stale_proxy(context: &PredictionContext<'_>) -> Result<(Duration, &'static [Allowance]), Missing> {
+fn stale_proxy(context: &PredictionContext<'_>) -> Result<(Duration, &'static [Allowance]), NoPrediction> {
     let steps = &context.plan.steps;
     let mut faults = steps.iter().filter(|step| step.breaks());
     let (Some(fault), None, true) = (faults.next(), faults.next(), steps.iter().any(deletes)) else {
-        return Err(Missing::Formula);
+        return Err(NoPrediction::Formula);
     };
-    let duration = fault.duration().ok_or(Missing::Formula)?.0;
+    let duration = fault.duration().ok_or(NoPrediction::Formula)?.0;
     match fault.fault().effects()[..] {
         [Effect::Hangs { process: Process::KubeProxy }] => Ok((duration, &[RESUME])),
         [Effect::Disconnected { process: Process::KubeProxy }] => Ok((duration, &[PING])),
         [Effect::StaysDown { process: Process::KubeProxy, .. }] => {
             Ok((duration, &[NOTICE, BACK_OFF, CONTAINER_START, RESUME]))
         }
-        _ => Err(Missing::Formula),
+        _ => Err(NoPrediction::Formula),
     }
 }
 
 /// The time until a deleted pod is replaced after a loss of quorum. Writes must work again, and both
 /// kube-controller-manager and kube-scheduler must elect a leader. The two elections run in parallel.
-fn after_quorum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
+fn after_quorum(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
     let sum = api::writes_back(context)?;
     let lost = crate::cluster::observation::LEASES.map(|lease| context.config.election(lease));
     let Some(slowest) = lost.iter().max_by_key(|election| election.lease_duration.most()) else {
-        return Err(Missing::Formula);
+        return Err(NoPrediction::Formula);
     };
     let retry = &slowest.retry_period;
     Ok(sum
@@ -128,5 +130,5 @@ fn after_quorum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
         .allow(&CONTROLLERS_START)
         .allow(&CONTROLLER)
         .allow(&POD_START)
-        .any_time())
+        .without_lower_bound())
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{
     allowance::{CONTROLLERS_START, JITTER, SCHEDULER_START},
-    context::{FaultImpact, How, Missing, PredictionContext, lasting},
+    context::{Disruption, FaultImpact, NoPrediction, PredictionContext, within_fault},
     sum::Sum,
 };
 use crate::{action::Process, cluster::configuration::Election, faults::Target, suite::When};
@@ -39,7 +39,7 @@ pub(super) fn takeover(election: &Election, lease: &str, term: bool) -> Sum {
         .high(stretched, &format!("{pause}: until it takes the expired lease"), &retry.source);
     match (term, release.value) {
         // This version may or may not release the Lease, so there is no lower bound.
-        (true, None) => sum.any_time(),
+        (true, None) => sum.without_lower_bound(),
         _ => sum,
     }
 }
@@ -50,14 +50,14 @@ fn of_holder<'a>(context: &PredictionContext<'a>, lease: &str) -> Option<FaultIm
     (holder && impact.times == 1 && !context.counts_from_undo()).then_some(impact)
 }
 
-fn taken(context: &PredictionContext<'_>, lease: &str) -> Result<Sum, Missing> {
-    let impact = of_holder(context, lease).ok_or(Missing::Formula)?;
-    let sum = takeover(&context.config.election(lease), lease, impact.how == How::Term);
-    lasting(sum, impact.duration())
+fn taken(context: &PredictionContext<'_>, lease: &str) -> Result<Sum, NoPrediction> {
+    let impact = of_holder(context, lease).ok_or(NoPrediction::Formula)?;
+    let sum = takeover(&context.config.election(lease), lease, impact.disruption == Disruption::Term);
+    within_fault(sum, impact.duration())
 }
 
 /// The prediction for leader election.
-pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
+pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
     match &context.milestone.when {
         When::NewHolder(lease) => taken(context, lease),
         When::Stable(pattern) | When::Succeeds(pattern) => {
@@ -66,7 +66,7 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
                     ("kube-controller-manager", CONTROLLERS_START, context.plan.probes.convergence())
                 }
                 "schedule" => ("kube-scheduler", SCHEDULER_START, context.plan.probes.scheduling()),
-                _ => return Err(Missing::Formula),
+                _ => return Err(NoPrediction::Formula),
             };
             let slow = rate.and_then(|rate| rate.slow).unwrap_or_default().0;
             let sum = taken(context, lease)?.allow(&start);
@@ -76,6 +76,6 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
                 "`slow` of the probe",
             ))
         }
-        _ => Err(Missing::Formula),
+        _ => Err(NoPrediction::Formula),
     }
 }

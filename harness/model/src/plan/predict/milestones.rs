@@ -7,14 +7,14 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     api,
-    context::{How, Missing, PredictionContext},
+    context::{Disruption, NoPrediction, PredictionContext},
     data_plane, election, node, raft, restart,
     sum::Sum,
 };
 use crate::{
     action::Process,
     cluster::configuration::Configuration,
-    figure,
+    humanize,
     plan::Plan,
     suite::{Milestone, When, Within},
     time::Span,
@@ -35,7 +35,7 @@ pub struct Prediction {
 
 impl fmt::Display for Prediction {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&figure::range(self.low.0, self.high.0))
+        f.write_str(&humanize::range(self.low.0, self.high.0))
     }
 }
 
@@ -50,8 +50,8 @@ pub fn predict(plan: &Plan, config: &Configuration) -> BTreeMap<String, Predicti
 
 /// The milestones with `within: predicted` for which there is no prediction on this cluster, with the reason.
 pub fn unpredicted(plan: &Plan, config: &Configuration) -> Vec<(String, String)> {
-    let wanted = plan.milestones.iter().filter(|milestone| milestone.within == Some(Within::Predicted));
-    wanted
+    let expected = plan.milestones.iter().filter(|milestone| milestone.within == Some(Within::Predicted));
+    expected
         .filter_map(|milestone| {
             Some((milestone.name.clone(), predict_one(plan, milestone, config).err()?.describe()))
         })
@@ -62,28 +62,32 @@ pub fn unpredicted(plan: &Plan, config: &Configuration) -> Vec<(String, String)>
 pub fn has_formula(plan: &Plan, milestone: &Milestone) -> bool {
     // The settings only decide whether the fault lasts long enough.
     let config = Configuration::documented(DEFAULT_MINOR, 3);
-    predict_one(plan, milestone, &config).err() != Some(Missing::Formula)
+    predict_one(plan, milestone, &config).err() != Some(NoPrediction::Formula)
 }
 
 /// The Kubernetes minor version that recoup installs. Its defaults are used when there is no cluster to read.
 pub const DEFAULT_MINOR: u32 = 36;
 
-fn predict_one(plan: &Plan, milestone: &Milestone, config: &Configuration) -> Result<Prediction, Missing> {
-    type Area = fn(&PredictionContext<'_>) -> Result<Sum, Missing>;
+fn predict_one(
+    plan: &Plan,
+    milestone: &Milestone,
+    config: &Configuration,
+) -> Result<Prediction, NoPrediction> {
+    type Area = fn(&PredictionContext<'_>) -> Result<Sum, NoPrediction>;
     const AREAS: [Area; 7] =
         [election::sum, raft::sum, api::sum, node::sum, restart::sum, data_plane::sum, noticed];
     if plan.counts_from_later_step(milestone) {
-        return Err(Missing::Formula);
+        return Err(NoPrediction::Formula);
     }
     let context = PredictionContext { plan, milestone, config };
-    let mut missing = Missing::Formula;
+    let mut missing = NoPrediction::Formula;
     for area in AREAS {
         match area(&context) {
             Ok(sum) => {
                 let (detection, by) = detection(plan, milestone);
                 return Ok(sum.done(detection, &by));
             }
-            Err(Missing::Formula) => {}
+            Err(NoPrediction::Formula) => {}
             Err(short) => missing = short,
         }
     }
@@ -91,21 +95,22 @@ fn predict_one(plan: &Plan, milestone: &Milestone, config: &Configuration) -> Re
 }
 
 /// Predicts the first failure in the streams of the targeted component, which fail immediately.
-fn noticed(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
-    let When::Fails(pattern) = &context.milestone.when else { return Err(Missing::Formula) };
+fn noticed(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
+    let When::Fails(pattern) = &context.milestone.when else { return Err(NoPrediction::Formula) };
     let (process, seen_when_killed) = match pattern.0.split('/').collect::<Vec<_>>()[..] {
         ["etcd", _, "@target"] => (Process::Etcd, true),
         ["api", _, "@target", _] => (Process::KubeApiserver, true),
         ["health", "kubelet", "@target"] => (Process::Kubelet, false),
         ["health", "kube-proxy", "@target"] => (Process::KubeProxy, false),
-        _ => return Err(Missing::Formula),
+        _ => return Err(NoPrediction::Formula),
     };
-    let impact = context.only(process).filter(|_| !context.counts_from_undo()).ok_or(Missing::Formula)?;
-    match impact.how {
+    let impact =
+        context.only(process).filter(|_| !context.counts_from_undo()).ok_or(NoPrediction::Formula)?;
+    match impact.disruption {
         // A killed kubelet may restart between two attempts and go unnoticed. A container takes longer.
-        How::Kill if seen_when_killed => {}
-        How::Stop(_) | How::Held(_) | How::Removed(_) => {}
-        How::Kill | How::Term => return Err(Missing::Formula),
+        Disruption::Kill if seen_when_killed => {}
+        Disruption::Stop(_) | Disruption::Held(_) | Disruption::Removed(_) => {}
+        Disruption::Kill | Disruption::Term => return Err(NoPrediction::Formula),
     }
     Ok(Sum::new().high(Duration::ZERO, "the targeted component stops responding", "the fault's evidence"))
 }
@@ -120,6 +125,6 @@ fn detection(plan: &Plan, milestone: &Milestone) -> (Duration, String) {
     let rate = rate.unwrap_or_default();
     // The formulas for slow operations already include their duration.
     let operation = matches!(probe, "convergence" | "scheduling");
-    let response = if operation { Duration::ZERO } else { rate.patience() };
+    let response = if operation { Duration::ZERO } else { rate.outage_threshold() };
     (rate.period.0 + response, format!("probe `{probe}`"))
 }

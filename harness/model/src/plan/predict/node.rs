@@ -8,7 +8,7 @@ use super::{
         Allowance, CONTAINER_START, CONTROLLER, CONTROLLERS_START, GRACE, KUBELET_START, NODE_LEASE_JITTER,
         NODE_START, POD_START, POD_STOP, RESUME, ZONE_TAINT,
     },
-    context::{Missing, PredictionContext, lasting},
+    context::{NoPrediction, PredictionContext, within_fault},
     election::takeover,
     sum::Sum,
 };
@@ -25,19 +25,19 @@ use crate::{
 
 /// A fault that keeps a node from renewing its Lease. It disturbs the node controller only if it targets an
 /// entire zone.
-struct Silence {
+struct HeartbeatOutage {
     duration: Duration,
     /// Time until the kubelet works again after the undo.
     back: &'static Allowance,
 }
 
 /// True if a step may target a worker.
-pub(super) fn hits_workers(step: &Step) -> bool {
+pub(super) fn targets_workers(step: &Step) -> bool {
     use Target::{Node, SameAs, Worker, WorkloadNode, WorkloadZone, Zones};
     matches!(step.on(), Some(Worker | WorkloadNode | WorkloadZone | Zones(_) | Node(_) | SameAs(_)))
 }
 
-fn silence(context: &PredictionContext<'_>) -> Option<Silence> {
+fn heartbeat_outage(context: &PredictionContext<'_>) -> Option<HeartbeatOutage> {
     let mut faults = context.plan.steps.iter().filter(|step| step.is_fault());
     let (step, None) = (faults.next()?, faults.next()) else { return None };
     let on_worker = matches!(step.on()?, Target::Worker | Target::WorkloadNode | Target::WorkloadZone);
@@ -74,10 +74,10 @@ fn silence(context: &PredictionContext<'_>) -> Option<Silence> {
         | Effect::Maintained { .. }
         | Effect::Declared(_) => None,
     })?;
-    Some(Silence { duration, back })
+    Some(HeartbeatOutage { duration, back })
 }
 
-fn hits_zone(context: &PredictionContext<'_>) -> bool {
+fn targets_zone(context: &PredictionContext<'_>) -> bool {
     context.plan.steps.iter().any(|step| step.on() == Some(&Target::WorkloadZone))
 }
 
@@ -94,8 +94,9 @@ fn not_ready(context: &PredictionContext<'_>) -> Sum {
     let monitor = context.config.setting(names::NODE_MONITOR);
     let renewal = context.config.setting(names::NODE_LEASE_RENEWAL);
     let controller = Process::KubeControllerManager.program();
-    let next_holder = || takeover(&context.config.election(controller), controller, false).any_time();
-    let sum = if hits_zone(context) { next_holder().allow(&CONTROLLERS_START) } else { Sum::new() };
+    let next_holder =
+        || takeover(&context.config.election(controller), controller, false).without_lower_bound();
+    let sum = if targets_zone(context) { next_holder().allow(&CONTROLLERS_START) } else { Sum::new() };
     sum.both(&grace, "node monitor grace period")
         .low_less(
             renewal.most().0.mul_f64(NODE_LEASE_JITTER),
@@ -119,41 +120,41 @@ fn evicted(context: &PredictionContext<'_>) -> Sum {
         None => context.config.setting(names::TOLERATION),
     };
     let sum = tainted(context).both(&toleration, "the pods tolerate the taint").allow(&CONTROLLER);
-    if hits_zone(context) { sum.allow(&ZONE_TAINT) } else { sum }
+    if targets_zone(context) { sum.allow(&ZONE_TAINT) } else { sum }
 }
 
 /// The prediction for the loss and recovery of a worker.
-pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
-    let silence = silence(context).ok_or(Missing::Formula)?;
+pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
+    let heartbeat_outage = heartbeat_outage(context).ok_or(NoPrediction::Formula)?;
     match (&context.milestone.when, context.counts_from_undo()) {
-        (When::NotReady, false) => lasting(not_ready(context), Some(silence.duration)),
-        (When::Tainted, false) => lasting(tainted(context), Some(silence.duration)),
-        (When::Evicted, false) => lasting(evicted(context), Some(silence.duration)),
+        (When::NotReady, false) => within_fault(not_ready(context), Some(heartbeat_outage.duration)),
+        (When::Tainted, false) => within_fault(tainted(context), Some(heartbeat_outage.duration)),
+        (When::Evicted, false) => within_fault(evicted(context), Some(heartbeat_outage.duration)),
         (When::Replaced, false) => {
-            let sum = lasting(evicted(context), Some(silence.duration))?;
+            let sum = within_fault(evicted(context), Some(heartbeat_outage.duration))?;
             Ok(sum.allow(&CONTROLLER).allow(&POD_START))
         }
         (When::Ready, _) => {
-            lasting(not_ready(context), Some(silence.duration))?;
+            within_fault(not_ready(context), Some(heartbeat_outage.duration))?;
             let status = context.config.setting(names::NODE_STATUS);
-            Ok(returned(context, &silence)
+            Ok(returned(context, &heartbeat_outage)
                 .high_setting(&status, "the next node status update, because the first may report NotReady"))
         }
         (When::StaleGone, _) => {
-            lasting(evicted(context), Some(silence.duration))?;
-            Ok(returned(context, &silence).allow(&GRACE).allow(&POD_STOP))
+            within_fault(evicted(context), Some(heartbeat_outage.duration))?;
+            Ok(returned(context, &heartbeat_outage).allow(&GRACE).allow(&POD_STOP))
         }
         // The CNI daemon starts before the pods, because it adds their routes. Until then, the Service routes
         // to the pods' old addresses.
         (When::Stable(pattern), true)
             if ["podmesh/@others/@target", "workload/service/@others"].contains(&pattern.0.as_str()) =>
         {
-            Ok(returned(context, &silence).allow(&CONTAINER_START).allow(&POD_START))
+            Ok(returned(context, &heartbeat_outage).allow(&CONTAINER_START).allow(&POD_START))
         }
-        _ => Err(Missing::Formula),
+        _ => Err(NoPrediction::Formula),
     }
 }
 
-fn returned(context: &PredictionContext<'_>, silence: &Silence) -> Sum {
-    context.undone(silence.duration).allow(silence.back)
+fn returned(context: &PredictionContext<'_>, heartbeat_outage: &HeartbeatOutage) -> Sum {
+    context.undone(heartbeat_outage.duration).allow(heartbeat_outage.back)
 }

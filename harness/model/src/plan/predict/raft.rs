@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::{
     allowance::{ACT, ETCD_START, HAND_OVER, HASHES, VOTES},
-    context::{FaultImpact, How, Missing, PredictionContext, lasting},
+    context::{Disruption, FaultImpact, NoPrediction, PredictionContext, within_fault},
     restart,
     sum::Sum,
 };
@@ -36,8 +36,8 @@ pub(super) fn election(config: &Configuration, impact: &FaultImpact<'_>) -> Sum 
             "raft counts time in heartbeat ticks, and the first tick may be partial",
             &beat.source,
         );
-    match impact.how {
-        How::Term => vote(sum, config).any_time().allow(&HAND_OVER),
+    match impact.disruption {
+        Disruption::Term => vote(sum, config).without_lower_bound().allow(&HAND_OVER),
         _ => vote(sum, config),
     }
 }
@@ -52,9 +52,12 @@ fn vote(sum: Sum, config: &Configuration) -> Sum {
 }
 
 /// The time until a target member works again.
-pub(super) fn member_back(context: &PredictionContext<'_>, impact: &FaultImpact<'_>) -> Result<Sum, Missing> {
+pub(super) fn member_back(
+    context: &PredictionContext<'_>,
+    impact: &FaultImpact<'_>,
+) -> Result<Sum, NoPrediction> {
     if impact.times > 1 {
-        return Err(Missing::Formula);
+        return Err(NoPrediction::Formula);
     }
     let back = restart::static_pod(context, impact, &HAND_OVER, &ETCD_START);
     let back = if impact.count > 1 { hashes(back, context.config) } else { back };
@@ -79,16 +82,16 @@ pub(super) fn loses_quorum(context: &PredictionContext<'_>, impact: &FaultImpact
 }
 
 /// The prediction for etcd.
-pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
-    let impact = context.only(Process::Etcd).ok_or(Missing::Formula)?;
+pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
+    let impact = context.only(Process::Etcd).ok_or(NoPrediction::Formula)?;
     let leads = *impact.on == Target::RaftLeader && impact.times == 1;
     match &context.milestone.when {
         When::NewLeader if leads && !context.counts_from_undo() => {
             let sum = election(context.config, &impact);
-            lasting(sum, impact.duration())
+            within_fault(sum, impact.duration())
         }
         When::NoLeader
-            if matches!(impact.how, How::Held(_) | How::Removed(_))
+            if matches!(impact.disruption, Disruption::Held(_) | Disruption::Removed(_))
                 && loses_quorum(context, &impact)
                 && !context.counts_from_undo() =>
         {
@@ -102,9 +105,9 @@ pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
             "etcd/put/@others" if leads && !context.counts_from_undo() => {
                 Ok(election(context.config, &impact))
             }
-            _ => Err(Missing::Formula),
+            _ => Err(NoPrediction::Formula),
         },
-        _ => Err(Missing::Formula),
+        _ => Err(NoPrediction::Formula),
     }
 }
 
@@ -133,5 +136,5 @@ pub(super) fn outage(sum: &Sum, context: &PredictionContext<'_>, impact: &FaultI
     } else {
         Duration::ZERO
     };
-    before + sum.so_far()
+    before + sum.upper_bound()
 }

@@ -2,7 +2,7 @@
 
 use super::{
     allowance::{ACT, Allowance, BACK_OFF, CONTAINER_START, KUBELET_START, MIRROR_POD, NOTICE, RESUME},
-    context::{FaultImpact, How, Missing, PredictionContext},
+    context::{Disruption, FaultImpact, NoPrediction, PredictionContext},
     sum::Sum,
 };
 use crate::{
@@ -40,39 +40,39 @@ pub(super) fn static_pod(
     ends: &Allowance,
     starts: &Allowance,
 ) -> Sum {
-    match impact.how {
-        How::Kill => container(Sum::new()).allow(starts),
-        How::Term => container(Sum::new().allow(ends)).allow(starts),
-        How::Stop(duration) => context.undone(duration).allow(&RESUME),
-        How::Held(duration) => container(context.undone(duration)).allow(starts),
-        How::Removed(duration) => manifest(context.undone(duration), context.config).allow(starts),
+    match impact.disruption {
+        Disruption::Kill => container(Sum::new()).allow(starts),
+        Disruption::Term => container(Sum::new().allow(ends)).allow(starts),
+        Disruption::Stop(duration) => context.undone(duration).allow(&RESUME),
+        Disruption::Held(duration) => container(context.undone(duration)).allow(starts),
+        Disruption::Removed(duration) => manifest(context.undone(duration), context.config).allow(starts),
     }
 }
 
 /// The prediction for the kubelet's unit and for a killed canary container.
-pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
+pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
     let (When::Stable(pattern) | When::Succeeds(pattern)) = &context.milestone.when else {
-        return Err(Missing::Formula);
+        return Err(NoPrediction::Formula);
     };
     match pattern.0.as_str() {
         "health/kubelet/@target" => kubelet(context),
         "workload/pod/@target" => killed_container(context),
-        _ => Err(Missing::Formula),
+        _ => Err(NoPrediction::Formula),
     }
 }
 
 const WAIT: &str = "systemd's pause before it restarts the unit";
 
-fn kubelet(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
-    let impact = context.only(Process::Kubelet).ok_or(Missing::Formula)?;
+fn kubelet(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
+    let impact = context.only(Process::Kubelet).ok_or(NoPrediction::Formula)?;
     let restart = context.config.setting(names::KUBELET_RESTART);
-    let sum = match impact.how {
+    let sum = match impact.disruption {
         // Counted from the last signal.
-        How::Kill | How::Term if context.counts_from_undo() => {
+        Disruption::Kill | Disruption::Term if context.counts_from_undo() => {
             Sum::new().both(&restart, WAIT).allow(&KUBELET_START)
         }
         // A long pause between two signals looks like recovery, so the lower bound is that of the first restart.
-        How::Kill | How::Term => {
+        Disruption::Kill | Disruption::Term => {
             let times = impact.times;
             let each =
                 |what: &str| if times > 1 { format!("{what}, {times} times") } else { what.to_owned() };
@@ -89,30 +89,30 @@ fn kubelet(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
                 ),
             }
         }
-        How::Stop(duration) => context.undone(duration).allow(&RESUME),
-        How::Held(duration) => context.undone(duration).allow(&KUBELET_START),
-        How::Removed(_) => return Err(Missing::Formula),
+        Disruption::Stop(duration) => context.undone(duration).allow(&RESUME),
+        Disruption::Held(duration) => context.undone(duration).allow(&KUBELET_START),
+        Disruption::Removed(_) => return Err(NoPrediction::Formula),
     };
     Ok(sum)
 }
 
-fn killed_container(context: &PredictionContext<'_>) -> Result<Sum, Missing> {
+fn killed_container(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
     let steps = &context.plan.steps;
     let mut faults = steps.iter().filter(|step| step.is_fault());
     let kills = |step: &Step| step.has(|effect| *effect == Effect::ContainerEnds);
     let first = faults.next().is_some_and(kills);
     // With another fault on the same node, the two could not be distinguished.
     let alone = steps.iter().filter(|step| kills(step)).count() == 1
-        && steps.iter().all(|step| kills(step) || !super::node::hits_workers(step));
+        && steps.iter().all(|step| kills(step) || !super::node::targets_workers(step));
     if context.counts_from_undo() || !alone {
-        return Err(Missing::Formula);
+        return Err(NoPrediction::Formula);
     }
     let sum = match context.waits_before(kills) {
         Some((waited, acts)) => Sum::new()
             .each(waited, "pause between the first fault and the kill", "`wait` of the steps")
             .high(ACT.value * acts.max(1), "commands on nodes before the kill", ACT.source),
         None if first => Sum::new(),
-        None => return Err(Missing::Formula),
+        None => return Err(NoPrediction::Formula),
     };
     Ok(container(sum).allow(&BACK_OFF))
 }

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use super::{
     Prediction,
-    allowance::{Allowance, busy_machine},
+    allowance::{Allowance, busy_host},
 };
-use crate::{cluster::configuration::Setting, figure, time::Span};
+use crate::{cluster::configuration::Setting, humanize, time::Span};
 
 /// The lower and upper bound so far.
 #[derive(Clone, Debug, Default)]
@@ -69,12 +69,12 @@ impl Sum {
     }
 
     /// The upper bound so far.
-    pub(super) fn so_far(&self) -> Duration {
+    pub(super) fn upper_bound(&self) -> Duration {
         self.high
     }
 
     /// Removes the lower bound.
-    pub(super) fn any_time(mut self) -> Sum {
+    pub(super) fn without_lower_bound(mut self) -> Sum {
         self.low = 0;
         self.lines.retain(|line| !line.starts_with("low "));
         self
@@ -87,7 +87,7 @@ impl Sum {
             "until a probe detects the change: the probe's period and timeout",
             detected_by,
         );
-        let delays = busy_machine(seen.high);
+        let delays = busy_host(seen.high);
         let mut seen = seen.allow(&delays);
         if seen.low < 0 {
             let short = Duration::from_micros(u64::try_from(-seen.low).unwrap_or(0));
@@ -104,7 +104,7 @@ fn micros(value: Duration) -> i128 {
 }
 
 fn line(bound: &str, value: Duration, what: &str, source: &str) -> String {
-    format!("{bound}{}: {what} ({source})", figure::duration(value))
+    format!("{bound}{}: {what} ({source})", humanize::duration(value))
 }
 
 #[cfg(test)]
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn a_busy_machine_adds_a_fifth_and_at_least_two_seconds() {
+    fn a_busy_host_adds_a_fifth_and_at_least_two_seconds() {
         let high =
             |seconds| Sum::new().high(Duration::from_secs(seconds), "a", "x").done(Duration::ZERO, "p").high;
         assert_eq!((high(1), high(50)), (Span::seconds(3), Span::seconds(60)));

@@ -7,8 +7,8 @@ use serde_yaml::{DuplicateKeyPolicy, Error};
 
 use super::{
     Problem, SuiteError,
-    node::{Node, Place, Shape},
-    scan::{ScanError, Weight, indent_quoted, scan},
+    node::{Location, Node, Shape},
+    scan::{ExpandedSize, ScanError, indent_quoted, scan},
     text, wording,
 };
 use crate::{faults::ManifestError, limits, remedy::Remedy, similar::similar};
@@ -41,10 +41,10 @@ pub fn parse_manifests(
     for (lines_before, written) in text::split(text) {
         let mut document =
             Document { file, lines_before, text: written.clone(), written, ..Document::default() };
-        let mut weight = Weight::default();
+        let mut weight = ExpandedSize::default();
         if document.scan(&mut weight).is_err() {
             document.text = indent_quoted(&document.written);
-            weight = Weight::default();
+            weight = ExpandedSize::default();
             document.scan(&mut weight).map_err(|problem| document.cause().unwrap_or(problem))?;
         }
         total += weight.bytes;
@@ -92,7 +92,7 @@ pub(crate) fn documents<'a>(file: &'a str, text: &str) -> Result<Vec<Document<'a
     }
     let mut all = Vec::new();
     let mut problems = Vec::new();
-    let mut weight = Weight::default();
+    let mut weight = ExpandedSize::default();
     for (lines_before, written) in texts {
         let mut document =
             Document { file, lines_before, text: written.clone(), written, ..Document::default() };
@@ -121,7 +121,7 @@ pub(crate) struct Document<'a> {
     written: String,
     text: String,
     /// Where [`NO_SETTINGS`] was inserted, in the order of the text.
-    inserted: Vec<Place>,
+    inserted: Vec<Location>,
     nodes: Vec<Node>,
     /// The first node of each path.
     by_path: BTreeMap<String, usize>,
@@ -129,13 +129,14 @@ pub(crate) struct Document<'a> {
 
 impl Document<'_> {
     /// Finds the fields of `text`.
-    fn scan(&mut self, weight: &mut Weight) -> Result<(), Problem> {
-        let placed =
-            |this: &Self, (at, error): (Place, ScanError)| this.placed(at, String::new(), error.to_string());
+    fn scan(&mut self, weight: &mut ExpandedSize) -> Result<(), Problem> {
+        let placed = |this: &Self, (at, error): (Location, ScanError)| {
+            this.placed(at, String::new(), error.to_string())
+        };
         let mut found = scan(&self.text, weight).map_err(|error| placed(self, error))?;
         if !found.requoted.is_empty() {
             self.text = replaced(&self.text, &found.requoted);
-            found = scan(&self.text, &mut Weight::default()).map_err(|error| placed(self, error))?;
+            found = scan(&self.text, &mut ExpandedSize::default()).map_err(|error| placed(self, error))?;
         }
         self.nodes = found.nodes;
         self.by_path = self.nodes.iter().enumerate().rev().map(|(n, node)| (node.path.clone(), n)).collect();
@@ -163,7 +164,7 @@ impl Document<'_> {
             bare.iter().map(|node| (node.bytes.end..node.bytes.end, NO_SETTINGS.into())).collect();
         self.inserted = bare.iter().map(|node| node.end).collect();
         self.text = replaced(&self.text, &edits);
-        self.scan(&mut Weight::default())
+        self.scan(&mut ExpandedSize::default())
     }
 
     fn node(&self, path: &str) -> Option<&Node> {
@@ -179,7 +180,7 @@ impl Document<'_> {
             return Ok(());
         }
         let article = |kind: &str| if kind.starts_with(['A', 'E', 'I', 'O', 'U']) { "an" } else { "a" };
-        let cure = match kind.as_str() {
+        let suggested_fix = match kind.as_str() {
             "Acceptance" => format!(": run it with `{}`", Remedy::Accept(self.file.into())),
             "Experiment" => format!(": run it with `{}`", Remedy::RunFile(self.file.into())),
             "Application" => ": pass it with --app, together with the experiments to run".to_owned(),
@@ -188,7 +189,7 @@ impl Document<'_> {
         };
         Err(self.problem(
             "kind",
-            format!("this is {} {kind}, not {} {expected}{cure}", article(kind), article(expected)),
+            format!("this is {} {kind}, not {} {expected}{suggested_fix}", article(kind), article(expected)),
         ))
     }
 
@@ -275,7 +276,7 @@ impl Document<'_> {
     }
 
     /// Creates a problem, and maps its location from the normalized text back to the file.
-    fn placed(&self, (line, mut column): Place, field: String, mut message: String) -> Problem {
+    fn placed(&self, (line, mut column): Location, field: String, mut message: String) -> Problem {
         for (_, inserted) in self.inserted.iter().filter(|(other, _)| *other == line) {
             column -= column.saturating_sub(*inserted).min(NO_SETTINGS.len());
         }
@@ -300,7 +301,7 @@ impl Document<'_> {
     }
 
     /// Converts an error of the YAML library at the location `at` into a problem.
-    fn explain(&self, error: &Error, at: Place) -> Problem {
+    fn explain(&self, error: &Error, at: Location) -> Problem {
         let is_inside =
             |node: &&Node| node.at == at || node.value_at == at || (node.at <= at && at < node.end);
         let inside = self.nodes.iter().rev().find(is_inside);
@@ -341,7 +342,7 @@ fn deserialize_as<T: DeserializeOwned>(text: &str, as_kubectl: bool) -> Result<T
     serde_yaml::from_str_with_options(text, options)
 }
 
-fn place(error: &Error) -> Place {
+fn place(error: &Error) -> Location {
     let number = |n: u64| usize::try_from(n).unwrap_or(0);
     error.location().map_or((0, 0), |location| (number(location.line()), number(location.column())))
 }

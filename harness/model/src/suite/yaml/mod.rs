@@ -2,8 +2,8 @@
 //!
 //! Every problem has its file, line, column and field, and says what is expected.
 
+mod collector;
 mod document;
-mod findings;
 mod foreign;
 mod line;
 mod node;
@@ -12,9 +12,9 @@ mod scan;
 mod text;
 mod wording;
 
+pub(crate) use collector::ProblemCollector;
 pub(crate) use document::{Document, documents, only_document};
 pub use document::{parse, parse_manifests};
-pub(crate) use findings::Findings;
 pub use foreign::{Untyped, parse_untyped, write};
 pub use line::{entry, flow, scalar, slug};
 pub use problem::{Problem, SuiteError};

@@ -3,18 +3,18 @@
 use std::ops::Range;
 
 /// Line and column, from 1.
-pub(super) type Place = (usize, usize);
+pub(super) type Location = (usize, usize);
 
 /// A value, with its key if it has one.
 pub(super) struct Node {
     pub path: String,
     /// The location of the key, or of the value for a list item.
-    pub at: Place,
+    pub at: Location,
     /// The location of the value. `bytes` is its byte range.
-    pub value_at: Place,
+    pub value_at: Location,
     pub bytes: Range<usize>,
     /// The location of the end of the entry.
-    pub end: Place,
+    pub end: Location,
     pub shape: Shape,
 }
 

@@ -5,11 +5,11 @@ use std::{collections::BTreeMap, ops::Range};
 use serde_yaml::granit_parser::{self, ErrorKind, Event, Options, Parser, ScalarStyle};
 
 use super::{
-    node::{Node, Place, Shape},
+    node::{Location, Node, Shape},
     text::straightened,
     wording,
 };
-use crate::{figure, limits};
+use crate::{humanize, limits};
 
 /// A field with a longer path uses its parent's path. This bounds memory use, because every node stores its
 /// path.
@@ -17,12 +17,12 @@ const LONGEST_PATH: usize = 300;
 
 /// The size of a document after expanding its aliases.
 #[derive(Clone, Copy, Default)]
-pub(super) struct Weight {
+pub(super) struct ExpandedSize {
     values: usize,
     pub bytes: u64,
 }
 
-impl Weight {
+impl ExpandedSize {
     /// Whether the size exceeds a limit.
     pub fn is_excessive(self) -> bool {
         excess(self, 0).is_some()
@@ -47,7 +47,7 @@ pub(super) enum ScanError {
     TooManyValues,
     #[error(
         "with its YAML aliases expanded, the file has more than the limit of {}: split it",
-        figure::bytes(limits::EXPANDED_BYTES)
+        humanize::bytes(limits::EXPANDED_BYTES)
     )]
     TooLarge,
 }
@@ -66,16 +66,16 @@ struct Open {
     node: usize,
     anchor: usize,
     /// The size of everything before this mapping or list.
-    before: Weight,
+    before: ExpandedSize,
     count: usize,
-    key: Option<(String, Place)>,
+    key: Option<(String, Location)>,
 }
 
 /// Scans a document and adds to `weight`, which all documents of a file share.
-pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, ScanError)> {
+pub(super) fn scan(text: &str, weight: &mut ExpandedSize) -> Result<Scan, (Location, ScanError)> {
     let mut found = Scan::default();
     let mut open = Vec::<Open>::new();
-    let mut anchors: BTreeMap<usize, Weight> = BTreeMap::new();
+    let mut anchors: BTreeMap<usize, ExpandedSize> = BTreeMap::new();
     let mut options = Options::default();
     options.set_emit_comments(false);
     for event in Parser::new_from_str_with_options(text, options) {
@@ -85,13 +85,13 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Scan
         let start = (span.start.line(), span.start.col() + 1);
         let end = (span.end.line(), span.end.col() + 1);
         let bytes = span.start.byte_offset().unwrap_or(0)..span.end.byte_offset().unwrap_or(0);
-        let one = Weight { values: 1, bytes: 0 };
+        let one = ExpandedSize { values: 1, bytes: 0 };
         let (shape, anchor, own) = match &event {
             Event::SequenceStart(_, anchor, _) => (Shape::List, *anchor, one),
             Event::MappingStart(_, anchor, _) => (Shape::Fields, *anchor, one),
             Event::Scalar(value, style, anchor, tag) => {
                 let plain = *style == ScalarStyle::Plain;
-                let own = Weight { bytes: value.len() as u64, ..one };
+                let own = ExpandedSize { bytes: value.len() as u64, ..one };
                 let source = text.get(bytes.clone()).filter(|_| plain);
                 let straight =
                     source.and_then(|source| straightened(source).or_else(|| quote_overflow(source)));
@@ -115,14 +115,14 @@ pub(super) fn scan(text: &str, weight: &mut Weight) -> Result<Scan, (Place, Scan
                     (found.nodes[node].end, found.nodes[node].bytes.end) = (end, bytes.end);
                     let values = weight.values - before.values;
                     let bytes = weight.bytes - before.bytes;
-                    anchors.insert(anchor, Weight { values, bytes });
+                    anchors.insert(anchor, ExpandedSize { values, bytes });
                 }
                 continue;
             }
             _ => continue,
         };
         let before = *weight;
-        *weight = Weight { values: before.values + own.values, bytes: before.bytes + own.bytes };
+        *weight = ExpandedSize { values: before.values + own.values, bytes: before.bytes + own.bytes };
         let opens = matches!(shape, Shape::List | Shape::Fields);
         if let Some(excess) = excess(*weight, open.len() + usize::from(opens)) {
             return Err((start, excess));
@@ -183,7 +183,7 @@ pub(super) fn indent_quoted(text: &str) -> String {
 }
 
 /// The limit that is exceeded, if any.
-fn excess(weight: Weight, depth: usize) -> Option<ScanError> {
+fn excess(weight: ExpandedSize, depth: usize) -> Option<ScanError> {
     if depth > limits::NESTING {
         Some(ScanError::TooDeep)
     } else if weight.values > limits::VALUES {

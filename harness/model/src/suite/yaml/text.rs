@@ -1,7 +1,7 @@
 //! Decodes a file and splits it into documents. Handles encodings, line endings and copy-and-paste artifacts.
 
 use super::{Problem, SuiteError};
-use crate::{figure, limits};
+use crate::{humanize, limits};
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
@@ -11,7 +11,7 @@ const BYTE_ORDER_MARK: char = '\u{feff}';
 /// Fails if the file exceeds [`limits::FILE_BYTES`] or has a different encoding.
 pub fn decode(file: &str, bytes: &[u8]) -> Result<String, SuiteError> {
     if bytes.len() as u64 > limits::FILE_BYTES {
-        let limit = figure::bytes(limits::FILE_BYTES);
+        let limit = humanize::bytes(limits::FILE_BYTES);
         let message = format!("the file is larger than the limit of {limit}: split it, or check the path");
         return Err(Problem::of_file(file, message).into());
     }
@@ -102,7 +102,7 @@ fn is_odd_space(c: char) -> bool {
 /// Describes a Unicode look-alike that word processors, web pages or input methods substitute for an ASCII
 /// character.
 pub(super) fn look_alike(c: char) -> Option<String> {
-    let (name, cure) = match c {
+    let (name, suggested_fix) = match c {
         '\u{a0}' | '\u{202f}' => ("a no-break space", "type a plain space"),
         '\u{200b}' | '\u{2060}' | BYTE_ORDER_MARK => ("an invisible character", "delete it"),
         _ if is_odd_space(c) => ("a special space", "type a plain space"),
@@ -111,7 +111,7 @@ pub(super) fn look_alike(c: char) -> Option<String> {
         '\u{ff01}'..='\u{ff5e}' => ("a full-width character", "type its ASCII equivalent"),
         _ => return None,
     };
-    Some(format!("{name} (U+{:04X}): {cure}", u32::from(c)))
+    Some(format!("{name} (U+{:04X}): {suggested_fix}", u32::from(c)))
 }
 
 /// The column of a look-alike where YAML needs a space, a dash or a colon: in the indentation, or after the first key.

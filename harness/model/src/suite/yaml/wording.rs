@@ -68,7 +68,7 @@ pub(super) fn syntax(error: &str) -> String {
         return too_deep();
     }
     match WORDS.iter().find(|(parts, ..)| parts.iter().any(|part| error.contains(part))) {
-        Some((_, what, cure)) => format!("{what}; {cure}"),
+        Some((_, what, suggested_fix)) => format!("{what}; {suggested_fix}"),
         None => {
             "this is not valid YAML; check the indentation, and quote text with special characters".into()
         }

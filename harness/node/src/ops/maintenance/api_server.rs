@@ -63,5 +63,5 @@ pub fn check(node: &Node) -> Result<String> {
     let options = ["--silent", "--show-error", "--fail", "--noproxy", "*", "--max-time", "5"];
     let server = ["--cacert", "/etc/kubernetes/pki/ca.crt", "https://localhost:6443/readyz"];
     node.run("curl", &[options.as_slice(), &server].concat())
-        .map(|answer| format!("/readyz returned {}", answer.trim()))
+        .map(|response| format!("/readyz returned {}", response.trim()))
 }

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use super::{
     layout::Layout,
-    work::{changed, insist},
+    work::{changed, retry},
 };
 use crate::{
     error::{Error, Result, with_path},
@@ -34,8 +34,9 @@ fn overwrite(node: &Node, old: &str, new: &str) -> Result<bool> {
 
 /// Whether the local member returns `value` for the key in a serializable read.
 fn has(node: &Node, value: &str) -> Result<bool> {
-    let answer = call(node, LOCAL, "kv/range", &json!({ "key": encode(node, KEY)?, "serializable": true }))?;
-    Ok(answer["kvs"][0]["value"] == encode(node, value)?)
+    let response =
+        call(node, LOCAL, "kv/range", &json!({ "key": encode(node, KEY)?, "serializable": true }))?;
+    Ok(response["kvs"][0]["value"] == encode(node, value)?)
 }
 
 /// Writes the key, and alters its value in the database file.
@@ -44,15 +45,15 @@ fn has(node: &Node, value: &str) -> Result<bool> {
 /// `defaultBatchInterval` in <https://github.com/etcd-io/etcd/blob/main/server/storage/backend/backend.go>.
 pub fn corrupt(node: &Node) -> Result<ActionReport> {
     call(node, LOCAL, "kv/put", &json!({ "key": encode(node, KEY)?, "value": encode(node, WRITTEN)? }))?;
-    insist(node, Duration::from_secs(10), || {
+    retry(node, Duration::from_secs(10), || {
         overwrite(node, WRITTEN, ALTERED)?;
         has(node, ALTERED)?.then(changed).ok_or(Error::NotCorrupted)
     })
 }
 
-pub fn mend(node: &Node) -> Result<ActionReport> {
+pub fn repair(node: &Node) -> Result<ActionReport> {
     let changed = overwrite(node, ALTERED, WRITTEN)?;
-    insist(node, Duration::from_secs(10), || {
+    retry(node, Duration::from_secs(10), || {
         node.pause(Duration::from_millis(200));
         if overwrite(node, ALTERED, WRITTEN)? { Err(Error::NotRepaired) } else { Ok(()) }
     })?;

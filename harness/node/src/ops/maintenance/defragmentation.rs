@@ -2,13 +2,13 @@
 
 use std::{fs, os::unix::fs::MetadataExt as _, time::Instant};
 
-use recoup_action::{action::ActionReport, figure};
+use recoup_action::{action::ActionReport, humanize};
 use serde_json::json;
 
 use super::{
     layout::Layout,
-    member::{Identity, ask},
-    work::{changed, finally},
+    member::{Identity, call_once},
+    work::{changed, final_report},
 };
 use crate::{
     error::{Error, Result, with_path},
@@ -25,7 +25,7 @@ pub fn hand_over(node: &Node) -> Result<ActionReport> {
         return Ok(ActionReport::default());
     }
     let target = json!({ "targetID": identity.other()?.id.to_string() });
-    ask(node, LOCAL, "maintenance/transfer-leadership", &target).map(|_| changed())
+    call_once(node, LOCAL, "maintenance/transfer-leadership", &target).map(|_| changed())
 }
 
 /// Defragments the member, and verifies that the database has a new inode.
@@ -38,13 +38,13 @@ pub fn defragment(node: &Node) -> Result<ActionReport> {
     let began = Instant::now();
     let (status, body) = send(node, &format!("{LOCAL}/v3/maintenance/defragment"), Some(&json!({})), LIMIT)?;
     let after = fs::metadata(&path).map_err(with_path(&path))?;
-    let took = figure::duration(began.elapsed());
+    let took = humanize::duration(began.elapsed());
     let seen = match status {
         200 if after.ino() != before.ino() => {
-            Ok(format!("etcd wrote a new database file of {} in {took}", figure::bytes(after.len())))
+            Ok(format!("etcd wrote a new database file of {} in {took}", humanize::bytes(after.len())))
         }
         200 => Err(Error::NotDefragmented),
         _ => Err(Error::EtcdStatus { status, body }),
     };
-    Ok(ActionReport { changed: true, ..finally(seen) })
+    Ok(ActionReport { changed: true, ..final_report(seen) })
 }

@@ -42,8 +42,8 @@ pub fn verify(node: &Node, keep_old: bool) -> Result<ActionReport> {
     let old = node.read_text(PUBLIC)?;
     write(&node.path(&file("header")), &token_header(node)?)?;
     write(&node.path(&file("public")), &old)?;
-    let kept = if keep_old { old } else { String::new() };
-    replace(node, PUBLIC, &(kept + &new_public_key(node)?)).map(|()| changed())
+    let retained = if keep_old { old } else { String::new() };
+    replace(node, PUBLIC, &(retained + &new_public_key(node)?)).map(|()| changed())
 }
 
 pub fn sign(node: &Node) -> Result<ActionReport> {

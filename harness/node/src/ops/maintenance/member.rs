@@ -22,7 +22,7 @@ pub fn rename(node: &Node, from: &str, to: &str) -> Result<()> {
 
 /// An entry of the member list.
 #[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct Listed {
+pub struct Member {
     pub id: u64,
     pub name: String,
     pub peer_url: String,
@@ -31,25 +31,25 @@ pub struct Listed {
 }
 
 /// Calls a gateway method on a member, without retries.
-pub fn ask(node: &Node, member: &str, method: &str, body: &Value) -> Result<Value> {
+pub fn call_once(node: &Node, member: &str, method: &str, body: &Value) -> Result<Value> {
     match send(node, &format!("{member}/v3/{method}"), Some(body), TIMEOUT)? {
-        (200, answer) => serde_json::from_str(&answer).map_err(|source| Error::Json { source }),
+        (200, response) => serde_json::from_str(&response).map_err(|source| Error::Json { source }),
         (status, body) => Err(call_failed(member, method, Error::EtcdStatus { status, body })),
     }
 }
 
 /// Returns the member list that `member` reports, sorted by name.
-pub fn list(node: &Node, member: &str) -> Result<Vec<Listed>> {
-    let answer = ask(node, member, "cluster/member/list", &json!({}))?;
+pub fn list(node: &Node, member: &str) -> Result<Vec<Member>> {
+    let response = call_once(node, member, "cluster/member/list", &json!({}))?;
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let listed = answer["members"].as_array().into_iter().flatten().map(|one| Listed {
+    let listed = response["members"].as_array().into_iter().flatten().map(|one| Member {
         id: parse_number(&one["ID"]).unwrap_or_default(),
         name: text(&one["name"]),
         peer_url: text(&one["peerURLs"][0]),
         client_url: text(&one["clientURLs"][0]),
         is_learner: one["isLearner"] == true,
     });
-    let mut listed: Vec<Listed> = listed.collect();
+    let mut listed: Vec<Member> = listed.collect();
     listed.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(listed)
 }
@@ -61,13 +61,13 @@ pub struct Identity {
     pub revision: u64,
     /// The leader's id; 0 if there is none.
     pub leader: u64,
-    pub own: Listed,
-    pub members: Vec<Listed>,
+    pub own: Member,
+    pub members: Vec<Member>,
 }
 
 impl Identity {
     pub fn read(node: &Node) -> Result<Identity> {
-        let status = ask(node, LOCAL, "maintenance/status", &json!({}))?;
+        let status = call_once(node, LOCAL, "maintenance/status", &json!({}))?;
         let number = |value: &Value| parse_number(value).unwrap_or_default();
         let header = &status["header"];
         let members = list(node, LOCAL)?;
@@ -99,7 +99,7 @@ impl Identity {
     }
 
     /// Returns another voting member.
-    pub fn other(&self) -> Result<&Listed> {
+    pub fn other(&self) -> Result<&Member> {
         let mut others = self.members.iter().filter(|one| one.id != self.own.id && !one.is_learner);
         others.next().ok_or(Error::NoOtherMember)
     }

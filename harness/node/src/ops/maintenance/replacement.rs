@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 
 use super::{
     layout::Layout,
-    member::{Identity, Listed, ask, list, rename},
-    work::{changed, finally, insist, remove_tree},
+    member::{Identity, Member, call_once, list, rename},
+    work::{changed, final_report, remove_tree, retry},
 };
 use crate::{
     error::{Error, Result, with_path},
@@ -30,11 +30,13 @@ const PROMOTE_LIMIT: Duration = Duration::from_secs(80);
 pub fn lose_data(node: &Node) -> Result<ActionReport> {
     let layout = Layout::read(node)?;
     let identity = Identity::note(node)?;
-    static_pod::refuse_copies(node, Process::Etcd)?;
+    static_pod::reject_duplicate_manifests(node, Process::Etcd)?;
     let stopped = static_pod::hold_manifest(node, Process::Etcd, true)?;
     rename(node, &layout.data, &layout.former)?;
-    let seen =
-        finally(Ok(format!("member {:x} was stopped, and {} was removed", identity.own.id, layout.data)));
+    let seen = final_report(Ok(format!(
+        "member {:x} was stopped, and {} was removed",
+        identity.own.id, layout.data
+    )));
     Ok(ActionReport { condition: seen.condition, ..stopped })
 }
 
@@ -45,15 +47,15 @@ pub fn lose_data(node: &Node) -> Result<ActionReport> {
 fn change(
     node: &Node,
     limit: Duration,
-    request: impl Fn(&Identity, Option<&Listed>) -> Option<(&'static str, Value)>,
+    request: impl Fn(&Identity, Option<&Member>) -> Option<(&'static str, Value)>,
 ) -> Result<()> {
     let before = Identity::noted(node)?;
     let other = &before.other()?.client_url;
-    insist(node, limit, || {
+    retry(node, limit, || {
         let members = list(node, other)?;
         let here = members.iter().find(|one| one.peer_url == before.own.peer_url);
         let Some((method, body)) = request(&before, here) else { return Ok(()) };
-        ask(node, other, &format!("cluster/member/{method}"), &body).map(drop)
+        call_once(node, other, &format!("cluster/member/{method}"), &body).map(drop)
     })
 }
 

@@ -131,64 +131,64 @@ pub fn check(node: &Node) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     const ETCD: &str = "/etc/kubernetes/manifests/etcd.yaml";
     const DATA: &str = "/data/member/db";
 
-    fn stopped_with_restored_data() -> Lab {
-        let lab = Lab::new();
-        lab.write(ETCD, "  - command:\n    - etcd\n    - --data-dir=/data\n");
-        lab.write("/etc/kubernetes/manifests/kube-apiserver.yaml", "api");
-        lab.write(DATA, "present");
-        super::super::work::doubt(&lab.node, "a restore").unwrap();
-        lab.write("/data/recoup/restored/member/db", "restored");
-        static_pod::hold_manifest(&lab.node, Process::Etcd, true).unwrap();
-        lab
+    fn stopped_with_restored_data() -> FakeNode {
+        let fake = FakeNode::new();
+        fake.write(ETCD, "  - command:\n    - etcd\n    - --data-dir=/data\n");
+        fake.write("/etc/kubernetes/manifests/kube-apiserver.yaml", "api");
+        fake.write(DATA, "present");
+        super::super::work::mark_dirty(&fake.node, "a restore").unwrap();
+        fake.write("/data/recoup/restored/member/db", "restored");
+        static_pod::hold_manifest(&fake.node, Process::Etcd, true).unwrap();
+        fake
     }
 
     #[test]
     fn a_restore_is_rolled_back_before_and_after_the_swap() {
         for swapped in [false, true] {
-            let lab = stopped_with_restored_data();
+            let fake = stopped_with_restored_data();
             if swapped {
-                swap(&lab.node).unwrap();
-                assert_eq!(lab.node.text(DATA).unwrap(), "restored");
+                swap(&fake.node).unwrap();
+                assert_eq!(fake.node.text(DATA).unwrap(), "restored");
             }
-            assert!(roll_back(&lab.node).unwrap().changed);
-            assert_eq!(lab.node.text(DATA).unwrap(), "present");
-            assert!(lab.node.path(ETCD).exists());
-            assert!(!roll_back(&lab.node).unwrap().changed);
+            assert!(roll_back(&fake.node).unwrap().changed);
+            assert_eq!(fake.node.text(DATA).unwrap(), "present");
+            assert!(fake.node.path(ETCD).exists());
+            assert!(!roll_back(&fake.node).unwrap().changed);
         }
     }
 
     #[test]
     fn a_trusted_cluster_has_nothing_that_a_later_undo_could_put_back() {
-        let lab = stopped_with_restored_data();
-        swap(&lab.node).unwrap();
-        assert!(super::super::work::trust(&lab.node).unwrap().changed);
-        roll_back(&lab.node).unwrap();
-        assert_eq!(lab.node.text(DATA).unwrap(), "restored");
-        assert!(!lab.node.path(recoup_node::DOUBT).exists());
+        let fake = stopped_with_restored_data();
+        swap(&fake.node).unwrap();
+        assert!(super::super::work::mark_clean(&fake.node).unwrap().changed);
+        roll_back(&fake.node).unwrap();
+        assert_eq!(fake.node.text(DATA).unwrap(), "restored");
+        assert!(!fake.node.path(recoup_node::DIRTY_MARKER).exists());
     }
 
     #[test]
     fn a_second_restore_neither_meets_nor_brings_back_the_data_from_before_the_first() {
-        let lab = stopped_with_restored_data();
-        swap(&lab.node).unwrap();
-        super::super::work::doubt(&lab.node, "a second restore").unwrap();
-        lab.write("/data/recoup/restored/member/db", "restored again");
-        swap(&lab.node).unwrap();
-        roll_back(&lab.node).unwrap();
-        assert_eq!(lab.node.text(DATA).unwrap(), "restored");
+        let fake = stopped_with_restored_data();
+        swap(&fake.node).unwrap();
+        super::super::work::mark_dirty(&fake.node, "a second restore").unwrap();
+        fake.write("/data/recoup/restored/member/db", "restored again");
+        swap(&fake.node).unwrap();
+        roll_back(&fake.node).unwrap();
+        assert_eq!(fake.node.text(DATA).unwrap(), "restored");
     }
 
     #[test]
     fn etcdctl_restores_only_where_there_is_no_etcdutl() {
-        let lab = Lab::new();
+        let fake = FakeNode::new();
         for program in ["/usr/local/bin/etcdctl", "/usr/local/bin/etcdutl"] {
-            lab.write(&format!("/image{program}"), "");
-            assert_eq!(find_program(&lab.node, "/image", &RESTORERS).unwrap(), program);
+            fake.write(&format!("/image{program}"), "");
+            assert_eq!(find_program(&fake.node, "/image", &RESTORERS).unwrap(), program);
         }
     }
 }

@@ -6,7 +6,7 @@ use std::{os::unix::process::CommandExt as _, process::Stdio};
 use recoup_action::action::{ActionReport, Process, Signal, Unit};
 use recoup_node::RELEASE;
 
-use super::work::{changed, file, finally, so_far};
+use super::work::{changed, file, final_report, interim_report};
 use crate::{
     error::{Error, Result, with_operation},
     node::{Node, remove_file},
@@ -75,9 +75,9 @@ pub fn check_kubeadm(node: &Node) -> ActionReport {
     let log = node.text(&file("kubeadm.log")).unwrap_or_default();
     let last = log.lines().rfind(|line| line.starts_with("error")).or(log.lines().last()).unwrap_or_default();
     match node.text(&file("kubeadm.status")).unwrap_or_default().trim() {
-        "" => so_far(Err(Error::KubeadmRunning { last_line: last.to_owned() })),
-        "0" => finally(Ok("exit status 0".to_owned())),
-        status => finally(Err(Error::KubeadmFailed {
+        "" => interim_report(Err(Error::KubeadmRunning { last_line: last.to_owned() })),
+        "0" => final_report(Ok("exit status 0".to_owned())),
+        status => final_report(Err(Error::KubeadmFailed {
             status: status.to_owned(),
             last_line: last.to_owned(),
             log: file("kubeadm.log"),
@@ -101,8 +101,8 @@ pub fn install_kubelet(node: &Node) -> Result<ActionReport> {
 fn running_version(node: &Node, process: Process) -> Result<String> {
     let found = node.find_component(process);
     let pid = found.first().ok_or(Error::NotRunning { process })?.id.pid;
-    let answer = node.run(&format!("/proc/{pid}/exe"), &["--version"])?;
-    Ok(answer.split_whitespace().last().unwrap_or_default().to_owned())
+    let response = node.run(&format!("/proc/{pid}/exe"), &["--version"])?;
+    Ok(response.split_whitespace().last().unwrap_or_default().to_owned())
 }
 
 pub fn check_versions(node: &Node, kubelet: bool) -> Result<String> {
@@ -122,15 +122,15 @@ pub fn check_versions(node: &Node, kubelet: bool) -> Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::tests::Lab;
+    use crate::node::tests::FakeNode;
 
     #[test]
     fn only_a_later_patch_or_the_next_minor_version_is_a_target() {
-        let lab = Lab::new();
-        lab.write(VERSION, "v1.33.4\n");
+        let fake = FakeNode::new();
+        fake.write(VERSION, "v1.33.4\n");
         let check = |to: &str| {
-            lab.write(&format!("{RELEASE}/version"), to);
-            check_release(&lab.node)
+            fake.write(&format!("{RELEASE}/version"), to);
+            check_release(&fake.node)
         };
         assert_eq!(check("v1.34.0-rc.1").unwrap(), "from v1.33.4 to v1.34.0-rc.1");
         assert!(check("v1.33.10").is_ok());
@@ -141,11 +141,11 @@ mod tests {
 
     #[test]
     fn the_wait_for_kubeadm_ends_with_its_error() {
-        let lab = Lab::new();
-        lab.write(&file("kubeadm.log"), "[upgrade] checks\nerror: no etcd\nTo see the stack trace\n");
-        assert!(!check_kubeadm(&lab.node).condition.unwrap().is_final);
-        lab.write(&file("kubeadm.status"), "1\n");
-        let found = check_kubeadm(&lab.node).condition.unwrap();
+        let fake = FakeNode::new();
+        fake.write(&file("kubeadm.log"), "[upgrade] checks\nerror: no etcd\nTo see the stack trace\n");
+        assert!(!check_kubeadm(&fake.node).condition.unwrap().is_final);
+        fake.write(&file("kubeadm.status"), "1\n");
+        let found = check_kubeadm(&fake.node).condition.unwrap();
         assert!(found.is_final && !found.holds && found.seen.starts_with("exit status 1: error: no etcd"));
     }
 }

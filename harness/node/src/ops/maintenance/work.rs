@@ -3,7 +3,7 @@
 use std::{fs, io, os::unix::fs::DirBuilderExt as _, path::Path, time::Duration};
 
 use recoup_action::{action::ActionReport, maintenance::Condition};
-use recoup_node::{DOUBT, WORK};
+use recoup_node::{DIRTY_MARKER, WORK};
 
 use super::layout::Layout;
 use crate::{
@@ -18,8 +18,8 @@ pub fn file(name: &str) -> String {
 
 /// Marks the cluster as dirty, and creates the working directory. Only root may read the directory, because
 /// an etcd snapshot contains every Secret.
-pub fn doubt(node: &Node, why: &str) -> Result<ActionReport> {
-    write(&node.path(DOUBT), why)?;
+pub fn mark_dirty(node: &Node, why: &str) -> Result<ActionReport> {
+    write(&node.path(DIRTY_MARKER), why)?;
     // An undo of this procedure must not restore the backup of an earlier procedure.
     remove_scratch(node)?;
     let folder = node.path(WORK);
@@ -28,10 +28,10 @@ pub fn doubt(node: &Node, why: &str) -> Result<ActionReport> {
 }
 
 /// Marks the cluster as clean. Removes the procedure's files first, so that no later undo finds them.
-pub fn trust(node: &Node) -> Result<ActionReport> {
+pub fn mark_clean(node: &Node) -> Result<ActionReport> {
     remove_scratch(node)?;
     remove_tree(&node.path(WORK))?;
-    Ok(ActionReport { changed: remove_file(&node.path(DOUBT))?, ..ActionReport::default() })
+    Ok(ActionReport { changed: remove_file(&node.path(DIRTY_MARKER))?, ..ActionReport::default() })
 }
 
 fn remove_scratch(node: &Node) -> Result<()> {
@@ -50,12 +50,12 @@ pub fn changed() -> ActionReport {
 }
 
 /// Reports a condition that may still change. The condition holds if `seen` is `Ok`.
-pub fn so_far(seen: Result<String>) -> ActionReport {
+pub fn interim_report(seen: Result<String>) -> ActionReport {
     report(seen, false)
 }
 
 /// Reports a condition that will not change, so that the caller stops polling.
-pub fn finally(seen: Result<String>) -> ActionReport {
+pub fn final_report(seen: Result<String>) -> ActionReport {
     report(seen, true)
 }
 
@@ -66,7 +66,7 @@ fn report(seen: Result<String>, is_final: bool) -> ActionReport {
 }
 
 /// Retries `once` every 500 ms until it succeeds. Returns the last error when `limit` has elapsed.
-pub fn insist<T>(node: &Node, limit: Duration, once: impl Fn() -> Result<T>) -> Result<T> {
+pub fn retry<T>(node: &Node, limit: Duration, once: impl Fn() -> Result<T>) -> Result<T> {
     let began = std::time::Instant::now();
     loop {
         match once() {

@@ -9,39 +9,39 @@ use std::{
     time::{Duration, Instant},
 };
 
-use recoup_node::Fetched;
+use recoup_node::FetchResult;
 
-use super::fetch::{Connection, measure, read_answer, send, while_doing};
+use super::fetch::{Connection, measure, read_response, send, while_doing};
 
 /// The idle timeout. A connection that has been idle for this long belongs to an earlier experiment.
-const KEPT: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait for a TCP reset if the server closes the connection while a request is in flight.
 const RESET: Duration = Duration::from_millis(50);
 
 /// The key of a pooled connection: protocol, address and host.
-pub type Purpose = (&'static str, SocketAddr, String);
+pub type PoolKey = (&'static str, SocketAddr, String);
 
 /// The keep-alive connections, each with the time of its last use.
-type Connections = BTreeMap<Purpose, (Instant, TcpStream)>;
+type Connections = BTreeMap<PoolKey, (Instant, TcpStream)>;
 
 fn connections() -> MutexGuard<'static, Connections> {
     static CONNECTIONS: Mutex<Connections> = Mutex::new(BTreeMap::new());
     CONNECTIONS.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-pub fn keep(purpose: Purpose, stream: TcpStream) {
+pub fn keep(purpose: PoolKey, stream: TcpStream) {
     connections().insert(purpose, (Instant::now(), stream));
 }
 
 /// Removes a connection from the pool for exclusive use. Return it with [`keep`].
-pub fn take(purpose: &Purpose) -> Option<TcpStream> {
+pub fn take(purpose: &PoolKey) -> Option<TcpStream> {
     let (used, stream) = connections().remove(purpose)?;
-    (used.elapsed() < KEPT).then_some(stream)
+    (used.elapsed() < IDLE_TIMEOUT).then_some(stream)
 }
 
 /// Requests `path` on the keep-alive connection to `address` and `host`. Opens a new connection if there is
 /// none, or if the server closed it between requests.
-pub fn fetch(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> Fetched {
+pub fn fetch(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> FetchResult {
     measure(timeout, |deadline| {
         let request = format!("GET {path} HTTP/1.1\r\nHost: {host}\r\n\r\n");
         let purpose = ("http", address, host.to_owned());
@@ -49,11 +49,11 @@ pub fn fetch(address: SocketAddr, host: &str, path: &str, timeout: Duration) -> 
             Some(reader) => reader,
             None => send(address, &request, deadline)?,
         };
-        let (answer, closes) = read_answer(&mut reader).map_err(while_doing("receive"))?;
+        let (response, closes) = read_response(&mut reader).map_err(while_doing("receive"))?;
         if !closes {
             keep(purpose, reader.into_inner().stream);
         }
-        Ok(answer)
+        Ok(response)
     })
 }
 
@@ -88,21 +88,21 @@ mod tests {
     use super::*;
     use crate::workload::{http::read_head, server::serve};
 
-    fn fetch_often(address: SocketAddr) -> Vec<Fetched> {
+    fn fetch_often(address: SocketAddr) -> Vec<FetchResult> {
         (0..4).map(|_| fetch(address, "host", "/", Duration::from_secs(5))).collect()
     }
 
     /// Returns the error classes of four requests. The server responds to the first request on each
     /// connection with `header`, calls `then`, and closes the connection.
-    fn answered_once(header: &str, then: fn(&mut BufReader<&TcpStream>)) -> Vec<String> {
+    fn responded_once(header: &str, then: fn(&mut BufReader<&TcpStream>)) -> Vec<String> {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let address = listener.local_addr().unwrap();
-        let answer = format!("HTTP/1.1 200 OK\r\n{header}Content-Length: 2\r\n\r\nhi");
+        let response = format!("HTTP/1.1 200 OK\r\n{header}Content-Length: 2\r\n\r\nhi");
         thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let mut reader = BufReader::new(&stream);
                 read_head(&mut reader).unwrap();
-                (&stream).write_all(answer.as_bytes()).unwrap();
+                (&stream).write_all(response.as_bytes()).unwrap();
                 then(&mut reader);
             }
         });
@@ -120,15 +120,15 @@ mod tests {
 
     #[test]
     fn a_connection_that_is_closed_between_two_requests_loses_none() {
-        assert_eq!(answered_once("", |_| ()), [""; 4]);
-        let on_its_way = answered_once("", |reader| drop(reader.get_ref().peek(&mut [0])));
+        assert_eq!(responded_once("", |_| ()), [""; 4]);
+        let on_its_way = responded_once("", |reader| drop(reader.get_ref().peek(&mut [0])));
         assert_eq!(on_its_way, [""; 4], "the server does not read the next request");
-        let announced = answered_once("Connection: close\r\n", |reader| drop(read_head(reader)));
+        let announced = responded_once("Connection: close\r\n", |reader| drop(read_head(reader)));
         assert_eq!(announced, [""; 4], "the client closes the connection");
     }
 
     #[test]
-    fn a_request_that_the_server_has_read_and_not_answered_is_lost() {
-        assert_eq!(answered_once("", |reader| drop(read_head(reader))), ["", "reset", "", "reset"]);
+    fn a_request_that_the_server_has_read_without_responding_is_lost() {
+        assert_eq!(responded_once("", |reader| drop(read_head(reader))), ["", "reset", "", "reset"]);
     }
 }

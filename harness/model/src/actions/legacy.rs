@@ -8,7 +8,7 @@ impl ApiAction {
     pub fn in_place_of(undo: &NodeAction) -> Option<Vec<ApiAction>> {
         match undo {
             NodeAction::LoadClear => Some(vec![ApiAction::RemoveLoad]),
-            NodeAction::ProxyModeRestore { .. } => Some(ProxyModeChange::former_undo()),
+            NodeAction::ProxyModeRestore { .. } => Some(ProxyModeChange::legacy_undo()),
             _ => None,
         }
     }

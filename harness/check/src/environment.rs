@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use recoup_judge::{Harm, LiveJudge, analysis::exercise::Exercises};
+use recoup_judge::{LiveJudge, Symptom, analysis::exercise::Exercises};
 use recoup_model::{
     actions::{ApiAction, ApiReport},
     cluster::topology::Fingerprint,
@@ -16,10 +16,10 @@ use recoup_model::{
 
 /// An experiment that has run, or was skipped.
 #[derive(Clone, Debug)]
-pub struct Ran {
+pub struct ExperimentRun {
     pub(crate) result: ExperimentResult,
     pub(crate) records: Vec<Record>,
-    pub(crate) harms: Vec<Harm>,
+    pub(crate) symptoms: Vec<Symptom>,
     /// False if the experiment was skipped before it started.
     pub(crate) has_started: bool,
 }
@@ -31,30 +31,30 @@ fn started_plan(record: &Record) -> Option<&ResolvedPlan> {
     }
 }
 
-impl Ran {
+impl ExperimentRun {
     /// Extracts the symptoms of an experiment from its result and records. `records` may omit the probe
     /// samples.
-    pub fn new(result: ExperimentResult, records: Vec<Record>, cluster: &Fingerprint) -> Ran {
+    pub fn new(result: ExperimentResult, records: Vec<Record>, cluster: &Fingerprint) -> ExperimentRun {
         let plan = records.iter().find_map(started_plan);
-        let mut harms = Vec::new();
+        let mut symptoms = Vec::new();
         if let Some(plan) = plan {
             let mut judge = LiveJudge::new(plan, cluster);
             records.iter().for_each(|record| judge.push(record));
-            harms = judge.harms(&result);
+            symptoms = judge.symptoms(&result);
         }
-        Ran { result, records, harms, has_started: true }
+        ExperimentRun { result, records, symptoms, has_started: true }
     }
 
     /// An experiment that was skipped because the cluster does not meet its requirements.
-    pub fn skipped(why: String) -> Ran {
+    pub fn skipped(why: String) -> ExperimentRun {
         let result =
             ExperimentResult { verdict: Verdict::Skipped, reasons: vec![why], ..ExperimentResult::default() };
-        Ran { result, records: Vec::new(), harms: Vec::new(), has_started: false }
+        ExperimentRun { result, records: Vec::new(), symptoms: Vec::new(), has_started: false }
     }
 
     /// An experiment that began, and was then skipped. For example, the relay of its connections did not start.
-    pub fn abandoned(why: String) -> Ran {
-        Ran { has_started: true, ..Ran::skipped(why) }
+    pub fn abandoned(why: String) -> ExperimentRun {
+        ExperimentRun { has_started: true, ..ExperimentRun::skipped(why) }
     }
 
     /// The object listings that the experiment's exercises recorded.
@@ -75,7 +75,7 @@ impl Ran {
     }
 
     /// Returns why the experiment did not pass, or `None` if it passed.
-    pub fn obstacle(&self) -> Option<String> {
+    pub fn failure_reason(&self) -> Option<String> {
         (self.result.verdict != Verdict::Pass).then(|| self.reason())
     }
 
@@ -112,12 +112,12 @@ pub struct Progress<'a> {
 }
 
 /// A test environment: runs experiments on one cluster with the application installed, and saves files.
-pub trait Lab {
+pub trait TestEnvironment {
     /// An error that aborts the check, such as Ctrl-C.
     type Error;
 
     /// Runs an experiment, whose streams and assertions are all the application's.
-    fn run(&mut self, plan: Plan) -> impl Future<Output = Result<Ran, Self::Error>>;
+    fn run(&mut self, plan: Plan) -> impl Future<Output = Result<ExperimentRun, Self::Error>>;
 
     /// Sends a read request to the cluster of the last experiment. Returns `None` if the request fails.
     fn read(&mut self, request: ApiAction) -> impl Future<Output = Option<ApiReport>>;
@@ -134,7 +134,7 @@ pub trait Lab {
     /// Sleeps briefly, so that the other jobs can make progress.
     fn pause(&self) -> impl Future<Output = ()>;
 
-    /// The application's setup steps, with paths that are valid in the files that [`Lab::keep`] writes.
+    /// The application's setup steps, with paths that are valid in the files that [`TestEnvironment::keep`] writes.
     fn setup(&self) -> Vec<SetupStep>;
 
     /// Writes a file whose name begins with `stem`, and returns its path.

@@ -9,13 +9,13 @@ use recoup_model::{
 
 use super::{
     findings::Findings,
-    schedule::{Schedule, Suspicion, Task},
+    schedule::{PendingConfirmation, Schedule, Task},
     selection::VARIATIONS,
 };
 use crate::{
-    Knowledge, Progress,
+    AppModel, Progress,
     catalogue::RequiredSet,
-    learn::{ContentField, Reach, Variation},
+    learn::{ContentField, Variation, WriteCoverage},
     trial::Trial,
 };
 
@@ -48,7 +48,7 @@ impl Conclusion {
             group: trial.kind.title().to_owned(),
             fault: trial.fault.clone(),
             request: trial.request().unwrap_or_default(),
-            set: if trial.refusal.is_some() { TrialSet::Inapplicable } else { trial.set },
+            set: if trial.skip_reason.is_some() { TrialSet::Inapplicable } else { trial.set },
             outcome: self.outcome,
             detail: self.detail,
         }
@@ -57,13 +57,13 @@ impl Conclusion {
 
 /// The state of the search.
 #[derive(Debug)]
-pub(super) struct Board {
+pub(super) struct SearchState {
     /// The application model for the main exercise.
-    pub known: Knowledge,
+    pub known: AppModel,
     /// The application model for each learned variation, by name.
-    pub varied: BTreeMap<String, Knowledge>,
+    pub varied: BTreeMap<String, AppModel>,
     /// A message for each variation that was unusable.
-    pub unfit: Vec<String>,
+    pub unusable: Vec<String>,
     /// The names of the variations that have failed without a fault.
     pub unreliable: Vec<String>,
     /// The values of `--only`.
@@ -76,10 +76,10 @@ pub(super) struct Board {
     /// The trials that ran without producing a result.
     pub open: Vec<Trial>,
     /// The unconfirmed findings whose confirmation runs had no result, by trial name.
-    pub undecided: BTreeMap<String, Suspicion>,
+    pub undecided: BTreeMap<String, PendingConfirmation>,
     pub required: RequiredSet,
     /// The writes of the main exercise and of the required variations.
-    pub reached: Reach,
+    pub reached: WriteCoverage,
     /// The variations whose expectations a control run has verified. `None` is the main exercise.
     pub controlled: Vec<Option<String>>,
     /// The time limit of the check.
@@ -88,13 +88,13 @@ pub(super) struct Board {
     numbers: BTreeMap<String, u32>,
 }
 
-impl Board {
-    pub fn new(known: Knowledge, time: Duration) -> Board {
-        Board {
+impl SearchState {
+    pub fn new(known: AppModel, time: Duration) -> SearchState {
+        SearchState {
             findings: Findings::new(&known),
             known,
             varied: BTreeMap::new(),
-            unfit: Vec::new(),
+            unusable: Vec::new(),
             unreliable: Vec::new(),
             only: Vec::new(),
             used_words: BTreeMap::new(),
@@ -103,7 +103,7 @@ impl Board {
             open: Vec::new(),
             undecided: BTreeMap::new(),
             required: RequiredSet::default(),
-            reached: Reach::default(),
+            reached: WriteCoverage::default(),
             controlled: Vec::new(),
             time,
             numbers: BTreeMap::new(),
@@ -111,7 +111,7 @@ impl Board {
     }
 
     /// The application model for the exercise that `trial` uses.
-    pub fn known_for(&self, trial: &Trial) -> &Knowledge {
+    pub fn known_for(&self, trial: &Trial) -> &AppModel {
         trial.variation.as_ref().and_then(|name| self.varied.get(name)).unwrap_or(&self.known)
     }
 
@@ -121,13 +121,13 @@ impl Board {
     }
 
     /// If `trial` must be skipped, returns the reason and the set in which the result lists it.
-    pub fn refusal(&self, trial: &Trial) -> Option<(&'static str, TrialSet)> {
+    pub fn skip_reason(&self, trial: &Trial) -> Option<(&'static str, TrialSet)> {
         if self.findings.has_lost_watch_in_part_of(trial) {
             Some(("a simpler fault already made the application stop watching", TrialSet::Inapplicable))
         } else if self.is_unreliable(trial) {
             Some((UNRELIABLE, trial.set))
         } else {
-            Some((trial.refusal?, trial.set))
+            Some((trial.skip_reason?, trial.set))
         }
     }
 
@@ -186,8 +186,8 @@ impl Board {
     }
 
     /// Merges a job's advice and its reasons for an inconclusive verdict into the shared model.
-    pub fn add_remarks(&mut self, of_job: &Knowledge) {
-        of_job.doubts.iter().for_each(|reason| self.known.doubt(reason.clone()));
+    pub fn add_remarks(&mut self, of_job: &AppModel) {
+        of_job.inconclusive_reasons.iter().for_each(|reason| self.known.mark_inconclusive(reason.clone()));
         for advice in &of_job.advice {
             if !self.known.advice.contains(advice) {
                 self.known.advice.push(advice.clone());
@@ -211,7 +211,7 @@ impl Board {
     }
 
     /// Replaces the shared model with a job's copy, which a control run has corrected.
-    pub fn correct(&mut self, of_job: &Knowledge) {
+    pub fn correct(&mut self, of_job: &AppModel) {
         if let Some(variation) = &of_job.variation {
             self.varied.insert(variation.name.clone(), of_job.clone());
             return;

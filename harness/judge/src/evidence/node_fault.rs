@@ -18,11 +18,11 @@ pub(crate) struct Evidence {
 
 /// How long requests may still succeed after an injection. A request may be in flight, and on a busy host the
 /// next request may succeed too.
-pub(crate) const SETTLES: Duration = Duration::from_secs(2);
+pub(crate) const IN_FLIGHT_GRACE: Duration = Duration::from_secs(2);
 
 /// A fault on one of its target nodes.
 #[derive(Clone, Copy)]
-pub(crate) struct Hit<'t> {
+pub(crate) struct NodeFault<'t> {
     /// The step's number.
     pub(crate) number: u32,
     pub(crate) step: &'t Step,
@@ -37,7 +37,7 @@ pub(crate) struct Hit<'t> {
     pub(crate) until: Option<Offset>,
 }
 
-impl Hit<'_> {
+impl NodeFault<'_> {
     /// How long the fault was active: its `for` value, or less if a test or a milestone ended the fault
     /// early.
     pub(crate) fn hold(&self) -> Option<Duration> {
@@ -47,7 +47,7 @@ impl Hit<'_> {
 }
 
 /// Every fault on every node that it was injected into.
-pub(crate) fn hits(timeline: &Timeline) -> impl Iterator<Item = Hit<'_>> {
+pub(crate) fn node_faults(timeline: &Timeline) -> impl Iterator<Item = NodeFault<'_>> {
     let started = timeline.faults().filter_map(|(number, step, trace)| Some((number, step, trace?)));
     started.flat_map(|(number, step, trace)| {
         trace.targets.iter().filter_map(move |node| {
@@ -56,7 +56,7 @@ pub(crate) fn hits(timeline: &Timeline) -> impl Iterator<Item = Hit<'_>> {
             let since = injected.map(|injection| injection.ended).max()?;
             let undone = trace.undone.iter().filter(|(other, ..)| other == node);
             let until = undone.map(|(_, began, _)| *began).min();
-            Some(Hit { number, step, node, chosen: trace.started, began, since, until })
+            Some(NodeFault { number, step, node, chosen: trace.started, began, since, until })
         })
     })
 }

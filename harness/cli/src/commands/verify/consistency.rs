@@ -22,7 +22,7 @@ pub enum Agreement {
 
 /// Compares the bundle's `results.json` with the recorded results and with the recomputed results. Returns
 /// the better agreement, and the results that the other files must match.
-pub fn results(claimed: &RunResult, reading: &Reading) -> (Agreement, RunResult) {
+pub fn results(reported: &RunResult, reading: &Reading) -> (Agreement, RunResult) {
     // A fraction that is read from JSON may differ in its last bit from the one that was written.
     let as_read = |run: &RunResult| {
         let read = serde_json::to_vec(run).and_then(|text| serde_json::from_slice::<RunResult>(&text));
@@ -30,13 +30,13 @@ pub fn results(claimed: &RunResult, reading: &Reading) -> (Agreement, RunResult)
     };
     let recorded =
         RunResult { repetitions: as_read(&reading.recorded).repetitions, ..reading.recorded.clone() };
-    let judged = (compare_run(claimed, &as_read(&reading.judged)), &reading.judged);
-    let recorded = (compare_run(claimed, &recorded), &reading.recorded);
+    let judged = (compare_run(reported, &as_read(&reading.judged)), &reading.judged);
+    let recorded = (compare_run(reported, &recorded), &reading.recorded);
     let (agreement, known) = if recorded.0 < judged.0 { recorded } else { judged };
     (agreement, known.clone())
 }
 
-fn compare_run(claimed: &RunResult, known: &RunResult) -> Agreement {
+fn compare_run(reported: &RunResult, known: &RunResult) -> Agreement {
     // Ignore statistics here, because this version computes them when it reads the record.
     let head = |run: &RunResult| RunResult {
         format: 0,
@@ -45,27 +45,28 @@ fn compare_run(claimed: &RunResult, known: &RunResult) -> Agreement {
         overhead: None,
         ..run.clone()
     };
-    if head(claimed) != head(known) || claimed.experiments.len() != known.experiments.len() {
+    if head(reported) != head(known) || reported.experiments.len() != known.experiments.len() {
         return Agreement::Contradicts;
     }
-    let computed = claimed.repetitions == known.repetitions && claimed.overhead == known.overhead;
-    let experiments = claimed.experiments.iter().zip(&known.experiments);
-    let experiments = experiments.map(|(claimed, known)| compare_experiment(claimed, known));
+    let computed = reported.repetitions == known.repetitions && reported.overhead == known.overhead;
+    let experiments = reported.experiments.iter().zip(&known.experiments);
+    let experiments = experiments.map(|(reported, known)| compare_experiment(reported, known));
     experiments.fold(if computed { Agreement::Agrees } else { Agreement::Unknown }, Agreement::max)
 }
 
-fn compare_experiment(claimed: &ExperimentResult, known: &ExperimentResult) -> Agreement {
+fn compare_experiment(reported: &ExperimentResult, known: &ExperimentResult) -> Agreement {
     // Versions differ in which details they omit from `results.json`.
     let mut known = known.clone();
-    known.grounds.retain(|_| !claimed.grounds.is_empty());
-    known.metrics.retain(|metric| metric.moved || claimed.metrics.contains(metric));
-    for (claimed, known) in claimed.streams.iter().zip(&mut known.streams) {
-        let is_detail = !known.outages.is_empty() && claimed.outages.is_empty() && claimed.windows.is_empty();
+    known.grounds.retain(|_| !reported.grounds.is_empty());
+    known.metrics.retain(|metric| metric.moved || reported.metrics.contains(metric));
+    for (reported, known) in reported.streams.iter().zip(&mut known.streams) {
+        let is_detail =
+            !known.outages.is_empty() && reported.outages.is_empty() && reported.windows.is_empty();
         known.outages.retain(|_| !is_detail);
-        known.windows.retain(|_| !claimed.windows.is_empty());
+        known.windows.retain(|_| !reported.windows.is_empty());
     }
-    for (claimed, known) in claimed.loads.iter().zip(&mut known.loads) {
-        known.seconds.retain(|_| !claimed.seconds.is_empty());
+    for (reported, known) in reported.loads.iter().zip(&mut known.loads) {
+        known.seconds.retain(|_| !reported.seconds.is_empty());
     }
     let measured = |one: &ExperimentResult| {
         let milestones = one.milestones.iter().map(|one| (one.verdict, Some(one.measure)));
@@ -75,7 +76,7 @@ fn compare_experiment(claimed: &ExperimentResult, known: &ExperimentResult) -> A
         streams.sort_unstable();
         (one.id.clone(), one.trial, one.verdict, milestones.chain(checks).collect::<Vec<_>>(), streams)
     };
-    match (*claimed == known, measured(claimed) == measured(&known)) {
+    match (*reported == known, measured(reported) == measured(&known)) {
         (true, _) => Agreement::Agrees,
         // Texts and their order may differ, because names were replaced after the results were recorded.
         (false, true) => Agreement::Unknown,
@@ -84,24 +85,24 @@ fn compare_experiment(claimed: &ExperimentResult, known: &ExperimentResult) -> A
 }
 
 /// Compares a file that another version wrote with the file that this version derives.
-pub fn file(name: &str, claimed: &str, derived: &str) -> Agreement {
+pub fn file(name: &str, reported: &str, derived: &str) -> Agreement {
     let (contradicts, texts) = match Path::new(name).extension().and_then(|extension| extension.to_str()) {
         Some("md") => (
-            answers(claimed, "| ", " |") != answers(derived, "| ", " |"),
-            [claimed, derived].map(str::to_owned),
+            answers(reported, "| ", " |") != answers(derived, "| ", " |"),
+            [reported, derived].map(str::to_owned),
         ),
         Some("html") => {
             let answers = |page| answers(page, "<td>", "</td>");
-            (answers(claimed) != answers(derived), [claimed, derived].map(visible))
+            (answers(reported) != answers(derived), [reported, derived].map(visible))
         }
         Some("xml") => {
             let problems = |xml: &str| ["<failure", "<error"].map(|element| xml.matches(element).count());
-            (problems(claimed) != problems(derived), [claimed, derived].map(str::to_owned))
+            (problems(reported) != problems(derived), [reported, derived].map(str::to_owned))
         }
         Some("json") => {
             let parse =
                 |text| serde_json::from_str::<Vec<recoup_model::cluster::topology::Fingerprint>>(text).ok();
-            return if parse(claimed).is_some_and(|claimed| Some(claimed) == parse(derived)) {
+            return if parse(reported).is_some_and(|reported| Some(reported) == parse(derived)) {
                 Agreement::Agrees
             } else {
                 Agreement::Contradicts
@@ -110,14 +111,14 @@ pub fn file(name: &str, claimed: &str, derived: &str) -> Agreement {
         // `PRODUCT.yaml` only copies fields of the acceptance file, so it must be identical.
         _ => return Agreement::Contradicts,
     };
-    let same_subjects = subjects(claimed) == subjects(derived);
-    let [claimed, derived] = texts.each_ref().map(|text| facts(text));
+    let same_subjects = subjects(reported) == subjects(derived);
+    let [reported, derived] = texts.each_ref().map(|text| facts(text));
     let alarms =
         |facts: &[&str]| ALARMS.into_iter().filter(|alarm| facts.contains(alarm)).collect::<BTreeSet<_>>();
     // A later version may report more facts, but the earlier version's facts must appear in the same order.
     let mut rest = derived.iter();
-    let is_derived = claimed.iter().all(|fact| rest.any(|known| known == fact));
-    if contradicts || alarms(&claimed) != alarms(&derived) {
+    let is_derived = reported.iter().all(|fact| rest.any(|known| known == fact));
+    if contradicts || alarms(&reported) != alarms(&derived) {
         Agreement::Contradicts
     } else if is_derived && same_subjects {
         Agreement::Agrees

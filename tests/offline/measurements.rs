@@ -3,7 +3,7 @@
 use crate::experiments::results;
 
 /// The badly formatted numbers in a text, each with a reason. Ignores surrounding punctuation.
-fn ugly(text: &str) -> Vec<String> {
+fn badly_formatted(text: &str) -> Vec<String> {
     let mut found = Vec::new();
     let words: Vec<&str> = text
         .split(|c: char| c.is_whitespace() || "<>()[]{},;\"'|=`".contains(c))
@@ -17,12 +17,17 @@ fn ugly(text: &str) -> Vec<String> {
             continue;
         }
         let unit = if unit.is_empty() { words.get(n + 1).copied().unwrap_or_default() } else { unit };
-        let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let digits = whole.trim_start_matches('0').len() + fraction.len();
+        let (integer_part, fraction) = number.split_once('.').unwrap_or((number, ""));
+        let digits = integer_part.trim_start_matches('0').len() + fraction.len();
         let wrong = match unit {
             "us" | "µs" | "ns" => true,
-            "ms" => whole.len() > 3 || digits > 3,
-            "s" => number == "0" || whole.len() > 3 || (digits > 3 && whole != "0") || fraction.len() > 2,
+            "ms" => integer_part.len() > 3 || digits > 3,
+            "s" => {
+                number == "0"
+                    || integer_part.len() > 3
+                    || (digits > 3 && integer_part != "0")
+                    || fraction.len() > 2
+            }
             _ => false,
         };
         if wrong {
@@ -58,12 +63,12 @@ fn badly_formatted_numbers_are_detected() {
         "1.2345ms",
         "0 s",
     ] {
-        assert_eq!(ugly(text).len(), 1, "{text}");
+        assert_eq!(badly_formatted(text).len(), 1, "{text}");
     }
     for text in
         ["37.9 s", "420 ms.", "0.42 ms", "100ms", "30s", "104 s", "3 s of 7", "0.05 s", "v1.33.1", "12345"]
     {
-        assert_eq!(ugly(text), [""; 0], "{text}");
+        assert_eq!(badly_formatted(text), [""; 0], "{text}");
     }
 }
 
@@ -87,7 +92,7 @@ fn every_report_formats_durations_readably() {
     ];
     for (name, text) in texts {
         assert!(text.len() > 1000, "{name} says nothing");
-        assert_eq!(ugly(&text), [""; 0], "{name}");
+        assert_eq!(badly_formatted(&text), [""; 0], "{name}");
     }
 }
 

@@ -35,12 +35,12 @@ pub enum OwnPods {
 }
 
 /// The API group, the resource and the optional resource name of an RBAC rule.
-type Subject = (String, String, Option<String>);
+type RuleTarget = (String, String, Option<String>);
 
 /// RBAC permissions: the verbs for each namespace and resource. Permissions without a namespace apply
 /// cluster-wide.
 #[derive(Debug, Default)]
-pub struct Rights(BTreeMap<Option<String>, BTreeMap<Subject, BTreeSet<&'static str>>>);
+pub struct Permissions(BTreeMap<Option<String>, BTreeMap<RuleTarget, BTreeSet<&'static str>>>);
 
 const SYSTEM: Option<&str> = Some("kube-system");
 const OWN: Option<&str> = Some(NAMESPACE);
@@ -50,37 +50,37 @@ const RBAC: &str = "rbac.authorization.k8s.io";
 /// The verbs that recoup needs to manage its own objects.
 const MANAGE: &[&str] = &["get", "list", "create", "patch", "delete"];
 
-impl Rights {
+impl Permissions {
     /// Computes the permissions for `plans`, whose manifests must already be loaded.
     ///
     /// # Errors
     /// If the cluster does not serve a kind that a plan uses, or the user has not allowed a plan's commands.
-    pub async fn of(plans: &[Plan], pods: OwnPods, api: &dyn Objects) -> Result<Rights, ClusterError> {
-        let mut rights = Rights::of_any_plan(pods);
+    pub async fn of(plans: &[Plan], pods: OwnPods, api: &dyn Objects) -> Result<Permissions, ClusterError> {
+        let mut permissions = Permissions::of_any_plan(pods);
         let mut named = Vec::new();
         for plan in plans {
             check_consent(&plan.declared)?;
             for apply in plan.setup.iter().filter_map(SetupStep::applied) {
-                rights.add_apply(apply, &mut named);
+                permissions.add_apply(apply, &mut named);
             }
-            plan.proxied().into_iter().for_each(|client| rights.add_client(client));
-            plan.steps.iter().for_each(|step| rights.add_step(step, &mut named));
+            plan.proxied().into_iter().for_each(|client| permissions.add_client(client));
+            plan.steps.iter().for_each(|step| permissions.add_step(step, &mut named));
             plan.declared
                 .values()
                 .filter_map(StreamSpec::settings)
-                .for_each(|one| rights.add_stream(one, &mut named));
-            named.extend(plan.unchanged().flat_map(|settings| &settings.of).map(Named::listed));
-            rights.add_application(plan, api).await;
-            rights.add_state_checks(plan);
+                .for_each(|one| permissions.add_stream(one, &mut named));
+            named.extend(plan.unchanged().flat_map(|settings| &settings.of).map(ObjectAccess::listed));
+            permissions.add_application(plan, api).await;
+            permissions.add_state_checks(plan);
             if plan.workload.ingress.is_some() {
-                rights.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
+                permissions.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
                 // These permissions are needed to find the address of the ingress controller.
-                rights.add(None, "ingressclasses.networking.k8s.io", None, &["get"]);
-                rights.add(None, "services", None, &["list"]);
+                permissions.add(None, "ingressclasses.networking.k8s.io", None, &["get"]);
+                permissions.add(None, "services", None, &["list"]);
             }
         }
         let mut created = BTreeSet::new();
-        for Named { object, part, verbs, role } in named {
+        for ObjectAccess { object, part, verbs, role } in named {
             let unknown = |failure| ClusterError::Api {
                 doing: format!("find the RBAC permissions for {object}"),
                 failure,
@@ -88,35 +88,37 @@ impl Rights {
             let found = api.resource_of(&object.kind).await.map_err(unknown)?;
             let resource = format!("{}{part}.{}", found.plural, found.group);
             let namespace = object.namespace.as_deref().filter(|_| found.namespaced);
-            rights.add(namespace, &resource, Some(&*object.name).filter(|name| !name.is_empty()), verbs);
+            permissions.add(namespace, &resource, Some(&*object.name).filter(|name| !name.is_empty()), verbs);
             // Users can grant only the permissions that they hold, unless they have `escalate` or `bind`:
             // <https://kubernetes.io/docs/concepts/security/rbac-good-practices/#escalate-verb>
             let grants = found.group == RBAC && verbs != ["get"] && verbs != ["list"];
             if grants && found.plural.ends_with("roles") {
                 let name = Some(&*object.name).filter(|_| !verbs.contains(&"delete"));
-                rights.add(namespace, &resource, name, &["escalate"]);
+                permissions.add(namespace, &resource, name, &["escalate"]);
             } else if grants && role.is_object() {
-                rights.add_bind(namespace, &role);
+                permissions.add_bind(namespace, &role);
             } else if grants {
                 // For a binding that does not exist yet, the `bind` permission is derived from its manifest.
                 let read = ApiAction::Get { object: object.clone(), part: Part::Whole };
                 let binding = api.request(&read).await.map_err(unknown)?.found.now;
-                binding.iter().for_each(|binding| rights.add_bind(namespace, &binding["roleRef"]));
+                binding.iter().for_each(|binding| permissions.add_bind(namespace, &binding["roleRef"]));
             }
             // `resourceNames` cannot restrict `create`.
             if verbs.contains(&"delete") {
-                rights.add(namespace, &resource, None, &["create"]);
+                permissions.add(namespace, &resource, None, &["create"]);
                 created.extend((resource == "namespaces.").then_some(object.name));
             }
         }
         // A Role in a namespace that recoup creates would be deleted with the namespace, so its rules become
         // cluster-wide. `pods/log` is omitted, because access to all logs would be excessive.
-        for rules in created.into_iter().filter_map(|name| rights.0.remove(&Some(name))).collect::<Vec<_>>() {
+        for rules in
+            created.into_iter().filter_map(|name| permissions.0.remove(&Some(name))).collect::<Vec<_>>()
+        {
             for (subject, verbs) in rules.into_iter().filter(|((_, resource, _), _)| resource != "pods/log") {
-                rights.0.entry(None).or_default().entry(subject).or_default().extend(verbs);
+                permissions.0.entry(None).or_default().entry(subject).or_default().extend(verbs);
             }
         }
-        Ok(rights)
+        Ok(permissions)
     }
 
     /// Allows verbs on a resource, which is written as `PLURAL.GROUP`.
@@ -133,42 +135,42 @@ impl Rights {
         rules.entry(subject).or_default().extend(verbs);
     }
 
-    fn of_any_plan(pods: OwnPods) -> Rights {
-        let mut rights = Rights::default();
-        rights.add(None, "nodes", None, &["list"]);
-        rights.add(None, "ingressclasses.networking.k8s.io", None, &["list"]);
+    fn of_any_plan(pods: OwnPods) -> Permissions {
+        let mut permissions = Permissions::default();
+        permissions.add(None, "nodes", None, &["list"]);
+        permissions.add(None, "ingressclasses.networking.k8s.io", None, &["list"]);
         for name in [SYSTEM, Some(LOAD_NAMESPACE)] {
-            rights.add(None, "namespaces", name, &["get"]);
+            permissions.add(None, "namespaces", name, &["get"]);
         }
-        rights.add(None, "namespaces", OWN, &["get", "patch"]);
-        rights.add(Some("default"), "endpoints", Some("kubernetes"), &["get"]);
+        permissions.add(None, "namespaces", OWN, &["get", "patch"]);
+        permissions.add(Some("default"), "endpoints", Some("kubernetes"), &["get"]);
         for lease in LEASES {
-            rights.add(SYSTEM, LEASE, Some(lease), &["get"]);
+            permissions.add(SYSTEM, LEASE, Some(lease), &["get"]);
         }
-        rights.add(SYSTEM, "daemonsets.apps", Some("kube-proxy"), &["get"]);
+        permissions.add(SYSTEM, "daemonsets.apps", Some("kube-proxy"), &["get"]);
         for resource in ["pods", "events"] {
-            rights.add(SYSTEM, resource, None, &["list"]);
-            rights.add(OWN, resource, None, &["list"]);
+            permissions.add(SYSTEM, resource, None, &["list"]);
+            permissions.add(OWN, resource, None, &["list"]);
         }
-        rights.add(OWN, "configmaps", None, &[MANAGE, &["watch", "deletecollection"]].concat());
-        rights.add(OWN, LEASE, None, &["get", "create", "patch", "delete"]);
-        rights.add(OWN, "secrets", None, &["get", "list", "create", "delete"]);
-        rights.add(OWN, "serviceaccounts", Some("default"), &["get"]);
-        rights.add(OWN, "daemonsets.apps", None, &["get"]);
+        permissions.add(OWN, "configmaps", None, &[MANAGE, &["watch", "deletecollection"]].concat());
+        permissions.add(OWN, LEASE, None, &["get", "create", "patch", "delete"]);
+        permissions.add(OWN, "secrets", None, &["get", "list", "create", "delete"]);
+        permissions.add(OWN, "serviceaccounts", Some("default"), &["get"]);
+        permissions.add(OWN, "daemonsets.apps", None, &["get"]);
         if pods >= OwnPods::Workload {
             for resource in ["pods", "services", DEPLOYMENT, "daemonsets.apps", "poddisruptionbudgets.policy"]
             {
-                rights.add(OWN, resource, None, MANAGE);
+                permissions.add(OWN, resource, None, MANAGE);
             }
-            rights.add(OWN, "deployments/scale.apps", None, &["get", "patch"]);
-            rights.add(OWN, "endpointslices.discovery.k8s.io", None, MANAGE);
-            rights.add(OWN, "pods/log", None, &["get"]);
+            permissions.add(OWN, "deployments/scale.apps", None, &["get", "patch"]);
+            permissions.add(OWN, "endpointslices.discovery.k8s.io", None, MANAGE);
+            permissions.add(OWN, "pods/log", None, &["get"]);
         }
         if pods == OwnPods::Agents {
-            rights.add(OWN, "secrets", None, &["patch"]);
-            rights.add(Some("kube-node-lease"), LEASE, None, &["get", "list"]);
+            permissions.add(OWN, "secrets", None, &["patch"]);
+            permissions.add(Some("kube-node-lease"), LEASE, None, &["get", "list"]);
         }
-        rights
+        permissions
     }
 
     /// Adds the permissions to track the application's pods, to collect their logs, and to find the PVCs that
@@ -272,8 +274,8 @@ impl Rights {
         self.add(namespace, "events", None, &["list"]);
     }
 
-    fn add_apply(&mut self, apply: &Apply, named: &mut Vec<Named>) {
-        named.extend(apply.until.iter().map(|one| Named::whole(&one.object, &["get"])));
+    fn add_apply(&mut self, apply: &Apply, named: &mut Vec<ObjectAccess>) {
+        named.extend(apply.until.iter().map(|one| ObjectAccess::of_object(&one.object, &["get"])));
         for manifest in apply.manifests() {
             let object =
                 ObjectRef::of_manifest(manifest, Some(apply.namespace.as_deref().unwrap_or("default")));
@@ -288,9 +290,9 @@ impl Rights {
                     &["get", "list", "delete"],
                 );
             }
-            named.push(Named {
+            named.push(ObjectAccess {
                 role: manifest["roleRef"].clone(),
-                ..Named::whole(&object, &["get", "patch", "delete"])
+                ..ObjectAccess::of_object(&object, &["get", "patch", "delete"])
             });
         }
     }
@@ -302,17 +304,20 @@ impl Rights {
         }
     }
 
-    fn add_step(&mut self, step: &Step, named: &mut Vec<Named>) {
+    fn add_step(&mut self, step: &Step, named: &mut Vec<ObjectAccess>) {
         if let Some(Target::NodeOf(pods)) = step.on() {
             self.add_pods(pods, &["list"]);
         }
         match step {
             Step::Apply(apply) => self.add_apply(apply, named),
-            Step::Patch(patch) => named.push(Named::whole(&patch.object, &["get", "patch"])),
-            Step::Delete(delete) => named.push(Named::whole(&delete.object, &["get", "delete"])),
+            Step::Patch(patch) => named.push(ObjectAccess::of_object(&patch.object, &["get", "patch"])),
+            Step::Delete(delete) => named.push(ObjectAccess::of_object(&delete.object, &["get", "delete"])),
             Step::Scale(scale) => {
-                named.push(Named::whole(&scale.object, &["get"]));
-                named.push(Named { part: "/scale", ..Named::whole(&scale.object, &["get", "patch"]) })
+                named.push(ObjectAccess::of_object(&scale.object, &["get"]));
+                named.push(ObjectAccess {
+                    part: "/scale",
+                    ..ObjectAccess::of_object(&scale.object, &["get", "patch"])
+                })
             }
             Step::KillPods(kill) => {
                 let verbs: &[&str] = if kill.signal.is_some() { &["list"] } else { &["list", "delete"] };
@@ -327,10 +332,12 @@ impl Rights {
                 }
             }
             Step::Exercise(exercise) => {
-                named.extend(exercise.collections().iter().map(Named::listed));
+                named.extend(exercise.collections().iter().map(ObjectAccess::listed));
                 for action in &exercise.actions {
-                    named.extend(action.copy.iter().map(|copy| Named::whole(&copy.of, &["get"])));
-                    named.extend(action.object().map(|own| Named::whole(&own, &["get", "patch", "delete"])));
+                    named.extend(action.copy.iter().map(|copy| ObjectAccess::of_object(&copy.of, &["get"])));
+                    named.extend(
+                        action.object().map(|own| ObjectAccess::of_object(&own, &["get", "patch", "delete"])),
+                    );
                 }
             }
             Step::Cordon(_) => self.add(None, "nodes", None, &["get", "patch"]),
@@ -351,7 +358,7 @@ impl Rights {
         }
     }
 
-    fn add_stream(&mut self, settings: Settings<'_>, named: &mut Vec<Named>) {
+    fn add_stream(&mut self, settings: Settings<'_>, named: &mut Vec<ObjectAccess>) {
         match settings {
             Settings::Http(http) => self.add_destination(&http.destination()),
             Settings::Grpc(grpc) => self.add_destination(&grpc.destination()),
@@ -362,14 +369,16 @@ impl Rights {
                 // `create`.
                 self.add(Some(&exec.pods.namespace), "pods/exec", None, &["get", "create"]);
             }
-            Settings::ObjectState(state) => named.push(Named::whole(&state.of, &["get"])),
+            Settings::ObjectState(state) => named.push(ObjectAccess::of_object(&state.of, &["get"])),
             Settings::Dns(_) => self.add(SYSTEM, "services", None, &["list"]),
             Settings::Lease(lease) => {
                 self.add(Some(&lease.0.namespace), LEASE, Some(&lease.0.name), &["get"])
             }
             Settings::ReadyPods(pods) => self.add_pods(&pods.of(), &["list"]),
-            Settings::Reconcile(reconcile) => named.push(Named::whole(&reconcile.object, &["get", "patch"])),
-            Settings::Write(write) => named.push(Named::whole(&write.0, &["get", "patch"])),
+            Settings::Reconcile(reconcile) => {
+                named.push(ObjectAccess::of_object(&reconcile.object, &["get", "patch"]))
+            }
+            Settings::Write(write) => named.push(ObjectAccess::of_object(&write.0, &["get", "patch"])),
             Settings::Token(token) => {
                 self.add(
                     Some(&token.of.namespace),
@@ -410,14 +419,14 @@ impl Rights {
     }
 }
 
-fn rule((group, resource, name): &Subject, verbs: &BTreeSet<&str>) -> Value {
+fn rule((group, resource, name): &RuleTarget, verbs: &BTreeSet<&str>) -> Value {
     let mut rule = json!({ "apiGroups": [group], "resources": [resource], "verbs": verbs });
     name.iter().for_each(|name| rule["resourceNames"] = json!([name]));
     rule
 }
 
 /// Access to an object whose resource name must first be resolved through API discovery.
-struct Named {
+struct ObjectAccess {
     object: ObjectRef,
     /// The subresource with a leading slash, for example `/scale`. Empty for the object itself.
     part: &'static str,
@@ -427,14 +436,14 @@ struct Named {
     role: Value,
 }
 
-impl Named {
-    fn listed(of: &Collection) -> Named {
+impl ObjectAccess {
+    fn listed(of: &Collection) -> ObjectAccess {
         let any = ObjectRef { namespace: of.namespace.clone(), kind: of.kind.clone(), name: String::new() };
-        Named::whole(&any, &["list"])
+        ObjectAccess::of_object(&any, &["list"])
     }
 
-    fn whole(object: &ObjectRef, verbs: &'static [&'static str]) -> Named {
-        Named { object: object.clone(), part: "", verbs, role: Value::Null }
+    fn of_object(object: &ObjectRef, verbs: &'static [&'static str]) -> ObjectAccess {
+        ObjectAccess { object: object.clone(), part: "", verbs, role: Value::Null }
     }
 }
 
@@ -465,19 +474,20 @@ mod tests {
         }
     }
 
-    async fn rights(setup: &str) -> Rights {
+    async fn permissions(setup: &str) -> Permissions {
         let suite = format!(
             "{{apiVersion: recoup/v1, kind: Experiment, metadata: {{name: a/b}}, spec: {{hypothesis: h, profile: ha, \
              setup: [{setup}], assertions: [noLostWrites], variants: [{{name: default, steps: [\
              scale: {{object: shop/deploy/web, replicas: 0}}, killPods: {{of: {{namespace: shop}}, count: 1}}]}}]}}}}"
         );
-        Rights::of(&load("f", &suite).unwrap(), OwnPods::None, &Kinds).await.unwrap()
+        Permissions::of(&load("f", &suite).unwrap(), OwnPods::None, &Kinds).await.unwrap()
     }
 
     #[tokio::test]
-    async fn a_step_gets_rights_on_what_it_names_and_nothing_else_is_changed_outside_of_recoups_namespace() {
-        let rights = rights("").await;
-        let changes = rights.0.iter().filter(|(namespace, _)| namespace.as_deref() != OWN).flat_map(
+    async fn a_step_gets_permissions_on_what_it_names_and_nothing_else_is_changed_outside_of_recoups_namespace()
+     {
+        let permissions = permissions("").await;
+        let changes = permissions.0.iter().filter(|(namespace, _)| namespace.as_deref() != OWN).flat_map(
             |(namespace, rules)| {
                 let changing = rules
                     .iter()
@@ -493,29 +503,30 @@ mod tests {
         ];
         assert_eq!(changes.collect::<Vec<_>>(), expected);
         let reads = ["pods/log", "persistentvolumeclaims", "secrets"]
-            .map(|one| verbs(&rights, Some("shop"), one, None).concat());
+            .map(|one| verbs(&permissions, Some("shop"), one, None).concat());
         assert_eq!(reads, ["get", "list", ""]);
     }
 
     fn verbs(
-        rights: &Rights,
+        permissions: &Permissions,
         namespace: Option<&str>,
         resource: &str,
         name: Option<&str>,
     ) -> Vec<&'static str> {
-        let rules = rights.0[&namespace.map(str::to_owned)].iter();
+        let rules = permissions.0[&namespace.map(str::to_owned)].iter();
         let rules = rules.filter(|((_, plural, of), _)| plural == resource && of.as_deref() == name);
         rules.flat_map(|(_, verbs)| verbs.clone()).collect()
     }
 
     #[tokio::test]
-    async fn roles_of_a_set_up_can_be_created_and_bound() {
+    async fn roles_of_a_setup_can_be_created_and_bound() {
         let head = format!("apiVersion: {RBAC}/v1, metadata: {{name: a, namespace: db}}");
         let binding = "kind: RoleBinding, roleRef: {kind: ClusterRole, name: view}";
-        let rights =
-            rights(&format!("apply: {{objects: [{{{head}, kind: Role}}, {{{head}, {binding}}}]}}")).await;
-        assert_eq!(verbs(&rights, Some("db"), "roles", None), ["create", "escalate"]);
-        assert_eq!(verbs(&rights, Some("db"), "clusterroles", Some("view")), ["bind"]);
+        let permissions =
+            permissions(&format!("apply: {{objects: [{{{head}, kind: Role}}, {{{head}, {binding}}}]}}"))
+                .await;
+        assert_eq!(verbs(&permissions, Some("db"), "roles", None), ["create", "escalate"]);
+        assert_eq!(verbs(&permissions, Some("db"), "clusterroles", Some("view")), ["bind"]);
     }
 
     #[tokio::test]
@@ -527,20 +538,21 @@ mod tests {
             "d": { "object": { "of": "db/Role/a", "field": ".rules" } },
         });
         let mut plans = [Plan { declared: serde_json::from_value(streams).unwrap(), ..Plan::default() }];
-        assert!(Rights::of(&plans, OwnPods::None, &Kinds).await.is_err(), "without consent");
+        assert!(Permissions::of(&plans, OwnPods::None, &Kinds).await.is_err(), "without consent");
         recoup_model::streams::allow_commands(&mut plans[0].declared);
-        let rights = Rights::of(&plans, OwnPods::None, &Kinds).await.unwrap();
-        assert_eq!(verbs(&rights, None, "namespaces", None), ["create"]);
-        assert_eq!(verbs(&rights, Some("db"), "pods/exec", None), ["create", "get"]);
-        assert_eq!(verbs(&rights, Some("db"), "endpointslices", None), ["list"]);
-        assert_eq!(verbs(&rights, Some("db"), "roles", Some("a")), ["get"]);
+        let permissions = Permissions::of(&plans, OwnPods::None, &Kinds).await.unwrap();
+        assert_eq!(verbs(&permissions, None, "namespaces", None), ["create"]);
+        assert_eq!(verbs(&permissions, Some("db"), "pods/exec", None), ["create", "get"]);
+        assert_eq!(verbs(&permissions, Some("db"), "endpointslices", None), ["list"]);
+        assert_eq!(verbs(&permissions, Some("db"), "roles", Some("a")), ["get"]);
     }
 
     #[tokio::test]
-    async fn no_role_is_put_into_a_namespace_that_a_set_up_creates() {
-        let rights =
-            rights("apply: {objects: [{apiVersion: v1, kind: Namespace, metadata: {name: shop}}]}").await;
-        assert!(!rights.0.contains_key(&Some("shop".into())));
-        assert!(rights.0[&None][&(String::new(), "pods".into(), None)].contains("delete"));
+    async fn no_role_is_put_into_a_namespace_that_a_setup_creates() {
+        let permissions =
+            permissions("apply: {objects: [{apiVersion: v1, kind: Namespace, metadata: {name: shop}}]}")
+                .await;
+        assert!(!permissions.0.contains_key(&Some("shop".into())));
+        assert!(permissions.0[&None][&(String::new(), "pods".into(), None)].contains("delete"));
     }
 }

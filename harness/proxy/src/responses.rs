@@ -22,7 +22,7 @@ pub fn status(code: u16, reason: &str, message: &str) -> Value {
 ///
 /// An API server sends 429 as plain text with `Retry-After`. See `tooManyRequests` in
 /// <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/server/filters/priority-and-fairness.go>.
-pub fn refusal(code: u16, from: Sender, request: &ApiRequest) -> Response<Body> {
+pub fn error_response(code: u16, from: Sender, request: &ApiRequest) -> Response<Body> {
     let code = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     let is_throttled = from == Sender::ApiServer && code == StatusCode::TOO_MANY_REQUESTS;
     let (content, body) = match from {

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, future::poll_fn, path::Path, task::Poll, time::Duration};
 
 use futures::executor::block_on;
-use recoup_check::{Check, Knowledge, Lab, Limits, LogLine, Ownership, Progress, Ran};
+use recoup_check::{AppModel, Check, ExperimentRun, Limits, LogLine, Ownership, Progress, TestEnvironment};
 use recoup_engine::reader::Records;
 use recoup_judge::judge;
 use recoup_model::{
@@ -17,10 +17,10 @@ use recoup_model::{
 };
 use serde_json::json;
 
-use crate::programs::Program;
+use crate::apps::RecordedApp;
 
 #[derive(Clone)]
-pub struct RecordedLab {
+pub struct RecordedEnvironment {
     pub file: ApplicationFile,
     pub ownership: Ownership,
     pub limits: Limits,
@@ -40,10 +40,10 @@ pub struct RecordedLab {
     is_fresh: bool,
 }
 
-impl RecordedLab {
+impl RecordedEnvironment {
     /// Loads a recording. `only` selects trials by name or fault type; an empty list selects all trials.
-    pub fn new(program: Program, only: &[&str]) -> RecordedLab {
-        let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recorded").join(program.recording);
+    pub fn new(app: RecordedApp, only: &[&str]) -> RecordedEnvironment {
+        let run = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/recorded").join(app.recording);
         let mut cluster = None;
         let mut id = String::new();
         let mut experiments: BTreeMap<String, Vec<Record>> = BTreeMap::new();
@@ -56,8 +56,8 @@ impl RecordedLab {
             experiments.entry(id.clone()).or_default().push(record);
         }
         let only = only.iter().map(ToString::to_string).collect();
-        RecordedLab {
-            file: program.application(),
+        RecordedEnvironment {
+            file: app.application(),
             ownership: Ownership::Own,
             limits: Limits { time: Some(Duration::from_secs(3600)), seed: 1, shard: None, only },
             lease_seconds: 15,
@@ -77,11 +77,13 @@ impl RecordedLab {
     }
 
     /// Runs the check with one additional job for each environment in `others`.
-    pub fn check_with(&mut self, others: &mut [RecordedLab]) -> CheckResult {
-        let known = Knowledge::of(self.file.clone(), self.ownership).unwrap();
+    pub fn check_with(&mut self, others: &mut [RecordedEnvironment]) -> CheckResult {
+        let known = AppModel::of(self.file.clone(), self.ownership).unwrap();
         let mut check = Check::new(known, self.limits.clone());
         block_on(check.plan(self)).unwrap();
-        let ended = block_on(check.search(self, others.iter_mut().map(|lab| async { Some(lab) }).collect()));
+        let ended = block_on(
+            check.search(self, others.iter_mut().map(|environment| async { Some(environment) }).collect()),
+        );
         check.finish(Duration::ZERO, ended.err().map(|()| "a test environment failed".to_owned()))
     }
 
@@ -95,14 +97,14 @@ impl RecordedLab {
     }
 
     /// Judges the recording `id` with the steps and assertions of another plan. Also returns the records.
-    pub fn judged(&self, id: &str, wanted: &Plan) -> Option<(ExperimentResult, Vec<Record>)> {
+    pub fn judged(&self, id: &str, expected: &Plan) -> Option<(ExperimentResult, Vec<Record>)> {
         let mut records = self.experiments.get(id)?.clone();
         let Event::ExperimentStarted { plan } = &mut records[0].event else { return None };
-        plan.input.id.clone_from(&wanted.id);
-        plan.input.steps.clone_from(&wanted.steps);
-        plan.input.assertions.clone_from(&wanted.assertions);
-        let has_fault = wanted.steps.iter().any(Step::is_fault);
-        plan.input.app.as_mut()?.assertions = 0..if has_fault { wanted.assertions.len() } else { 0 };
+        plan.input.id.clone_from(&expected.id);
+        plan.input.steps.clone_from(&expected.steps);
+        plan.input.assertions.clone_from(&expected.assertions);
+        let has_fault = expected.steps.iter().any(Step::is_fault);
+        plan.input.app.as_mut()?.assertions = 0..if has_fault { expected.assertions.len() } else { 0 };
         let plan = plan.clone();
         Some((judge(&plan, &self.cluster, &records), records))
     }
@@ -117,10 +119,10 @@ impl RecordedLab {
     }
 }
 
-impl Lab for RecordedLab {
+impl TestEnvironment for RecordedEnvironment {
     type Error = ();
 
-    async fn run(&mut self, plan: Plan) -> Result<Ran, ()> {
+    async fn run(&mut self, plan: Plan) -> Result<ExperimentRun, ()> {
         self.pause().await;
         if self.fails_at == Some(&plan.id) {
             return Err(());
@@ -132,8 +134,8 @@ impl Lab for RecordedLab {
             plan.id
         );
         let ran = match self.judged(&plan.id, &plan) {
-            Some((result, records)) => Ran::new(result, records, &self.cluster),
-            None => Ran::skipped(format!("{} is not recorded", plan.id)),
+            Some((result, records)) => ExperimentRun::new(result, records, &self.cluster),
+            None => ExperimentRun::skipped(format!("{} is not recorded", plan.id)),
         };
         self.plans.push(plan);
         Ok(ran)

@@ -28,13 +28,13 @@ pub(crate) fn is_plain(plan: &Plan) -> bool {
 
 /// Counts the setup failures on one cluster.
 #[derive(Default)]
-pub(crate) struct SetUpFailures {
+pub(crate) struct SetupFailures {
     in_a_row: u32,
     /// The problem that blocks further experiments, and its cause.
     blocked: Option<(String, String)>,
 }
 
-impl SetUpFailures {
+impl SetupFailures {
     /// Fails if no further experiment is worth trying.
     pub(crate) fn check(&self) -> Result<(), ClusterError> {
         self.blocked.clone().map_or(Ok(()), |(what, why)| Err(ClusterError::Blocked { what, why }))

@@ -16,7 +16,7 @@ use crate::{
     kubernetes::{
         client::{
             api::Api,
-            failure::unfit,
+            failure::unusable,
             http::{APPLY, Call},
         },
         observe::wait::Wait,
@@ -27,7 +27,7 @@ use crate::{
 const NAMESPACES: &str = "/api/v1/namespaces";
 const NAMESPACE: &str = "recoup-deleted";
 
-pub(super) struct Deletions {
+pub(super) struct DeletionStream {
     what: CleanUp,
     api: Arc<Api>,
 }
@@ -36,9 +36,9 @@ fn manifest(kind: &str, name: &str) -> Value {
     json!({ "apiVersion": "v1", "kind": kind, "metadata": { "name": name, "labels": { (MANAGED_BY.0): MANAGED_BY.1 } } })
 }
 
-impl Deletions {
-    pub fn open(what: CleanUp, api: &Arc<Api>) -> Deletions {
-        Deletions { what, api: Arc::clone(api) }
+impl DeletionStream {
+    pub fn open(what: CleanUp, api: &Arc<Api>) -> DeletionStream {
+        DeletionStream { what, api: Arc::clone(api) }
     }
 
     async fn is_gone(&self, path: &str, limit: Duration) -> Result<(), Failure> {
@@ -61,7 +61,7 @@ impl Deletions {
         wait.change::<Value>(Call::post(NAMESPACES, &manifest("Namespace", NAMESPACE)), Some(409)).await?;
         match self.api.lb.read::<Value>(&path, Duration::from_secs(5)).await {
             Ok(found) if found["metadata"]["labels"][MANAGED_BY.0] != MANAGED_BY.1 => {
-                return Err(unfit(format!("recoup did not create the namespace {NAMESPACE}")));
+                return Err(unusable(format!("recoup did not create the namespace {NAMESPACE}")));
             }
             Err(failure) if failure.status == Some(404) => return Ok(path),
             found => drop(found?),
@@ -86,7 +86,7 @@ impl Deletions {
 }
 
 #[async_trait]
-impl DeclaredStream for Deletions {
+impl DeclaredStream for DeletionStream {
     async fn attempt(&self, _: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let wait = Wait::new(&self.api, attempt);
         let path = match self.what {

@@ -1,6 +1,6 @@
 //! `atMost` and `noPanic`: transient symptoms that the final state of the objects does not show.
 
-use recoup_model::{figure::count, suite::AtMost};
+use recoup_model::{humanize::count, suite::AtMost};
 
 use super::require_all;
 use crate::{

@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, ops::Range, sync::Arc, time::Duration};
 use recoup_model::{
     cluster::{digest::Collection, objects::ObjectRef},
     faults::{ExerciseAction, Step},
-    figure::count,
-    plan::{Plan, Screening},
+    humanize::count,
+    plan::{FirstPass, Plan},
     probes::{ProbeSpecs, RateSpec},
     streams::{StreamSpec, Streams},
     suite::{ApplicationFile, Assertion, Gap, Nothing, SetupStep, Unchanged},
@@ -15,7 +15,7 @@ use recoup_model::{
 
 use crate::{
     advice::advice,
-    learn::{Behaviour, Content, Race, RequestKind, Sample, Variation, Writes, samples},
+    learn::{Behaviour, Content, Race, RequestType, Sample, Variation, Writes, samples},
     manifests::{Manifest, Workload, is_resource, without_group},
     services::{Candidates, candidates},
 };
@@ -33,7 +33,7 @@ const PROBE_PERIOD: Span = Span::seconds(1);
 /// default rate, and 16 of a derived stream.
 pub(crate) const BASELINE: Span = Span::seconds(4);
 /// The baseline of a first pass, which has no probes.
-const SCREENING_BASELINE: Span = Span::seconds(2);
+const FIRST_PASS_BASELINE: Span = Span::seconds(2);
 /// The minimum number of attempts of a stream before the fault.
 pub(crate) const BASELINE_ATTEMPTS: u32 = 5;
 /// The time within which an event-driven controller reacts.
@@ -56,7 +56,7 @@ pub struct NoPods(String);
 
 /// The model of an application: what its manifests declare, and what it did in runs without faults.
 #[derive(Clone, Debug)]
-pub struct Knowledge {
+pub struct AppModel {
     /// The Application file. It is shared because CRDs can be large, and each job and variation clones the
     /// model.
     pub(crate) file: Arc<ApplicationFile>,
@@ -86,9 +86,9 @@ pub struct Knowledge {
     pub(crate) only_admits: bool,
     /// Whether trials look for panics. This requires readable logs with no panic while the application is
     /// idle.
-    pub(crate) seeks_panics: bool,
+    pub(crate) checks_panics: bool,
     /// The assertions that trials omit because they also failed without a fault.
-    pub(crate) given_up: Vec<Assertion>,
+    pub(crate) disabled_assertions: Vec<Assertion>,
     /// A derived exercise that the user must review before it runs, because the cluster is not recoup's.
     pub(crate) proposal: Vec<ExerciseAction>,
     /// The longest time that the application needs for an action without faults.
@@ -105,16 +105,16 @@ pub struct Knowledge {
     pub(crate) untouched: Option<Unchanged>,
     /// Why recoup cannot observe the application's requests on this cluster.
     pub(crate) unseen: Option<String>,
-    pub(crate) doubts: Vec<String>,
+    pub(crate) inconclusive_reasons: Vec<String>,
     pub(crate) advice: Vec<String>,
 }
 
-impl Knowledge {
+impl AppModel {
     /// Builds the initial model from an Application file whose manifests have been loaded.
     ///
     /// # Errors
     /// If the application has neither pods nor a local process.
-    pub fn of(file: ApplicationFile, ownership: Ownership) -> Result<Knowledge, NoPods> {
+    pub fn of(file: ApplicationFile, ownership: Ownership) -> Result<AppModel, NoPods> {
         let spec = &file.spec;
         let manifests = Manifest::all(&spec.setup);
         let declared = Workload::all(&manifests);
@@ -129,7 +129,7 @@ impl Knowledge {
         if workloads.is_empty() {
             return Err(NoPods(file.metadata.name));
         }
-        Ok(Knowledge {
+        Ok(AppModel {
             ownership,
             profile: if declared.iter().any(Workload::needs_two_workers) { "ha" } else { "single" },
             workloads: workloads.into_iter().map(|workload| (workload, Behaviour::default())).collect(),
@@ -147,14 +147,14 @@ impl Knowledge {
             untested: Vec::new(),
             usual_writes: Vec::new(),
             only_admits: false,
-            seeks_panics: false,
-            given_up: Vec::new(),
+            checks_panics: false,
+            disabled_assertions: Vec::new(),
             proposal: Vec::new(),
             reaction: Duration::ZERO,
             written: BTreeSet::new(),
             untouched: None,
             unseen: None,
-            doubts: Vec::new(),
+            inconclusive_reasons: Vec::new(),
             advice: advice(&manifests, &declared),
             file: Arc::new(file),
         })
@@ -178,9 +178,9 @@ impl Knowledge {
     }
 
     /// Records a reason that makes the check inconclusive, unless it has a finding.
-    pub(crate) fn doubt(&mut self, why: String) {
-        if !self.doubts.contains(&why) {
-            self.doubts.push(why);
+    pub(crate) fn mark_inconclusive(&mut self, why: String) {
+        if !self.inconclusive_reasons.contains(&why) {
+            self.inconclusive_reasons.push(why);
         }
     }
 
@@ -214,8 +214,8 @@ impl Knowledge {
     }
 
     /// Whether a regular request belongs to the periodic reconciliation of a sample, whose code the exercise runs too.
-    pub(crate) fn is_resync(&self, seen: &Behaviour, kind: &RequestKind) -> bool {
-        let is_about_sample = |kind: &RequestKind| {
+    pub(crate) fn is_resync(&self, seen: &Behaviour, kind: &RequestType) -> bool {
+        let is_about_sample = |kind: &RequestType| {
             self.samples.iter().any(|sample| {
                 sample.is_custom
                     && self.exercises(sample.resource())
@@ -292,19 +292,19 @@ impl Knowledge {
     }
 
     /// Turns `plan` into a first pass, which neither probes nor judges the cluster.
-    pub(crate) fn screening(&self, mut plan: Plan, shortcuts: bool) -> Plan {
+    pub(crate) fn first_pass(&self, mut plan: Plan, shortcuts: bool) -> Plan {
         let is_poller = |behaviour: &&Behaviour| behaviour.watches.is_empty();
         let polls = self.behaviours().filter(is_poller).flat_map(Behaviour::regular_work);
-        let longest_pause = polls.map(|(_, rhythm)| rhythm.pause).max().unwrap_or_default();
+        let longest_pause = polls.map(|(_, cadence)| cadence.pause).max().unwrap_or_default();
         let may_replace_pods = self.ownership == Ownership::Own
             && !self.workloads.iter().any(|(workload, _)| workload.keeps_state_in_pods());
-        plan.screening = Some(Screening {
+        plan.first_pass = Some(FirstPass {
             shortcuts: shortcuts && may_replace_pods,
             quiet: Span(REACTION + longest_pause.max(self.pause)),
             lingers: false,
             awaits_requeue: false,
         });
-        plan.baseline = baseline(&plan.declared, SCREENING_BASELINE);
+        plan.baseline = baseline(&plan.declared, FIRST_PASS_BASELINE);
         plan
     }
 
@@ -341,7 +341,7 @@ impl Knowledge {
                 "request faults are skipped, because recoup cannot observe the application's \
                  requests: {why}"
             ));
-        } else if !self.seeks_panics {
+        } else if !self.checks_panics {
             all.push(
                 "panics are not checked, because the application's logs are unreadable or show a panic \
                  without any fault"
@@ -410,7 +410,7 @@ fn describe(workload: &str, seen: &Behaviour) -> String {
 
 /// Shortens the object references in `text` to kubectl's form, for example `deployments/web`. The API group
 /// is always removed, and the namespace if all objects share it.
-pub(crate) fn with_short_names(text: &str, known: &Knowledge) -> String {
+pub(crate) fn with_short_names(text: &str, known: &AppModel) -> String {
     let mut collections = known.written.clone();
     collections.extend(
         known.exercise.iter().filter_map(ExerciseAction::object).map(|object| Collection::of(&object)),

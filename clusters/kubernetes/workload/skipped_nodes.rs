@@ -25,25 +25,25 @@ const SILENT: SignedDuration = SignedDuration::from_mins(15);
 
 /// The skipped nodes, each with the reason.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct LeftOut(Vec<(String, Reason)>);
+pub struct SkippedNodes(Vec<(String, Reason)>);
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Reason {
     /// One of [`LABELS`].
     Label(&'static str),
     Architecture(String),
-    NoMachine,
+    NoHost,
     Silent,
 }
 
-impl LeftOut {
-    /// Finds the nodes to skip among `nodes`. `has_machine` returns false if the provider knows that no host
+impl SkippedNodes {
+    /// Finds the nodes to skip among `nodes`. `has_host` returns false if the provider knows that no host
     /// exists for a Node object.
-    pub fn find(nodes: &[Node], has_machine: impl Fn(&Node) -> bool, now: Timestamp) -> LeftOut {
+    pub fn find(nodes: &[Node], has_host: impl Fn(&Node) -> bool, now: Timestamp) -> SkippedNodes {
         let unusable = |node: &Node| {
             by_label(node)
                 .map(Reason::Label)
-                .or_else(|| (!has_machine(node)).then_some(Reason::NoMachine))
+                .or_else(|| (!has_host(node)).then_some(Reason::NoHost))
                 .or_else(|| without_kubelet(node, now))
         };
         // If no node has recoup's architecture, the user may have built the image on another host, so no node
@@ -55,7 +55,7 @@ impl LeftOut {
             let other = architecture::foreign(node).filter(|_| any_fits);
             unusable(node).or_else(|| other.map(|other| Reason::Architecture(other.to_owned())))
         };
-        LeftOut(
+        SkippedNodes(
             nodes.iter().filter_map(|node| Some((name(&node.metadata).to_owned(), reason(node)?))).collect(),
         )
     }
@@ -115,7 +115,7 @@ impl LeftOut {
     fn architectures(&self) -> BTreeSet<&str> {
         let found = self.0.iter().filter_map(|(_, reason)| match reason {
             Reason::Architecture(other) => Some(other.as_str()),
-            Reason::Label(_) | Reason::NoMachine | Reason::Silent => None,
+            Reason::Label(_) | Reason::NoHost | Reason::Silent => None,
         });
         found.collect()
     }
@@ -136,7 +136,7 @@ impl LeftOut {
                 Reason::Architecture(other) => {
                     format!("recoup's image does not support its architecture, {other}")
                 }
-                Reason::NoMachine => "its Node object has no host".to_owned(),
+                Reason::NoHost => "its Node object has no host".to_owned(),
                 Reason::Silent => format!("its kubelet has not reported for more than {SILENT:#}"),
             };
             let more = if names.len() > 1 {
@@ -164,7 +164,7 @@ impl LeftOut {
             self.labels().filter(|(key, _)| key.starts_with("kubernetes.io/") || self.has_label(key));
         labels.extend(needed.map(|(key, value)| not(key, value)));
         term["matchExpressions"] = labels.into();
-        let named = self.0.iter().filter(|(_, reason)| matches!(reason, Reason::NoMachine | Reason::Silent));
+        let named = self.0.iter().filter(|(_, reason)| matches!(reason, Reason::NoHost | Reason::Silent));
         // A field selector takes one value.
         term["matchFields"] = named.map(|(name, _)| not("metadata.name", name)).collect();
         required["nodeSelectorTerms"] = json!([term]);
@@ -182,7 +182,7 @@ fn by_label(node: &Node) -> Option<&'static str> {
 fn without_kubelet(node: &Node, now: Timestamp) -> Option<Reason> {
     let status = node.status.as_ref()?;
     if status.node_info.as_ref().is_some_and(|info| info.kubelet_version.is_empty()) {
-        return Some(Reason::NoMachine);
+        return Some(Reason::NoHost);
     }
     let ready = ready_condition(node)?;
     let is_silent =
@@ -206,8 +206,8 @@ mod tests {
         node(name, json!({ key: value }), "v1.34.3", "True", "01:00")
     }
 
-    fn find(nodes: &[Node]) -> LeftOut {
-        LeftOut::find(
+    fn find(nodes: &[Node]) -> SkippedNodes {
+        SkippedNodes::find(
             nodes,
             |node| name(&node.metadata) != "removed",
             "2026-01-01T12:00:00Z".parse().unwrap(),
@@ -230,9 +230,9 @@ mod tests {
             node("restarting", json!({}), "v1.34.3", "Unknown", "11:55"),
             node("plane", plane, "v1.34.3", "Unknown", "11:00"),
         ];
-        let left_out = find(&nodes);
+        let skipped_nodes = find(&nodes);
         let mut others = nodes.to_vec();
-        left_out.remove_from(&mut others);
+        skipped_nodes.remove_from(&mut others);
         let others: Vec<&str> = others.iter().map(|node| name(&node.metadata)).collect();
         assert_eq!(others[1..], ["restarting", "plane"], "and the node of this architecture");
         let expected = [
@@ -242,9 +242,9 @@ mod tests {
             "node ghost is skipped, because its Node object has no host (also applies to 1 more)",
             "node dead is skipped, because its kubelet has not reported for more than 15m",
         ];
-        assert_eq!(left_out.describe()[1..], expected);
-        assert!(left_out.is_silent("dead") && !left_out.is_silent("ghost"));
-        assert_eq!(find(&nodes[2..3]), LeftOut::default(), "the image was built on another host");
+        assert_eq!(skipped_nodes.describe()[1..], expected);
+        assert!(skipped_nodes.is_silent("dead") && !skipped_nodes.is_silent("ghost"));
+        assert_eq!(find(&nodes[2..3]), SkippedNodes::default(), "the image was built on another host");
     }
 
     #[test]
@@ -263,7 +263,7 @@ mod tests {
         let affinity = json!({ "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": terms } });
         let before = json!({ "kind": "Pod", "spec": { "affinity": affinity } });
         let mut pod = before.clone();
-        LeftOut::default().keep_off(&mut pod);
+        SkippedNodes::default().keep_off(&mut pod);
         assert_eq!(pod, before);
         find(&[labelled("removed", "a", "b")]).keep_off(&mut pod);
         let path =
@@ -283,19 +283,19 @@ mod tests {
     fn a_windows_node_of_recoups_architecture_does_not_leave_out_all_others() {
         let labels = json!({ "kubernetes.io/os": "windows", (architecture::LABEL): agent::architecture() });
         let windows = node("win", labels, "v1.34.3", "True", "01:00");
-        let left_out = find(&[windows, labelled("z", architecture::LABEL, "s390x")]);
-        assert!(left_out.has("win") && !left_out.has("z"));
+        let skipped_nodes = find(&[windows, labelled("z", architecture::LABEL, "s390x")]);
+        assert!(skipped_nodes.has("win") && !skipped_nodes.has("z"));
     }
 
     #[test]
-    fn later_nodes_of_an_architecture_that_is_left_out_get_no_pods_either() {
+    fn later_nodes_of_an_architecture_that_is_skipped_get_no_pods_either() {
         let of = |name: &str, found: &str| labelled(name, architecture::LABEL, found);
-        let left_out = find(&[of("own", agent::architecture()), of("z", "s390x")]);
+        let skipped_nodes = find(&[of("own", agent::architecture()), of("z", "s390x")]);
         let mut later = vec![of("new", "s390x"), of("fits", agent::architecture())];
-        left_out.remove_from(&mut later);
+        skipped_nodes.remove_from(&mut later);
         assert_eq!(later, [of("fits", agent::architecture())]);
         let mut pod = json!({ "kind": "Pod", "spec": {} });
-        left_out.keep_off(&mut pod);
+        skipped_nodes.keep_off(&mut pod);
         let required =
             &pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
         let term = &required["nodeSelectorTerms"][0];

@@ -16,7 +16,7 @@ use recoup_model::{
     action::Process,
     cluster::observation::{ContainerState, Observation, Observed, holder_node},
     faults::Effect,
-    result::{Bystander, Cause, Change, Verdict},
+    result::{Cause, Change, SideEffect, Verdict},
     suite::{CONTAINERS, Expected, Side},
     time::{Offset, Span},
 };
@@ -26,11 +26,11 @@ use crate::analysis::{
     metrics::readings,
     outage::longest_since,
     states::{lease_holders, leases, member_node, member_nodes, members, node_lists, pod_lists},
-    timeline::{BoundedTime, Series, Timeline, Trace, answers},
+    timeline::{BoundedTime, Series, StepTrace, Timeline, responses},
 };
 
 /// An observed change, before it is compared with the suite's `expects`.
-struct Seen {
+struct ObservedChange {
     change: Change,
     who: String,
     node: String,
@@ -39,7 +39,7 @@ struct Seen {
     to: Option<Offset>,
     description: String,
     /// Why the change is acceptable even if the suite does not expect it.
-    excuse: Option<&'static str>,
+    justification: Option<&'static str>,
 }
 
 /// A healthy node is reported as ready again within this time. The kubelet checks its status every 10 s; see
@@ -48,7 +48,7 @@ struct Seen {
 const REPORTED: Duration = Duration::from_secs(15);
 
 /// All side effects after the first injection, in chronological order.
-pub(crate) fn bystanders(timeline: &Timeline, contention: Option<&Contention>) -> Vec<Bystander> {
+pub(crate) fn side_effects(timeline: &Timeline, contention: Option<&Contention>) -> Vec<SideEffect> {
     // A plan without faults and without `expects` does not judge side effects.
     let observation = timeline.observation().filter(|_| timeline.plan.expects.is_some());
     let Some(fault) = timeline.fault().or(observation) else { return Vec::new() };
@@ -61,23 +61,32 @@ pub(crate) fn bystanders(timeline: &Timeline, contention: Option<&Contention>) -
     seen.into_iter().map(|one| one.judge(timeline, &targets, contention)).collect()
 }
 
-impl Seen {
-    fn new(change: Change, who: &str, node: &str, from: Offset, description: String) -> Seen {
+impl ObservedChange {
+    fn new(change: Change, who: &str, node: &str, from: Offset, description: String) -> ObservedChange {
         let who = who.to_owned();
         let node = node.to_owned();
-        Seen { change, who, node, container: None, from, to: None, description, excuse: None }
+        ObservedChange {
+            change,
+            who,
+            node,
+            container: None,
+            from,
+            to: None,
+            description,
+            justification: None,
+        }
     }
 
-    fn judge(self, timeline: &Timeline, targets: &[String], contention: Option<&Contention>) -> Bystander {
+    fn judge(self, timeline: &Timeline, targets: &[String], contention: Option<&Contention>) -> SideEffect {
         let side = if targets.contains(&self.node) { Side::Target } else { Side::Others };
         let expects = timeline.plan.expects.as_ref();
         let listed = expects.is_some_and(|all| all.iter().any(|one| self.matches(one, side)));
-        let expected = listed || self.excuse.is_some();
+        let expected = listed || self.justification.is_some();
         let contention = contention.filter(|contention| contention.led_to(self.from));
         let (verdict, cause, why) = if expects.is_none() {
             (Verdict::Skipped, None, "the record does not say whether the suite expected this change")
         } else if expected {
-            (Verdict::Pass, None, self.excuse.filter(|_| !listed).unwrap_or("expected"))
+            (Verdict::Pass, None, self.justification.filter(|_| !listed).unwrap_or("expected"))
         } else if let Some(contention) = contention {
             (Verdict::Inconclusive, Some(Cause::Spoiled), contention.description.as_str())
         } else if side == Side::Target {
@@ -89,8 +98,8 @@ impl Seen {
             (Verdict::Fail, Some(Cause::Finding), why)
         };
         let detail = format!("{}; {why}", self.description);
-        let Seen { change, who, from, to, .. } = self;
-        Bystander { change, who, side, from, to, expected, verdict, cause, detail }
+        let ObservedChange { change, who, from, to, .. } = self;
+        SideEffect { change, who, side, from, to, expected, verdict, cause, detail }
     }
 
     fn matches(&self, expected: &Expected, side: Side) -> bool {
@@ -110,9 +119,9 @@ impl Seen {
 /// Whether a fault on `node` has an effect that matches the predicate.
 fn affected(timeline: &Timeline, node: &str, effect: impl Fn(&Effect) -> bool) -> bool {
     timeline.faults().any(|(number, step, trace)| {
-        let is_hit =
+        let is_matched =
             || timeline.requests.hits.iter().any(|(_, hit)| hit.step == number && hit.by.node == node);
-        let is_target = |trace: &Trace| trace.targets.iter().any(|target| target == node) || is_hit();
+        let is_target = |trace: &StepTrace| trace.targets.iter().any(|target| target == node) || is_matched();
         // A declared effect applies to the entire cluster.
         let is_declared = |one: &Effect| matches!(one, Effect::Declared(_));
         trace.is_some_and(|trace| step.has(|one| effect(one) && (is_target(trace) || is_declared(one))))
@@ -127,7 +136,7 @@ fn after(timeline: &Timeline, at: Offset, fault: BoundedTime) -> String {
 }
 
 /// Nodes that became not ready, although no fault targeted their kubelet or its dependencies.
-fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
+fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<ObservedChange> {
     let depends =
         [Process::Kubelet, Process::Containerd, Process::KubeApiserver, Process::Etcd].map(Process::program);
     let hits = |effect: &Effect| depends.iter().any(|program| effect.hits(program));
@@ -158,7 +167,7 @@ fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
             let description =
                 format!("node {node} became not ready {} {lasted}", after(timeline, from, fault));
             let is_brief = to.is_some_and(|to| to.since(from) <= REPORTED);
-            let excuse = if is_operation && timeline.control_planes.contains(node) {
+            let justification = if is_operation && timeline.control_planes.contains(node) {
                 Some("the vendor operation may restart the node")
             } else if has_left && to.is_none() && !is_operation && !targets.contains(node) {
                 // An autoscaler may have removed the node. This invalidates the result, but a retry may reach
@@ -170,14 +179,18 @@ fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
                     .map(|_| "kube-controller-manager resumed from its freeze with stale node heartbeats")
                     .or_else(|| by_design::missed_heartbeats(timeline, from).filter(|_| is_brief))
             };
-            Seen { to, excuse, ..Seen::new(Change::NodeNotReady, node, node, from, description) }
+            ObservedChange {
+                to,
+                justification,
+                ..ObservedChange::new(Change::NodeNotReady, node, node, from, description)
+            }
         }));
     }
     all
 }
 
 /// Leases that changed their holder, although no fault targeted the previous holder.
-fn lease_moves(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
+fn lease_moves(timeline: &Timeline, fault: BoundedTime) -> Vec<ObservedChange> {
     let mut all = Vec::new();
     for (name, series) in leases(timeline) {
         let (mut last, mut moved): (Option<&str>, _) = (None, Offset::default());
@@ -199,8 +212,11 @@ fn lease_moves(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
                 } else {
                     format!("the Lease {name} moved from {before} to {now} {after}")
                 };
-                let excuse = by_design::lost_lease(timeline, name, before, Some(done));
-                all.push(Seen { excuse, ..Seen::new(Change::LeaseMoves, name, before, done, description) });
+                let justification = by_design::lost_lease(timeline, name, before, Some(done));
+                all.push(ObservedChange {
+                    justification,
+                    ..ObservedChange::new(Change::LeaseMoves, name, before, done, description)
+                });
             }
         }
     }
@@ -209,11 +225,11 @@ fn lease_moves(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
 
 /// etcd elections that happened although no fault targeted the leader. Ignores late responses with an earlier
 /// term.
-fn elections(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
+fn elections(timeline: &Timeline, fault: BoundedTime) -> Vec<ObservedChange> {
     let nodes = member_nodes(timeline);
     let mut leaders: Vec<(Offset, &str, u64)> = members(timeline)
-        .flat_map(|(_, series)| answers(series))
-        .filter_map(|(_, done, answer)| match answer {
+        .flat_map(|(_, series)| responses(series))
+        .filter_map(|(_, done, response)| match response {
             Observed::Member { leader, term, .. } => Some((done, leader.as_deref()?, *term)),
             _ => None,
         })
@@ -236,8 +252,11 @@ fn elections(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
                 "etcd elected {now} as leader (term {term}) {after}; the previous leader was {before} \
                  (term {last})"
             );
-            let excuse = by_design::election(timeline, at);
-            all.push(Seen { excuse, ..Seen::new(Change::LeaderMoves, before, before, at, description) });
+            let justification = by_design::election(timeline, at);
+            all.push(ObservedChange {
+                justification,
+                ..ObservedChange::new(Change::LeaderMoves, before, before, at, description)
+            });
         }
     }
     all
@@ -245,18 +264,18 @@ fn elections(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
 
 /// Untargeted containers that restarted. The sources are the process start times in the metrics, the restart
 /// counts of the canary pods, and the container IDs before and after the fault.
-fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
+fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<ObservedChange> {
     let restart = |container: &str, node: &str, at: Offset, description: String| {
         let who = format!("{container} on {node}");
-        let seen = Seen::new(Change::ContainerRestarts, &who, node, at, description);
+        let seen = ObservedChange::new(Change::ContainerRestarts, &who, node, at, description);
         let affected = affected(timeline, node, |effect| effect.hits(container));
-        (!affected).then(|| Seen {
+        (!affected).then(|| ObservedChange {
             container: Some(container.to_owned()),
-            excuse: by_design::restart(timeline, container, node),
+            justification: by_design::restart(timeline, container, node),
             ..seen
         })
     };
-    let mut all: Vec<Seen> = Vec::new();
+    let mut all: Vec<ObservedChange> = Vec::new();
     for (component, node, at) in readings::restarts(timeline).into_iter().filter(|(.., at)| *at > fault.low) {
         let program = component.process().program();
         let description = format!("{program} on {node} restarted (detected {})", after(timeline, at, fault));
@@ -298,10 +317,13 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<Seen> {
                     // `by_design` covers the core components, and DaemonSet pods hold no Lease.
                     other => silence.as_secs() >= 5 && !CONTAINERS.contains(&other) && !is_everywhere(other),
                 };
-                let excuse = may_exit
+                let justification = may_exit
                     .then_some("controllers exit if an API outage prevents them from renewing their Leases");
                 let seen = restart(name, node, timeline.ended(), description);
-                all.extend(seen.map(|seen| Seen { excuse: excuse.or(seen.excuse), ..seen }));
+                all.extend(seen.map(|seen| ObservedChange {
+                    justification: justification.or(seen.justification),
+                    ..seen
+                }));
             }
         }
     }

@@ -10,7 +10,7 @@ use std::{
 
 use async_trait::async_trait;
 use recoup_clusters::{Cluster, ClusterError, Fixture};
-use recoup_engine::{Conducted, reader::read_run};
+use recoup_engine::{Execution, reader::read_run};
 use recoup_model::{
     cluster::topology::NodeRole,
     record::event::{Event, Phase},
@@ -19,13 +19,13 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
-    offline::{Lab, plan},
+    offline::{TestEnvironment, plan},
 };
 
 #[derive(Default)]
-struct Unfit {
+struct Unusable {
     /// The error of every fixture.
-    refuses: Option<fn() -> ClusterError>,
+    fixture_error: Option<fn() -> ClusterError>,
     fixtures: AtomicU32,
     is_cordoned: bool,
     /// The number of remaining baselines during which a container is being stopped.
@@ -33,14 +33,14 @@ struct Unfit {
 }
 
 #[async_trait]
-impl Interceptor for Unfit {
+impl Interceptor for Unusable {
     async fn fixture(
         &self,
         cluster: &Arc<dyn Cluster>,
         workload: &WorkloadSpec,
     ) -> Result<Fixture, ClusterError> {
         self.fixtures.fetch_add(1, Relaxed);
-        match self.refuses {
+        match self.fixture_error {
             Some(error) => Err(error()),
             None => cluster.fixture(workload).await,
         }
@@ -57,27 +57,27 @@ impl Interceptor for Unfit {
     }
 }
 
-fn lab(unfit: Unfit) -> (Lab, Arc<Unfit>) {
-    let mut lab = Lab::new().unwrap();
-    let unfit = Arc::new(unfit);
-    lab.provider = Some(FaultyProvider::with(lab.sim.clone(), unfit.clone()));
-    (lab, unfit)
+fn environment(unusable: Unusable) -> (TestEnvironment, Arc<Unusable>) {
+    let mut environment = TestEnvironment::new().unwrap();
+    let unusable = Arc::new(unusable);
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), unusable.clone()));
+    (environment, unusable)
 }
 
-fn count(lab: &Lab, is: impl Fn(&Event) -> bool) -> usize {
-    lab.records().iter().filter(|record| is(&record.event)).count()
+fn count(environment: &TestEnvironment, is: impl Fn(&Event) -> bool) -> usize {
+    environment.records().iter().filter(|record| is(&record.event)).count()
 }
 
 #[tokio::test(start_paused = true)]
 async fn an_experiment_without_a_schedulable_spare_worker_is_skipped_with_the_node() {
-    let (lab, _) = lab(Unfit { is_cordoned: true, ..Unfit::default() });
+    let (environment, _) = environment(Unusable { is_cordoned: true, ..Unusable::default() });
     let plans = ["kubelet/down", "etcd/leader-loss/kill"].map(|id| plan(id).unwrap());
-    let mut session = lab.session(&plans, 1, |_| ()).unwrap();
-    let Conducted::Skipped { why: reason } = session.run_or_skip(&plans[0]).await.unwrap() else {
+    let mut session = environment.session(&plans, 1, |_| ()).unwrap();
+    let Execution::Skipped { why: reason } = session.run_or_skip(&plans[0]).await.unwrap() else {
         panic!("the experiment was not skipped")
     };
     assert!(reason.ends_with("recoup-ha-worker cannot accept pods (it is cordoned)"), "{reason}");
-    assert_eq!(count(&lab, |event| matches!(event, Event::StepStarted { .. })), 0);
+    assert_eq!(count(&environment, |event| matches!(event, Event::StepStarted { .. })), 0);
     assert_eq!(session.run_or_skip(&plans[1]).await.unwrap().verdict(), Verdict::Pass);
     let dir = session.dir().to_owned();
     session.finish().await.0.unwrap();
@@ -87,19 +87,22 @@ async fn an_experiment_without_a_schedulable_spare_worker_is_skipped_with_the_no
 
 #[tokio::test(start_paused = true)]
 async fn no_fault_is_injected_while_a_container_is_being_stopped() {
-    let (lab, _) = lab(Unfit { stopping: AtomicU32::new(2), ..Unfit::default() });
-    let ran = lab.run(&[plan("etcd/leader-loss/kill").unwrap()], 1).await.unwrap();
+    let (environment, _) = environment(Unusable { stopping: AtomicU32::new(2), ..Unusable::default() });
+    let ran = environment.run(&[plan("etcd/leader-loss/kill").unwrap()], 1).await.unwrap();
     assert_eq!(ran.run.experiments[0].verdict, Verdict::Pass);
-    assert_eq!(count(&lab, |event| matches!(event, Event::PhaseStarted { phase: Phase::Baseline })), 3);
+    assert_eq!(
+        count(&environment, |event| matches!(event, Event::PhaseStarted { phase: Phase::Baseline })),
+        3
+    );
 }
 
 /// Runs four experiments whose fixtures fail with `error`. Returns the errors and the number of fixture
 /// calls.
 async fn errors(error: fn() -> ClusterError) -> (Vec<String>, u32) {
-    let (lab, unfit) = lab(Unfit { refuses: Some(error), ..Unfit::default() });
-    let ran = lab.run(&vec![plan("etcd/leader-loss/kill").unwrap(); 4], 1).await.unwrap();
+    let (environment, unusable) = environment(Unusable { fixture_error: Some(error), ..Unusable::default() });
+    let ran = environment.run(&vec![plan("etcd/leader-loss/kill").unwrap(); 4], 1).await.unwrap();
     let errors = ran.experiments.iter().filter_map(|one| one.as_ref().err()).map(ToString::to_string);
-    (errors.collect(), unfit.fixtures.load(Relaxed))
+    (errors.collect(), unusable.fixtures.load(Relaxed))
 }
 
 #[tokio::test(start_paused = true)]
@@ -122,11 +125,12 @@ async fn a_setup_that_times_out_is_attempted_twice() {
 
 #[tokio::test(start_paused = true)]
 async fn a_rejected_node_port_does_not_end_the_run() {
-    let refused = || ClusterError::Blocked { what: "no node port".into(), why: "quota".into() };
-    let (lab, unfit) = lab(Unfit { refuses: Some(refused), ..Unfit::default() });
-    let ran = lab.run(&vec![plan("kube-proxy/balance/external").unwrap(); 3], 1).await.unwrap();
+    let rejected = || ClusterError::Blocked { what: "no node port".into(), why: "quota".into() };
+    let (environment, unusable) =
+        environment(Unusable { fixture_error: Some(rejected), ..Unusable::default() });
+    let ran = environment.run(&vec![plan("kube-proxy/balance/external").unwrap(); 3], 1).await.unwrap();
     assert!(
         ran.experiments.iter().all(|one| one.as_ref().is_ok_and(|one| one.verdict == Verdict::Inconclusive))
     );
-    assert_eq!(unfit.fixtures.load(Relaxed), 3);
+    assert_eq!(unusable.fixtures.load(Relaxed), 3);
 }

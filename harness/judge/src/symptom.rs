@@ -3,7 +3,7 @@
 
 use recoup_model::{
     faults::{Difference, Step},
-    result::{AssertionResult, ExperimentResult, Kind, Verdict},
+    result::{AssertionResult, ExperimentResult, ReasonKind, Verdict},
     suite::{Assertion, AtMost},
 };
 
@@ -11,9 +11,9 @@ use super::LiveJudge;
 
 /// A symptom that the application showed after a fault.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Harm {
+pub struct Symptom {
     /// The type of symptom.
-    pub kind: HarmKind,
+    pub kind: SymptomKind,
     /// A description of the measurement that shows the symptom.
     pub evidence: String,
     /// The failed assertion, if the symptom comes from an assertion of the plan.
@@ -23,7 +23,7 @@ pub struct Harm {
 /// The types of symptoms.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants explain their fields")]
-pub enum HarmKind {
+pub enum SymptomKind {
     /// A replica wrote to the API after it had lost the leader election lock.
     TwoLeaders,
     /// The application retried a failed request without backing off.
@@ -52,12 +52,12 @@ pub enum HarmKind {
 
 impl LiveJudge {
     /// The application's symptoms that made `result` a failure. Failures of the cluster are excluded.
-    pub fn harms(&self, result: &ExperimentResult) -> Vec<Harm> {
+    pub fn symptoms(&self, result: &ExperimentResult) -> Vec<Symptom> {
         let failures = result.failures();
         let decides = |condition: &AssertionResult| {
             condition.verdict == Verdict::Fail && failures.contains(&condition.topic())
         };
-        let mut harms = Vec::new();
+        let mut symptoms = Vec::new();
         let readiness = result.application.iter().map(|application| &application.whole);
         for (index, condition) in result.assertions.iter().chain(readiness).enumerate() {
             if !decides(condition) {
@@ -66,46 +66,50 @@ impl LiveJudge {
             let assertion = self.timeline.plan.assertions.get(index);
             let kinds = match (assertion, condition.kind()) {
                 (Some(assertion), _) => self.of_assertion(assertion, &condition.name),
-                (None, Kind::Exercise) => self.of_exercises(),
-                (None, Kind::Application) => vec![HarmKind::NotReady],
+                (None, ReasonKind::Exercise) => self.of_exercises(),
+                (None, ReasonKind::Application) => vec![SymptomKind::NotReady],
                 (None, _) => Vec::new(),
             };
             for kind in kinds {
-                harms.push(Harm { kind, evidence: condition.detail.clone(), assertion: assertion.cloned() });
+                symptoms.push(Symptom {
+                    kind,
+                    evidence: condition.detail.clone(),
+                    assertion: assertion.cloned(),
+                });
             }
         }
-        harms
+        symptoms
     }
 
-    fn of_assertion(&self, assertion: &Assertion, name: &str) -> Vec<HarmKind> {
+    fn of_assertion(&self, assertion: &Assertion, name: &str) -> Vec<SymptomKind> {
         match assertion {
             Assertion::NoLostWrites(_) => Vec::new(),
-            Assertion::NoWritesWithoutLease(_) => vec![HarmKind::TwoLeaders],
-            Assertion::NoRetryStorm(_) => vec![HarmKind::RetryStorm],
-            Assertion::Gap(_) => vec![HarmKind::Outage],
-            Assertion::AtMost(limit) => vec![HarmKind::Excess { limit: limit.clone() }],
-            Assertion::NoPanic(_) => vec![HarmKind::Panic],
+            Assertion::NoWritesWithoutLease(_) => vec![SymptomKind::TwoLeaders],
+            Assertion::NoRetryStorm(_) => vec![SymptomKind::RetryStorm],
+            Assertion::Gap(_) => vec![SymptomKind::Outage],
+            Assertion::AtMost(limit) => vec![SymptomKind::Excess { limit: limit.clone() }],
+            Assertion::NoPanic(_) => vec![SymptomKind::Panic],
             Assertion::Resumes(settings) => match settings.title().strip_prefix("watch ") {
-                Some(resource) => vec![HarmKind::LostWatch { resource: resource.to_owned() }],
-                None => vec![HarmKind::StoppedRequest { request: settings.title() }],
+                Some(resource) => vec![SymptomKind::LostWatch { resource: resource.to_owned() }],
+                None => vec![SymptomKind::StoppedRequest { request: settings.title() }],
             },
             Assertion::Unchanged(settings) => {
                 let differences = super::unchanged::differences(&self.timeline, settings).unwrap_or_default();
-                differences.into_iter().map(|difference| HarmKind::Untouched { difference }).collect()
+                differences.into_iter().map(|difference| SymptomKind::Untouched { difference }).collect()
             }
-            _ => vec![HarmKind::Other { assertion: name.to_owned() }],
+            _ => vec![SymptomKind::Other { assertion: name.to_owned() }],
         }
     }
 
-    fn of_exercises(&self) -> Vec<HarmKind> {
+    fn of_exercises(&self) -> Vec<SymptomKind> {
         let timeline = &self.timeline;
-        let mut kinds = vec![HarmKind::WebhookDown; timeline.blocked.len()];
+        let mut kinds = vec![SymptomKind::WebhookDown; timeline.blocked.len()];
         for (number, step) in (1..).zip(&timeline.plan.steps) {
             if let Step::Exercise(exercise) = step
                 && let Some((action, _, differences)) = timeline.exercises.unmet(number, exercise)
             {
                 kinds.extend(
-                    differences.into_iter().map(|difference| HarmKind::Objects { action, difference }),
+                    differences.into_iter().map(|difference| SymptomKind::Objects { action, difference }),
                 );
             }
         }

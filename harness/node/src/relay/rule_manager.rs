@@ -26,7 +26,7 @@ const REFUSALS: usize = 8;
 const POD_PERIOD: Duration = Duration::from_millis(500);
 
 /// Owns the relay's rules while they are installed.
-pub struct Upkeep {
+pub struct RuleManager {
     node: Node,
     redirection: Mutex<Option<Redirection>>,
 }
@@ -35,9 +35,9 @@ fn is_refusing(server: SocketAddr) -> bool {
     sys::connect_with_mark(server, MARK).is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused)
 }
 
-impl Upkeep {
-    pub fn new(node: Node) -> Upkeep {
-        Upkeep { node, redirection: Mutex::default() }
+impl RuleManager {
+    pub fn new(node: Node) -> RuleManager {
+        RuleManager { node, redirection: Mutex::default() }
     }
 
     pub fn begin(&self, redirection: Redirection) -> Result<()> {
@@ -63,7 +63,7 @@ impl Upkeep {
     }
 
     /// If the server returns "connection refused", makes the kernel return the same error to its clients.
-    /// Returns `true` if this call added the rule; the caller must then call [`Upkeep::await_return`].
+    /// Returns `true` if this call added the rule; the caller must then call [`RuleManager::await_return`].
     ///
     /// A reset is not equivalent: client-go backs off and resumes a watch after "connection refused". See
     /// `isWatchErrorRetriable` in
@@ -81,13 +81,13 @@ impl Upkeep {
     }
 
     /// Removes each pod's exemption when the pod terminates, because a client pod may reuse its address.
-    pub fn follow_bystanders(&self, mut bystanders: BTreeMap<IpAddr, ProcessId>) {
-        while !bystanders.is_empty() {
+    pub fn expire_exemptions(&self, mut exempt_pods: BTreeMap<IpAddr, ProcessId>) {
+        while !exempt_pods.is_empty() {
             thread::sleep(POD_PERIOD);
             for (address, _) in
-                bystanders.extract_if(.., |_, sandbox| self.node.find_process(sandbox).is_none())
+                exempt_pods.extract_if(.., |_, sandbox| self.node.find_process(sandbox).is_none())
             {
-                self.update(|rules| rules.bystanders.remove(&address));
+                self.update(|rules| rules.exempt_pods.remove(&address));
             }
         }
     }

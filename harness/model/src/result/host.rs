@@ -11,7 +11,7 @@ use crate::time::Span;
 /// observation, in thousandths of all CPUs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct MachineUse {
+pub struct HostCpuUsage {
     /// The number of logical CPUs.
     pub processors: u32,
     /// The share of the cluster's nodes and its load balancer.
@@ -39,7 +39,7 @@ pub struct MachineUse {
     pub too_small: bool,
 }
 
-impl MachineUse {
+impl HostCpuUsage {
     /// True if there was contention at any time.
     pub fn was_contended(&self) -> bool {
         self.contended > Span::default()
@@ -51,7 +51,7 @@ impl MachineUse {
     }
 }
 
-impl fmt::Display for MachineUse {
+impl fmt::Display for HostCpuUsage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let percent = Self::percent;
         write!(

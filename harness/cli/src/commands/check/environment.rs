@@ -9,9 +9,9 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use recoup_check::{Lab, LogLine, Progress, Ran};
+use recoup_check::{ExperimentRun, LogLine, Progress, TestEnvironment};
 use recoup_clusters::Cluster;
-use recoup_engine::Conducted;
+use recoup_engine::Execution;
 use recoup_model::{
     actions::{ApiAction, ApiReport},
     faults::Step,
@@ -22,7 +22,7 @@ use recoup_model::{
 };
 use recoup_runner::{Options, Run};
 
-use super::progress::Narration;
+use super::progress::JobProgress;
 use crate::{
     args::check::Args,
     commands::{launch::prepare_generated, replay::Flags},
@@ -31,7 +31,7 @@ use crate::{
 
 const PAUSE: Duration = Duration::from_millis(250);
 
-pub(super) struct RunningLab {
+pub(super) struct ClusterEnvironment {
     pub run: Run,
     /// The directory for the Application file and the suites of findings.
     pub out: PathBuf,
@@ -41,15 +41,15 @@ pub(super) struct RunningLab {
     options: Options,
     /// The options that a replay needs.
     flags: Flags,
-    narration: Narration,
+    narration: JobProgress,
     /// The cluster of the most recent experiment.
     cluster: Option<Arc<dyn Cluster>>,
     will_install: bool,
 }
 
-impl RunningLab {
-    pub fn new(run: Run, options: Options, args: &Args, narration: Narration) -> RunningLab {
-        RunningLab {
+impl ClusterEnvironment {
+    pub fn new(run: Run, options: Options, args: &Args, narration: JobProgress) -> ClusterEnvironment {
+        ClusterEnvironment {
             out: args.out.clone().unwrap_or_else(|| run.dir().to_owned()),
             hides_values: args.out.is_none(),
             flags: Flags::replay_check(&args.options, options.consent.programs),
@@ -74,10 +74,10 @@ impl RunningLab {
     }
 }
 
-impl Lab for RunningLab {
+impl TestEnvironment for ClusterEnvironment {
     type Error = anyhow::Error;
 
-    async fn run(&mut self, mut plan: Plan) -> Result<Ran> {
+    async fn run(&mut self, mut plan: Plan) -> Result<ExperimentRun> {
         let mut options = self.options.clone();
         // Plans without a fault keep their streams. They test candidate streams, which may fail, and a
         // failing application stream would trigger a reinstallation.
@@ -91,14 +91,14 @@ impl Lab for RunningLab {
         let cluster = self.cluster.insert(self.run.cluster(plan).await?);
         self.will_install = false;
         Ok(match self.run.experiment(plan, None).await? {
-            Conducted::Ran(result) => {
-                Ran::new(*result, self.run.recorder().experiment(), cluster.fingerprint())
+            Execution::Ran(result) => {
+                ExperimentRun::new(*result, self.run.recorder().experiment(), cluster.fingerprint())
             }
-            Conducted::Skipped { why } => {
+            Execution::Skipped { why } => {
                 let is_start = |event: &Event| matches!(event, Event::ExperimentStarted { plan: started } if started.id == plan.id);
                 let has_started =
                     self.run.recorder().experiment().iter().any(|record| is_start(&record.event));
-                if has_started { Ran::abandoned(why) } else { Ran::skipped(why) }
+                if has_started { ExperimentRun::abandoned(why) } else { ExperimentRun::skipped(why) }
             }
         })
     }
@@ -136,10 +136,10 @@ impl Lab for RunningLab {
             {
                 helm.hide_values();
             }
-            apply.paths_mut().into_iter().for_each(|path| *path = seen_from(&self.out, Path::new(path)));
+            apply.paths_mut().into_iter().for_each(|path| *path = relative_to(&self.out, Path::new(path)));
         }
         for process in steps.iter_mut().filter_map(SetupStep::process_mut) {
-            process.dir = seen_from(&self.out, Path::new(&process.dir));
+            process.dir = relative_to(&self.out, Path::new(&process.dir));
             if self.hides_values {
                 process.hide_secrets();
             }
@@ -179,7 +179,7 @@ impl Lab for RunningLab {
 }
 
 /// Makes `path` relative to `folder`. The result starts with a dot, which a local chart path requires.
-fn seen_from(folder: &Path, path: &Path) -> String {
+fn relative_to(folder: &Path, path: &Path) -> String {
     let (Ok(from), Ok(to)) = (folder.canonicalize(), path.canonicalize()) else {
         return path.display().to_string();
     };
@@ -199,7 +199,7 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let [deploy, chaos] = ["deploy", "tests/chaos"].map(|name| root.path().join(name));
         [&deploy, &chaos].iter().for_each(|dir| fs::create_dir_all(dir).unwrap());
-        assert_eq!(seen_from(&chaos, &deploy), "../../deploy");
-        assert_eq!(seen_from(root.path(), &deploy), "./deploy");
+        assert_eq!(relative_to(&chaos, &deploy), "../../deploy");
+        assert_eq!(relative_to(root.path(), &deploy), "./deploy");
     }
 }

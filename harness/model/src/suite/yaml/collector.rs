@@ -6,16 +6,16 @@ use super::{Document, Problem};
 use crate::{limits, suite::API_VERSION};
 
 /// The problems of a document so far.
-pub(crate) struct Findings<'a> {
+pub(crate) struct ProblemCollector<'a> {
     document: &'a Document<'a>,
     /// Deduplicates problems, because shared settings are validated once per variant.
     known: BTreeSet<(String, String)>,
     problems: Vec<Problem>,
 }
 
-impl<'a> Findings<'a> {
-    pub(crate) fn new(document: &'a Document<'a>) -> Findings<'a> {
-        Findings { document, known: BTreeSet::new(), problems: Vec::new() }
+impl<'a> ProblemCollector<'a> {
+    pub(crate) fn new(document: &'a Document<'a>) -> ProblemCollector<'a> {
+        ProblemCollector { document, known: BTreeSet::new(), problems: Vec::new() }
     }
 
     pub(crate) fn add(&mut self, path: impl AsRef<str>, message: impl Display) {
@@ -26,7 +26,7 @@ impl<'a> Findings<'a> {
     }
 
     /// Adds a problem if the condition is true.
-    pub(crate) fn refuse(&mut self, condition: bool, path: impl AsRef<str>, message: impl Display) {
+    pub(crate) fn reject_if(&mut self, condition: bool, path: impl AsRef<str>, message: impl Display) {
         if condition {
             self.add(path, message);
         }
@@ -40,9 +40,9 @@ impl<'a> Findings<'a> {
     /// Checks the version and the kind of a file.
     pub(crate) fn check_header(&mut self, version: &str, kind: &str, expected: &str) {
         let message = format!("unknown version {version:?}; expected {API_VERSION:?}");
-        self.refuse(version != API_VERSION, "apiVersion", message);
+        self.reject_if(version != API_VERSION, "apiVersion", message);
         let message = format!("unknown kind {kind:?}; expected {expected}");
-        self.refuse(kind != expected, "kind", message);
+        self.reject_if(kind != expected, "kind", message);
     }
 
     pub(crate) fn into_problems(self) -> Vec<Problem> {

@@ -3,7 +3,7 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::Kind;
+use super::StreamType;
 use crate::probes::Rate;
 
 /// The object that each attempt creates and deletes.
@@ -17,7 +17,7 @@ pub enum CleanUp {
     Owner,
 }
 
-impl Kind for CleanUp {
+impl StreamType for CleanUp {
     fn rate(&self) -> Rate {
         match self {
             // The namespace controller waits 5 s before it starts. See `namespaceDeletionGracePeriod` in

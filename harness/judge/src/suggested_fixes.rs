@@ -10,7 +10,7 @@ use recoup_model::{
         safeguard::Safeguard,
     },
     faults::Effect,
-    result::Cure,
+    result::SuggestedFix,
     time::Span,
 };
 
@@ -45,20 +45,20 @@ fn is_for(safeguard: Safeguard, effect: &Effect) -> bool {
 }
 
 /// Suggests fixes for outages of one API server during which another API server was available.
-pub(crate) fn cures(timeline: &Timeline) -> Vec<Cure> {
+pub(crate) fn suggested_fixes(timeline: &Timeline) -> Vec<SuggestedFix> {
     let outages = if timeline.plan.lacks.is_empty() { Vec::new() } else { write_outages(timeline) };
-    let cure = |safeguard: &Safeguard| {
+    let suggest_fix = |safeguard: &Safeguard| {
         let steps = timeline.faults().filter(|(_, step, _)| step.has(|effect| is_for(*safeguard, effect)));
-        let hit: Vec<&String> =
+        let targeted: Vec<&String> =
             steps.filter_map(|(.., trace)| trace).flat_map(|trace| &trace.targets).collect();
         let (node, longest) =
-            outages.iter().filter(|(node, _)| hit.contains(node)).max_by_key(|(_, time)| *time)?;
+            outages.iter().filter(|(node, _)| targeted.contains(node)).max_by_key(|(_, time)| *time)?;
         let others_served = outages.iter().any(|(_, time)| *time * 2 < *longest);
-        (*longest > LONG && others_served).then(|| Cure {
+        (*longest > LONG && others_served).then(|| SuggestedFix {
             outage: format!("{} without writes through {node}", Span(*longest)),
             setting: safeguard.setting().to_owned(),
             experiment: safeguard.experiment().to_owned(),
         })
     };
-    timeline.plan.lacks.iter().filter_map(cure).collect()
+    timeline.plan.lacks.iter().filter_map(suggest_fix).collect()
 }

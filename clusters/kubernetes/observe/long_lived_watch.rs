@@ -15,23 +15,23 @@ use crate::kubernetes::client::failure::timed_out;
 pub(super) type State = Result<u64, Failure>;
 
 /// One watch per server, opened on first use.
-pub(super) type KeptWatches = Mutex<BTreeMap<Endpoint, Arc<KeptWatch>>>;
+pub(super) type LongLivedWatches = Mutex<BTreeMap<Endpoint, Arc<LongLivedWatch>>>;
 
 /// A watch that runs until this value is dropped.
-pub(super) struct KeptWatch {
+pub(super) struct LongLivedWatch {
     state: watch::Receiver<State>,
     task: AbortHandle,
 }
 
-impl KeptWatch {
+impl LongLivedWatch {
     /// Spawns `follow`, which must keep the state up to date.
     pub fn spawn<F: Future<Output = ()> + Send + 'static>(
         follow: impl FnOnce(watch::Sender<State>) -> F,
-    ) -> KeptWatch {
+    ) -> LongLivedWatch {
         let (state, receiver) =
             watch::channel(Err(Failure::new(FailureClass::Timeout, "the watch has not started")));
         let task = tokio::spawn(follow(state)).abort_handle();
-        KeptWatch { state: receiver, task }
+        LongLivedWatch { state: receiver, task }
     }
 
     /// Waits until the watch delivers `revision` or a later revision.
@@ -40,10 +40,10 @@ impl KeptWatch {
     /// If the server rejects the watch, or `limit` expires.
     pub async fn shows(&self, revision: u64, limit: Duration) -> Result<(), Failure> {
         let mut state = self.state.clone();
-        let refused = |failure: &Failure| failure.class == FailureClass::Rejected;
+        let rejected = |failure: &Failure| failure.class == FailureClass::Rejected;
         let decided = state.wait_for(|state| match state {
             Ok(seen) => *seen >= revision,
-            Err(failure) => refused(failure),
+            Err(failure) => rejected(failure),
         });
         if let Ok(Ok(decided)) = timeout(limit, decided).await {
             return decided.clone().map(drop);
@@ -53,7 +53,7 @@ impl KeptWatch {
     }
 }
 
-impl Drop for KeptWatch {
+impl Drop for LongLivedWatch {
     fn drop(&mut self) {
         self.task.abort();
     }

@@ -4,11 +4,11 @@ use std::{collections::BTreeSet, time::Duration};
 
 use recoup_model::{
     cluster::topology::Fingerprint,
-    figure,
+    humanize,
     remedy::Remedy,
     result::{
-        BYSTANDER, Cure, ExperimentResult, FaultWindow, Kind, Measure, MilestoneResult, Outage, Reason,
-        RunResult, StreamResult, Topic, Verdict, Verdicts,
+        ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage, Reason, ReasonKind, RunResult,
+        SIDE_EFFECT, StreamResult, SuggestedFix, Topic, Verdict, Verdicts,
     },
     streams::is_declared,
     suite::{Since, When, Within},
@@ -39,7 +39,7 @@ pub(crate) fn fault_time(experiment: &ExperimentResult) -> Offset {
 /// A measured time without its bounds.
 pub(crate) fn time(measure: &Measure) -> String {
     match measure {
-        Measure::Measured { value, .. } => figure::delay(value.0),
+        Measure::Measured { value, .. } => humanize::delay(value.0),
         Measure::NotSeen { .. } => "no failure".into(),
         Measure::Censored { more_than } => format!("more than {more_than}"),
         Measure::Unknown => "unknown".into(),
@@ -97,7 +97,7 @@ fn describe_milestone(milestone: &MilestoneResult) -> String {
         Measure::Measured { value, .. } if since == Since::Fault && !value.0.is_zero() => {
             format!("{name} after {value}")
         }
-        Measure::Measured { value, .. } => format!("{name} {} after {since}", figure::delay(value.0)),
+        Measure::Measured { value, .. } => format!("{name} {} after {since}", humanize::delay(value.0)),
         Measure::NotSeen { .. } => format!("{name}: no failure"),
         Measure::Censored { more_than } => format!("{name}: not reached within {more_than} after {since}"),
         Measure::Unknown => format!("{name} could not be measured"),
@@ -193,16 +193,21 @@ fn user_outage(experiment: &ExperimentResult, views: &[(&str, &str)]) -> Option<
 }
 
 /// Outages separated by less than this belong to one period of intermittent failures.
-const CALM: Duration = Duration::from_secs(5);
+const MAX_INTERMITTENT_GAP: Duration = Duration::from_secs(5);
 
 /// Describes the worst period of intermittent failures, for example `50 % of 20 s`, if the `worst` single
 /// outage understates it.
-fn on_and_off(experiment: &ExperimentResult, stream: &StreamResult, worst: &Outage) -> Option<String> {
+fn intermittent_period(
+    experiment: &ExperimentResult,
+    stream: &StreamResult,
+    worst: &Outage,
+) -> Option<String> {
     let ended = experiment.ended;
     let alike = outages_since(stream, fault_time(experiment)).filter(|one| one.is_slow() == worst.is_slow());
     let all: Vec<&Outage> = alike.collect();
     let down = |run: &[&Outage]| run.iter().map(|one| one.length(ended)).sum::<Duration>();
-    let runs = all.chunk_by(|one, next| next.start().since(one.end().unwrap_or(ended)) < CALM);
+    let runs =
+        all.chunk_by(|one, next| next.start().since(one.end().unwrap_or(ended)) < MAX_INTERMITTENT_GAP);
     let run = runs.max_by_key(|run| down(run)).filter(|run| down(run) > worst.length(ended) * 2)?;
     let span = run.last()?.end().unwrap_or(ended).since(run.first()?.start());
     Some(format!(
@@ -229,7 +234,7 @@ fn describe_outage(
     let length = duration(worst.length(experiment.ended));
     let error = worst.error.as_ref().map(|error| format!(" ({error})")).unwrap_or_default();
     // Many short outages are worse than the longest of them.
-    if let Some(share) = on_and_off(experiment, stream, worst) {
+    if let Some(share) = intermittent_period(experiment, stream, worst) {
         return format!("{what} for {share}, at most {length} at a time{ended}{error}");
     }
     let outages = outages_since(stream, fault_time(experiment));
@@ -299,8 +304,10 @@ pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
         match all.max_by_key(|(_, outage)| outage.length(experiment.ended)) {
             Some((stream, worst)) => {
                 // Another worker may have had shorter outages, and far more of them.
-                let flapping =
-                    senders.iter().copied().filter(|one| on_and_off(experiment, one, worst).is_some());
+                let flapping = senders
+                    .iter()
+                    .copied()
+                    .filter(|one| intermittent_period(experiment, one, worst).is_some());
                 let stream = flapping.max_by_key(|one| down(one)).unwrap_or(stream);
                 let what = stream.outage_means.as_deref().unwrap_or_default();
                 clauses.push(format!("stream {name}: {}", describe_outage(experiment, stream, worst, what)));
@@ -316,12 +323,12 @@ pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
     clauses
 }
 
-pub(crate) use recoup_model::{figure::duration, trials::simulated};
+pub(crate) use recoup_model::{humanize::duration, trials::simulated};
 
 /// The text of a reason for display on its own. For a `gap`, it omits the name, which is only a stream
 /// pattern.
 pub(crate) fn words(reason: &Reason) -> &str {
-    if reason.kind() == Kind::Gap { reason.detail() } else { &reason.text }
+    if reason.kind() == ReasonKind::Gap { reason.detail() } else { &reason.text }
 }
 
 /// Summarizes an experiment in one sentence.
@@ -356,12 +363,14 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         parts.push(reason.to_owned());
     }
     parts.extend(experiment.loads.iter().filter_map(|load| Some(load.capacity.as_ref()?.words.clone())));
-    let grown = experiment.assertions.iter().filter(|one| one.kind() == Kind::Growth && !failed(one.verdict));
+    let grown =
+        experiment.assertions.iter().filter(|one| one.kind() == ReasonKind::Growth && !failed(one.verdict));
     parts.extend(grown.map(|one| one.detail.clone()));
     if parts.is_empty() && experiment.milestones.is_empty() {
         // Skip the assertions that the outages below would repeat.
-        let is_repeated =
-            |Topic { kind, subject }| kind == Kind::Gap || (kind == Kind::Succeeds && is_declared(&subject));
+        let is_repeated = |Topic { kind, subject }| {
+            kind == ReasonKind::Gap || (kind == ReasonKind::Succeeds && is_declared(&subject))
+        };
         let mut passed = experiment.assertions.iter().filter(|one| one.verdict == Verdict::Pass);
         let assertion = passed.find(|one| !is_repeated(one.topic()));
         parts.extend(assertion.map(|one| one.detail.clone()));
@@ -383,7 +392,7 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     let own = own.unwrap_or(parts.len());
     parts.splice(own..own, declared_outages(experiment).into_iter().filter(is_new));
     parts.extend(workload);
-    let mut compared = experiment.assertions.iter().filter(|one| one.kind() == Kind::Baseline);
+    let mut compared = experiment.assertions.iter().filter(|one| one.kind() == ReasonKind::Baseline);
     if experiment.verdict == Verdict::Pass && compared.next().is_some() {
         parts.insert(0, "no slower than the baseline".to_owned());
     }
@@ -405,7 +414,7 @@ pub(crate) fn further_reasons(experiment: &ExperimentResult) -> Vec<Reason> {
     let said: Vec<String> = said.map(|one| format!("{}: {}", one.name, one.detail)).collect();
     // Each report has a section for the violations of rules.
     let reasons =
-        reasons.filter(|reason| reason.kind() != Kind::State || reason.ground.verdict != Verdict::Fail);
+        reasons.filter(|reason| reason.kind() != ReasonKind::State || reason.ground.verdict != Verdict::Fail);
     reasons.filter(|reason| !has(&reason.text) && !said.contains(&reason.text)).collect()
 }
 
@@ -422,11 +431,11 @@ pub(crate) fn is_summarized_milestone(experiment: &ExperimentResult, reason: &Re
 /// The milestones that exceeded their limits in a baseline file.
 pub(crate) fn regressions(experiment: &ExperimentResult) -> Vec<String> {
     let failed = experiment.assertions.iter().filter(|one| one.verdict == Verdict::Fail);
-    failed.filter(|one| one.kind() == Kind::Baseline).map(|one| one.topic().subject).collect()
+    failed.filter(|one| one.kind() == ReasonKind::Baseline).map(|one| one.topic().subject).collect()
 }
 
 /// The earlier, inconclusive attempts, one line each.
-pub(crate) fn earlier_tries(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
+pub(crate) fn earlier_attempts(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
     (1..).zip(&experiment.earlier).map(|(number, earlier)| {
         let reasons = earlier.reasons.join("; ");
         let seen = earlier.seen.iter().map(String::as_str).filter(|seen| !reasons.contains(seen));
@@ -442,7 +451,7 @@ pub(crate) fn bystanders(experiment: &ExperimentResult) -> impl Iterator<Item = 
         .bystanders
         .iter()
         .filter(|one| !experiment.reasons.iter().any(|reason| reason.contains(&one.detail)));
-    others.map(|one| format!("{BYSTANDER}: {}", one.detail))
+    others.map(|one| format!("{SIDE_EFFECT}: {}", one.detail))
 }
 
 /// Makes a sentence with a capital letter and a full stop. Names such as `api/write`, `noLostWrites` and `my-node:` stay as
@@ -538,7 +547,7 @@ fn application(experiment: &ExperimentResult) -> Vec<String> {
 
 /// Two lines for each suggested fix: the setting, and the experiment that shows its effect.
 pub(crate) fn cures(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
-    experiment.cures.iter().flat_map(|Cure { outage, setting, experiment }| {
+    experiment.cures.iter().flat_map(|SuggestedFix { outage, setting, experiment }| {
         [
             format!("fix for {outage}: {setting}"),
             format!("to test this fix: {}", Remedy::RunHardened(experiment.clone())),

@@ -27,11 +27,15 @@ pub fn duration(length: Duration) -> String {
     }
     let seconds = rounded(nanos, 1_000_000_000);
     let minutes = rounded(nanos, 60_000_000_000);
-    let (whole, unit, rest, smaller) = match seconds {
+    let (integer_part, unit, rest, smaller) = match seconds {
         ..7200 => (seconds / 60, "min", seconds % 60, "s"),
         _ => (minutes / 60, "h", minutes % 60, "min"),
     };
-    if rest == 0 { format!("{whole} {unit}") } else { format!("{whole} {unit} {rest} {smaller}") }
+    if rest == 0 {
+        format!("{integer_part} {unit}")
+    } else {
+        format!("{integer_part} {unit} {rest} {smaller}")
+    }
 }
 
 /// Formats a range of durations, for example `13 s to 30 s` or `up to 30 s`.
