@@ -19,6 +19,9 @@ use super::{
 const MAX_FIELDS: usize = 200;
 /// Fields that count or explain attempts. They differ after a fault even if the application recovered.
 const INCIDENTAL: [&str; 5] = ["observedGeneration", "resourceVersion", "uid", "message", "reason"];
+/// Older versions of client-go keep the leader's lease in this annotation, and rewrite it at every renewal. See
+/// <https://github.com/kubernetes/client-go/blob/v0.26.4/tools/leaderelection/resourcelock/interface.go>.
+const LEADER_ANNOTATION: &str = "control-plane.alpha.kubernetes.io/leader";
 /// The conditions that report readiness.
 const READINESS: [&str; 2] = [".status.conditions[Ready].status", ".status.conditions[Available].status"];
 
@@ -178,7 +181,9 @@ fn flatten(value: &Value, path: &str, all: &mut Vec<(String, Value)>) {
     match value {
         Value::Null => {}
         Value::Object(fields) => {
-            let compared = fields.iter().filter(|(key, _)| !INCIDENTAL.contains(&key.as_str()));
+            let compared = fields
+                .iter()
+                .filter(|(key, _)| !INCIDENTAL.contains(&key.as_str()) && *key != LEADER_ANNOTATION);
             compared.for_each(|(key, field)| flatten(field, &format!("{path}.{key}"), all));
         }
         // Sort the list, because its order rarely matters and a fault may change it.
@@ -249,6 +254,13 @@ mod tests {
             hidden,
             Digest::of(&object, Redaction { key: &RandomState::new(), pods: &[], expected: &[] })
         );
+    }
+
+    #[test]
+    fn renewing_a_lease_in_an_annotation_is_not_a_change() {
+        let annotated = |key: &str, value: &str| digest(&json!({"metadata": {"annotations": {key: value}}}));
+        assert_eq!(annotated(LEADER_ANNOTATION, "a"), annotated(LEADER_ANNOTATION, "b"));
+        assert_ne!(annotated("checksum", "a"), annotated("checksum", "b"));
     }
 
     #[test]
