@@ -107,6 +107,6 @@ mod tests {
         assert!(response.ended >= response.began && !response.report.changed, "{response:?}");
         let output = act(r#"{"do":"pause"}"#);
         assert_eq!(output.status.code(), Some(1));
-        assert_eq!(output.stderr, b"pausing the node cannot be done by the node itself\n");
+        assert_eq!(output.stderr, b"the node agent does not support pausing the node\n");
     }
 }

@@ -112,7 +112,7 @@ fn a_duplicate_that_first_appears_in_a_variation_is_reported() {
     let runs =
         environment.experiments.iter_mut().filter(|(id, _)| id.starts_with("learn/widgets-scale-size"));
     for record in runs.flat_map(|(_, records)| records) {
-        let Event::ObjectsListed { objects, .. } = &mut record.event else { continue };
+        let Event::Exercised { changed: objects, .. } = &mut record.event else { continue };
         let child = objects.iter().find(|(object, _)| object.name == "a-copy-disk");
         if let Some((object, digest)) = child {
             objects.insert(ObjectRef { name: "duplicate".to_owned(), ..object.clone() }, digest.clone());

@@ -296,7 +296,7 @@ mod tests {
         let error = anyhow::Error::new(error).context("etcd/leader-loss/kill");
         assert_eq!(Exit::of_error(&error), Exit::Foreign);
         let text = explain(&error);
-        assert!(text.starts_with("error: etcd/leader-loss/kill: cluster \"prod\" exists"), "{text}");
+        assert!(text.starts_with("error: etcd/leader-loss/kill: cluster \"prod\" already exists"), "{text}");
         assert_eq!(text.matches("prod").count(), 2, "once as a name and once in the command: {text}");
         assert!(text.contains("\n  help: nothing was changed"), "{text}");
     }

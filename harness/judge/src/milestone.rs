@@ -132,7 +132,7 @@ fn compare_bounds(
         (None, _) => (None, "budget"),
     };
     let describe = |within: Span| match prediction {
-        Some(prediction) => format!("the predicted range is {prediction}"),
+        Some(prediction) => format!("predicted: {prediction}"),
         None => format!("the budget is {within}"),
     };
     let too_early = |least: Span| (Verdict::Fail, Some(format!("expected no sooner than {least}")));

@@ -72,7 +72,7 @@ pub fn schema() -> Result<String, ReportError> {
     let mut schema = schemars::schema_for!(RunResult);
     for (name, keys) in [
         ("ExperimentResult", former_keys::OF_EXPERIMENT),
-        ("MachineUse", former_keys::OF_HOST),
+        ("HostCpuUsage", former_keys::OF_HOST),
         ("StreamResult", former_keys::OF_STREAM),
     ] {
         let place = format!("/$defs/{name}/properties");

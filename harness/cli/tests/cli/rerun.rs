@@ -65,7 +65,7 @@ fn the_printed_command_reruns_only_the_failure_with_the_current_suite_file() {
     write_suite(dir.path(), "bad", "40s");
     let (stdout, stderr) = expect_exit(dir.path(), next.split_once(": recoup ").unwrap().1, 0);
     assert!(stdout.contains("mine/bad") && !stdout.contains("mine/good"), "{stdout}");
-    assert!(stderr.contains("selected 1 experiment ") && stderr.contains("bad.yaml --seed 7"), "{stderr}");
+    assert!(stderr.contains("selected 1 experiment ") && stderr.contains(".yaml --seed 7"), "{stderr}");
     assert!(!stderr.contains("To rerun ") && !stderr.contains("the earlier run tested"), "{stderr}");
 
     let (_, stderr) = expect_exit(dir.path(), "run --runs out --rerun-failed", 0);

@@ -465,7 +465,7 @@ fn a_time_within_the_prediction_passes_and_a_later_one_fails() {
     assert_eq!(inside.milestones[0].budget(), Some(Span::seconds(8)));
     let late = predicted(12.0);
     assert_eq!(late.verdict, Verdict::Fail);
-    assert!(late.reasons[0].contains("the predicted range is 4 s to 8 s"), "{:?}", late.reasons);
+    assert!(late.reasons[0].contains("predicted: 4 s to 8 s"), "{:?}", late.reasons);
     assert_eq!(predicted(1000.0).verdict, Verdict::Fail, "the milestone was never reached");
 }
 

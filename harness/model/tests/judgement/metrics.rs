@@ -153,7 +153,7 @@ fn a_delay_cannot_show_in_a_metric_that_was_already_high() {
     // The network delay is 50 ms, but tripling 30 ms would need 60 ms.
     let busy = syncs(0.03, 0.06);
     assert_eq!(first(&busy).verdict, Verdict::Inconclusive, "{}", first(&busy).detail);
-    assert!(first(&busy).detail.contains("a delay of 50 ms alone"), "{}", first(&busy).detail);
+    assert!(first(&busy).detail.contains("delay of 50 ms is too short"), "{}", first(&busy).detail);
     // Tripling 20 ms needs only 40 ms.
     for before in [0.01, 0.02] {
         let quiet = syncs(before, before * 1.5);
