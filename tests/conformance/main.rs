@@ -77,16 +77,16 @@ fn note<T: Display>(message: T) {
 }
 
 /// Runs all conformance checks. The cluster must be healthy before and after.
-async fn conforms(provider: &Arc<dyn Provider>, expected: &ClusterRequest) {
-    provider.usable(expected).await.unwrap();
+async fn conforms(provider: &Arc<dyn Provider>, requested: &ClusterRequest) {
+    provider.usable(requested).await.unwrap();
     let progress = note::<String>;
-    let (cluster, made) = provider.obtain(expected, &progress).await.unwrap();
+    let (cluster, made) = provider.obtain(requested, &progress).await.unwrap();
     let fingerprint = cluster.fingerprint().clone();
-    assert_eq!((fingerprint.provider, &fingerprint.cluster), (provider.kind(), &expected.name));
-    assert!(provider.list().await.unwrap().iter().any(|listed| listed.name == expected.name));
+    assert_eq!((fingerprint.provider, &fingerprint.cluster), (provider.kind(), &requested.name));
+    assert!(provider.list().await.unwrap().iter().any(|listed| listed.name == requested.name));
     assert!(provider.nodes("no-such-cluster").await.is_err());
-    if !expected.adopt {
-        let (again, made) = provider.obtain(expected, &progress).await.unwrap();
+    if !requested.adopt {
+        let (again, made) = provider.obtain(requested, &progress).await.unwrap();
         assert!(!made, "a second obtain made another cluster");
         assert_eq!(again.fingerprint().nodes, fingerprint.nodes);
     }
@@ -105,9 +105,9 @@ async fn conforms(provider: &Arc<dyn Provider>, expected: &ClusterRequest) {
     healthy(&*cluster).await;
     assert!(cluster.remove_own_objects().await.is_empty(), "what was put into it can be removed");
     if made && env::var("RECOUP_KEEP").as_deref() != Ok("1") {
-        provider.delete(&expected.name, &progress).await.unwrap();
-        assert!(!provider.list().await.unwrap().iter().any(|listed| listed.name == expected.name));
-        assert!(provider.nodes(&expected.name).await.is_err());
+        provider.delete(&requested.name, &progress).await.unwrap();
+        assert!(!provider.list().await.unwrap().iter().any(|listed| listed.name == requested.name));
+        assert!(provider.nodes(&requested.name).await.is_err());
     }
 }
 
@@ -149,7 +149,7 @@ where
     }
 }
 
-fn expected(profile: &str) -> ClusterRequest {
+fn requested(profile: &str) -> ClusterRequest {
     let read = |name: &str| env::var(name).ok().filter(|value| !value.is_empty());
     let adopt = read("RECOUP_ADOPT");
     ClusterRequest {
@@ -161,7 +161,7 @@ fn expected(profile: &str) -> ClusterRequest {
 }
 
 async fn the_simulation_conforms(profile: &'static str) {
-    conforms(&provider(ProviderKind::Sim), &ClusterRequest { adopt: false, ..expected(profile) }).await;
+    conforms(&provider(ProviderKind::Sim), &ClusterRequest { adopt: false, ..requested(profile) }).await;
 }
 
 type Lie = fn(&NodeAction) -> bool;
@@ -195,19 +195,19 @@ async fn a_provider_that_lies_does_not_conform() {
     // An honest provider must pass first, or an unrelated failure would look like a detection.
     let honest: Arc<dyn Provider> =
         FaultyProvider::new(&Arc::new(SimProvider::default()), |_| Interception::None);
-    conforms(&honest, &ClusterRequest { adopt: false, ..expected("single") }).await;
+    conforms(&honest, &ClusterRequest { adopt: false, ..requested("single") }).await;
     for (name, lie) in lies {
         let intercept =
             move |action: &NodeAction| if lie(action) { Interception::Swallow } else { Interception::None };
         let provider: Arc<dyn Provider> = FaultyProvider::new(&Arc::new(SimProvider::default()), intercept);
-        let expected = ClusterRequest { adopt: false, ..expected("single") };
-        let checks = async move { conforms(&provider, &expected).await };
+        let requested = ClusterRequest { adopt: false, ..requested("single") };
+        let checks = async move { conforms(&provider, &requested).await };
         let body = tokio::spawn(FAILURE_EXPECTED.scope((), checks));
         assert!(body.await.is_err_and(|error| error.is_panic()), "a skipped {name} was not detected");
     }
 }
 
 fn a_real_cluster_conforms(profile: String) {
-    let checks = async { conforms(&provider(ProviderKind::Kind), &expected(&profile)).await };
+    let checks = async { conforms(&provider(ProviderKind::Kind), &requested(&profile)).await };
     runtime::real_time().unwrap().block_on(checks);
 }

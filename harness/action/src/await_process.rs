@@ -23,7 +23,7 @@ pub struct ProcessWait {
 }
 
 /// The maximum timeout of one wait; callers repeat it to wait longer. The kind provider aborts a command on a
-/// node after 30 s (`EXEC_DEADLINE`), and the wait must return before that even on a busy host.
+/// node after 30 s (`EXEC_LIMIT`), and the wait must return before that even on a busy host.
 pub const LONGEST_WAIT: Span = Span::seconds(20);
 
 /// The change that a [`ProcessWait`] waits for.

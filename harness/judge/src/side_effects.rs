@@ -117,7 +117,7 @@ impl ObservedChange {
 }
 
 /// Whether a fault on `node` has an effect that matches the predicate.
-fn affected(timeline: &Timeline, node: &str, effect: impl Fn(&Effect) -> bool) -> bool {
+fn is_targeted(timeline: &Timeline, node: &str, effect: impl Fn(&Effect) -> bool) -> bool {
     timeline.faults().any(|(number, step, trace)| {
         let is_matched =
             || timeline.requests.hits.iter().any(|(_, hit)| hit.step == number && hit.by.node == node);
@@ -145,7 +145,7 @@ fn nodes(timeline: &Timeline, fault: BoundedTime) -> Vec<ObservedChange> {
     let is_operation = timeline.has_operation();
     let targets = timeline.targets();
     let mut all = Vec::new();
-    for node in timeline.nodes.iter().filter(|node| !affected(timeline, node, hits)) {
+    for node in timeline.nodes.iter().filter(|node| !is_targeted(timeline, node, hits)) {
         let states = lists.iter().filter(|(_, done, _)| *done > fault.low);
         let states = states.filter_map(|(_, done, list)| {
             Some((*done, list.iter().find(|state| state.name == *node)?.ready == "True"))
@@ -204,7 +204,7 @@ fn lease_moves(timeline: &Timeline, fault: BoundedTime) -> Vec<ObservedChange> {
             }
             let before = last.replace(holder).filter(|before| *before != holder && done > fault.low);
             let Some(before) = before.map(holder_node) else { continue };
-            if !affected(timeline, before, |effect| effect.hits(name)) {
+            if !is_targeted(timeline, before, |effect| effect.hits(name)) {
                 let now = holder_node(holder);
                 let after = after(timeline, done, fault);
                 let description = if now == before {
@@ -245,7 +245,7 @@ fn elections(timeline: &Timeline, fault: BoundedTime) -> Vec<ObservedChange> {
         let Some((before, last)) = before.map(|(before, last)| (member_node(&nodes, before), last)) else {
             continue;
         };
-        if !affected(timeline, before, |effect| effect.hits(Process::Etcd.program())) {
+        if !is_targeted(timeline, before, |effect| effect.hits(Process::Etcd.program())) {
             let now = member_node(&nodes, leader);
             let after = after(timeline, at, fault);
             let description = format!(
@@ -268,7 +268,7 @@ fn restarts(timeline: &Timeline, fault: BoundedTime) -> Vec<ObservedChange> {
     let restart = |container: &str, node: &str, at: Offset, description: String| {
         let who = format!("{container} on {node}");
         let seen = ObservedChange::new(Change::ContainerRestarts, &who, node, at, description);
-        let affected = affected(timeline, node, |effect| effect.hits(container));
+        let affected = is_targeted(timeline, node, |effect| effect.hits(container));
         (!affected).then(|| ObservedChange {
             container: Some(container.to_owned()),
             justification: by_design::restart(timeline, container, node),

@@ -140,10 +140,10 @@ fn is_email_address(text: &str) -> bool {
     has_parts && !text.contains(|c: char| c.is_whitespace() || c == ':')
 }
 
-/// Whether `expected` is `id` or a prefix of complete segments. For example, `etcd` selects `etcd/leader-loss`,
+/// Whether `selector` is `id` or a prefix of complete segments. For example, `etcd` selects `etcd/leader-loss`,
 /// but `etc` does not.
-pub fn selects(expected: &str, id: &str) -> bool {
-    id.strip_prefix(expected.trim_end_matches('/'))
+pub fn selects(selector: &str, id: &str) -> bool {
+    id.strip_prefix(selector.trim_end_matches('/'))
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 

@@ -67,8 +67,8 @@ impl Identities {
     /// If no node signs the certificate.
     pub async fn new(signer: Signer, addresses: Vec<IpAddr>) -> Result<Identities, ProxyError> {
         let key = KeyPair::generate().map_err(ProxyError::certificate)?;
-        let expected = Reissue { public_key: key.public_key_pem(), of: Original::Server(addresses) };
-        let Reissued { certificate, ca } = signer(expected).await?;
+        let request = Reissue { public_key: key.public_key_pem(), of: Original::Server(addresses) };
+        let Reissued { certificate, ca } = signer(request).await?;
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(ca.as_bytes()).flatten());
         let roots = Arc::new(roots);

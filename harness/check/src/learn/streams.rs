@@ -37,7 +37,7 @@ impl AppModel {
     /// Keeps, for each port, the first candidate stream that had no outage after startup.
     pub(super) fn choose_streams(&mut self, result: &ExperimentResult) {
         let started = result.started.plus(STARTING);
-        let responses = |name: &str| {
+        let responds = |name: &str| {
             let mut parts =
                 result.streams.iter().filter(|part| part.name.split('/').next() == Some(name)).peekable();
             parts.peek().is_some()
@@ -49,7 +49,7 @@ impl AppModel {
         for candidates in std::mem::take(&mut self.candidates) {
             let mut ways = candidates.ways.into_iter().enumerate();
             if let Some((_, way)) =
-                ways.find(|(number, _)| responses(&format!("{}-{number}", candidates.name)))
+                ways.find(|(number, _)| responds(&format!("{}-{number}", candidates.name)))
             {
                 self.streams.insert(candidates.name, way);
             }

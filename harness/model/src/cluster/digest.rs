@@ -54,6 +54,13 @@ pub enum ParseCollectionError {
     InvalidKind(String),
 }
 
+/// Lets library users apply `?` to a parsed collection in a function whose error type is `String`.
+impl From<ParseCollectionError> for String {
+    fn from(error: ParseCollectionError) -> String {
+        error.to_string()
+    }
+}
+
 const COLLECTION_HINT: &str =
     "write NAMESPACE/KIND, for example shop/configmaps, or only KIND for a cluster-scoped kind";
 

@@ -62,6 +62,13 @@ pub enum ParseObjectRefError {
     InvalidName(String),
 }
 
+/// Lets library users apply `?` to a parsed reference in a function whose error type is `String`.
+impl From<ParseObjectRefError> for String {
+    fn from(error: ParseObjectRefError) -> String {
+        error.to_string()
+    }
+}
+
 const OBJECT_REF_HINT: &str =
     "write NAMESPACE/KIND/NAME, for example shop/deployment/web, or KIND/NAME for a cluster-scoped object";
 
