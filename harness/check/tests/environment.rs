@@ -36,6 +36,8 @@ pub struct RecordedEnvironment {
     pub files: BTreeMap<String, String>,
     /// The id of an experiment for which `run` returns an error.
     pub fails_at: Option<&'static str>,
+    /// Results that replace the recording of an experiment, by id.
+    pub overrides: BTreeMap<String, fn(&Fingerprint) -> ExperimentRun>,
     cluster: Fingerprint,
     is_fresh: bool,
 }
@@ -64,6 +66,7 @@ impl RecordedEnvironment {
             seconds_per_run: 1,
             has_samples: false,
             fails_at: None,
+            overrides: BTreeMap::new(),
             experiments,
             plans: Vec::new(),
             files: BTreeMap::new(),
@@ -134,6 +137,7 @@ impl TestEnvironment for RecordedEnvironment {
             plan.id
         );
         let ran = match self.judged(&plan.id, &plan) {
+            _ if self.overrides.contains_key(&plan.id) => self.overrides[&plan.id](&self.cluster),
             Some((result, records)) => ExperimentRun::new(result, records, &self.cluster),
             None => ExperimentRun::skipped(format!("{} is not recorded", plan.id)),
         };

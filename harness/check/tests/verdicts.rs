@@ -2,13 +2,14 @@
 
 use std::time::Duration;
 
+use recoup_check::ExperimentRun;
 use recoup_model::{
     plan::{from_suite::load, shard::Shard},
     record::{
         event::{Event, Record},
         processors::Processors,
     },
-    result::{CheckResult, TrialOutcome, Verdict},
+    result::{BEFORE_ANY_FAULT, CheckResult, ExperimentResult, TrialOutcome, Verdict},
     suite::ApplicationFile,
 };
 
@@ -234,4 +235,37 @@ fn other_jobs_count_as_contention_only_if_they_saturate_the_host() {
     assert!(is_contended(false, 30));
     assert!(!is_contended(true, 30));
     assert!(is_contended(true, 5));
+}
+
+#[test]
+fn a_relay_that_does_not_start_prevents_a_pass() {
+    let mut environment = RecordedEnvironment::new(SINGLETON, &[]);
+    for area in ["check", "again"] {
+        environment.overrides.insert(format!("{area}/watch-widgets-cut"), |_| {
+            ExperimentRun::abandoned("the relay did not start".to_owned())
+        });
+    }
+    let result = environment.check();
+    assert_eq!(outcome(&result, "watch-widgets-cut"), TrialOutcome::Unmeasured);
+    assert_eq!(result.verdict(), Verdict::Inconclusive);
+}
+
+#[test]
+fn a_trial_is_flaky_if_the_next_one_finds_the_application_broken() {
+    let mut environment = RecordedEnvironment::new(SINGLETON, &["watch-widgets-cut", "restart"]);
+    let mut healthy = environment.clone();
+    assert_eq!(healthy.check().verdict(), Verdict::Pass);
+    let trials = Vec::from_iter(healthy.plans.iter().filter_map(|plan| plan.id.strip_prefix("check/")));
+    let [first, second] = trials[..] else { panic!("{trials:?}") };
+    environment.copy(&format!("check/{first}"), &format!("longer/{first}"));
+    environment.copy(&format!("check/{second}"), &format!("again/{second}"));
+    environment.overrides.insert(format!("check/{second}"), |cluster| {
+        let reasons = vec![format!("{BEFORE_ANY_FAULT}, the pod was not ready")];
+        let result =
+            ExperimentResult { verdict: Verdict::Inconclusive, reasons, ..ExperimentResult::default() };
+        ExperimentRun::new(result, Vec::new(), cluster)
+    });
+    let result = environment.check();
+    assert_eq!(outcome(&result, first), TrialOutcome::NotRepeated);
+    assert_eq!(result.verdict(), Verdict::Inconclusive);
 }
