@@ -2,7 +2,7 @@
 
 use recoup_check::Ownership;
 use recoup_model::{
-    cluster::objects::ObjectRef,
+    cluster::{digest::Digest, objects::ObjectRef},
     plan::from_suite::load,
     record::event::Event,
     result::{TrialOutcome, Verdict},
@@ -109,19 +109,34 @@ fn what_a_variation_leaves_of_a_copy_may_change() {
 #[test]
 fn a_duplicate_that_first_appears_in_a_variation_is_reported() {
     let mut environment = environment(&[LOST]);
+    // The confirmation of a failed trial would report the duplicate too.
+    environment.experiments.remove(&format!("check/{LOST}"));
     let runs =
         environment.experiments.iter_mut().filter(|(id, _)| id.starts_with("learn/widgets-scale-size"));
     for record in runs.flat_map(|(_, records)| records) {
         let Event::Exercised { changed: objects, .. } = &mut record.event else { continue };
-        let child = objects.iter().find(|(object, _)| object.name == "a-copy-disk");
-        if let Some((object, digest)) = child {
-            objects.insert(ObjectRef { name: "duplicate".to_owned(), ..object.clone() }, digest.clone());
+        // The original gets one child, and its copy gets two.
+        for (owner, child) in [("a", "a-1"), ("a-copy", "a-copy-1"), ("a-copy", "a-copy-2")] {
+            let found =
+                objects.iter().find(|(object, _)| object.name == owner && object.kind.starts_with("widgets"));
+            let Some((object, digest)) = found else { continue };
+            let digest = Digest { owners: vec![digest.uid.clone()], ..Digest::default() };
+            objects.insert(ObjectRef { name: child.to_owned(), ..object.clone() }, digest);
         }
     }
     let result = environment.check();
     assert!(
-        result.inconclusive_reasons.iter().any(|reason| reason.contains("widgets/a-copy")),
+        result.inconclusive_reasons.iter().any(|reason| reason.contains("a-copy owned 2 widgets")),
         "{:?}",
         result.inconclusive_reasons
     );
+}
+
+#[test]
+fn selecting_a_fault_type_warns_that_variations_are_not_tested() {
+    let warns = |only: &[&str]| {
+        environment(only).check().caveats.iter().any(|caveat| caveat.contains("--only variations"))
+    };
+    assert!(warns(&["lost-responses"]));
+    assert!(!warns(&["lost-responses", "variations"]) && !warns(&[LOST]));
 }

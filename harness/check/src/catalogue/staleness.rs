@@ -353,8 +353,11 @@ fn view_of_former_state(subject: Subject<'_>, resource: &str, action: usize) -> 
         format!("old-view {resource} {}", action + 1)
     };
     let class = format!("old-view {resource} {} {}", verb_of(&known.exercise[action]), assertions.len());
-    let fault =
-        format!("a restart with a stale cache of {resource}, from before {}", known.exercise[action].title());
+    let view: String = match known.exercise[action].created() {
+        Some(object) => format!("that still shows the deleted {}", object.name),
+        None => format!("from before {}", known.exercise[action].title()),
+    };
+    let fault = format!("a restart with a stale cache of {resource} {view}");
     let trial = subject.trial(FaultType::StaleCache, &name, "old-view", &fault, steps);
     Some(Trial {
         class: subject.class(&class),

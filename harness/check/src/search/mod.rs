@@ -123,12 +123,20 @@ impl Check {
         let state = self.state.get_mut();
         state.only.clone_from(only);
         variations.retain(|variation| shard.is_none_or(|shard| selection::has_name(shard, &variation.name)));
+        let mut has_excluded: bool = false;
         for variation in variations {
             if only.is_empty() || only.iter().any(|word| selection::is_of_variation(word, &variation)) {
                 state.schedule.variations.push(variation);
             } else {
                 state.trials.push(variation_entry(&variation, selection::EXCLUDED_BY_ONLY));
+                has_excluded = true;
             }
+        }
+        if has_excluded && let Some(word) = only.iter().find(|word| selection::is_fault_type(word)) {
+            state.known.untested.push(format!(
+                "the option `--only {word}` covers the main exercise, but not its variations, such as \
+                 recreating or scaling an object; add `--only variations` to test those"
+            ));
         }
     }
 
@@ -269,8 +277,8 @@ impl Check {
             if seen.watches.values().any(|watched| watched.timeout.is_some()) {
                 let name = &workload.name;
                 known.advice.push(format!(
-                    "{name} detects a stalled watch only when the watch times out, so recoup skipped that \
-                     fault for watches with a timeout"
+                    "recoup did not test silent watches for the watches of {name} that have a timeout, because \
+                     the client reconnects when that timeout expires"
                 ));
             }
         }

@@ -53,6 +53,11 @@ fn spellings(group: &str) -> [String; 2] {
     [CheckTrial::display_name(group), group].map(slug)
 }
 
+/// Whether `word` selects a fault type.
+pub(super) fn is_fault_type(word: &str) -> bool {
+    FaultType::ALL.iter().any(|fault| spellings(fault.title()).contains(&slug(word)))
+}
+
 /// True if the trial or the variation of that name belongs to the shard.
 pub(super) fn has_name(shard: Shard, name: &str) -> bool {
     stable(0, name) % u64::from(shard.of) + 1 == u64::from(shard.number)

@@ -22,7 +22,7 @@ use crate::{
 /// The time reserved for cleanup, in which no trial starts. It is capped at an eighth of the time limit.
 const RESERVE: Duration = Duration::from_secs(30);
 
-const UNRELIABLE: &str = "the exercise of these trials has inconsistent results even without a fault";
+const UNRELIABLE: &str = "the application reacts inconsistently to their exercise, even without a fault";
 
 /// The final result of a trial.
 #[derive(Debug)]

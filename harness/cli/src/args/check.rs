@@ -59,6 +59,9 @@ pub struct Args {
     #[arg(long = "for", value_name = "DURATION")]
     pub time: Option<Span>,
     /// Run only the trials with this name or fault type (repeatable).
+    ///
+    /// A fault type selects trials of the main exercise. Add `--only variations` to also test what happens
+    /// when objects are changed or recreated.
     #[arg(long, value_name = "NAME", value_delimiter = ',')]
     pub only: Vec<String>,
     /// Install the application and list its trials without running them.
