@@ -96,7 +96,7 @@ pub async fn select_provider(
     if option == ClusterOption::Auto && !requested.adopt {
         return select_automatically(usable, is_ci::cached());
     }
-    let why = "a kind cluster was requested".into();
+    let why = "the command or --cluster requires kind".into();
     usable.map(|()| SelectedProvider { kind: ProviderKind::Kind, why, fell_back: false })
 }
 

@@ -226,6 +226,8 @@ fn next_step(run: &RunResult, check: &CheckResult) -> Option<NextStep> {
         return None;
     } else if check.missing().any(|trial| trial.detail.is_empty()) {
         "To run all required trials, repeat the check without --for, or with a longer time."
+    } else if check.missing().any(|trial| trial.detail.contains("--only")) {
+        "To run all required trials, repeat the check without --only."
     } else if check.missing().next().is_some() {
         "For a complete verdict, resolve the reasons under `Not run`, and repeat the check."
     } else {

@@ -22,6 +22,6 @@ pub(crate) fn percentile(all: &[Percentile], percent: u8) -> String {
         (Some(Length::LessThan { .. }), None) => estimate,
         (Some(low), None) => format!("{estimate} (≥ {low})"),
         (None, Some(high)) => format!("{estimate} (≤ {high})"),
-        (None, None) => format!("{estimate} (too few values)"),
+        (None, None) => format!("{estimate} (too few values for an interval)"),
     }
 }

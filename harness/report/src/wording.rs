@@ -352,6 +352,9 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         (!broken.is_empty())
             .then(|| format!("the state of the cluster violates {}", Vec::from_iter(broken).join(", "))),
     );
+    if experiment.violations().iter().any(|one| one.fails && one.known_issue.is_some()) {
+        parts.push("known issues count as failures because of --strict".to_owned());
+    }
     parts.extend(missed.into_iter().take(2).map(describe_milestone));
     let slower = regressions(experiment);
     parts.extend((!slower.is_empty()).then(|| format!("slower than the baseline: {}", slower.join(", "))));
@@ -397,7 +400,7 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         parts.insert(0, "no slower than the baseline".to_owned());
     }
     if !experiment.earlier.is_empty() {
-        parts.push(format!("verdict after {} attempts", experiment.earlier.len() + 1));
+        parts.push(format!("verdict after {} executions", experiment.earlier.len() + 1));
     }
     sentence(&parts.join("; "))
 }

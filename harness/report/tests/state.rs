@@ -81,3 +81,12 @@ fn an_acceptance_leads_with_its_coverage_and_names_only_what_is_missing() {
         assert!(!text.contains("workload-image"), "{text}");
     }
 }
+
+#[test]
+fn a_known_issue_that_fails_an_experiment_names_the_strict_flag() {
+    let names_flag = |verdict, relation| {
+        summary(&fixtures::run(vec![restart(verdict, Some(relation))])).contains("because of --strict")
+    };
+    assert!(names_flag(Verdict::Fail, "knownIssue"));
+    assert!(!names_flag(Verdict::Pass, "knownIssue") && !names_flag(Verdict::Fail, "regressionOf"));
+}

@@ -83,7 +83,11 @@ pub fn accept(args: &args::Accept) -> Result<Exit> {
         (!args.keep_names).then(|| Redactor::new(args.options.disrupt.as_deref(), &drivers, home.as_deref()));
     copy_record(&run.join(EVENTS), &args.out.join(EVENTS), redactor, args.keep_logs)?;
     let results = write_bundle(&file, &text, &args.out)?;
-    print(&format!("bundle: {}\n\n{}", args.out.display(), answers_terminal(&file, &results)))?;
+    print(&format!(
+        "acceptance report: {}\n\n{}",
+        args.out.join("README.md").display(),
+        answers_terminal(&file, &results)
+    ))?;
     exit_of(&file.spec.answer(&results.experiments))
 }
 

@@ -73,7 +73,7 @@ pub fn assertion(assertion: &Assertion) -> String {
         Assertion::Gap(g) => format!("no outage of {} is longer than {}", g.of.0, g.max),
         Assertion::Fails(s) => {
             format!(
-                "{} until it is undone, {} of the attempts of {} fail",
+                "{} until it is undone, {} of the attempts of {} must fail",
                 after_fault(s.after),
                 percent(s.share),
                 s.of.0
@@ -81,7 +81,7 @@ pub fn assertion(assertion: &Assertion) -> String {
         }
         Assertion::Succeeds(s) => {
             format!(
-                "{} until it is undone or the experiment finishes, {} of the attempts of {} succeed",
+                "{} until it is undone or the experiment finishes, {} of the attempts of {} must succeed",
                 after_fault(s.after),
                 percent(s.share),
                 s.of.0
@@ -124,7 +124,7 @@ pub fn assertion(assertion: &Assertion) -> String {
         Assertion::Mesh(mesh) => match mesh.expect {
             MeshChange::OnlyZones => "only the nodes of the two zones cannot reach each other".to_owned(),
             MeshChange::OnlyTarget => {
-                "only the connections of targeted nodes fail or become slower".to_owned()
+                "only the connections of targeted nodes may fail or become slower".to_owned()
             }
             MeshChange::Unchanged => "no connection between nodes fails or becomes slower".to_owned(),
         },

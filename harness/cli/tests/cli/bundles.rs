@@ -44,7 +44,7 @@ fn edit_record(dir: &Path, edit: impl FnOnce(&str) -> String) {
 #[test]
 fn an_unmodified_bundle_of_another_version_verifies_whatever_its_wording() {
     let (code, text) = verify(|_| ());
-    assert!(code == 0 && text.ends_with("its SIMULATED answers: 1 yes\n"), "{text}");
+    assert!(code == 0 && text.ends_with("SIMULATED answers to the acceptance questions: 1 yes\n"), "{text}");
     let (code, text) = edited("README.md", "shows each experiment", "has every experiment");
     assert!(code == 0 && text.contains("README.md") && text.contains("the wording was not"), "{text}");
 }

@@ -209,7 +209,8 @@ impl Access<'_> {
             Action::Driver(operation) => (operation.command == DriverCommand::Undo, None),
         };
         if !is_undo {
-            let missing = format!("{entry} is listed as an undo, but would start or query an operation");
+            let missing =
+                format!("{entry} is not a valid undo, because it would start or query a driver operation");
             let remedy = "recoup never writes such an entry, so remove it from the undo log".to_owned();
             return Err(ClusterError::Missing { missing, remedy });
         }

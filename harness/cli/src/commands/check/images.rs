@@ -195,7 +195,11 @@ impl Images {
         let describe = |used: &ImageUse| {
             let image = self.replacement(used).unwrap_or(&used.image);
             let is_local = self.is_loaded(image) || steps.contains(&SetupStep::LoadImage(image.to_owned()));
-            let origin = if is_local { "loaded from the local Docker" } else { "pulled from its registry" };
+            let origin = if is_local {
+                "loaded from the local Docker"
+            } else {
+                "pulled from its registry if a pod runs it"
+            };
             let replaced =
                 if image == used.image { String::new() } else { format!(", in place of {}", used.image) };
             format!(

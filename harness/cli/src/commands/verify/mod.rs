@@ -96,7 +96,7 @@ pub fn verify(dir: &Path) -> Result<Exit> {
         let answers: Vec<String> =
             answers.iter().map(|(answer, all)| format!("{} {answer}", all.len())).collect();
         let simulated = if reading.judged.simulated { "SIMULATED " } else { "" };
-        print(&format!("{text}its {simulated}answers: {}\n", answers.join(", ")))?;
+        print(&format!("{text}{simulated}answers to the acceptance questions: {}\n", answers.join(", ")))?;
         return Ok(Exit::Passed);
     }
     // The files of a later version may mean something else.
