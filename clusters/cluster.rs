@@ -9,8 +9,10 @@ use recoup_model::{
     cluster::{
         application::Scope,
         configuration::Configuration,
+        function::ClusterFunction,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
+        risk::Inspection,
         topology::Fingerprint,
     },
     plan::ImageNodes,
@@ -21,7 +23,9 @@ use recoup_model::{
 };
 
 use crate::{
-    ClusterError, LoadGenerator, Nodes, Objects, application::Application, driver::Drivers,
+    ClusterError, LoadGenerator, Nodes, Objects,
+    application::{Application, Component},
+    driver::Drivers,
     kubernetes::Watches,
 };
 
@@ -153,6 +157,12 @@ pub trait Fixtures: Send + Sync {
         declared.keys().next().map_or(Ok(()), |name| Err(ClusterError::Stream { name: name.clone(), why }))
     }
 
+    /// Prepares the streams that test these functions. Returns the functions that recoup cannot measure, each
+    /// with the reason. Call this after [`Self::fixture`]. It can take a minute.
+    async fn open_functions(&self, _functions: &[ClusterFunction]) -> Vec<(ClusterFunction, Failure)> {
+        Vec::new()
+    }
+
     /// Returns a Pod manifest with recoup's image that the cluster admits. Call this after [`Self::fixture`].
     fn pod_template(&self) -> serde_json::Value {
         serde_json::Value::Null
@@ -193,6 +203,16 @@ pub trait ClusterHealth: Send + Sync {
 
     /// Describes each of the [`Self::containers`] that its kubelet has begun to stop.
     async fn stopping_containers(&self) -> Vec<String> {
+        Vec::new()
+    }
+
+    /// Searches the cluster's configuration for risks, and changes nothing. Returns `None` for a simulation.
+    async fn inspect(&self) -> Option<Inspection> {
+        None
+    }
+
+    /// Lists the components that should work but do not, each with its state, for example `is not running`.
+    async fn down_components(&self) -> Vec<(Component, String)> {
         Vec::new()
     }
 

@@ -12,6 +12,9 @@ macro_rules! suites {
 suites![
     // First, because a member that was restarted by another experiment has no round-trip times for a while.
     "etcd/slow-member",
+    "failover/control-plane",
+    "failover/worker",
+    "failover/power-cut",
     "etcd/member-loss",
     "etcd/manifest-removed",
     "etcd/leader-loss",
@@ -79,7 +82,7 @@ suites![
 ];
 
 /// The built-in acceptance files, by name, and the suites that they include.
-pub const ACCEPTANCE: [(&str, &str); 7] = [
+pub const ACCEPTANCE: [(&str, &str); 8] = [
     ("managed", include_str!("acceptance/managed.yaml")),
     ("self-managed", include_str!("acceptance/self-managed.yaml")),
     ("provider/steady.yaml", include_str!("acceptance/provider/steady.yaml")),
@@ -87,6 +90,7 @@ pub const ACCEPTANCE: [(&str, &str); 7] = [
     ("provider/state.yaml", include_str!("acceptance/provider/state.yaml")),
     ("provider/pods.yaml", include_str!("acceptance/provider/pods.yaml")),
     ("provider/applications.yaml", include_str!("acceptance/provider/applications.yaml")),
+    ("provider/functions.yaml", include_str!("acceptance/provider/functions.yaml")),
 ];
 
 /// The scenarios of game days.

@@ -7,7 +7,9 @@ use recoup_clusters::{
     Attempt, AuditedWrite, Cluster, ClusterAccess, ClusterError, ClusterHealth, ClusterLock, ClusterRecovery,
     ClusterRequest, Discarded, Fixture, Fixtures, Holder, ListedCluster, LoadGenerator, LoadSettings,
     LoadTarget, Nodes, NotedUndo, Objects, Observer, Progress, Provider, ReadBack, WatchCallback,
-    WriteHistory, application::Application, sim::SimProvider,
+    WriteHistory,
+    application::{Application, Component},
+    sim::SimProvider,
 };
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
@@ -15,8 +17,10 @@ use recoup_model::{
     cluster::{
         application::Scope,
         configuration::Configuration,
+        function::ClusterFunction,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
+        risk::Inspection,
         topology::{Fingerprint, ProviderKind},
     },
     plan::ImageNodes,
@@ -401,6 +405,10 @@ impl Cluster for Faulty {
 
 #[async_trait]
 impl Fixtures for Faulty {
+    async fn open_functions(&self, functions: &[ClusterFunction]) -> Vec<(ClusterFunction, Failure)> {
+        self.inner.open_functions(functions).await
+    }
+
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         self.interceptor.fixture(&self.inner, workload).await
     }
@@ -424,6 +432,14 @@ impl Fixtures for Faulty {
 
 #[async_trait]
 impl ClusterHealth for Faulty {
+    async fn inspect(&self) -> Option<Inspection> {
+        self.inner.inspect().await
+    }
+
+    async fn down_components(&self) -> Vec<(Component, String)> {
+        self.inner.down_components().await
+    }
+
     async fn health(&self) -> Vec<String> {
         self.interceptor.health(&self.inner).await
     }

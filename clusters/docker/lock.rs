@@ -197,15 +197,18 @@ impl Lock {
     }
 
     /// Checks for another holder when all nodes are paused or stopped, so that none can be locked. A lock
-    /// file on a paused node counts as held unless its process is known to be dead.
+    /// file on a paused node counts as held unless its process is known to be dead. On a stopped node, for
+    /// example during a power cut, it counts only if its process is known to be alive.
     async fn check_paused_nodes(&self, containers: &[Container]) -> Result<(), ClusterError> {
-        for node in nodes(containers).filter(|node| node.paused) {
+        for node in nodes(containers) {
             let Some((_, text)) = self.docker.copy_files(&node.name, LOCK).await?.into_iter().next() else {
                 continue;
             };
             let holder: Option<Holder> = serde_json::from_slice(&text).ok();
             match holder.as_ref().and_then(Holder::is_dead) {
                 Some(true) => {}
+                Some(false) if holder.as_ref() == Some(&self.holder) => {}
+                None if !node.paused => {}
                 Some(false) => return Err(ClusterError::in_use(&self.cluster, holder)),
                 None => {
                     let by = holder.map_or_else(|| "another process".to_owned(), |holder| holder.to_string());

@@ -25,6 +25,7 @@ use crate::{
     ClusterError,
     kubernetes::{
         client::api::{REQUEST_TIMEOUT, Server},
+        host::BalancerFile,
         objects::states::parse_minor,
         settings::{
             merge::{NodeSettings, merge},
@@ -117,6 +118,16 @@ fn parse_proxy_sync(text: &str) -> Result<Option<Duration>, ProxyConfigError> {
     let mode = file["mode"].as_str().filter(|mode| ["ipvs", "nftables"].contains(mode)).unwrap_or("iptables");
     let period = file[mode]["minSyncPeriod"].as_str().and_then(parse_duration);
     Ok(period.filter(|period| !period.is_zero()))
+}
+
+/// Reads the file that lists the load balancer's servers.
+pub async fn balancer_file(docker: &Docker, container: &str) -> Option<BalancerFile> {
+    for path in [HAPROXY].into_iter().chain(ENVOY) {
+        if let Ok(text) = read_file(docker, container, path).await {
+            return Some(BalancerFile { place: format!("{path} in {container}"), text });
+        }
+    }
+    None
 }
 
 async fn read_balancer(docker: &Docker, container: &str) -> Result<Balancer, BalancerConfigError> {

@@ -47,7 +47,7 @@ use crate::{
             tls::read_kubeconfig,
         },
         etcd::Member,
-        host::Hosts,
+        host::{BalancerFile, Hosts},
         objects::states::{ZONE, internal_addresses, label, name, restrict_dual_stack},
         observe::{metrics::MetricsClients, node_prober::NodeProber},
         settings::certificates,
@@ -110,6 +110,11 @@ impl Hosts for KindHosts {
         found.warnings.extend(self.restrictions.clone());
         certificates::add_served(&self.fingerprint.nodes, &mut found).await;
         Ok(found)
+    }
+
+    async fn balancer_file(&self) -> Option<BalancerFile> {
+        let containers = self.docker.containers(&self.fingerprint.cluster).await.ok()?;
+        configuration::balancer_file(&self.docker, &load_balancer(&containers)?.name).await
     }
 
     async fn component_writes(&self, last: Duration) -> Result<Vec<AuditedWrite>, Failure> {

@@ -10,6 +10,7 @@ mod connect;
 mod crash_loop;
 mod creation;
 mod deadlines;
+mod dns;
 mod doctor;
 #[cfg(test)]
 mod example;
@@ -20,6 +21,7 @@ mod network;
 mod node_image;
 mod nodes;
 mod ownership;
+mod power;
 pub mod processors;
 mod provider;
 mod ready;

@@ -174,8 +174,11 @@ impl Nodes for KindNodes {
             | NodeAction::StopNode
             | NodeAction::StartNode
             | NodeAction::InspectNode => {
-                let inspect = *action == NodeAction::InspectNode;
-                let changed = !inspect && self.docker.change_state(node, action).await?;
+                let changed = match action {
+                    NodeAction::InspectNode => false,
+                    NodeAction::StartNode => super::power::start(&self.docker, node).await?,
+                    _ => self.docker.change_state(node, action).await?,
+                };
                 Ok(ActionReport { changed, ..report_state(self.docker.state(node).await?) })
             }
             NodeAction::DeadlineSet { id, after, undo, .. } => match **undo {

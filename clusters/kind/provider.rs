@@ -134,6 +134,7 @@ impl Provider for KindProvider {
             .patching_as(requested.field_manager)
             .into();
         check_alarms(&cluster.members).await?;
+        super::dns::spread(&cluster.api.lb, requested).await?;
         cluster.skipped_nodes.describe().into_iter().for_each(progress);
         if !cluster.own {
             cluster.warnings().await.into_iter().for_each(progress);

@@ -9,8 +9,10 @@ use recoup_model::{
     cluster::{
         application::Scope,
         configuration::Configuration,
+        function::ClusterFunction,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
+        risk::Inspection,
         topology::{Fingerprint, NodeRole},
     },
     plan::ImageNodes,
@@ -40,7 +42,7 @@ use super::{
 use crate::{
     Attempt, AuditedWrite, Cluster, ClusterError, ClusterHealth, Fixture, Fixtures, LoadGenerator,
     LoadSettings, LoadTarget, Nodes, Objects, Observer, ReadBack, WatchCallback, WriteHistory,
-    application::Application,
+    application::{Application, Component},
 };
 
 #[async_trait]
@@ -119,6 +121,7 @@ impl Cluster for KubernetesCluster {
             | Observation::Declared { from: Some(_), .. }
             | Observation::Health { .. } => self.placed().is_some(),
             Observation::Declared { from: None, .. } => true,
+            Observation::Function { function, .. } => self.measures(*function),
             Observation::Ingress { .. } => self.placed().is_some_and(|placed| placed.ingress.get().is_some()),
             Observation::Pods | Observation::Converge | Observation::Schedule => self.image.is_some(),
             Observation::Nodes => !self.fingerprint.nodes.is_empty(),
@@ -164,6 +167,10 @@ impl Fixtures for KubernetesCluster {
 
     async fn declare(&self, declared: &Streams, streams: &[Stream]) -> Result<(), ClusterError> {
         self.open_streams(declared, streams).await
+    }
+
+    async fn open_functions(&self, functions: &[ClusterFunction]) -> Vec<(ClusterFunction, Failure)> {
+        self.open_function_probes(functions).await
     }
 
     fn pod_template(&self) -> serde_json::Value {
@@ -213,6 +220,14 @@ impl ClusterHealth for KubernetesCluster {
 
     async fn stopping_containers(&self) -> Vec<String> {
         self.find_stopping().await
+    }
+
+    async fn inspect(&self) -> Option<Inspection> {
+        Some(super::inspection::inspect(self).await)
+    }
+
+    async fn down_components(&self) -> Vec<(Component, String)> {
+        self.find_down_components().await
     }
 
     async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure> {

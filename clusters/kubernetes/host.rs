@@ -49,6 +49,11 @@ pub trait Hosts: Nodes + Sync {
         false
     }
 
+    /// Reads the configuration of the API servers' load balancer, if recoup has access to it.
+    async fn balancer_file(&self) -> Option<BalancerFile> {
+        None
+    }
+
     /// Reads the cluster's current settings.
     async fn configuration(&self) -> Result<Configuration, ClusterError>;
 
@@ -61,4 +66,11 @@ pub trait Hosts: Nodes + Sync {
     async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
         Ok(None)
     }
+}
+
+/// The configuration file of HAProxy or Envoy.
+pub struct BalancerFile {
+    /// The path, and the container that has the file.
+    pub place: String,
+    pub text: String,
 }

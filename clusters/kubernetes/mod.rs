@@ -10,6 +10,7 @@ pub(crate) mod etcd;
 pub(crate) mod example;
 pub(crate) mod health;
 pub(crate) mod host;
+pub(crate) mod inspection;
 pub(crate) mod load;
 pub(crate) mod objects;
 pub(crate) mod observe;

@@ -7,6 +7,7 @@ use recoup_model::{
     cluster::{
         client::Client,
         digest::Collection,
+        function::ClusterFunction,
         objects::{ObjectRef, PodSelector},
         observation::LEASES,
     },
@@ -72,6 +73,7 @@ impl Permissions {
             named.extend(plan.unchanged().flat_map(|settings| &settings.of).map(ObjectAccess::listed));
             permissions.add_application(plan, api).await;
             permissions.add_state_checks(plan);
+            plan.probed_functions().into_iter().for_each(|function| permissions.add_function(function));
             if plan.workload.ingress.is_some() {
                 permissions.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
                 // These permissions are needed to find the address of the ingress controller.
@@ -171,6 +173,21 @@ impl Permissions {
             permissions.add(Some("kube-node-lease"), LEASE, None, &["get", "list"]);
         }
         permissions
+    }
+
+    /// Adds the permissions to test a function of the cluster.
+    fn add_function(&mut self, function: ClusterFunction) {
+        match function {
+            ClusterFunction::InClusterApi => {
+                self.add(Some("default"), "services", Some("kubernetes"), &["get"])
+            }
+            ClusterFunction::Heartbeats => self.add(Some("kube-node-lease"), LEASE, None, &["get"]),
+            ClusterFunction::Dns | ClusterFunction::NewNames => {
+                self.add(SYSTEM, "services", None, &["list"]);
+                self.add(SYSTEM, "configmaps", Some("coredns"), &["get"]);
+            }
+            _ => {}
+        }
     }
 
     /// Adds the permissions to track the application's pods, to collect their logs, and to find the PVCs that

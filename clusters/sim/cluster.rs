@@ -211,7 +211,10 @@ impl Cluster for SimCluster {
     }
 
     fn observes(&self, observation: &Observation) -> bool {
-        !matches!(observation, Observation::ApiReadBack { .. } | Observation::EtcdHash { .. })
+        !matches!(
+            observation,
+            Observation::ApiReadBack { .. } | Observation::EtcdHash { .. } | Observation::Function { .. }
+        )
     }
 
     fn configuration(&self) -> &Configuration {

@@ -93,7 +93,13 @@ impl Archive {
             (Some(nodes), Some(unit), _) => nodes.unit(node, unit, sources.since).await,
             (Some(nodes), None, _) => nodes.container(node, None, name, sources.since).await,
             (None, Some(_), _) => Err(LogError::NoJournal),
-            (None, None, Some(pod)) => return self.add_pod(sources, pod).await,
+            (None, None, Some(pod)) => {
+                let has_restarted = all_containers(pod)
+                    .any(|container| container.name == *name && container.restart_count > 0);
+                logs::through_api(sources.api, pod, name, has_restarted, sources.since)
+                    .await
+                    .map_err(LogError::Api)
+            }
             (None, None, None) => return,
         };
         self.add(format!("{name} on {node}"), read);

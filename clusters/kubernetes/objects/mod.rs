@@ -7,6 +7,7 @@ mod changes;
 pub mod diagnosis;
 mod discovery;
 pub mod helm;
+pub mod json;
 pub mod namespace;
 mod notes;
 pub mod own_objects;

@@ -42,6 +42,9 @@ impl KubernetesCluster {
             Observation::Nodes => self.node_states(attempt).await,
             Observation::Pods => self.pod_states(attempt).await,
             Observation::ControlPlane => self.control_plane_containers(timeout).await,
+            Observation::Function { function, node } => {
+                Box::pin(self.test_function(*function, node.as_deref().unwrap_or_default(), attempt)).await
+            }
             Observation::Converge => self.converge(attempt).await,
             Observation::Schedule => self.schedule(attempt).await,
             Observation::Workload { from, to } => self.request_workload(from, *to, timeout).await,

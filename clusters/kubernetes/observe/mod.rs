@@ -4,6 +4,7 @@ mod addresses;
 mod attempt;
 pub mod declared;
 mod delivery;
+pub mod functions;
 mod last_known;
 mod leases;
 mod lists;

@@ -17,6 +17,8 @@ pub struct ObserverState {
     /// pods are observed.
     pub substitutes: Option<Substitutes>,
     pub(super) watches: LongLivedWatches,
+    /// The probes for the functions that the current experiment tests.
+    pub(super) functions: std::sync::RwLock<Option<std::sync::Arc<super::functions::FunctionProbes>>>,
     /// The watches of objects, which are created on first use.
     pub object_watches: std::sync::OnceLock<std::sync::Arc<crate::kubernetes::watches::Watches>>,
 }

@@ -83,7 +83,7 @@ pub struct Flags(BTreeMap<String, String>);
 
 impl Flags {
     /// Parses `--name=value` and `--name value`. A flag without a value is `true`.
-    fn read<'a>(words: impl Iterator<Item = &'a str>) -> Flags {
+    pub fn read<'a>(words: impl Iterator<Item = &'a str>) -> Flags {
         let mut flags = BTreeMap::new();
         let mut last: Option<&str> = None;
         for word in words {
@@ -103,6 +103,11 @@ impl Flags {
 
     pub fn get(&self, name: &str) -> Option<&str> {
         self.0.get(name).map(String::as_str)
+    }
+
+    /// All flags with their values, sorted by name.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.iter().map(|(name, value)| (&**name, &**value))
     }
 
     /// Finds a feature gate whose name contains all `words`, and returns its name and value.

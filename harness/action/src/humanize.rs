@@ -111,6 +111,15 @@ fn decimal(nanos: u128, unit: u128, below: u128, digits: u32) -> Option<String> 
     Some(text)
 }
 
+/// Joins items for a sentence, for example `a, b and c`.
+pub fn list(items: impl IntoIterator<Item = impl ToString>) -> String {
+    let items: Vec<String> = items.into_iter().map(|item| item.to_string()).collect();
+    match &items[..] {
+        [first @ .., last] if !first.is_empty() => format!("{} and {last}", first.join(", ")),
+        _ => items.concat(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -26,7 +26,9 @@ use crate::{
         states,
         timeline::{BoundedTime, Series, Timeline},
     },
+    availability,
     error::MissingData,
+    partial_outage,
 };
 
 /// Periods without attempts are ignored up to this duration.
@@ -47,6 +49,8 @@ pub(crate) fn check(
 ) -> AssertionResult {
     let fault = timeline.origin().ok_or(MissingData::NoFault);
     let judged = fault.and_then(|fault| match assertion {
+        Assertion::Available(settings) => availability::available(timeline, settings),
+        Assertion::Recovers(settings) => availability::recovers(timeline, settings),
         _ if assertion.patterns().iter().any(|pattern| timeline.out_of_reach(pattern)) => {
             Ok(AssertionOutcome::new(Verdict::Skipped, OUT_OF_REACH))
         }
@@ -123,6 +127,8 @@ fn topic(assertion: &Assertion) -> Topic {
         Assertion::Unchanged(_) => ReasonKind::Unchanged.of(""),
         Assertion::AtMost(settings) => ReasonKind::AtMost.of(settings.matching.title()),
         Assertion::NoPanic(_) => ReasonKind::NoPanic.of(""),
+        Assertion::Available(settings) => ReasonKind::Available.of(settings.subject()),
+        Assertion::Recovers(settings) => ReasonKind::Recovers.of(settings.subject()),
         Assertion::NoRetryStorm(_) => ReasonKind::NoRetryStorm.of(""),
         Assertion::NoWritesWithoutLease(lease) => ReasonKind::NoWritesWithoutLease.of(lease),
     }
@@ -155,6 +161,12 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
                 worst = Some((outcome, length));
             }
         }
+    }
+    if worst.as_ref().is_some_and(|(outcome, _)| outcome.verdict != Verdict::Fail)
+        && let Some(partial) =
+            matching.iter().find_map(|series| partial_outage::check(timeline, series, settings, fault.low))
+    {
+        return Ok(partial);
     }
     // If no request may fail, a lost attempt could hide a failure.
     let lost = if max.0.is_zero() { lost(&matching, fault, end) } else { Vec::new() };

@@ -223,7 +223,8 @@ pub(crate) fn attribute_to_contention(
             explained_for_application(outcome.limit.unwrap_or(gap.max))
         }
         Assertion::Resumes(resumes) => explained_for_application(resumes.within),
-        Assertion::Gap(gap) => explained(gap.max),
+        Assertion::Gap(gap) => explained(outcome.limit.unwrap_or(gap.max)),
+        Assertion::Available(settings) | Assertion::Recovers(settings) => explained(settings.within),
         Assertion::ComesBack(back) => explained(back.within),
         Assertion::WatchesReturn(back) => explained(back.within),
         // Contention does not affect whether nodes can reach each other at all.

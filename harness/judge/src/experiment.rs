@@ -151,6 +151,7 @@ impl LiveJudge {
             let verdict = || assertion::check(timeline, assertion, None).verdict;
             match assertion {
                 Assertion::ComesBack(_) => verdict() != Verdict::Pass,
+                Assertion::Recovers(_) => verdict() >= Verdict::Inconclusive,
                 Assertion::WatchesReturn(settings) => awaits_watches(timeline, settings, now),
                 Assertion::Resumes(settings) => awaits_resumption(timeline, settings, now),
                 // The assertion needs enough attempts after the recovery, because the first few may all be
@@ -181,7 +182,8 @@ impl LiveJudge {
     }
 
     /// Whether the faults can be undone early. The plan must allow this, and every milestone that is measured
-    /// from the fault must have been reached at least one stability window ago.
+    /// from the fault must have been reached at least one stability window ago. Every `available` assertion
+    /// must hold.
     pub fn reached(&self, now: Offset) -> bool {
         let timeline = &self.timeline;
         let plan = &self.timeline.plan;
@@ -191,7 +193,13 @@ impl LiveJudge {
         // evidence.
         let half = fault.at.plus(longest.0 / 2);
         let latest = || self.last_milestone(half, now, |one| one.since == Since::Fault);
-        now >= half && latest().is_some_and(|latest| now >= latest.plus(plan.stable.0))
+        let is_pending = |assertion: &Assertion| {
+            matches!(assertion, Assertion::Available(_))
+                && assertion::check(timeline, assertion, None).verdict >= Verdict::Inconclusive
+        };
+        now >= half
+            && latest().is_some_and(|latest| now >= latest.plus(plan.stable.0))
+            && !plan.assertions.iter().any(is_pending)
     }
 
     /// Whether the named milestone was reached. A recovery milestone also counts as reached if no outage
@@ -306,6 +314,7 @@ impl LiveJudge {
         if let Some(check) = &plan.regression {
             super::regression::compare(&mut result, check, self.layout, contention, parties::cluster(plan));
         }
+        result.cures.extend(crate::risks::matching(timeline, &result));
         result.verdicts = parties::verdicts(&result, plan);
         result
     }

@@ -54,6 +54,21 @@ pub(crate) fn judge_milestone(timeline: &Timeline, milestone: &Milestone) -> Mil
         } else {
             compare(milestone, prediction.as_ref(), measure)
         };
+    let (verdict, reason) = match measure {
+        Measure::Measured { value, .. }
+            if milestone.before_undo
+                && verdict == Verdict::Pass
+                && timeline.first_undo().is_ok_and(|undo| start.at.plus(value.0) > undo) =>
+        {
+            (Verdict::Fail, Some("this was after the undo, but it must happen during the fault".to_owned()))
+        }
+        Measure::Censored { .. }
+            if milestone.before_undo && verdict == Verdict::Inconclusive && timeline.first_undo().is_ok() =>
+        {
+            (Verdict::Fail, Some("it must happen during the fault".to_owned()))
+        }
+        _ => (verdict, reason),
+    };
     let detail =
         [Some(measure.to_string()), why, reason].into_iter().flatten().collect::<Vec<_>>().join("; ");
     let cause = matches!(verdict, Verdict::Fail | Verdict::Inconclusive).then_some(cause);

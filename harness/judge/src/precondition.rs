@@ -108,23 +108,27 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
 
 /// Reports each stream that the verdict depends on, and in which recoup lost more than 10 % of the attempts.
 fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = Reason> {
-    decisive(timeline).into_iter().filter(|series| !is_only_awaited(timeline, series)).filter_map(|series| {
-        // Ignore attempts of an earlier baseline, and those of a prober that the experiment froze or killed.
-        let absent = [prober_frozen(timeline, series), pods_killed(timeline, series)].concat();
-        let counted = series.attempts.iter().filter(|attempt| {
-            let is_absent = absent.iter().any(|(from, to)| attempt.done >= *from && attempt.sent <= *to);
-            attempt.sent >= timeline.started() && !is_absent
-        });
-        let counted: Vec<&Attempt> = counted.collect();
-        let all = counted.len();
-        let lost = counted.iter().filter(|one| one.outcome == AttemptStatus::Lost).count();
-        let name = &series.stream.name;
-        (lost * 10 > all).then(|| {
-            ReasonKind::LostAttempts
-                .of(name)
-                .spoiled(format!("{name}: recoup could not measure {lost} of {all} attempts"))
-        })
-    })
+    // `available` and `recovers` judge lost attempts themselves, because a node that fails to boot has no prober.
+    let patterns = patterns_of(timeline, |assertion| assertion.availability().is_none());
+    matching(timeline, &patterns).into_iter().filter(|series| !is_only_awaited(timeline, series)).filter_map(
+        |series| {
+            // Ignore attempts of an earlier baseline, and those of a prober that the experiment froze or killed.
+            let absent = [prober_frozen(timeline, series), pods_killed(timeline, series)].concat();
+            let counted = series.attempts.iter().filter(|attempt| {
+                let is_absent = absent.iter().any(|(from, to)| attempt.done >= *from && attempt.sent <= *to);
+                attempt.sent >= timeline.started() && !is_absent
+            });
+            let counted: Vec<&Attempt> = counted.collect();
+            let all = counted.len();
+            let lost = counted.iter().filter(|one| one.outcome == AttemptStatus::Lost).count();
+            let name = &series.stream.name;
+            (lost * 10 > all).then(|| {
+                ReasonKind::LostAttempts
+                    .of(name)
+                    .spoiled(format!("{name}: recoup could not measure {lost} of {all} attempts"))
+            })
+        },
+    )
 }
 
 /// Whether the series is an `object` stream that is readable again and is used only by `succeeds` milestones.
@@ -150,7 +154,10 @@ pub(crate) fn membership(timeline: &Timeline) -> Option<(String, bool)> {
 
 /// The streams that the verdict depends on: those of milestones with a budget, and of assertions.
 pub(crate) fn decisive(timeline: &Timeline) -> Vec<&Series> {
-    let patterns = decisive_patterns(timeline);
+    matching(timeline, &decisive_patterns(timeline))
+}
+
+fn matching<'t>(timeline: &'t Timeline, patterns: &[Pattern]) -> Vec<&'t Series> {
     let mut found: Vec<&Series> = patterns.iter().flat_map(|pattern| timeline.matching(pattern)).collect();
     // `metricMoves` itself checks whether there are enough readings: one instance is sufficient.
     found.retain(|series| !matches!(series.stream.observation, Observation::Metrics { .. }));
@@ -160,13 +167,18 @@ pub(crate) fn decisive(timeline: &Timeline) -> Vec<&Series> {
 }
 
 fn decisive_patterns(timeline: &Timeline) -> Vec<Pattern> {
+    patterns_of(timeline, |_| true)
+}
+
+/// The patterns of the milestones with a budget, and of the assertions for which `counts` is true.
+fn patterns_of(timeline: &Timeline, counts: impl Fn(&&Assertion) -> bool) -> Vec<Pattern> {
     let plan = &timeline.plan;
     let milestones = plan
         .milestones
         .iter()
         .filter(|m| plan.depends_on(m) && !matches!(m.when, When::Deleted | When::Gone));
     let patterns = milestones.filter_map(|milestone| milestone.pattern());
-    patterns.chain(plan.assertions.iter().flat_map(Assertion::patterns)).collect()
+    patterns.chain(plan.assertions.iter().filter(counts).flat_map(Assertion::patterns)).collect()
 }
 
 /// The periods in which a step froze the node of the stream's prober.

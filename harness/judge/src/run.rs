@@ -153,6 +153,12 @@ impl ResultCollector {
             }
             Event::Checked { check } => run.check = Some((**check).clone()),
             Event::Explored { exploration } => run.exploration = Some((**exploration).clone()),
+            Event::Inspected { inspection } => run.inspections.push((**inspection).clone()),
+            Event::TurnsPlanned { id, turns } => {
+                if let Some(index) = self.planned.iter().position(|planned| planned == id) {
+                    self.planned.splice(index..=index, turns.clone());
+                }
+            }
             Event::Sharded { shard } => run.shard = Some(*shard),
             Event::PhaseStarted { .. } | Event::Overhead { .. } => self.used.push(record.clone()),
             Event::ExperimentAborted { reason, .. } if self.live.is_none() => {

@@ -58,6 +58,7 @@ pub(crate) fn suggested_fixes(timeline: &Timeline) -> Vec<SuggestedFix> {
             outage: format!("{} without writes through {node}", Span(*longest)),
             setting: safeguard.setting().to_owned(),
             experiment: safeguard.experiment().to_owned(),
+            risk: None,
         })
     };
     timeline.plan.lacks.iter().filter_map(suggest_fix).collect()

@@ -28,11 +28,13 @@ pub fn readme(file: &AcceptanceFile, run: &RunResult) -> String {
         text += &format!("> **{warning}**\n\n");
     }
     let answers = file.spec.answer(&run.experiments);
-    text += &format!("{}\n\n{}", conclusion(&answers), head(&["question", "answer", "what happened"]));
+    text += &format!("{}\n\n{}", conclusion(&answers), crate::availability::markdown(run));
+    text += &head(&["question", "answer", "what happened"]);
     for one in &answers {
         let row = [question(one), one.answer.to_string(), explanations(one).join(" ")];
         text += &format!("| {} |\n", row.map(|cell| escape(&cell)).join(" | "));
     }
+    text += &crate::inspection::markdown(run);
     text += "\nreport.html shows each experiment with its budgets and measurements.\n\n";
     text.extend(file.spec.target.iter().map(|target| format!("- Intended for: {}\n", escape(target))));
     text.extend(
@@ -131,7 +133,12 @@ fn explanations(one: &Answered<'_>) -> Vec<String> {
         } else {
             String::new()
         };
-        Some(format!("{id} {}{of}: {}", worst.verdict, wording::summarize(worst)))
+        Some(format!(
+            "{id} {}{of}{}: {}",
+            worst.verdict,
+            wording::tested_nodes(trials.iter().copied()),
+            wording::summarize(worst)
+        ))
     });
     worst.chain(needs(one)).chain(known_issues(one)).collect()
 }

@@ -62,6 +62,8 @@ pub fn brief(run: &RunResult) -> String {
         out += &wrap_at(&repetition::note(&run.repetitions), "", WIDTH);
     }
     out += &compared(run, false);
+    out += &crate::availability::terminal(run, WIDTH);
+    out += &crate::inspection::terminal(run, WIDTH);
     out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
     for cluster in &run.clusters {
         let name = &cluster.cluster;
@@ -147,7 +149,7 @@ impl<'a> Blocks<'a> {
     }
 
     fn experiment(&mut self, experiment: &ExperimentResult, trial: &str) {
-        self.heading(experiment, &format!("{}{trial}", experiment.id));
+        self.heading(experiment, &format!("{}{trial}{}", experiment.id, wording::tested_nodes([experiment])));
         let summary = wording::summarize(experiment);
         let earlier = wording::earlier_attempts(experiment).map(|text| format!("- {text}"));
         if experiment.verdict == Verdict::Pass {

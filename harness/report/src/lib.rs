@@ -4,6 +4,7 @@
 //! [`replace_file`] write files. Reports of simulated runs say SIMULATED.
 
 mod acceptance;
+mod availability;
 mod brief;
 mod check;
 mod comparison;
@@ -12,6 +13,7 @@ mod distributions;
 mod exploration;
 mod files;
 mod html;
+mod inspection;
 mod json;
 mod junit;
 mod load;
@@ -38,6 +40,7 @@ pub use comparison::{comparison_json, comparison_markdown, comparison_terminal};
 pub use debrief::{debrief_text, stopwatch};
 pub use files::{FILES, ReportError, replace_file, write_all, write_versions};
 pub use html::{html, html_with_answers};
+pub use inspection::inspection_lines;
 pub use json::{json, schema};
 pub use junit::junit;
 pub use observation::observation;

@@ -80,6 +80,7 @@ fn body(run: &RunResult) -> String {
         wording::counts(run)
     );
     out.extend(next_after_run(run).map(|next| format!("**Next:** {next}\n\n")));
+    out += &crate::availability::markdown(run);
     let mut groups = Group::all(run);
     let did_not_pass = |one: &ExperimentResult| matches!(one.verdict, Verdict::Fail | Verdict::Inconclusive);
     let mut shown = groups.len();
@@ -111,6 +112,7 @@ fn body(run: &RunResult) -> String {
     for (title, text) in [
         ("Experiments that did not pass", open),
         ("Known issues and other rule violations", crate::state::markdown(run)),
+        ("Inspection of the configuration", crate::inspection::markdown(run)),
         ("All repetitions", repetitions(run)),
         ("Request load", measured),
         ("Side effects on components that no fault targeted", bystanders),
@@ -210,7 +212,7 @@ fn row(run: &RunResult, group: &Group) -> String {
         "| {} {} | {}{}{trials} | {trial}{} | {} |\n",
         wording::sign(worst.verdict),
         worst.verdict,
-        escape(&worst.id),
+        escape(&(worst.id.clone() + &wording::tested_nodes(group.trials.iter().map(|(_, trial)| *trial)))),
         wording::mark(worst.simulated),
         escape(&wording::summarize(worst)),
         budget.unwrap_or_default()

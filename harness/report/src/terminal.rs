@@ -35,6 +35,8 @@ pub fn terminal(run: &RunResult) -> String {
         out += &format!("{}\n", wrap(&repetition::note(&run.repetitions), ""));
     }
     out += &compared(run, true);
+    out += &crate::availability::terminal(run, WIDTH);
+    out += &crate::inspection::terminal(run, WIDTH);
     out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
     out.extend(run.clusters.iter().map(|cluster| wrap(&wording::describe_cluster(cluster), "")));
     out.extend(wording::overhead(run).map(|overhead| wrap(&wording::sentence(&overhead), "")));
@@ -64,6 +66,9 @@ fn block(experiment: &ExperimentResult, trial: &str) -> String {
     line(&wording::summarize(experiment));
     if experiment.verdict == Verdict::Skipped {
         return out;
+    }
+    for fault in experiment.faults.iter().filter(|fault| !fault.targets.is_empty()) {
+        line(&format!("Fault: {}.", fault.description));
     }
     let observed = [distributions::slowdown(experiment), metrics::summary(experiment)];
     observed.iter().flatten().for_each(|text| line(text));

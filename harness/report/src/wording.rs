@@ -32,6 +32,17 @@ pub(crate) fn first_fault(experiment: &ExperimentResult) -> Option<&FaultWindow>
     faults.iter().find(|fault| !is_load(fault)).or(faults.first())
 }
 
+/// The nodes that the faults targeted, as a suffix such as ` (on cp1 and cp2)`. Empty if there are none.
+pub(crate) fn tested_nodes<'a>(results: impl IntoIterator<Item = &'a ExperimentResult>) -> String {
+    let nodes: BTreeSet<&String> =
+        results.into_iter().flat_map(|result| &result.faults).flat_map(|fault| &fault.targets).collect();
+    match nodes.len() {
+        0 => String::new(),
+        1..=3 => format!(" (on {})", humanize::list(nodes)),
+        count => format!(" (on {count} nodes)"),
+    }
+}
+
 pub(crate) fn fault_time(experiment: &ExperimentResult) -> Offset {
     first_fault(experiment).map_or(experiment.started, |fault| fault.from)
 }
@@ -326,9 +337,13 @@ pub(crate) fn declared_outages(experiment: &ExperimentResult) -> Vec<String> {
 pub(crate) use recoup_model::{humanize::duration, trials::simulated};
 
 /// The text of a reason for display on its own. For a `gap`, it omits the name, which is only a stream
-/// pattern.
+/// pattern. For a function, the text repeats the name.
 pub(crate) fn words(reason: &Reason) -> &str {
-    if reason.kind() == ReasonKind::Gap { reason.detail() } else { &reason.text }
+    if matches!(reason.kind(), ReasonKind::Gap | ReasonKind::Available | ReasonKind::Recovers) {
+        reason.detail()
+    } else {
+        &reason.text
+    }
 }
 
 /// Summarizes an experiment in one sentence.
@@ -343,6 +358,9 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     let failed = |verdict: Verdict| verdict == Verdict::Fail;
     let (missed, reached): (Vec<&MilestoneResult>, Vec<&MilestoneResult>) =
         key_milestones(experiment).into_iter().partition(|one| failed(one.verdict));
+    if let Some(summary) = crate::availability::summary(experiment) {
+        return sentence(&summary);
+    }
     // Invariants come first, because data loss is worse than slow recovery.
     let invariants = experiment.invariants.iter().filter(|one| failed(one.verdict));
     let mut parts: Vec<String> = invariants.map(|one| one.detail.clone()).collect();
@@ -372,7 +390,8 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
     if parts.is_empty() && experiment.milestones.is_empty() {
         // Skip the assertions that the outages below would repeat.
         let is_repeated = |Topic { kind, subject }| {
-            kind == ReasonKind::Gap || (kind == ReasonKind::Succeeds && is_declared(&subject))
+            matches!(kind, ReasonKind::Gap | ReasonKind::Available | ReasonKind::Recovers)
+                || (kind == ReasonKind::Succeeds && is_declared(&subject))
         };
         let mut passed = experiment.assertions.iter().filter(|one| one.verdict == Verdict::Pass);
         let assertion = passed.find(|one| !is_repeated(one.topic()));
@@ -496,7 +515,11 @@ pub(crate) fn violations(experiment: &ExperimentResult) -> Vec<String> {
     let milestones = milestones.map(|one| (one.topic(), one.verdict, one.detail.as_str()));
     // An invariant that could not be checked is not a violation.
     let invariants = experiment.invariants.iter().filter(|one| one.verdict != Verdict::Skipped);
-    let others = experiment.assertions.iter().chain(invariants).filter(|one| !known(&one.detail));
+    // The simulation never measures the functions of a cluster.
+    let assertions = experiment.assertions.iter().filter(|assertion| {
+        !(experiment.simulated && matches!(assertion.kind(), ReasonKind::Available | ReasonKind::Recovers))
+    });
+    let others = assertions.chain(invariants).filter(|one| !known(&one.detail));
     let others = others.map(|one| (one.topic(), one.verdict, one.detail.as_str()));
     let violations =
         milestones.chain(others).filter(|(name, verdict, _)| *verdict != Verdict::Pass && !named(name));
@@ -520,6 +543,7 @@ pub(crate) fn warnings(experiment: &ExperimentResult) -> Vec<String> {
         .iter()
         .filter(unjudged)
         .map(warn)
+        .chain(crate::availability::untested(experiment))
         .chain(cures(experiment))
         .chain(application(experiment))
         .collect()
@@ -548,14 +572,17 @@ fn application(experiment: &ExperimentResult) -> Vec<String> {
     lines
 }
 
-/// Two lines for each suggested fix: the setting, and the experiment that shows its effect.
+/// The likely causes of a failure, followed by two lines for each suggested fix: the setting, and the
+/// experiment that shows its effect.
 pub(crate) fn cures(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
-    experiment.cures.iter().flat_map(|SuggestedFix { outage, setting, experiment }| {
+    let settings = experiment.cures.iter().filter(|fix| fix.risk.is_none());
+    let fixes = settings.flat_map(|SuggestedFix { outage, setting, experiment, .. }| {
         [
             format!("fix for {outage}: {setting}"),
             format!("to test this fix: {}", Remedy::RunHardened(experiment.clone())),
         ]
-    })
+    });
+    experiment.causes().into_iter().chain(fixes)
 }
 
 pub(crate) fn counts(run: &RunResult) -> String {

@@ -1,5 +1,6 @@
 //! Tests of the reports.
 
+mod availability;
 mod brief;
 mod check;
 mod degraded;

@@ -20,7 +20,7 @@ use crate::{error::RunnerError, options::Options};
 
 /// An immutable plan that passed all consent checks, and whose files have been loaded.
 #[derive(Clone, Debug)]
-pub struct Prepared(Plan);
+pub struct Prepared(pub(crate) Plan);
 
 impl Deref for Prepared {
     type Target = Plan;

@@ -85,14 +85,26 @@ impl Run {
         ran.inspect_err(|error| self.session.give_up(plan, error))
     }
 
+    /// Returns one experiment for each node if the plan has `forEach`, and otherwise the plan itself.
+    pub async fn turns(&mut self, plan: &Prepared) -> Result<Vec<Prepared>, EngineError> {
+        let turns = self.session.turns(plan).await.inspect_err(|error| self.session.give_up(plan, error))?;
+        Ok(turns.into_iter().map(Prepared).collect())
+    }
+
     /// Runs the experiments in their order.
     pub async fn all(&mut self, plans: &[Prepared]) -> Result<(), EngineError> {
         for (number, plan) in plans.iter().enumerate() {
-            let verdict = self.experiment(plan, None).await?.verdict();
-            if self.options.fail_fast && matches!(verdict, Verdict::Fail | Verdict::Inconclusive) {
-                let reason = format!("{FAIL_FAST_PREFIX}: the result of {} was {verdict}", plan.id);
-                plans[number + 1..].iter().for_each(|later| self.session.skip(later, &reason));
-                break;
+            let turns = self.turns(plan).await?;
+            for (turn, plan) in turns.iter().enumerate() {
+                let verdict = self.experiment(plan, None).await?.verdict();
+                if self.options.fail_fast && matches!(verdict, Verdict::Fail | Verdict::Inconclusive) {
+                    let reason = format!("{FAIL_FAST_PREFIX}: the result of {} was {verdict}", plan.id);
+                    turns[turn + 1..]
+                        .iter()
+                        .chain(&plans[number + 1..])
+                        .for_each(|later| self.session.skip(later, &reason));
+                    return Ok(());
+                }
             }
         }
         Ok(())

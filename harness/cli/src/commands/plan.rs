@@ -111,6 +111,12 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
         !is_verbose() && one.experiment() == next.experiment() && one.rows.first() == next.rows.first()
     };
     text.extend(blocks.chunk_by(is_variant).map(lay_out));
+    let clusters = sources.values().filter_map(|source| source.cluster.as_ref());
+    let clusters: BTreeMap<&str, _> =
+        clusters.map(|cluster| (&*cluster.fingerprint().cluster, cluster)).collect();
+    for inspection in clusters.values().filter_map(|cluster| runtime.block_on(cluster.inspect())) {
+        text += &(recoup_report::inspection_lines(&inspection).join("\n") + "\n\n");
+    }
     let experiments = count(plans.len(), "experiment");
     let durations = describe::durations(&described);
     let end = if is_named { "Settings were read, nothing was changed" } else { "No cluster was used" };
@@ -323,7 +329,11 @@ fn describe_plan(
         line("baseline", format!("{} of probing before the first fault", plan.baseline));
     }
     for (number, step) in (1..).zip(&plan.steps) {
-        line(&format!("step {number}"), describe::step(step));
+        let described = match plan.turns.as_ref().filter(|turns| step.on() == Some(&turns.target())) {
+            Some(turns) => step.fault().describe(&turns.to_string()),
+            None => describe::step(step),
+        };
+        line(&format!("step {number}"), described);
     }
     if plan.until_reached {
         line(

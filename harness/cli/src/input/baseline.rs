@@ -24,7 +24,10 @@ pub fn apply(file: &Path, plans: &mut [Plan]) -> Result<()> {
     let help = "docs/reference/baselines.md describes baseline files; nothing was run";
     let unlimited = read(file).and_then(|baseline| Ok(baseline.apply(&name, plans)?));
     let unlimited = unlimited.map_err(|error| CliError::new(Exit::Usage, format!("{error:#}"), help))?;
-    if plans.iter().all(|plan| plan.regression.is_none()) {
+    if plans
+        .iter()
+        .all(|plan| plan.regression.is_none() && plan.turns.iter().all(|turns| turns.limits.is_empty()))
+    {
         bail!(CliError::new(Exit::Usage, format!("{name} has no limit for any of these experiments"), help));
     }
     if !unlimited.is_empty() {

@@ -64,6 +64,8 @@ pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
                 ));
             }
             plans.extend(matching.into_iter().cloned());
+        } else if let Some(turn) = known.iter().find_map(|plan| plan.turn_with_id(requested)) {
+            plans.push(turn);
         } else if path.exists() {
             files.extend(require_suite_files(path)?);
         } else {

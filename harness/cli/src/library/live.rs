@@ -1,6 +1,6 @@
 //! The session that the tests of one binary share, on the cluster that environment variables select.
 
-use std::sync::Arc;
+use std::{path::Path, sync::Arc};
 
 use anyhow::{Context, Result, bail};
 use recoup_clusters::select::SelectedProvider;
@@ -26,6 +26,19 @@ pub enum TestStatus {
     Skipped(String),
     /// The experiment did not pass, for the given reason.
     Failed(String),
+}
+
+impl TestStatus {
+    /// Combines the turns of an experiment with `forEach`. The test passes only if every turn does.
+    fn and(self, next: TestStatus) -> TestStatus {
+        match (self, next) {
+            (TestStatus::Failed(first), TestStatus::Failed(second)) => {
+                TestStatus::Failed(format!("{first}\n\n{second}"))
+            }
+            (failed @ TestStatus::Failed(_), _) | (_, failed @ TestStatus::Failed(_)) => failed,
+            (TestStatus::Passed, other) | (other, _) => other,
+        }
+    }
 }
 
 /// The session, started with the first experiment.
@@ -94,25 +107,35 @@ impl TestSession {
             None => ActiveRun::start(runner, &self.plans, Arc::new(|_| ()), true)?,
         };
         let ActiveRun { run, runtime, .. } = self.active_run.insert(active_run);
-        let ran = runtime.block_on(run.experiment(plan, None));
-        let dir = run.dir();
-        let result = match ran? {
+        let dir = run.dir().to_owned();
+        let mut executions = Vec::new();
+        for turn in runtime.block_on(run.turns(plan))? {
+            executions.push(runtime.block_on(run.experiment(&turn, None))?);
+        }
+        Ok(executions
+            .into_iter()
+            .map(|execution| self.status(execution, &dir))
+            .fold(TestStatus::Passed, TestStatus::and))
+    }
+
+    fn status(&self, execution: Execution, dir: &Path) -> TestStatus {
+        let result = match execution {
             Execution::Ran(result) => *result,
-            Execution::Skipped { why: reason } if self.built_in => return Ok(TestStatus::Skipped(reason)),
+            Execution::Skipped { why: reason } if self.built_in => return TestStatus::Skipped(reason),
             // As with `recoup run DIR`, skipping a user's own experiment must not count as a pass.
             Execution::Skipped { why: reason } => {
-                return Ok(TestStatus::Failed(format!("SKIPPED, so nothing was measured: {reason}")));
+                return TestStatus::Failed(format!("SKIPPED, so nothing was measured: {reason}"));
             }
         };
         let busy = result.spoiled() && result.machine.is_some_and(|machine| machine.was_contended());
-        Ok(match result.verdict {
+        match result.verdict {
             Verdict::Pass => TestStatus::Passed,
             _ if busy && self.ignore_busy => {
                 terminal().say(&explain(&result, dir));
                 TestStatus::Skipped("the host was too busy in every attempt".to_owned())
             }
             _ => TestStatus::Failed(explain(&result, dir)),
-        })
+        }
     }
 
     /// Finishes the run: writes the reports, and deletes newly created clusters unless they should be kept.

@@ -50,7 +50,8 @@ pub fn explain(result: &ExperimentResult, dir: &Path) -> String {
         text += &format!("attempt {number} was inconclusive: {}\n", earlier.reasons.join("; "));
         text.extend(earlier.seen.iter().map(|seen| format!("  observed in that attempt: {seen}\n")));
     }
-    for reason in &result.reasons {
+    text.extend(result.faults.iter().map(|fault| format!("fault: {}\n", fault.description)));
+    for reason in result.reasons.iter().chain(&result.causes()) {
         text += &format!("- {reason}\n");
     }
     for outcome in &result.milestones {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use recoup_model::{
+    cluster::topology::NodeRole,
     faults::Step,
     humanize,
     plan::{Plan, ResolvedPlan},
@@ -142,6 +143,12 @@ pub fn assertion(assertion: &Assertion) -> String {
         Assertion::AtMost(most) => {
             format!("the API server executes at most {} of `{}`", most.count, most.matching.title())
         }
+        Assertion::Available(settings) => {
+            format!("{} works within {} of the fault, and before the undo", settings.title(), settings.within)
+        }
+        Assertion::Recovers(settings) => {
+            format!("{} works within {} after the fault is over", settings.title(), settings.within)
+        }
         Assertion::NoPanic(_) => "no client panics".to_owned(),
         Assertion::Unchanged(unchanged) => {
             let kinds: Vec<String> = unchanged.of.iter().map(ToString::to_string).collect();
@@ -177,7 +184,9 @@ pub fn duration(plan: &ResolvedPlan) -> (Duration, Duration) {
     }
     let soonest = if plan.until_reached { soonest / 2 } else { soonest };
     let least = plan.baseline.0 + soonest.max(begins) + plan.stable.0;
-    (least, plan.baseline.0 + over.max(begins) + plan.observed().0)
+    // Assume the number of nodes in the profile `ha`.
+    let turns = plan.for_each().map_or(1, |role| if role == NodeRole::Worker { 2 } else { 3 });
+    (least * turns, (plan.baseline.0 + over.max(begins) + plan.observed().0) * turns)
 }
 
 /// Whether the step is a multi-phase procedure. A procedure has no fixed duration, only a timeout for each

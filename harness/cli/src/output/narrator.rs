@@ -85,6 +85,13 @@ impl Narrator {
                 let nodes = count(fingerprint.nodes.len(), "node");
                 format!("{simulated}cluster {name} ({how}) is ready: Kubernetes {kubernetes}, {nodes}")
             }
+            Event::Inspected { inspection } => return recoup_report::inspection_lines(inspection),
+            Event::TurnsPlanned { id, turns } => {
+                self.total += turns.len().saturating_sub(1);
+                let repetitions = self.trials.get(id).copied().unwrap_or_default();
+                self.trials.extend(turns.iter().map(|turn| (turn.clone(), repetitions)));
+                return Vec::new();
+            }
             Event::ExperimentStarted { plan } => return self.begin_experiment(plan),
             Event::ExperimentSkipped { id, reason, .. } => {
                 self.number += 1;

@@ -75,7 +75,11 @@ impl Overview {
             Event::ClusterReady { fingerprint, created, .. } => {
                 if self.said.insert(fingerprint.cluster.clone()) || *created { all } else { Vec::new() }
             }
-            Event::RunFinished { .. } => all,
+            Event::TurnsPlanned { turns, .. } => {
+                self.ids.extend(turns.iter().cloned());
+                all
+            }
+            Event::Inspected { .. } | Event::RunFinished { .. } => all,
             _ => Vec::new(),
         }
     }

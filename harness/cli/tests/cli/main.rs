@@ -31,6 +31,7 @@ mod screen;
 mod several_faults;
 mod shards;
 mod summaries;
+mod turns;
 #[cfg(target_os = "linux")]
 mod unread;
 mod unusable;

@@ -40,9 +40,7 @@ fn command_lines_suites_records_undo_logs_and_bundles_of_all_releases_work() {
         let (kind, check): (&str, fn(&Path, &Path)) = match path.file_name().unwrap().to_str().unwrap() {
             "commands.txt" => ("command lines", command_lines),
             "sources.tar.gz" => ("suites and schema", sources),
-            "SHA256SUMS" => ("bundle", |sums, dir| {
-                drop(succeed(dir, &["verify", sums.parent().unwrap().to_str().unwrap()]))
-            }),
+            "SHA256SUMS" => ("bundle", bundle),
             "watch.json" => ("state of a watch", watch_state),
             name if name.ends_with(EVENTS) => ("record", record),
             name if name.starts_with("ledger") => ("undo log", undo_log),
@@ -53,6 +51,15 @@ fn command_lines_suites_records_undo_logs_and_bundles_of_all_releases_work() {
         kinds.insert(kind);
     }
     assert_eq!(kinds.len(), 6, "{kinds:?}");
+}
+
+/// A bundle verifies, unless it passed an experiment despite a long partial outage.
+fn bundle(sums: &Path, dir: &Path) {
+    let (code, stdout, stderr) = run_recoup(dir, &["verify", sums.parent().unwrap().to_str().unwrap()]);
+    let is_wrong = fs::read_to_string(sums.with_file_name("README.md")).unwrap().contains("for 51 % of");
+    assert_eq!(code, if is_wrong { 3 } else { 0 }, "{stdout}{stderr}");
+    assert!(stdout.contains("all files match their checksums"), "{stdout}");
+    assert_eq!(stdout.contains("the record gives slo/api-server-down: FAIL"), is_wrong, "{stdout}");
 }
 
 fn command_lines(file: &Path, dir: &Path) {

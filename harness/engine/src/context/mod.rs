@@ -22,7 +22,7 @@ pub use self::{
     faults::{ActiveFaults, ManualRepair},
     monitoring::Monitoring,
     setup_state::{CleanupPolicy, SetupState},
-    targeting::Targeting,
+    targeting::{ChosenNode, Targeting},
 };
 use crate::{
     error::ExperimentError,
@@ -75,7 +75,12 @@ impl Context {
 
     /// Waits for a limited time until the cluster is healthy. Returns the remaining problems.
     pub async fn wait_until_healthy(&self) -> Vec<String> {
-        let poll = Poll::new(HEALTH_PERIOD, HEALTHY_WITHIN);
+        self.wait_until_healthy_for(HEALTHY_WITHIN).await
+    }
+
+    /// Like [`Context::wait_until_healthy`], with a shorter timeout.
+    pub async fn wait_until_healthy_for(&self, timeout: Duration) -> Vec<String> {
+        let poll = Poll::new(HEALTH_PERIOD, timeout);
         loop {
             let problems = self.cluster.health().await;
             let limit = if self.cancel.is_cancelled() { HEALTHY_WITHIN_CANCELLED } else { HEALTHY_WITHIN };

@@ -9,7 +9,7 @@ use rand::{Rng, SeedableRng, rngs::StdRng, seq::SliceRandom};
 use recoup_model::{
     actions::{ApiAction, ApiReport},
     cluster::objects::ObjectRef,
-    faults::Step,
+    faults::{Step, Target},
     trials::seed::step_seed,
 };
 
@@ -25,6 +25,16 @@ pub struct Targeting {
     /// API responses from before the first step.
     prefetched: Arc<Mutex<Vec<(ApiAction, ApiReport)>>>,
     workloads: Arc<OnceLock<BTreeSet<ObjectRef>>>,
+    chosen: Option<ChosenNode>,
+}
+
+/// A node that a target selects instead of a random one.
+#[derive(Clone)]
+pub struct ChosenNode {
+    pub target: Target,
+    pub node: String,
+    /// The reason, for the step's description.
+    pub why: String,
 }
 
 impl Targeting {
@@ -36,7 +46,18 @@ impl Targeting {
             targets: Arc::default(),
             prefetched: Arc::default(),
             workloads: Arc::default(),
+            chosen: None,
         }
+    }
+
+    /// Overrides the random choice for one target.
+    pub fn choose(&mut self, chosen: Option<ChosenNode>) {
+        self.chosen = chosen;
+    }
+
+    /// The node that was chosen for `target`, if any.
+    pub fn chosen(&self, target: &Target) -> Option<&ChosenNode> {
+        self.chosen.as_ref().filter(|chosen| chosen.target == *target)
     }
 
     /// Returns a clone for the last of `steps`, with its own random number generator.

@@ -35,6 +35,8 @@ use crate::{
 /// See `RenewDeadline` in
 /// <https://github.com/kubernetes/client-go/blob/v0.35.0/tools/leaderelection/leaderelection.go>.
 const EXIT_LIMIT: Duration = Duration::from_secs(30);
+/// How long to wait for a healthy cluster if the experiment has already waited for its nodes to rejoin.
+const AFTER_REJOIN: Duration = Duration::from_secs(45);
 /// The maximum number of attempts to read data back from a healthy cluster.
 const READS: u32 = 5;
 const READ_PERIOD: Duration = Duration::from_secs(1);
@@ -48,7 +50,10 @@ const CONTAINERS_LIMIT: Duration = Duration::from_secs(15);
 
 /// Waits until the cluster is healthy, and records any remaining problems. Returns true if there are none.
 pub(crate) async fn check_health(context: &Context, stage: Stage) -> bool {
-    let problems = context.wait_until_healthy().await;
+    record_health(context, stage, context.wait_until_healthy().await)
+}
+
+fn record_health(context: &Context, stage: Stage, problems: Vec<String>) -> bool {
     let healthy = problems.is_empty();
     context.recorder.record(Event::Health { stage, problems });
     healthy
@@ -90,7 +95,11 @@ pub(super) async fn check_afterwards(
     tracker: Option<Tracker>,
 ) -> Result<(), ExperimentError> {
     record_processes(context, plan).await?;
-    let healthy = check_health(context, Stage::After).await;
+    let healthy = if plan.tests_rejoin() {
+        record_health(context, Stage::After, context.wait_until_healthy_for(AFTER_REJOIN).await)
+    } else {
+        check_health(context, Stage::After).await
+    };
     record_containers(context, Stage::After).await;
     let tries = if healthy { READS } else { 1 };
     read_back(context, tries).await;

@@ -9,9 +9,11 @@ use recoup_model::{
     cluster::client::Client,
     plan::ResolvedPlan,
     result::{Change, Diagnostics, Excerpt, ExperimentResult},
+    time::Offset,
 };
 use tokio::time::timeout;
 
+use super::failing_components;
 use crate::{context::Context, sync::blocking};
 
 /// The timeout for collecting diagnostics, in case the API server does not respond.
@@ -36,7 +38,15 @@ pub(crate) async fn keep(
     result: &ExperimentResult,
 ) -> Option<Diagnostics> {
     let recorder = &context.recorder;
-    let components = components(plan, result);
+    // A check tests an application, and the cluster's health is not its subject.
+    let down = if plan.first_pass.is_some() { Vec::new() } else { context.cluster.down_components().await };
+    let owners = failing_components::owners(result, &context.cluster.fingerprint().nodes);
+    let implicated =
+        down.iter().map(|(component, _)| component).chain(owners.iter().map(|owner| &owner.component));
+    let mut seen = BTreeSet::new();
+    let components = implicated.cloned().chain(components(plan, result));
+    let components: Vec<Component> =
+        components.filter(|component| seen.insert(component.clone())).take(MOST_COMPONENTS).collect();
     let Ok(mut collected) = timeout(LIMIT, context.setup.application()?.collect(&components)).await else {
         recorder.note("no logs were saved, because the cluster did not respond in time");
         return None;
@@ -51,13 +61,17 @@ pub(crate) async fn keep(
         return None;
     }
     let (around, moment) = result.turning_point();
-    let excerpt = |log: &Log| {
+    let lines = |log: &Log| -> Vec<(Offset, String)> {
         let ago = |at: Timestamp| Duration::try_from(wall.duration_since(at)).unwrap_or_default();
         // An offset cannot be before the run's start.
         let recent = log.lines.iter().filter(|(at, _)| ago(*at).as_secs_f64() <= now.seconds());
-        let lines: Vec<_> = recent.map(|(at, text)| (now.minus(ago(*at)), text.clone())).collect();
-        Excerpt::around(&log.of, log.is_application, &lines, around)
+        recent.map(|(at, text)| (now.minus(ago(*at)), text.clone())).collect()
     };
+    let excerpt = |log: &Log| Excerpt::around(&log.of, log.is_application, &lines(log), around);
+    let components = failing_components::describe(&down, &owners, |Component { name, node }| {
+        let logs = collected.logs.iter().filter(|log| log.of == format!("{name} on {node}"));
+        logs.flat_map(lines).filter(|(at, _)| *at >= result.started).collect()
+    });
     let excerpts = collected.logs.iter().map(excerpt).filter(|excerpt| !excerpt.lines.is_empty()).collect();
     let mut missing = collected.missing.clone();
     let folder = format!("logs/{}-{}.{}", file_name(&plan.id), plan.trial, plan.earlier.len() + 1);
@@ -65,7 +79,7 @@ pub(crate) async fn keep(
     if let Err(error) = blocking(move || write(&path, &collected)).await {
         missing.push(format!("{folder} could not be written: {error}"));
     }
-    Some(Diagnostics { folder, around, moment, excerpts, missing })
+    Some(Diagnostics { folder, around, moment, excerpts, missing, components })
 }
 
 /// Returns the components that the faults targeted, and the components that showed unexpected side effects.
@@ -88,10 +102,7 @@ fn components(plan: &ResolvedPlan, result: &ExperimentResult) -> Vec<Component> 
             Change::LeaseMoves => None,
         },
     ));
-    all.into_iter()
-        .take(MOST_COMPONENTS)
-        .map(|(name, node)| Component { name: name.to_owned(), node: node.to_owned() })
-        .collect()
+    all.into_iter().map(|(name, node)| Component { name: name.to_owned(), node: node.to_owned() }).collect()
 }
 
 fn file_name(title: &str) -> String {

@@ -236,6 +236,10 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
                 ended?;
                 undone = true;
                 recorder.record(Event::PhaseStarted { phase: Phase::Recovery });
+                // Every node has lost its part of the lock.
+                if plan.steps.iter().any(|step| matches!(step, Step::PowerCut(_))) {
+                    context.changes.renew_lock().await?;
+                }
                 deadline = deadline.min(Instant::now() + plan.observed().0);
             }
             () = sleep(period) => {}

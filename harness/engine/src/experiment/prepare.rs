@@ -77,7 +77,12 @@ pub(super) async fn prepare(
         }
         record_settings(context, &prepared.configuration);
     }
-    let fixture = cluster.fixture(&plan.workload).await;
+    let mut fixture = cluster.fixture(&plan.workload).await;
+    if let Ok(fixture) = &mut fixture {
+        for (function, why) in cluster.open_functions(&plan.probed_functions()).await {
+            fixture.preconditions.push((format!("recoup cannot measure {function}"), why.message));
+        }
+    }
     prepared.ready = fixture.map(|fixture| (fixture, snapshots)).map_err(ExperimentError::from);
     prepared
 }

@@ -3,7 +3,7 @@
 use recoup_clusters::{Cluster, ClusterError, Provider};
 use recoup_judge::judge;
 use recoup_model::{
-    cluster::{configuration::Configuration, topology::NodeRole},
+    cluster::{configuration::Configuration, risk::Risk, topology::NodeRole},
     faults::Rebuild,
     plan::{
         EarlierAttempt, Plan, ResolvedPlan,
@@ -42,6 +42,7 @@ pub async fn run(
     context: &Context,
     plan: &Plan,
     earlier: &[EarlierAttempt],
+    risks: &[Risk],
     provider: &dyn Provider,
     shared: &SharedSetup,
 ) -> Result<ExperimentResult, EngineError> {
@@ -59,8 +60,11 @@ pub async fn run(
     };
     recorder.begin_experiment();
     let unrouted = ready.as_ref().map(|(fixture, _)| fixture.unrouted.clone()).unwrap_or_default();
-    let plan =
-        ResolvedPlan { earlier: earlier.to_vec(), ..resolve(plan, &**cluster, &configuration, &unrouted) };
+    let plan = ResolvedPlan {
+        earlier: earlier.to_vec(),
+        risks: risks.to_vec(),
+        ..resolve(plan, &**cluster, &configuration, &unrouted)
+    };
     record_start(recorder, &plan, &configuration);
     for (finding, remedy) in backoffs {
         recorder.record(Event::Precondition { finding, remedy });

@@ -1,7 +1,9 @@
 //! A run: its settings, its clusters, the attempts of its experiments, and its teardown.
 
 pub(crate) mod clusters;
+mod inspection;
 pub(crate) mod settings;
 pub(crate) mod state;
 pub(crate) mod teardown;
 pub(crate) mod tries;
+mod turns;

@@ -11,7 +11,11 @@ use std::{
 use recoup_clusters::{Cluster, Profile, Provider, application::Log};
 use recoup_judge::analysis::leftovers::ByNode;
 use recoup_model::{
-    cluster::client::Client, faults::Step, plan::Plan, record::event::Event, remedy::Remedy,
+    cluster::{client::Client, risk::Risk},
+    faults::Step,
+    plan::Plan,
+    record::event::Event,
+    remedy::Remedy,
     result::RunResult,
 };
 use recoup_proxy::Proxy;
@@ -57,6 +61,10 @@ pub struct Session {
     pub(super) clusters: BTreeMap<String, KnownCluster>,
     /// The setup failures of each cluster, by profile name.
     pub(super) setup_failures: BTreeMap<String, SetupFailures>,
+    /// The risks of each inspected cluster, by the cluster's UID.
+    pub(super) risks: BTreeMap<String, Vec<Risk>>,
+    /// The experiment after which a node did not recover, by the cluster's UID.
+    pub(super) unrecovered: BTreeMap<String, String>,
     pub(super) locks: Locks,
     /// The profile of the cluster that was recorded most recently.
     pub(super) current: Option<String>,
@@ -124,6 +132,8 @@ impl Session {
             profiles: BTreeMap::new(),
             clusters: BTreeMap::new(),
             setup_failures: BTreeMap::new(),
+            risks: BTreeMap::new(),
+            unrecovered: BTreeMap::new(),
             locks: Locks::new(),
             current: None,
             retained_setup: None,

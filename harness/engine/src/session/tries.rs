@@ -56,11 +56,31 @@ impl Session {
     /// # Errors
     /// See [`Session::experiment`].
     pub async fn run_or_skip(&mut self, plan: &Plan) -> Result<Execution, EngineError> {
+        if let Some(why) = self.skip_reason(plan).await? {
+            self.skip(plan, &why);
+            return Ok(Execution::Skipped { why });
+        }
+        let result = self.experiment(plan).await?;
+        self.note_recovery(plan, &result);
+        if result.verdict != Verdict::Skipped {
+            return Ok(Execution::Ran(Box::new(result)));
+        }
+        let unmet = self.recorder.experiment().into_iter().find_map(|record| match record.event {
+            Event::RequirementUnmet { reason } => Some(reason),
+            _ => None,
+        });
+        Ok(unmet.map_or(Execution::Ran(Box::new(result)), |why| Execution::Skipped { why }))
+    }
+
+    /// Returns the reason if the experiment cannot run.
+    pub(super) async fn skip_reason(&mut self, plan: &Plan) -> Result<Option<String>, EngineError> {
         if let Some((id, _)) = &self.retained_setup {
-            let reason =
-                format!("{FAIL_FAST_PREFIX}, which --keep-failed implies: the setup of {id} stays in place");
-            self.skip(plan, &reason);
-            return Ok(Execution::Skipped { why: reason });
+            return Ok(Some(format!(
+                "{FAIL_FAST_PREFIX}, which --keep-failed implies: the setup of {id} stays in place"
+            )));
+        }
+        if let Some(reason) = self.unrecovered_node(plan) {
+            return Ok(Some(reason));
         }
         let mut lacks = Vec::new();
         // The profile says nothing about the nodes of an adopted cluster.
@@ -78,20 +98,7 @@ impl Session {
         if lacks.is_empty() {
             lacks = cluster_lacks(plan, self.cluster(&plan.profile).await?.as_ref());
         }
-        if lacks.is_empty() {
-            let result = self.experiment(plan).await?;
-            if result.verdict != Verdict::Skipped {
-                return Ok(Execution::Ran(Box::new(result)));
-            }
-            let unmet = self.recorder.experiment().into_iter().find_map(|record| match record.event {
-                Event::RequirementUnmet { reason } => Some(reason),
-                _ => None,
-            });
-            return Ok(unmet.map_or(Execution::Ran(Box::new(result)), |why| Execution::Skipped { why }));
-        }
-        let lacks = lacks.join("; ");
-        self.skip(plan, &lacks);
-        Ok(Execution::Skipped { why: lacks })
+        Ok((!lacks.is_empty()).then(|| lacks.join("; ")))
     }
 
     /// Like [`Session::run_or_skip`], under remote control. [`crate::Settings::tries`] must be 1, because a
@@ -171,7 +178,9 @@ impl Session {
         // An attempt that confirms a regression uses a different seed.
         let seed = trial_seed(self.settings.seed, &plan.id, plan.trial)
             .wrapping_add(plan.unconfirmed_regressions() as u64);
+        let risks = unless_cancelled(&cancel, self.risks(plan, &*cluster)).await?;
         let mut context = self.context(cluster, &plan.steps, seed);
+        context.targeting.choose(super::turns::choose_node(plan, context.cluster.fingerprint(), &risks));
         context.faults = ActiveFaults::new(plan, self.remote.clone());
         if let Some(remote) = &self.remote {
             self.stop_relays().await;
@@ -182,7 +191,7 @@ impl Session {
         let result = if is_first_pass {
             Box::pin(first_pass::run(&context, plan, &*self.provider, &self.shared)).await
         } else {
-            experiment::run(&context, plan, earlier, &*self.provider, &self.shared).await
+            experiment::run(&context, plan, earlier, &risks, &*self.provider, &self.shared).await
         };
         if context.setup.is_left_in_place() {
             self.retained_setup = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));

@@ -6,6 +6,7 @@ use futures::future::try_join_all;
 use recoup_model::{
     action::Process,
     await_process::ProcessChange,
+    cluster::topology::NodeRole,
     faults::{Effect, Site, Step},
     plan::ResolvedPlan,
     record::event::Event,
@@ -64,11 +65,16 @@ async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<Next
     let mut nodes = Vec::new();
     if let Some(target) = fault.on() {
         nodes = context.targets(target, fault.count()).await?;
+        if matches!(step, Step::PowerCut(_)) {
+            nodes.extend(context.nodes(NodeRole::Worker));
+        }
+        let why =
+            context.targeting.chosen(target).map_or_else(|| target.to_string(), |chosen| chosen.why.clone());
         context.begin_step(
             number,
             step.key(),
             &nodes,
-            fault.describe(&format!("{} ({target})", nodes.join(", "))),
+            fault.describe(&format!("{} ({why})", nodes.join(", "))),
         );
     }
     let announce = |chosen: Vec<String>| {

@@ -58,6 +58,9 @@ impl Context {
         if let (Target::Worker | Target::WorkloadNode, Some(canaries)) = (target, self.setup.canaries()) {
             found.sort_by_key(|node| *node != canaries.placement.node);
         }
+        if let Some(chosen) = self.targeting.chosen(target) {
+            found.sort_by_key(|node| *node != chosen.node);
+        }
         let requested = if target.is_all() { found.len() } else { count as usize };
         if found.len() < requested || found.is_empty() {
             let requested = requested.max(1);

@@ -37,7 +37,7 @@ pub struct Attempt {
     /// operation has no result while it runs.
     pub operation: bool,
     pub outcome: AttemptStatus,
-    /// The error message. Only streams that the suite declares keep it.
+    /// The error message. Only declared streams and the streams of functions keep it.
     pub error: Option<Arc<str>>,
 }
 

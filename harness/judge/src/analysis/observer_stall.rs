@@ -71,6 +71,7 @@ pub(crate) fn prober_node(observation: &Observation) -> Option<&str> {
         | Observation::PodMesh { from: node, .. }
         | Observation::Health { node, .. } => Some(node),
         Observation::Declared { from, .. } => from.as_deref(),
+        Observation::Function { function, node } if function.needs_probers() => node.as_deref(),
         _ => None,
     }
 }

@@ -65,9 +65,10 @@ impl Series {
         let Sample { due, sent, done, .. } = *sample;
         let late = sent.plus(self.stream.rate.outage_threshold());
         let operation = self.stream.observation.is_sequential();
-        let is_declared = matches!(self.stream.observation, Observation::Declared { .. });
+        let keeps_errors =
+            matches!(self.stream.observation, Observation::Declared { .. } | Observation::Function { .. });
         let error =
-            sample.failure.as_ref().filter(|_| is_declared).map(|failure| failure.message.as_str().into());
+            sample.failure.as_ref().filter(|_| keeps_errors).map(|failure| failure.message.as_str().into());
         let mut attempt =
             Attempt { due, sent, done, late, stalled: Duration::ZERO, operation, outcome, error };
         stalls.apply(&mut attempt, &self.stream.rate);

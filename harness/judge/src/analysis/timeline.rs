@@ -8,7 +8,7 @@ use recoup_model::{
     cluster::{
         digest::Listing,
         membership::{Hashes, Membership},
-        observation::{ContainerState, Failure, Observed},
+        observation::{ContainerState, Failure, Observation, Observed},
         topology::{Fingerprint, Node, NodeRole},
     },
     faults::{Effect, Step, counts},
@@ -491,6 +491,10 @@ impl Timeline {
         let fitting =
             self.series.iter().filter(|series| pattern.fits(&series.stream.name, &targets, &others));
         let stops: Vec<Stop<'_>> = self.stops().collect();
+        // `health/*/*` selects only the health checks of components, whichever functions are tested.
+        let fitting = fitting.filter(|series| {
+            pattern.function().is_some() || !matches!(series.stream.observation, Observation::Function { .. })
+        });
         fitting.filter(|series| !switched_off::is_skipped(&self.series, &stops, pattern, series)).collect()
     }
 

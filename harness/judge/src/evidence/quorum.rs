@@ -13,7 +13,7 @@ use recoup_model::{
         observation::{Endpoint, Observation},
         ports::ETCD_PEER_PORT,
     },
-    faults::Effect,
+    faults::{Effect, Step},
     time::Offset,
 };
 
@@ -124,6 +124,10 @@ pub(crate) fn lost(timeline: &Timeline, loss: &QuorumLoss) -> Evidence {
         if acknowledged > 0 {
             taken.push(format!("{acknowledged} of {count} writes of {name} were acknowledged"));
         }
+    }
+    // After a power cut, no member runs at all, however short it is.
+    if matches!(timeline.plan.steps.get(loss.step as usize - 1), Some(Step::PowerCut(_))) {
+        few = None;
     }
     let held = few.is_none() && taken.is_empty();
     let seen = match few {

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, fmt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::data_hash::DataHash;
+use super::{data_hash::DataHash, function::ClusterFunction};
 use crate::{
     action::{Process, StaticPod},
     humanize,
@@ -167,6 +167,8 @@ pub enum Observation {
     Url { name: String },
     /// A component's own health check, sent from its node.
     Health { node: String, component: HealthPort },
+    /// Tests a function of the cluster, for one node if every node needs that function.
+    Function { function: ClusterFunction, node: Option<String> },
     /// An attempt of the stream that a suite declares under this name (see [`crate::streams`]), sent from a node's own
     /// network or by recoup itself. An `operation` waits for the previous one.
     Declared { name: String, from: Option<String>, operation: bool },
@@ -179,7 +181,7 @@ impl Observation {
         matches!(
             self,
             Observation::Converge | Observation::Schedule | Observation::Declared { operation: true, .. }
-        )
+        ) || matches!(self, Observation::Function { function, .. } if function.is_operation())
     }
 
     /// The stream's name, which patterns in suites match: segments separated by `/`.
@@ -188,7 +190,8 @@ impl Observation {
     /// `etcd/status/<node>`,
     /// `etcd/put/<node>`, `lease/<name>`, `nodelease/<node>`, `nodes`, `pods`, `control-plane`, `converge`, `schedule`,
     /// `workload/pod/<node>`, `workload/service/<node>`, `ingress/<conn>/<node>`, `mesh/<from>/<to>`, `podmesh/<from>/<to>`,
-    /// `health/<component>/<node>`, `metrics/<component>/<node>`, `url/<name>`; declared ones are `<name>` or `<name>/<node>`.
+    /// `health/<component>/<node>`, `health/<function>[/<node>]`,
+    /// `metrics/<component>/<node>`, `url/<name>`; declared ones are `<name>` or `<name>/<node>`.
     pub fn stream(&self) -> String {
         let word = |conn: &Conn| match conn {
             Conn::New => "new",
@@ -225,6 +228,10 @@ impl Observation {
             }
             Observation::Metrics { component, node } => format!("metrics/{}/{node}", component.process()),
             Observation::Url { name } => format!("url/{name}"),
+            Observation::Function { function, node: None } => format!("health/{}", function.key()),
+            Observation::Function { function, node: Some(node) } => {
+                format!("health/{}/{node}", function.key())
+            }
             Observation::Declared { name, from: None, .. } => name.clone(),
             Observation::Declared { name, from: Some(node), .. } => format!("{name}/{node}"),
             Observation::Mesh { from, to } => format!("mesh/{from}/{to}"),

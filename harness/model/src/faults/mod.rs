@@ -46,6 +46,7 @@ mod manifests;
 mod operation;
 mod patch;
 mod pause;
+mod power_cut;
 mod procedure;
 mod proxy_mode;
 mod replace_member;
@@ -100,6 +101,7 @@ pub use manifests::{hook_events, is_automatic, is_custom, is_installed, rank};
 pub use operation::Operation;
 pub use patch::{KeepField, Patch};
 pub use pause::PauseFault;
+pub use power_cut::PowerCut;
 pub use procedure::{ProcedurePhase, Rebuild};
 pub use proxy_mode::ProxyModeChange;
 use released_methods::into_shows;
@@ -270,6 +272,8 @@ steps! {
     @yaml_only
     /// Changes canaries as a user would, for example `change: [deployment/roll-out]`.
     change: Change(ChangeCanaries),
+    /// Powers all nodes off at once.
+    powerCut: PowerCut(PowerCut),
 }
 
 /// The common interface of all steps.

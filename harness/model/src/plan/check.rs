@@ -10,7 +10,7 @@ use crate::{
         topology::{Node, NodeRole},
     },
     faults::{Effect, LoadStep, Step, Target, WaitFor, counts},
-    probes::Stream,
+    probes::{Stream, functions},
     similar::choices,
     streams,
     suite::{
@@ -171,6 +171,7 @@ pub(crate) fn variant(spec: &ExperimentSpec, variant: &Variant, at: &str, found:
         }
     }
     setup(&variant.setup, at, found);
+    super::turns::check(variant, at, found);
     let none = variant.workload.is_some_and(|own| own.replicas == 0);
     found.reject_if(none, format!("{at}.workload.replicas"), "must be at least 1");
     let without = variant.workload.unwrap_or(spec.workload).ingress.is_none();
@@ -251,6 +252,12 @@ fn milestone(
         let message = "cannot be used with `untilReached`, which may undo the faults before this step";
         found.reject_if(spec.until_reached, format!("{at}.since.step"), message);
     }
+    if one.before_undo {
+        let at = format!("{at}.beforeUndo");
+        found.reject_if(one.since == Since::Undo, &at, "cannot be used with `since: undo`");
+        let message = format!("the variant {:?} has no fault with a duration (`for`)", variant.name);
+        found.reject_if(variant.steps.iter().all(|step| step.duration().is_none()), &at, message);
+    }
     let at = format!("{at}.when");
     let deletes = variant.steps.iter().any(|step| matches!(step, Step::DeletePods(_) | Step::Drain(_)));
     let message = format!("the variant {:?} has no `deletePods` or `drain` step", variant.name);
@@ -285,6 +292,9 @@ pub(super) fn assertion(
     let lasts = variant.steps.iter().any(|step| counts(&variant.steps, step) && step.duration().is_some());
     let instant = format!("the variant {:?} has no fault with a duration (`for`)", variant.name);
     match one {
+        Assertion::Available(_) | Assertion::Recovers(_) => {
+            return super::availability::check(one, spec, variant, &at, found);
+        }
         Assertion::Fails(share) | Assertion::Succeeds(share) => {
             let message = format!("{} is not between 0 and 1", share.share);
             found.reject_if(!(0.0..=1.0).contains(&share.share), format!("{at}.share"), message);
@@ -317,6 +327,11 @@ pub(super) fn assertion(
         Assertion::Gap(gap) => {
             let message = "needs a `max` above 0s, because one stream may fail between two attempts of the other streams";
             found.reject_if(gap.together && gap.max.0.is_zero(), format!("{at}.together"), message);
+            found.reject_if(
+                gap.partial.is_some_and(|partial| partial < gap.max),
+                format!("{at}.partial"),
+                "must not be shorter than `max`",
+            );
             let is_shorter = gap.restart.is_some_and(|restart| restart < gap.max);
             found.reject_if(is_shorter, format!("{at}.restart"), "must not be shorter than `max`");
         }
@@ -438,7 +453,8 @@ fn matches_something(pattern: &Pattern, spec: &ExperimentSpec, at: &str, found: 
     let nodes =
         NODES.map(|(name, role)| Node { name: name.into(), role, zone: None, address: [0, 0, 0, 0].into() });
     let matched = |stream: &Stream| could_match(pattern, &stream.name);
-    let declared = streams::streams(&spec.streams, &nodes, &[]);
+    let mut declared = streams::streams(&spec.streams, &nodes, &[]);
+    declared.extend(functions::streams(pattern.function().as_slice(), &nodes, &[]));
     if spec.probes.streams(&nodes, &[]).iter().chain(&declared).any(matched) {
         return;
     }

@@ -5,7 +5,7 @@ use super::{
     from_suite::{check_parts, resolved},
 };
 use crate::{
-    faults::{Effect, ExerciseAction},
+    faults::{Effect, ExerciseAction, Step},
     streams::{self, is_declared},
     suite::{
         ApplicationFile, ApplicationSpec, Assertion, ExperimentSpec, Gap, SetupStep, Share, Slowdown,
@@ -62,10 +62,17 @@ impl ApplicationFile {
     /// # Errors
     /// Fails if the application and the plan declare a stream with the same name.
     pub fn add_to_plan(&self, plan: &mut Plan) -> Result<(), StreamConflictError> {
-        let ApplicationSpec { setup, streams, assertions, .. } = self.spec.clone();
+        let ApplicationSpec { setup, streams, mut assertions, .. } = self.spec.clone();
         if let Some(name) = streams.keys().find(|name| plan.declared.contains_key(*name)) {
             return Err(StreamConflictError { stream: name.clone(), experiment: plan.id.clone() });
         }
+        let availability: Vec<Assertion> =
+            streams.keys().flat_map(|name| plan.availability_of(name)).collect();
+        // No application serves without any node, so it only has to recover.
+        if plan.steps.iter().any(|step| matches!(step, Step::PowerCut(_))) {
+            assertions.clear();
+        }
+        assertions.extend(availability);
         let first = plan.assertions.len();
         plan.app = Some(App {
             name: self.metadata.name.clone(),

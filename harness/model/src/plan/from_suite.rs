@@ -1,6 +1,6 @@
 //! Reads a suite file into plans, one per variant, and reports all problems at once.
 
-use super::{Plan, bounds, check, predict};
+use super::{Plan, Turns, bounds, check, predict};
 use crate::{
     cluster::{configuration::Configuration, topology::PROFILES},
     faults::{Apply, Step, Target},
@@ -227,6 +227,7 @@ fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
         id,
         hypothesis: spec.hypothesis.trim().to_owned(),
         smoke: variant.smoke,
+        turns: variant.for_each.map(Turns::all),
         profile: spec.profile.clone(),
         setup: spec.setup.iter().chain(&variant.setup).cloned().collect(),
         workload: variant.workload.unwrap_or(spec.workload),
@@ -242,7 +243,12 @@ fn plan(read: &ExperimentFile, variant: &Variant) -> Plan {
         until_reached: spec.until_reached,
         steps: variant.steps.clone(),
         milestones: merged_milestones(&spec.milestones, &variant.milestones),
-        assertions: spec.assertions.iter().chain(&variant.assertions).cloned().collect(),
+        assertions: spec
+            .assertions
+            .iter()
+            .chain(&variant.assertions)
+            .flat_map(Assertion::per_function)
+            .collect(),
         expects: Some(spec.expects.iter().chain(&variant.expects).cloned().collect()),
         gameday: variant.gameday.clone(),
         ..Plan::default()

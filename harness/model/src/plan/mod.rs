@@ -2,6 +2,7 @@
 //! determined at run time.
 
 mod application;
+mod availability;
 mod bounds;
 pub mod builtin;
 pub mod check;
@@ -20,10 +21,12 @@ mod resolved;
 pub mod room;
 pub mod shard;
 mod state;
+mod turns;
 
 pub use from_application::StreamConflictError;
 pub use images::ImageNodes;
 pub use resolved::{EarlierAttempt, ResolvedPlan};
+pub use turns::Turns;
 
 use std::{collections::BTreeMap, ops::Range};
 
@@ -57,6 +60,9 @@ pub struct Plan {
     #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
     pub trial: u32,
     pub smoke: bool,
+    /// Set if the variant has `forEach`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub turns: Option<Turns>,
     pub profile: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub setup: Vec<SetupStep>,

@@ -1,10 +1,10 @@
 //! What an experiment requires of a cluster. recoup checks the requirements against the profile before it
 //! creates a cluster.
 
-use super::Plan;
+use super::{Plan, Turns};
 use crate::{
     action::{Capability, Process, StaticPod},
-    cluster::{observation::LEASES, topology::NodeRole},
+    cluster::{function::ClusterFunction, observation::LEASES, topology::NodeRole},
     faults::{Effect, KillPods, Step, Target},
     humanize,
     suite::{Assertion, Milestone, Pattern, Routing, When},
@@ -145,24 +145,29 @@ pub fn requirements(plan: &Plan) -> Requirements {
             _ => {}
         }
     }
+    add_functions(plan, &mut needs);
+    // The functions of a cluster use whichever of their streams exist.
+    let assertions = || plan.assertions.iter().filter(|assertion| assertion.availability().is_none());
     let others = |pattern: &str, prefix: &str| pattern.starts_with(prefix) && pattern.contains("@others");
     let milestones = || plan.milestones.iter().filter_map(Milestone::pattern);
     // Every endpoint that receives writes is checked for lost writes.
-    let asserted = plan.assertions.iter().filter(|one| !matches!(one, Assertion::NoLostWrites(_)));
+    let asserted = assertions().filter(|one| !matches!(one, Assertion::NoLostWrites(_)));
     let mut asked = milestones().chain(asserted.flat_map(Assertion::patterns));
     if asked.any(|pattern| pattern.0.starts_with("etcd/")) {
         needs.capabilities.push(Capability::EtcdAccess);
     }
     let decisive = plan.milestones.iter().filter(|one| plan.depends_on(one)).filter_map(Milestone::pattern);
-    let decisive: Vec<Pattern> =
-        decisive.chain(plan.assertions.iter().flat_map(Assertion::patterns)).collect();
+    let decisive: Vec<Pattern> = decisive.chain(assertions().flat_map(Assertion::patterns)).collect();
     needs.workload |= decisive.iter().any(Pattern::is_from_nodes);
     if needs.workload {
         needs.workers = needs.workers.max(1);
     }
     // The pods of these probes may start on any node, even if the API lists none.
     needs.workload |= decisive.iter().any(|pattern| ["converge", "schedule"].contains(&pattern.0.as_str()));
-    for pattern in milestones().chain(plan.assertions.iter().flat_map(Assertion::patterns)) {
+    for pattern in milestones().chain(assertions().flat_map(Assertion::patterns)) {
+        if let Some(function) = pattern.function() {
+            add_function(function, &mut needs);
+        }
         if pattern.0.starts_with("podmesh/") {
             needs.workers = needs.workers.max(2);
         } else if others(&pattern.0, "workload/") || others(&pattern.0, "health/") {
@@ -199,6 +204,27 @@ fn targets_workers(plan: &Plan) -> bool {
     use Target::{Worker, WorkloadNode, WorkloadZone, Zones};
     let on = |step: &Step| matches!(step.on(), Some(Worker | WorkloadNode | WorkloadZone | Zones(_)));
     plan.steps.iter().filter(affects_node).any(on)
+}
+
+/// Adds the requirements of `forEach`, and of the functions that the plan must measure.
+fn add_functions(plan: &Plan, needs: &mut Requirements) {
+    if let Some(Turns { role, number: Some(number), .. }) = plan.turns {
+        let nodes = if role == NodeRole::Worker { &mut needs.workers } else { &mut needs.control_planes };
+        *nodes = number.get().max(*nodes);
+    }
+    for assertion in &plan.assertions {
+        let Some(settings) = assertion.availability().filter(|settings| !settings.optional) else { continue };
+        add_function(settings.function(), needs);
+        // The function is tested on the remaining workers.
+        if matches!(assertion, Assertion::Available(_)) && targets_workers(plan) {
+            needs.workers = needs.workers.max(2);
+        }
+    }
+}
+
+fn add_function(function: ClusterFunction, needs: &mut Requirements) {
+    needs.real = Some("probes for the functions of a cluster");
+    needs.workload |= function.needs_image();
 }
 
 #[cfg(test)]

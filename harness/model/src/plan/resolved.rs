@@ -13,10 +13,10 @@ use super::{
     predict::{Prediction, predict},
 };
 use crate::{
-    cluster::{configuration::Configuration, safeguard::Safeguard},
+    cluster::{configuration::Configuration, risk::Risk, safeguard::Safeguard},
     faults::{ManifestFault, Step},
     probes::Stream,
-    suite::{Assertion, Within},
+    suite::{Assertion, Availability, Within},
     time::{Offset, Span},
 };
 
@@ -40,6 +40,9 @@ pub struct ResolvedPlan {
     /// The safeguards that the cluster lacks.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lacks: Vec<Safeguard>,
+    /// The risks that the inspection of the cluster found.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub risks: Vec<Risk>,
     /// The probes; samples refer to them by index.
     pub streams: Vec<Stream>,
 }
@@ -87,6 +90,7 @@ impl ResolvedPlan {
         let predicted = self.milestones.iter().filter(|m| m.within == Some(Within::Predicted));
         let watches = self.assertions.iter().filter_map(|one| match one {
             Assertion::WatchesReturn(settings) => Some(settings.within),
+            Assertion::Recovers(settings) => Some(Span(settings.within.0 + Availability::PROOF.0)),
             // The allowance for CPU contention can double the limit.
             Assertion::Resumes(settings) => Some(Span(settings.within.0 * 2)),
             _ => None,

@@ -6,6 +6,7 @@
 mod api;
 mod convergence;
 mod etcd;
+pub(crate) mod functions;
 mod health;
 mod ingress;
 mod leases;

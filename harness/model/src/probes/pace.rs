@@ -42,6 +42,7 @@ impl ResolvedPlan {
                 streams.iter_mut().filter(|one| written.probe_of(&one.name).1 == RateSpec::default());
             unchanged.for_each(|stream| needs.slow_down(stream));
         }
+        streams.extend(super::functions::streams(&self.probed_functions(), nodes, unrouted));
         self.streams = streams;
     }
 }

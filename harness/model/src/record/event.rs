@@ -19,6 +19,7 @@ use crate::{
         membership::{Hashes, Membership},
         objects::ObjectRef,
         observation::{ContainerState, Endpoint, Failure, Observed},
+        risk::Inspection,
         topology::Fingerprint,
     },
     history::HistoryEntry,
@@ -28,7 +29,7 @@ use crate::{
 };
 
 /// The version of the record's format. A reader supports this one and all earlier ones.
-pub const FORMAT: u32 = 13;
+pub const FORMAT: u32 = 14;
 
 /// A line of a run's record.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -84,6 +85,10 @@ pub enum Event {
         #[serde(default, skip_serializing_if = "Option::is_none")]
         configuration: Option<Box<Configuration>>,
     },
+    /// The cluster's configuration was inspected.
+    Inspected { inspection: Box<Inspection> },
+    /// The next repetition of the experiment `id` runs once for each node, under the IDs in `turns`.
+    TurnsPlanned { id: String, turns: Vec<String> },
     /// An experiment begins. The plan includes its streams.
     ExperimentStarted { plan: Box<ResolvedPlan> },
     /// An experiment was skipped.

@@ -1,10 +1,12 @@
 //! Logs, events and statuses that explain an experiment that did not pass.
 
+use std::fmt;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{ExperimentResult, StreamResult};
-use crate::time::Offset;
+use crate::{humanize, time::Offset};
 
 /// The number of lines that an excerpt includes before and after the time of interest.
 const AROUND: usize = 12;
@@ -26,6 +28,31 @@ pub struct Diagnostics {
     /// The diagnostics that could not be read or were omitted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub missing: Vec<String>,
+    /// The components that were down or stuck.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub components: Vec<FailingComponent>,
+}
+
+/// A component of the cluster that was down or stuck.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct FailingComponent {
+    /// The name of the container or the systemd unit.
+    pub name: String,
+    /// The nodes on which the component failed in this way.
+    pub nodes: Vec<String>,
+    /// How the component failed, for example `is not running`.
+    pub state: String,
+    /// The log line that most likely explains the failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub log: Option<String>,
+}
+
+impl fmt::Display for FailingComponent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} on {} {}", self.name, humanize::list(&self.nodes), self.state)?;
+        self.log.iter().try_for_each(|line| write!(f, "; log: {line}"))
+    }
 }
 
 /// An excerpt from a log.

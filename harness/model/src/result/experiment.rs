@@ -11,6 +11,7 @@ use super::{
     SideEffect, StateResult, StreamResult, Topic, Verdict, WindowSpan, former_reasons,
 };
 use crate::{
+    cluster::function::ClusterFunction,
     defaults::number,
     plan::{EarlierAttempt, regression::UnconfirmedRegression},
     stats::median,
@@ -65,12 +66,15 @@ pub struct FaultWindow {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct SuggestedFix {
-    /// The outage.
+    /// The outage, or the evidence of the risk that explains a failure.
     pub outage: String,
     /// What to change.
     pub setting: String,
-    /// The experiment that shows the setting's effect, on the profile `ha-hardened`.
+    /// The experiment that shows the setting's effect, on the profile `ha-hardened`. Empty for a risk.
     pub experiment: String,
+    /// The rule of the risk, if a risk from the cluster's inspection explains a failure.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub risk: Option<String>,
 }
 
 /// The result of an experiment.
@@ -224,6 +228,25 @@ impl ExperimentResult {
     /// The violations of rules about the state of objects, including known issues.
     pub fn violations(&self) -> &[super::Violation] {
         self.state.as_ref().map_or(&[], |state| &state.violations)
+    }
+
+    /// The functions of the cluster that failed an assertion of this type: `available` or `recovers`.
+    #[doc(hidden)]
+    pub fn failed_functions(&self, kind: ReasonKind) -> Vec<ClusterFunction> {
+        let failed = self
+            .assertions
+            .iter()
+            .filter(|assertion| assertion.verdict == Verdict::Fail && assertion.kind() == kind);
+        failed.filter_map(|assertion| ClusterFunction::from_key(&assertion.topic().subject)).collect()
+    }
+
+    /// The likely causes of a failure: the matching risks, and the components that were down or stuck.
+    #[doc(hidden)]
+    pub fn causes(&self) -> Vec<String> {
+        let risks = self.cures.iter().filter(|fix| fix.risk.is_some());
+        let risks = risks.map(|fix| format!("likely cause: {}. {}.", fix.outage, fix.setting));
+        let components = self.diagnostics.iter().flat_map(|diagnostics| &diagnostics.components);
+        risks.chain(components.map(ToString::to_string)).collect()
     }
 
     /// The topics that failed. Two experiments failed in the same way if they share a topic.

@@ -13,7 +13,8 @@ pub const FAIL_FAST_PREFIX: &str = "stopped by --fail-fast";
 /// The prefix that results up to format 10 use instead of [`SIDE_EFFECT`].
 const FORMER_SIDE_EFFECT_PREFIX: &str = "bystander";
 
-const PREFIXES: [(&str, ReasonKind); 5] = [
+const PREFIXES: [(&str, ReasonKind); 6] = [
+    (UNRECOVERED_PREFIX, ReasonKind::LeftOut),
     (FAIL_FAST_PREFIX, ReasonKind::LeftOut),
     // recoup 0.1 used these two reasons to skip the rest of a run that had lost its cluster.
     ("there is no usable cluster for ", ReasonKind::NotRun),
@@ -54,6 +55,9 @@ pub(super) fn read(text: &str, verdict: Verdict, is_finding: bool, conditions: &
     let verdict = condition.map_or(most, |one| one.ground.verdict.min(most));
     topic.reason(verdict, is_finding.then_some(Cause::Finding), text)
 }
+
+/// The start of the reason for skipping an experiment because a node that was taken away earlier is still broken.
+pub const UNRECOVERED_PREFIX: &str = "the cluster has not recovered";
 
 #[cfg(test)]
 mod tests {

@@ -27,7 +27,7 @@ pub use check::{
 };
 pub use conditions::{AssertionResult, Change, MilestoneResult, SIDE_EFFECT, SideEffect};
 pub use debrief::{Debrief, Remark, RemarkKind};
-pub use diagnostics::{Diagnostics, Excerpt};
+pub use diagnostics::{Diagnostics, Excerpt, FailingComponent};
 pub use experiment::{ExperimentResult, FaultWindow, StateRow, StateSpan, SuggestedFix};
 pub use exploration::{ControlRun, ExplorationFinding, ExplorationResult};
 pub use host::HostCpuUsage;

@@ -92,7 +92,7 @@ pub enum ReasonKind {
     Unmeasured,
     /// The cluster does not meet the experiment's requirements.
     Unmet,
-    /// `--fail-fast` skipped the experiment.
+    /// The experiment was skipped because of `--fail-fast`, or because a node had not recovered.
     LeftOut,
     /// The run did not reach the experiment.
     NotRun,
@@ -100,6 +100,10 @@ pub enum ReasonKind {
     Other,
     /// A rule about the state of objects. The subject is the name of the rule.
     State,
+    /// A function of the cluster works during the fault. The subject is the function.
+    Available,
+    /// A function of the cluster works after the undo. The subject is the function.
+    Recovers,
 }
 
 impl ReasonKind {
@@ -153,6 +157,8 @@ const KEYS: &[(ReasonKind, &str)] = &[
     (ReasonKind::Unchanged, "unchanged"),
     (ReasonKind::AtMost, "atMost"),
     (ReasonKind::NoPanic, "noPanic"),
+    (ReasonKind::Available, "available"),
+    (ReasonKind::Recovers, "recovers"),
     (ReasonKind::Baseline, "baseline"),
     (ReasonKind::Drain, "drain of"),
     (ReasonKind::Exercise, "exercise"),

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{CheckResult, ExperimentResult, ExplorationResult, Repetition, Verdict};
 use crate::{
-    cluster::{configuration::Certificate, topology::Fingerprint},
+    cluster::{configuration::Certificate, risk::Inspection, topology::Fingerprint},
     plan::shard::Shard,
 };
 
@@ -33,6 +33,9 @@ pub struct RunResult {
     /// The certificates that recoup could read on the clusters' nodes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificates: Vec<Certificate>,
+    /// The risks in the configuration of each cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub inspections: Vec<Inspection>,
     /// The experiments, in order.
     #[serde(deserialize_with = "super::former_keys::read")]
     pub experiments: Vec<ExperimentResult>,

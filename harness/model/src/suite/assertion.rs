@@ -6,6 +6,7 @@ use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
 use super::{
+    Availability,
     request_assertion::{AtMost, NoRetryStorm, Resumes, WatchesReturn},
     unchanged::Unchanged,
 };
@@ -57,6 +58,9 @@ impl Pattern {
 
     /// Whether the pattern selects requests that recoup's prober pods send.
     pub fn is_from_nodes(&self) -> bool {
+        if let Some(function) = self.function() {
+            return function.needs_probers();
+        }
         ["workload/", "ingress/", "health/", "mesh/", "podmesh/"]
             .iter()
             .any(|begin| self.0.starts_with(begin))
@@ -81,12 +85,18 @@ pub struct Milestone {
     /// A lower bound, for example `10s`. The experiment fails if the event happens earlier.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at_least: Option<Span>,
+    /// If `true`, the event must happen while the fault is still in effect (default false). Set this for a
+    /// failover, because a recovery after the undo does not show one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub before_undo: bool,
 }
 
 impl Milestone {
     /// Whether the milestone has a budget. Other milestones are only informational.
     pub fn decides(&self) -> bool {
-        matches!(self.within, Some(Within::Predicted | Within::Span(_))) || self.at_least.is_some()
+        matches!(self.within, Some(Within::Predicted | Within::Span(_)))
+            || self.at_least.is_some()
+            || self.before_undo
     }
 
     /// The streams in which the event is detected.
@@ -301,6 +311,12 @@ pub enum Assertion {
     /// No pod behind recoup's proxy logs a Go runtime panic, such as a nil pointer dereference. Recovered
     /// panics count too.
     NoPanic(Nothing),
+    /// Functions of the cluster work while the fault is still in effect, for example `{of: [dns], within: 1m}`.
+    /// The budget counts from the fault. If a fault takes a node away, only the other nodes are tested.
+    Available(Availability),
+    /// Functions of the cluster work after the last undo, on all nodes, for example `{of: [rejoin], within:
+    /// 2m}`. For a fault without an undo, the budget counts from its injection.
+    Recovers(Availability),
 }
 
 /// This entry has no settings. Write `{}` or only the keyword, for example `- noLostWrites`.
@@ -354,6 +370,10 @@ pub struct Gap {
     /// The longest allowed outage during which a pod of the application restarts or is replaced (default `max`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restart: Option<Span>,
+    /// The longest allowed period in which a tenth or more of the requests fail, although others succeed
+    /// (default: `max` or `restart`, but at least 15s).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub partial: Option<Span>,
     /// Count only the time in which all of the streams fail at once (default false).
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub together: bool,
@@ -362,7 +382,7 @@ pub struct Gap {
 impl Gap {
     /// The same limit for every outage of each of the streams.
     pub fn at_most(of: &str, max: Span) -> Gap {
-        Gap { of: Pattern(of.to_owned()), max, restart: None, together: false }
+        Gap { of: Pattern(of.to_owned()), max, restart: None, partial: None, together: false }
     }
 }
 
@@ -491,6 +511,7 @@ impl Assertion {
         let pattern = |name: &str| Pattern(name.to_owned());
         match self {
             Assertion::Gap(gap) => vec![gap.of.clone()],
+            Assertion::Available(settings) | Assertion::Recovers(settings) => settings.patterns(),
             Assertion::Fails(share) | Assertion::Succeeds(share) => vec![share.of.clone()],
             Assertion::SameLeader(_) => vec![pattern("etcd/status/*")],
             Assertion::NoLostWrites(_) => vec![pattern("api/write/*/*"), pattern("etcd/put/*")],

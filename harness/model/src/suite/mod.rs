@@ -2,6 +2,7 @@
 
 mod application;
 mod assertion;
+mod availability;
 mod expects;
 mod gameday;
 pub(crate) mod names;
@@ -15,6 +16,7 @@ pub use assertion::{
     Assertion, ComesBack, Drained, Gap, Growth, HoldsUpTo, Mesh, MeshChange, MetricMoves, Milestone, Nothing,
     Pattern, Share, Side, Since, Slowdown, When, Window, Within,
 };
+pub use availability::Availability;
 pub(crate) use expects::check;
 pub use expects::{CONTAINERS, ContainerRestarts, Expected};
 pub use gameday::GameDay;
@@ -30,7 +32,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     action::{KubeProxyMode, StaticPod},
-    cluster::client::Client,
+    cluster::{client::Client, topology::NodeRole},
     defaults::{number, seconds},
     faults::Step,
     probes::ProbeSpecs,
@@ -234,6 +236,10 @@ pub struct Variant {
     /// Includes the variant in the quick set that `--smoke` selects (default false).
     #[serde(default)]
     pub smoke: bool,
+    /// Runs the variant once for each `controlPlane` node or each `worker`, in turn. A step with the same value
+    /// in `on` targets the current node. Each result's ID ends with the node's number, for example `/2`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub for_each: Option<NodeRole>,
     /// Additional setup for this variant, which runs after `spec.setup`.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub setup: Vec<SetupStep>,

@@ -209,6 +209,14 @@ impl Baseline {
         let mut problems = Vec::new();
         let mut unlimited = Vec::new();
         for plan in plans.iter_mut() {
+            let mut turns: Vec<Plan> =
+                self.experiments.keys().filter_map(|id| plan.turn_with_id(id)).collect();
+            if let Some(all) = plan.turns.as_mut().filter(|_| !turns.is_empty()) {
+                unlimited.extend(self.apply(file, &mut turns)?);
+                all.limits =
+                    turns.into_iter().filter_map(|turn| Some((turn.id, turn.regression?.limits))).collect();
+                continue;
+            }
             let Some(limits) = self.experiments.get(&plan.id).filter(|limits| !limits.milestones.is_empty())
             else {
                 unlimited.extend(

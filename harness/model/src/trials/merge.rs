@@ -43,6 +43,7 @@ pub fn merge(runs: Vec<RunResult>) -> Option<RunResult> {
         let new: Vec<_> = new.collect();
         merged.clusters.extend(new);
         merged.add_certificates(&run.certificates);
+        merged.inspections.extend(run.inspections);
         merged.experiments.extend(run.experiments);
         // The verdict of a check or a search must not hide the failures of a plain run.
         merged.check = merged.check.zip(run.check).map(|(mut one, other)| {

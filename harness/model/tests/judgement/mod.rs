@@ -1,5 +1,6 @@
 //! Tests of verdicts on synthetic records.
 
+mod availability;
 mod balance;
 mod common;
 mod declared;

@@ -143,7 +143,9 @@ fn head(run: &RunResult, answers: &[Answered<'_>], names: &Names) -> Markup {
             p.counts { (total) (of_experiments) " " (noun) ": " (wording::counts(run)) "." }
             @if run.incomplete { p.warning { (INCOMPLETE) } }
         }
+        (crate::availability::html(run))
         @if total > 1 || has_app { (matrix(run, names)) }
+        (crate::inspection::html(run))
         @if total > 1 { (about(run)) }
     }
 }

@@ -10,7 +10,7 @@ use recoup_model::{
     humanize::count,
     plan::{Plan, builtin::with_unsafe},
     remedy::{Remedy, command_line},
-    result::{ExperimentResult, RunResult, Verdict},
+    result::{ExperimentResult, RunResult, Verdict, former_reasons::UNRECOVERED_PREFIX},
 };
 
 use super::{choose, saved_options::SavedOptions};
@@ -111,7 +111,10 @@ pub fn needs_rerun(result: &ExperimentResult) -> bool {
     match result.verdict {
         Verdict::Pass => false,
         Verdict::Fail | Verdict::Inconclusive => true,
-        Verdict::Skipped => result.reasons.iter().any(|reason| reason.starts_with(FAIL_FAST_PREFIX)),
+        Verdict::Skipped => result
+            .reasons
+            .iter()
+            .any(|reason| reason.starts_with(FAIL_FAST_PREFIX) || reason.starts_with(UNRECOVERED_PREFIX)),
     }
 }
 
@@ -193,8 +196,11 @@ fn version_of_images(images: &[&str]) -> Result<Option<String>> {
 /// Loads the experiments with these IDs. A missing experiment is an error, because omitting it would hide a
 /// failure.
 fn load_plans(args: &args::Run, ids: &BTreeSet<&str>) -> Result<Vec<Plan>> {
-    let (mut plans, _) = choose(args, false)?;
-    plans.retain(|plan| ids.contains(plan.id.as_str()));
+    let mut plans = Vec::new();
+    for plan in choose(args, false)?.0 {
+        plans.extend(ids.iter().filter_map(|id| plan.turn_with_id(id)));
+        plans.extend(ids.contains(plan.id.as_str()).then_some(plan));
+    }
     let missing: Vec<&str> =
         ids.iter().copied().filter(|id| plans.iter().all(|plan| plan.id != *id)).collect();
     if !missing.is_empty() {

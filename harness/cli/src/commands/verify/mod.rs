@@ -35,6 +35,8 @@ struct Findings {
     /// The problems, keyed by file name.
     changed: BTreeMap<String, Vec<String>>,
     open: Vec<String>,
+    /// The verdicts of an earlier version that this version corrects.
+    corrected: Vec<String>,
     /// Files that another version wrote, whose verdicts and measurements are correct.
     worded_differently: Vec<&'static str>,
 }
@@ -56,7 +58,7 @@ impl Findings {
     }
 
     fn print(&self) -> Result<()> {
-        let lines = self.changed.values().flatten().chain(&self.open);
+        let lines = self.changed.values().flatten().chain(&self.corrected).chain(&self.open);
         print(&lines.map(|line| join_lines(line) + "\n").collect::<String>())
     }
 }
@@ -82,7 +84,15 @@ pub fn verify(dir: &Path) -> Result<Exit> {
     if reading.judged.incomplete {
         found.open.push("the record is incomplete".to_owned());
     }
-    if found.changed.is_empty() && found.open.is_empty() {
+    let is_consistent = found.changed.is_empty() && found.open.is_empty();
+    if is_consistent && !found.corrected.is_empty() && !is_later(maker) {
+        found.open.push(format!(
+            "all files match their checksums and what recoup {maker} recorded, but recoup {VERSION} corrects \
+             these verdicts: make a new bundle"
+        ));
+        return found.print().map(|()| Exit::Inconclusive);
+    }
+    if is_consistent && found.corrected.is_empty() {
         let mut text = "all files match their checksums and the record\n".to_owned();
         if !found.worded_differently.is_empty() {
             text += &format!(
@@ -198,7 +208,7 @@ fn compare_files(dir: &Path, file: &AcceptanceFile, reading: &Reading, found: &m
         _ => (Agreement::Contradicts, reading.judged.clone()),
     };
     if of_results != Agreement::Contradicts {
-        found.open.extend(compare_verdicts(&basis, &reading.judged));
+        found.corrected = compare_verdicts(&basis, &reading.judged);
     }
     let derived = derive_files(file, &basis)?;
     for entry in fs::read_dir(dir).with_context(|| dir.display().to_string())? {

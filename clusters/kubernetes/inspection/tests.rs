@@ -1,0 +1,144 @@
+use recoup_model::cluster::topology::{Node, NodeRole};
+use serde_json::json;
+
+use super::{facts::Facts, find_risks, host::Host};
+use crate::kubernetes::host::BalancerFile;
+
+/// The scripts' output on a sound control plane node.
+const SOUND: &str = "
+@@ process kubelet
+100
+--kubeconfig=/etc/kubelet.conf
+@@ process kube-apiserver
+100
+--advertise-address=SELF
+--etcd-servers=https://127.0.0.1:2379
+--oidc-client-id=first-credential
+@@ unit kubelet
+LoadState=loaded
+UnitFileState=enabled
+Restart=always
+BindsTo=
+@@ manifest /etc/kubernetes/manifests/etcd.yaml
+kind: Pod
+metadata: {name: etcd}
+spec:
+  containers:
+    - {name: etcd, command: [--data-dir=/data, --trusted-ca-file=/data/ca.crt], volumeMounts: [{name: d, mountPath: /data}]}
+  volumes: [{name: d, hostPath: {path: /var/lib/etcd}}]
+@@ file /var/lib/etcd
+filesystem=ext4
+@@ file /var/lib/etcd/ca.crt
+hash=first-credential
+@@ file /etc/kubelet.conf
+age=200
+server=https://balancer:6443
+@@ name balancer
+10.0.0.9 STREAM
+";
+
+/// Three control plane nodes. On the last one, `from` is replaced with `to`.
+fn cluster(from: &str, to: &str) -> Facts {
+    let mut facts = Facts::default();
+    for number in 1..=3 {
+        let node = Node {
+            name: format!("cp{number}"),
+            role: NodeRole::ControlPlane,
+            zone: None,
+            address: [10, 0, 0, number].into(),
+        };
+        let mut host = Host::default();
+        host.add(
+            &if number == 3 { SOUND.replace(from, to) } else { SOUND.to_owned() }
+                .replace("SELF", &node.address.to_string()),
+        );
+        facts.hosts.insert(node.name.clone(), host);
+        facts.api_endpoints.push(node.address.to_string());
+        facts.nodes.push(node);
+    }
+    facts
+}
+
+/// The rule and the trigger's nodes of each risk.
+fn risks(facts: &Facts) -> String {
+    Vec::from_iter(find_risks(facts).iter().map(|risk| format!("{} {}", risk.rule, risk.nodes.join(" "))))
+        .join(", ")
+}
+
+#[test]
+fn each_defect_of_a_node_is_one_risk() {
+    for (from, to, expected) in [
+        ("", "", ""),
+        ("https://balancer", "https://SELF", ""),
+        ("https://balancer", "https://10.0.0.1", "single-api-server cp1"),
+        ("10.0.0.9", "10.0.0.2", "single-api-server cp2"),
+        ("10.0.0.9", "10.0.0.2 10.0.0.1", ""),
+        ("127.0.0.1", "10.0.0.1", "single-etcd-member cp1"),
+        ("=SELF", "=10.0.0.1", "api-endpoints cp1"),
+        ("ext4", "tmpfs", "volatile-storage cp3"),
+        ("hostPath: {path: /var/lib/etcd}", "emptyDir: {}", "volatile-storage cp3"),
+        ("=enabled", "=disabled", "unit-disabled cp3"),
+        ("=always", "=no", "unit-stays-down cp3"),
+        ("BindsTo=", "BindsTo=containerd.service", "unit-stays-down cp3"),
+        ("file /etc/kubelet.conf", "file /other", "missing-file cp3"),
+        ("age=200", "age=20", "changed-file cp3"),
+        ("kind: Pod", "kind: [", "static-pod cp3"),
+    ] {
+        assert_eq!(risks(&cluster(from, to)), expected, "{to}");
+    }
+}
+
+#[test]
+fn differences_and_addresses_do_not_reveal_credentials() {
+    let found = [
+        cluster("first-credential", "second-credential"),
+        cluster("https://balancer", "https://user:credential@10.0.0.1"),
+    ]
+    .map(|facts| find_risks(&facts))
+    .concat();
+    assert_eq!(found.len(), 3, "{found:?}");
+    assert!(!format!("{found:?}").contains("credential"), "{found:?}");
+}
+
+#[test]
+fn a_config_map_that_pins_a_daemon_set_is_one_risk() {
+    let mut facts = cluster("", "");
+    let pod = |node| json!({"spec": {"nodeName": node, "containers": [{"name": "kube-proxy"}], "volumes": [{"configMap": {"name": "kube-proxy"}}]}});
+    facts.pods = ["cp1", "cp2", "cp3"].map(pod).to_vec();
+    facts.config_maps.insert(
+        ("kube-system".into(), "kube-proxy".into()),
+        json!({"data": {"k": "  server: https://10.0.0.1:6443"}}),
+    );
+    assert_eq!(
+        Vec::from_iter(find_risks(&facts).iter().map(ToString::to_string)),
+        [
+            "kube-proxy on all nodes uses only https://10.0.0.1:6443, the API server of cp1 (ConfigMap kube-system/kube-proxy). Point it at the load balancer."
+        ]
+    );
+}
+
+#[test]
+fn replicas_and_endpoints_must_not_share_a_node() {
+    for (dns, endpoint, expected) in
+        [(["cp1", "cp2"], "10.0.0.9", ""), (["cp2", "cp2"], "10.0.0.1", "api-endpoints cp1, single-node cp2")]
+    {
+        let mut facts = cluster("", "");
+        facts.api_endpoints = vec![endpoint.into()];
+        facts.dns_services = vec![json!({"metadata": {"namespace": "kube-system", "name": "kube-dns"}})];
+        facts.backends.insert(("kube-system".into(), "kube-dns".into()), dns.map(String::from).to_vec());
+        assert_eq!(risks(&facts), expected);
+    }
+}
+
+#[test]
+fn the_load_balancer_must_list_and_check_every_server() {
+    for (text, expected) in [
+        ("server a cp1:6443 check\nserver b cp2:6443 check\nserver c 10.0.0.3:6443 check", ""),
+        ("server a cp1:6443 check\n# server b cp2:6443 check", "load-balancer cp1"),
+        ("server a cp1:6443 check\nserver b cp2:6443\nserver c cp3:6443 check", "load-balancer cp2"),
+        ("health_checks:\n address: cp1\n address: cp2\n address: cp3", ""),
+    ] {
+        let balancer = Some(BalancerFile { place: String::new(), text: text.into() });
+        assert_eq!(risks(&Facts { balancer, ..cluster("", "") }), expected, "{text}");
+    }
+}

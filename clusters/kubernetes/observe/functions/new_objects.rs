@@ -1,0 +1,124 @@
+//! Changes or creates an object, and waits until the responsible component has acted on it.
+
+use std::time::Duration;
+
+use recoup_model::{cluster::observation::Failure, suite::Routing};
+use serde_json::{Value, json};
+use tokio::time::sleep;
+
+use super::{
+    ClusterDns,
+    any_server::{AttemptApi, pending},
+};
+use crate::kubernetes::{
+    client::{
+        failure::observer,
+        http::{Call, MERGE},
+    },
+    state::{KubernetesCluster, parse_address},
+    workload::manifests::{self, CONVERGE, NAMESPACE, apps},
+};
+
+/// The timeout of a request from a node. It is short, because a request to a Service without a route hangs.
+const REQUEST_LIMIT: Duration = Duration::from_millis(700);
+/// How long after a Service's creation a node first uses it.
+const FIRST_USE: Duration = Duration::from_millis(500);
+
+/// Changes an annotation, which increments a Deployment's generation but starts no pod.
+pub(super) async fn change_deployment(api: &AttemptApi) -> Result<(), Failure> {
+    let path = apps("deployments", CONVERGE);
+    let patch = json!({"metadata": {"annotations": {"recoup.dev/probe": rand::random::<u32>().to_string()}}});
+    let changed = api.retry(|| api.write(Call::patch(&path, MERGE, patch.to_string()))).await?;
+    api.retry(|| async {
+        if api.read(&path).await?["status"]["observedGeneration"].as_i64()
+            < changed["metadata"]["generation"].as_i64()
+        {
+            return Err(pending("no controller acted on a changed Deployment"));
+        }
+        Ok(())
+    })
+    .await
+}
+
+/// Waits until the scheduler binds a new pod.
+pub(super) async fn schedule_pod(cluster: &KubernetesCluster, api: &AttemptApi) -> Result<(), Failure> {
+    let created = api.retry(|| api.create("pods", cluster.schedule_pod())).await?;
+    api.retry(|| async {
+        let pod = api.read(&created.path).await?;
+        if pod["spec"]["nodeName"].is_string() {
+            return Ok(());
+        }
+        let why = pod["status"]["conditions"][0]["message"].as_str().unwrap_or("no scheduler acted on it");
+        Err(pending(format!("a new pod was not scheduled: {why}")))
+    })
+    .await
+}
+
+/// Waits until the kubelet of `node` runs a new pod. The pod bypasses the scheduler.
+pub(super) async fn start_pod(
+    cluster: &KubernetesCluster,
+    api: &AttemptApi,
+    node: &str,
+) -> Result<(), Failure> {
+    let mut manifest = cluster.schedule_pod();
+    manifest["spec"]["nodeName"] = json!(node);
+    let created = api.retry(|| api.create("pods", manifest.clone())).await?;
+    api.retry(|| async {
+        let status = api.read(&created.path).await?["status"].take();
+        if status["phase"] == "Running" {
+            return Ok(());
+        }
+        let waiting = &status["containerStatuses"][0]["state"]["waiting"];
+        let why =
+            [&status["message"], &waiting["message"], &waiting["reason"]].into_iter().find_map(Value::as_str);
+        Err(pending(format!("a new pod did not start: {}", why.unwrap_or("the kubelet reported no status"))))
+    })
+    .await
+}
+
+/// Waits until `node` reaches the canary pods through a new Service.
+pub(super) async fn route_service(
+    cluster: &KubernetesCluster,
+    api: &AttemptApi,
+    node: &str,
+) -> Result<(), Failure> {
+    let prober = cluster.prober_of(node)?;
+    let created = api.retry(|| api.create("services", manifests::service("", Routing::Even).object)).await?;
+    let address = parse_address(created.object["spec"]["clusterIP"].as_str()).map_err(observer)?;
+    sleep(FIRST_USE).await;
+    let response = api.retry(|| cluster.prober.identify(prober, address, REQUEST_LIMIT)).await;
+    response.map(drop).map_err(|failure| {
+        Failure::new(failure.class, format!("a new Service was not reachable ({})", failure.message))
+    })
+}
+
+/// Waits until `node` resolves the name of a new Service. Each lookup uses another Service, because DNS
+/// servers cache the response that a name does not exist.
+pub(super) async fn resolve_service(
+    cluster: &KubernetesCluster,
+    api: &AttemptApi,
+    node: &str,
+    dns: &ClusterDns,
+) -> Result<(), Failure> {
+    /// The number of lookups that must succeed, so that most attempts reach every DNS replica.
+    const LOOKUPS: usize = 12;
+    let prober = cluster.prober_of(node)?;
+    let mut manifest = manifests::service("", Routing::Even).object;
+    // Neither the endpoint controllers nor kube-proxy have any work with such a Service.
+    manifest["spec"]["selector"] = Value::Null;
+    manifest["metadata"]["labels"]["service.kubernetes.io/service-proxy-name"] = json!("recoup");
+    let mut delays = (1..).map(|number: u32| FIRST_USE * number.min(6));
+    api.retry(|| {
+        let (manifest, delay) = (manifest.clone(), delays.next().unwrap_or(FIRST_USE));
+        async move {
+            let created = api.create("services", manifest).await?;
+            sleep(delay).await;
+            let name = format!("{}.{NAMESPACE}.svc.{}", created.name, dns.domain);
+            for _ in 0..LOOKUPS {
+                cluster.prober.look_up(prober, dns.server, &name, REQUEST_LIMIT).await?;
+            }
+            Ok(())
+        }
+    })
+    .await
+}

@@ -1,0 +1,91 @@
+//! Checks that a node sends heartbeats, and that it does the same work as before the fault.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use recoup_model::{
+    cluster::{
+        observation::Failure,
+        topology::{Node, NodeRole},
+    },
+    humanize,
+};
+use serde_json::Value;
+use tokio::time::Instant;
+
+use super::any_server::{AttemptApi, pending};
+use crate::kubernetes::{
+    objects::json::{is_ready, items, text},
+    workload::manifests::pods_in,
+};
+
+/// What earlier attempts saw, by node.
+#[derive(Default)]
+pub(super) struct NodeChecks {
+    /// The last `renewTime` of the node's Lease, and when recoup first read that value.
+    renewals: Mutex<BTreeMap<String, (String, Instant)>>,
+    /// The problems that the node had before the fault. They are not the result of a reboot.
+    known_problems: Mutex<BTreeMap<String, BTreeSet<String>>>,
+}
+
+impl NodeChecks {
+    /// Fails if the kubelet has missed a renewal, which is due after a quarter of the Lease's duration:
+    /// <https://kubernetes.io/docs/reference/node/node-status/#heartbeats>.
+    pub async fn check_heartbeat(&self, api: &AttemptApi, node: &str) -> Result<(), Failure> {
+        let path = format!("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{node}");
+        let lease = api.retry(|| api.read(&path)).await?;
+        let renewed = text(&lease["spec"]["renewTime"]);
+        let mut renewals = self.renewals.lock().unwrap_or_else(PoisonError::into_inner);
+        let (known, since) =
+            renewals.entry(node.to_owned()).or_insert_with(|| (String::new(), Instant::now()));
+        if known != renewed {
+            (*known, *since) = (renewed.to_owned(), Instant::now());
+        }
+        if since.elapsed() * 2
+            > Duration::from_secs(lease["spec"]["leaseDurationSeconds"].as_u64().unwrap_or(40))
+        {
+            return Err(pending("the kubelet did not renew the node's Lease"));
+        }
+        Ok(())
+    }
+
+    /// Fails if the node has a problem that it did not have in the first attempt.
+    pub async fn check_share(&self, api: &AttemptApi, node: &Node) -> Result<(), Failure> {
+        let problems = api.retry(|| find_problems(api, node)).await?;
+        let mut known = self.known_problems.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = known.entry(node.name.clone()).or_insert_with(|| problems.clone());
+        known.retain(|problem| problems.contains(problem));
+        if problems == *known { Ok(()) } else { Err(pending(humanize::list(problems.difference(known)))) }
+    }
+}
+
+async fn find_problems(
+    api: &AttemptApi,
+    Node { name, role, address, .. }: &Node,
+) -> Result<BTreeSet<String>, Failure> {
+    let mut problems = BTreeSet::new();
+    if !is_ready(&api.read(&format!("/api/v1/nodes?fieldSelector=metadata.name%3D{name}")).await?["items"][0])
+    {
+        problems.insert("the node is not ready".to_owned());
+    }
+    let pods = api.read(&format!("{}?fieldSelector=spec.nodeName%3D{name}", pods_in("kube-system"))).await?;
+    let should_run = |pod: &&Value| {
+        pod["spec"]["restartPolicy"] == "Always"
+            && pod["status"]["phase"] != "Failed"
+            && pod["metadata"]["deletionTimestamp"].is_null()
+    };
+    for pod in items(&pods["items"]).filter(should_run).filter(|pod| !is_ready(pod)) {
+        problems.insert(format!("{} is not ready", text(&pod["spec"]["containers"][0]["name"])));
+    }
+    if *role == NodeRole::ControlPlane {
+        let endpoints = api.read("/api/v1/namespaces/default/endpoints/kubernetes").await?;
+        let mut listed = items(&endpoints["subsets"]).flat_map(|subset| items(&subset["addresses"]));
+        if !listed.any(|endpoint| text(&endpoint["ip"]).parse() == Ok(*address)) {
+            problems.insert("the Service kubernetes does not use its API server".to_owned());
+        }
+    }
+    Ok(problems)
+}

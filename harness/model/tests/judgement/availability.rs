@@ -1,0 +1,184 @@
+//! Functions during and after a fault, partial outages, failovers before the undo, and matching risks.
+
+use recoup_model::{
+    cluster::{
+        function::ClusterFunction,
+        observation::FailureClass,
+        risk::{Risk, RiskTrigger},
+    },
+    plan::{ResolvedPlan, builtin::builtin, from_suite::load},
+    result::Verdict,
+    suite::{ApplicationFile, Assertion},
+};
+
+use super::common::*;
+
+const STOP: &str = "stopNode: {on: controlPlane, for: 60s}";
+const UNDO: f64 = 70.0;
+
+/// A node is away from second 10 to second 70.
+fn away(step: &str, lines: &str, node: &str) -> Scenario {
+    let mut scenario = Scenario { undo: Some(UNDO), ends: 120.0, ..Scenario::new(step, lines, node) };
+    let mut resolved = ResolvedPlan::from(scenario.plan.input.clone());
+    resolved.resolve_probes(&cluster().nodes, &[], None);
+    resolved.streams.retain(|stream| scenario.plan.streams.iter().all(|known| known.name != stream.name));
+    scenario.plan.streams.extend(resolved.streams);
+    scenario
+}
+
+fn asserting(assertion: &str) -> Scenario {
+    away(STOP, &format!("  assertions: [{{{assertion}}}]"), "cp2")
+}
+
+#[track_caller]
+fn expect(scenario: &Scenario, verdict: Verdict) {
+    let result = scenario.judged();
+    assert_eq!(result.verdict, verdict, "{:?} {:?}", result.reasons, result.assertions);
+}
+
+#[test]
+fn a_function_that_only_the_undo_repairs_is_not_available() {
+    for function in ["dns", "service-routing", "heartbeats"] {
+        let scenario = |until| {
+            asserting(&format!("available: {{of: [{function}], within: 40s}}")).down(
+                &format!("health/{function}/w2"),
+                FAULT,
+                until,
+            )
+        };
+        expect(&scenario(35.0), Verdict::Pass);
+        expect(&scenario(55.0), Verdict::Fail);
+        expect(&scenario(UNDO), Verdict::Fail);
+    }
+}
+
+#[test]
+fn a_function_must_keep_working_but_may_lose_a_single_request() {
+    let dns = || asserting("available: {of: [dns], within: 20s}");
+    expect(
+        &dns().fails("health/dns/w1", FailureClass::Timeout, |n, t| t > FAULT && n % 5 == 0),
+        Verdict::Fail,
+    );
+    expect(&dns().down("health/dns/w1", 45.0, 52.0), Verdict::Fail);
+    expect(&dns().down("health/dns/w1", 45.0, 45.4), Verdict::Pass);
+}
+
+#[test]
+fn a_function_that_was_not_measured_does_not_pass() {
+    let dns = || asserting("available: {of: [dns], within: 20s}");
+    expect(&dns().fails("health/dns/w1", FailureClass::Observer, |_, t| t > 30.0), Verdict::Inconclusive);
+    let mut without = dns();
+    without.plan.streams.retain(|stream| !stream.name.starts_with("health/dns"));
+    expect(&without, Verdict::Inconclusive);
+}
+
+#[test]
+fn the_lost_node_counts_only_after_its_return() {
+    let silent = |assertion, until| asserting(assertion).down("health/heartbeats/cp2", FAULT, until);
+    expect(&silent("available: {of: [heartbeats], within: 40s}", 999.0), Verdict::Pass);
+    expect(&silent("recovers: {of: [heartbeats], within: 30s}", 90.0), Verdict::Pass);
+    expect(&silent("recovers: {of: [heartbeats], within: 30s}", 999.0), Verdict::Fail);
+    expect(&asserting("recovers: {of: [rejoin], within: 30s}"), Verdict::Pass);
+    expect(
+        &asserting("recovers: {of: [rejoin], within: 30s}").down("etcd/put/cp2", FAULT, 999.0),
+        Verdict::Fail,
+    );
+}
+
+#[test]
+fn a_node_returns_early_only_after_the_functions_have_worked_without_it() {
+    let lines = "  untilReached: true\n  assertions: [{available: {of: [dns], within: 45s}}]";
+    let scenario = away(STOP, lines, "cp2").down("health/dns", FAULT, 48.0);
+    assert!(!scenario.live(52.0).reached(at(52.0)));
+    assert!(scenario.live(60.0).reached(at(60.0)));
+}
+
+#[test]
+fn a_gap_limits_partial_outages_except_until_a_lost_worker_is_not_ready() {
+    let lines = "  assertions: [{gap: {of: workload/service/w1, max: 5s}}]";
+    let lossy = |scenario: Scenario, until| {
+        scenario.fails("workload/service/w1", FailureClass::Refused, move |n, t| {
+            (FAULT..until).contains(&t) && n % 2 == 0
+        })
+    };
+    let frozen = "signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 60s}";
+    expect(&lossy(away(frozen, lines, "cp2"), 20.0), Verdict::Pass);
+    expect(&lossy(away(frozen, lines, "cp2"), 45.0), Verdict::Fail);
+    expect(&lossy(away(frozen, &lines.replace("5s", "5s, partial: 40s"), "cp2"), 45.0), Verdict::Pass);
+    let lost = || {
+        away("pause: {on: worker, for: 60s}", lines, "w2")
+            .responding("nodes", |_, _, t| Ok(nodes(if (44.0..UNDO).contains(&t) { &["w2"] } else { &[] })))
+    };
+    expect(&lossy(lost(), 45.0), Verdict::Pass);
+    expect(&lossy(lost(), UNDO), Verdict::Fail);
+}
+
+#[test]
+fn a_failover_must_happen_before_the_undo_even_within_its_budget() {
+    for (field, until, verdict) in [
+        ("", 72.0, Verdict::Pass),
+        (", beforeUndo: true", 72.0, Verdict::Fail),
+        (", beforeUndo: true", 50.0, Verdict::Pass),
+    ] {
+        let lines = format!(
+            "  milestones: [{{name: back, when: {{stable: api/write/lb/reused}}, within: 80s{field}}}]"
+        );
+        expect(&away(STOP, &lines, "cp2").down("api/write/lb", FAULT, until), verdict);
+    }
+}
+
+#[test]
+fn a_risk_fails_nothing_and_explains_only_the_failure_that_it_predicts() {
+    let risk = |rule: &str, node: &str, trigger| Risk {
+        rule: rule.into(),
+        trigger,
+        nodes: vec![node.into()],
+        evidence: "e".into(),
+        fix: "f".into(),
+    };
+    let mut scenario = asserting("available: {of: [dns, scheduler], within: 20s}");
+    scenario.plan.risks = vec![
+        risk("matching", "cp2", RiskTrigger::NodeLoss(vec![ClusterFunction::Dns])),
+        risk("other-node", "cp1", RiskTrigger::NodeLoss(vec![ClusterFunction::Dns])),
+        risk("other-function", "cp2", RiskTrigger::NodeLoss(vec![ClusterFunction::Scheduler])),
+        risk("other-trigger", "cp2", RiskTrigger::Boot),
+    ];
+    expect(&scenario, Verdict::Pass);
+    assert_eq!(scenario.judged().cures, []);
+    let fixes = scenario.down("health/dns", FAULT, UNDO).judged().cures;
+    assert_eq!(Vec::from_iter(fixes.into_iter().filter_map(|fix| fix.risk)), ["matching"]);
+}
+
+#[test]
+fn suites_that_could_not_show_a_failover_are_rejected() {
+    for (variant, message) in [
+        ("assertions: [{available: {of: [dns], within: 55s}}]", "set `for` to at least"),
+        ("assertions: [{available: {of: [rejoin], within: 5s}}]", "use `recovers`"),
+        ("assertions: [{recovers: {of: [], within: 5s}}]", "at least one function"),
+        ("forEach: worker, assertions: [noLostWrites]", "write `on: worker`"),
+        ("milestones: [{name: m, when: ready, since: undo, beforeUndo: true}]", "cannot be used with"),
+    ] {
+        let text = format!(
+            "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {{name: a/b}}\nspec:\n  hypothesis: h\n  profile: ha\n  variants: [{{name: v, steps: [{{{STOP}}}], {variant}}}]\n"
+        );
+        let error = load("t.yaml", &text).unwrap_err().to_string();
+        assert!(error.contains(message), "{error}");
+    }
+}
+
+#[test]
+fn an_application_must_serve_without_a_node_but_only_recover_from_a_power_cut() {
+    let text = "apiVersion: recoup/v1\nkind: Application\nmetadata: {name: shop}\nspec:\n  streams: {shop: {http: {service: shop/web}}}\n  assertions: [{gap: {of: shop, max: 3s}}]\n";
+    let added = |id: &str| {
+        let mut plan = builtin().unwrap().into_iter().find(|plan| plan.id == id).unwrap();
+        ApplicationFile::load("shop.yaml", text).unwrap().add_to_plan(&mut plan).unwrap();
+        plan.assertions[plan.app.unwrap().assertions].to_vec()
+    };
+    assert!(matches!(
+        added("failover/worker")[..],
+        [Assertion::Gap(_), Assertion::Available(_), Assertion::Recovers(_)]
+    ));
+    assert!(
+        matches!(&added("failover/power-cut")[..], [Assertion::Recovers(settings)] if settings.subject() == "applications/shop")
+    );
+}

@@ -1,0 +1,215 @@
+//! Derives the availability table and its conclusion from the results of a run.
+
+use recoup_model::{
+    cluster::{
+        function::ClusterFunction,
+        topology::{Fingerprint, NodeRole},
+    },
+    humanize,
+    result::{AssertionResult, ExperimentResult, Measure, Party, ReasonKind, RunResult, Verdict},
+    trials::repetition::group,
+};
+
+/// The functions of one cluster, without each of its nodes.
+pub(super) struct Table<'r> {
+    pub cluster: &'r Fingerprint,
+    pub rows: Vec<Row<'r>>,
+    /// The failover experiments that took no node away.
+    pub not_run: Vec<&'r str>,
+    risks: usize,
+}
+
+/// The experiments that took the same nodes away.
+pub(super) struct Row<'r> {
+    pub label: String,
+    nodes: &'r [String],
+    pub results: Vec<&'r ExperimentResult>,
+}
+
+/// The worst result of one function in one row.
+pub(super) struct Cell<'r> {
+    pub verdict: Verdict,
+    pub text: String,
+    pub detail: &'r str,
+}
+
+/// The nodes that an experiment took away, if it also tested their return.
+pub(super) fn lost_nodes(result: &ExperimentResult) -> Option<&[String]> {
+    let rejoin = ReasonKind::Recovers.of(ClusterFunction::Rejoin.key());
+    let fault =
+        result.faults.iter().find(|fault| ["stopNode", "pause", "powerCut"].contains(&&*fault.key))?;
+    result.assertions.iter().any(|assertion| assertion.topic() == rejoin).then_some(&fault.targets)
+}
+
+pub(super) fn seconds(assertion: &AssertionResult) -> f64 {
+    match assertion.measure {
+        Some(Measure::Measured { value, .. }) => value.0.as_secs_f64(),
+        _ => 0.0,
+    }
+}
+
+impl<'r> Row<'r> {
+    fn is_power_cut(&self) -> bool {
+        self.results.iter().flat_map(|result| &result.faults).any(|fault| fault.key == "powerCut")
+    }
+
+    /// The cell of a function. The column `rejoin` also covers every other function after the node's return. For
+    /// a power cut, all columns show the time after the return.
+    pub fn cell(&self, function: ClusterFunction) -> Cell<'r> {
+        let is_power_cut = self.is_power_cut();
+        let kind = if is_power_cut || function == ClusterFunction::Rejoin {
+            ReasonKind::Recovers
+        } else {
+            ReasonKind::Available
+        };
+        let covers_all = function == ClusterFunction::Rejoin && !is_power_cut;
+        let mut found: Vec<(Verdict, &AssertionResult)> = Vec::new();
+        for result in &self.results {
+            // If the experiment is invalid, its measurements prove nothing.
+            let is_invalid = result.grounds.iter().any(|ground| ground.topic.kind.is_doubt());
+            for assertion in &result.assertions {
+                let topic = assertion.topic();
+                let is_own = topic.kind == kind
+                    && (covers_all || topic.subject.split('/').next() == Some(function.key()));
+                let is_application = function == ClusterFunction::Applications
+                    && assertion.verdict == Verdict::Fail
+                    && topic.kind != ReasonKind::Recovers
+                    && result
+                        .grounds
+                        .iter()
+                        .any(|ground| ground.topic == topic && ground.party == Some(Party::Application));
+                if is_own || is_application {
+                    found.push((
+                        if is_invalid { Verdict::Inconclusive } else { assertion.verdict },
+                        assertion,
+                    ));
+                }
+            }
+        }
+        let worst =
+            found.into_iter().max_by(|a, b| a.0.cmp(&b.0).then(seconds(a.1).total_cmp(&seconds(b.1))));
+        let (verdict, detail, outage) = worst.map_or((Verdict::Skipped, "", 0.0), |(verdict, assertion)| {
+            (verdict, &*assertion.detail, seconds(assertion))
+        });
+        let text = match verdict {
+            Verdict::Pass if outage == 0.0 => "ok".to_owned(),
+            Verdict::Pass => format!("{:.0} s", outage.ceil()),
+            Verdict::Fail => "FAIL".to_owned(),
+            Verdict::Inconclusive => "?".to_owned(),
+            Verdict::Skipped => "-".to_owned(),
+        };
+        Cell { verdict, text, detail }
+    }
+
+    /// The clauses of the conclusion about this row's failures.
+    fn failures(&self) -> Vec<String> {
+        let label = &self.label;
+        let mut failed = Vec::from_iter(
+            ClusterFunction::ALL.into_iter().filter(|function| self.cell(*function).verdict == Verdict::Fail),
+        );
+        let mut clauses = Vec::new();
+        if failed.is_empty() {
+            let others = self.results.iter().find(|result| result.verdict == Verdict::Fail);
+            clauses.extend(
+                others
+                    .map(|result| format!("{} failed for a reason that the table does not show", result.id)),
+            );
+        } else if self.is_power_cut() {
+            clauses.push("the cluster does not recover from a power cut".to_owned());
+        } else {
+            let stays_broken = failed.pop_if(|function| *function == ClusterFunction::Rejoin).is_some();
+            // Every other function may be a consequence.
+            if failed.contains(&ClusterFunction::Api) {
+                failed.truncate(1);
+            }
+            let verb = if failed.len() == 1 { "depends" } else { "depend" };
+            clauses.extend(
+                (!failed.is_empty()).then(|| format!("{} {verb} on {label}", humanize::list(failed))),
+            );
+            clauses
+                .extend(stays_broken.then(|| format!("the cluster does not recover when {label} returns")));
+        }
+        clauses
+    }
+
+    fn has_passed(&self) -> bool {
+        self.results.iter().all(|result| result.verdict == Verdict::Pass)
+            && ClusterFunction::ALL.into_iter().all(|function| self.cell(function).verdict == Verdict::Pass)
+    }
+}
+
+/// A node's name without the cluster's name, which kind puts in front.
+fn short_name<'a>(cluster: &Fingerprint, node: &'a str) -> &'a str {
+    node.strip_prefix(&cluster.cluster).and_then(|rest| rest.strip_prefix('-')).unwrap_or(node)
+}
+
+impl<'r> Table<'r> {
+    /// A table for each cluster on which nodes were taken away. Shards use equal clusters, and share a table.
+    pub fn all(run: &'r RunResult) -> Vec<Table<'r>> {
+        let tested = run.experiments.iter().filter_map(|result| {
+            let cluster = run.cluster_of(result)?;
+            Some(((&cluster.cluster, &cluster.kubernetes), (cluster, lost_nodes(result)?, result)))
+        });
+        let not_run = run
+            .experiments
+            .iter()
+            .filter(|result| result.id.starts_with("failover/") && result.faults.is_empty());
+        let not_run: Vec<&str> =
+            group(not_run.map(|result| (&*result.id, ()))).into_iter().map(|(id, _)| id).collect();
+        let risks = group(
+            run.inspections.iter().flat_map(|inspection| &inspection.risks).map(|risk| (&risk.evidence, ())),
+        )
+        .len();
+        let mut tables = Vec::new();
+        for (_, results) in group(tested) {
+            let cluster = results[0].0;
+            let rows = group(results.into_iter().map(|(_, nodes, result)| (nodes, result))).into_iter().map(
+                |(nodes, results)| {
+                    let row = Row {
+                        label: humanize::list(nodes.iter().map(|node| short_name(cluster, node))),
+                        nodes,
+                        results,
+                    };
+                    if row.is_power_cut() { Row { label: "all (power cut)".to_owned(), ..row } } else { row }
+                },
+            );
+            tables.push(Table { cluster, rows: rows.collect(), not_run: not_run.clone(), risks });
+        }
+        tables
+    }
+
+    /// Says whether the cluster is highly available. That requires a passed row for every control plane node.
+    pub fn conclusion(&self) -> String {
+        let failures: Vec<String> = self.rows.iter().flat_map(Row::failures).collect();
+        if !failures.is_empty() {
+            return format!("Not highly available: {}.", failures.join("; "));
+        }
+        let planes = self.cluster.with_role(NodeRole::ControlPlane);
+        let untested = planes.filter(|node| {
+            !self.rows.iter().any(|row| !row.is_power_cut() && row.nodes.contains(&node.name))
+        });
+        let mut open: Vec<&str> = untested.map(|node| short_name(self.cluster, &node.name)).collect();
+        open.extend(
+            self.rows
+                .iter()
+                .filter(|row| !row.has_passed())
+                .map(|row| if row.is_power_cut() { "the power cut" } else { &*row.label }),
+        );
+        if self.cluster.with_role(NodeRole::ControlPlane).next().is_none() {
+            open.push("the control plane");
+        }
+        if !open.is_empty() {
+            return format!(
+                "High availability is not confirmed: there is no complete result for {}.",
+                humanize::list(open)
+            );
+        }
+        let risks = match self.risks {
+            0 => String::new(),
+            count => format!(" However, the inspection found {}.", humanize::count(count, "risk")),
+        };
+        format!(
+            "Highly available: no function depends on a single tested node, and every node came back.{risks}"
+        )
+    }
+}

@@ -1,0 +1,78 @@
+//! The availability table, and the sentence above it.
+
+use recoup_model::{
+    cluster::{function::ClusterFunction, topology::NodeRole},
+    result::{FaultWindow, ReasonKind, RunResult, Verdict},
+};
+
+use crate::fixtures::*;
+
+/// A run that took each control plane node away. The assertions in `failed` failed for the second node.
+fn failover(failed: &[&str]) -> RunResult {
+    let cluster = fingerprint();
+    let results = (1..).zip(cluster.with_role(NodeRole::ControlPlane)).map(|(number, node)| {
+        let mut result = bare(&format!("failover/control-plane/{number}"), "h", Verdict::Pass, 0.0, 99.0);
+        result.faults = vec![FaultWindow {
+            step: 1,
+            key: "stopNode".into(),
+            description: "off".into(),
+            targets: vec![node.name.clone()],
+            from: at(10.0),
+            to: Some(at(70.0)),
+            evidence: Vec::new(),
+        }];
+        for name in ClusterFunction::ALL
+            .iter()
+            .flat_map(|function| ["available", "recovers"].map(|key| format!("{key} {}", function.key())))
+        {
+            let verdict = if number == 2 && failed.contains(&&*name) { Verdict::Fail } else { Verdict::Pass };
+            let assertion =
+                checked(&name, verdict, "detail", (name == "available scheduler").then(|| measured(16.2)));
+            if verdict == Verdict::Fail {
+                result.add(assertion.reason());
+            }
+            result.assertions.push(assertion);
+        }
+        result
+    });
+    run(results.collect())
+}
+
+#[track_caller]
+fn expect(run: &RunResult, texts: &[&str]) {
+    for report in [
+        recoup_report::brief(run),
+        recoup_report::terminal(run),
+        recoup_report::summary(run),
+        recoup_report::html(run),
+    ] {
+        let report = report.replace('\n', " ");
+        assert!(texts.iter().all(|text| report.contains(text)), "{texts:?}\n{report}");
+    }
+}
+
+#[test]
+fn every_report_names_the_functions_that_depend_on_a_node() {
+    expect(&failover(&[]), &["Highly available:", "17 s"]);
+    expect(
+        &failover(&["available dns", "available service-routing"]),
+        &["Not highly available: Service routing and DNS depend on control-plane2."],
+    );
+    expect(&failover(&["recovers new-pods"]), &["does not recover when control-plane2 returns"]);
+}
+
+#[test]
+fn a_missing_or_invalid_row_confirms_nothing() {
+    let mut missing = failover(&[]);
+    missing.experiments.remove(1);
+    let mut invalid = failover(&[]);
+    invalid.experiments[1].add(ReasonKind::NoEffect.of("stopNode").spoiled("the node kept running"));
+    let mut untested = failover(&[]);
+    untested.experiments[1].assertions.retain(|assertion| assertion.name != "available dns");
+    for run in [missing, invalid, untested] {
+        expect(
+            &run,
+            &["High availability is not confirmed: there is no complete result for control-plane2."],
+        );
+    }
+}

@@ -1,0 +1,30 @@
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: failover/control-plane}
+spec:
+  hypothesis: >-
+    While any one control plane node is powered off, the cluster does its job. The node then boots from its disk, and
+    does its share again.
+  profile: ha
+  stable: 5s
+  untilReached: true
+  assertions:
+    # Clients close a dead connection after 45 s. An API server's endpoint expires after 15 s, and the other servers
+    # remove it within 10 s.
+    - available: {of: [api, in-cluster-api], within: 75s}
+    # Another controller-manager takes over within 25 s. It needs 55 s more to declare the node NotReady, and until
+    # then, a DNS pod on that node keeps its share of the lookups. The rest allows for client-go's back-off.
+    - available: {of: [controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names], within: 2m}
+    # Running pods and their routes do not depend on the control plane.
+    - available: {of: [applications], within: 5s}
+    # An API server that starts before its etcd member exits after 20 s, and restarts after a back-off.
+    - recovers:
+        of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
+          applications, rejoin]
+        within: 150s
+    - noLostWrites: {}
+  variants:
+    - name: default
+      forEach: controlPlane
+      steps:
+        - stopNode: {on: controlPlane, for: 130s}

@@ -1,0 +1,19 @@
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: failover/power-cut}
+spec:
+  hypothesis: >-
+    After all nodes lose power at once, the cluster starts from its disks without help, and no acknowledged write is lost.
+  profile: ha
+  stable: 5s
+  assertions:
+    # etcd, the API servers, kube-proxy, the pod network and DNS start one after the other, each after a back-off.
+    - recovers:
+        of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
+          applications, rejoin]
+        within: 4m
+    - noLostWrites: {}
+  variants:
+    - name: default
+      steps:
+        - powerCut: {for: 5s}

@@ -1,0 +1,25 @@
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: failover/worker}
+spec:
+  hypothesis: >-
+    While a worker is powered off, the cluster does its job on the other workers. The worker then boots from its disk,
+    and does its share again.
+  profile: ha
+  stable: 5s
+  untilReached: true
+  assertions:
+    # The worker's pods keep their share of the requests until it is NotReady, which takes up to 60 s.
+    - available:
+        of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
+          applications]
+        within: 90s
+    # See failover/control-plane.
+    - recovers:
+        of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
+          applications, rejoin]
+        within: 150s
+  variants:
+    - name: default
+      steps:
+        - stopNode: {on: worker, for: 100s}
