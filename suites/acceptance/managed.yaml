@@ -19,6 +19,7 @@ spec:
     - provider/operation.yaml
     - provider/pods.yaml
     - provider/applications.yaml
+    - provider/functions.yaml
     - provider/state.yaml
   questions:
     - question: Does the API stay available during normal operation?
@@ -33,6 +34,8 @@ spec:
       experiments: [provider/pods]
     - question: Do running applications keep serving while all control plane nodes are rolled?
       experiments: [provider/applications]
+    - question: Do DNS, in-cluster API access and Service routing work while all control plane nodes are rolled?
+      experiments: [provider/functions]
     - question: Can a slow etcd member be seen in metrics?
       level: should
       experiments: [etcd/slow-member/follower]

@@ -15,6 +15,13 @@ spec:
     contact: kubernetes@example.com
   target: clusters with at least three control plane nodes and two workers
   questions:
+    - question: Does the cluster do its job without any one control plane node, and does that node come back?
+      experiments: [failover/control-plane]
+    - question: Does the cluster do its job without a worker, and does that worker come back?
+      experiments: [failover/worker]
+    - question: Does the cluster start by itself after a power cut?
+      experiments: [failover/power-cut]
+      needs: a cluster that recoup has created (--kind-config)
     - question: Does kubectl still work with an etcd member down?
       experiments: [etcd/member-loss, etcd/manifest-removed, etcd/leader-loss]
     - question: Does kubectl still work with an API server down?
@@ -40,7 +47,7 @@ spec:
     - question: Do running applications keep serving when a node's kubelet, container runtime or pod network fails?
       experiments:
         [kubelet/crash-patterns, kubelet/partition, runtime/containerd-down, runtime/containerd-crash, cni/daemon-down]
-    - question: Does the cluster survive the loss of a zone, and of the connection between two zones?
+    - question: Does the cluster survive the loss of the tested zone, and of the connection between two zones?
       level: should
       experiments: [node/zone-loss, node/zone-partition]
     - question: Do Services spread requests evenly, and keep routing when kube-proxy is down?

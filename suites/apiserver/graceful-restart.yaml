@@ -20,6 +20,8 @@ spec:
     - gap: {of: api/write/@others/reused, max: 3s}
     - gap: {of: workload/service/*, max: 0s}
     - noLostWrites: {}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 2m, optional: true}
   expects:
     # See apiserver/instance-loss. The node's kubelet also uses this API server, and must send a heartbeat within 50 s.
     - leaseMoves: target

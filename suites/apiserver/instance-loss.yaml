@@ -24,6 +24,8 @@ spec:
     - gap: {of: workload/pod/*, max: 0s}
     - sameLeader: {}
     - noLostWrites: {}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 2m, optional: true}
   expects:
     # Controller-manager and scheduler use the API server on their own node. If it cannot write for longer than their
     # renew deadline of 10 s, they exit and lose their leases. A killed API server is usually back after 4 to 6 s, on a
@@ -41,8 +43,12 @@ spec:
       # a ping), and shorter than the 80 s after which the kubelet would kill the server. See `readIdleTimeoutSeconds`
       # in <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>.
       steps:
-        - signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 60s}
+        - signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 75s}
+      assertions:
+        - available: {of: [api, in-cluster-api, controllers, scheduler, service-routing, dns], within: 65s, optional: true}
       milestones:
+        - {name: new connections through the load balancer, when: {stable: api/read/lb/new}, beforeUndo: true}
+        - {name: kept connections through the load balancer, when: {stable: api/*/lb/reused}, beforeUndo: true}
         - {name: instance back, when: {stable: api/write/@target/reused}, since: undo}
         # Responses that the freeze held back arrive all at once. 15 s allows for a busy host.
         - {name: undisturbed after its return, when: {stable: api/*/lb/reused}, since: undo, within: 15s}

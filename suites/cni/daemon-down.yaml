@@ -16,7 +16,7 @@ spec:
   assertions:
     # Until kube-proxy updates its routes, requests still go to the addresses of killed pods.
     - gap: {of: workload/service/*, max: 5s}
-    # With a stale route, only some requests fail, which a `gap` assertion would miss. kube-proxy's `minSyncPeriod` may
+    # With a stale route, only some requests fail, which `gap` tolerates for a while. kube-proxy's `minSyncPeriod` may
     # be 10 s. On the target worker, the frozen daemon itself may route requests to Services, as Cilium's does.
     - succeeds: {of: workload/service/@others, after: 12s, share: 0.9}
     - gap: {of: api/write/lb/reused, max: 3s}

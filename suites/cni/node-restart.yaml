@@ -9,7 +9,7 @@ spec:
     mesh: {enabled: true}
   milestones:
     - {name: pods reached again, when: {stable: podmesh/@others/@target}, since: undo}
-    # With a stale endpoint, every other request still fails, which a `gap` assertion would miss.
+    # With a stale endpoint, every other request still fails, which `gap` tolerates for a while.
     - {name: Service leads to them again, when: {stable: workload/service/@others}, since: undo}
   assertions:
     # Every other request goes to the lost pod and hangs; the next one succeeds.

@@ -22,6 +22,8 @@ spec:
     - gap: {of: workload/pod/*, max: 0s}
     - oldHolderStaysOut: kube-controller-manager
     - oldProcessGone: {}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 2m, optional: true}
   variants:
     - name: kill
       smoke: true
@@ -40,7 +42,10 @@ spec:
     - name: stop
       # Longer than the slowest takeover, so that the resumed holder finds its lease taken.
       steps:
-        - signal: {process: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, signal: STOP, for: 40s}
+        - signal: {process: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, signal: STOP, for: 55s}
+      milestones:
+        - {name: new holder, when: {newHolder: kube-controller-manager}, beforeUndo: true}
+        - {name: a change converges again, when: {stable: converge}, beforeUndo: true}
       expects:
         # The resumed instance has stale node states. Until it notices that it has lost the lease, it may mark a node
         # as unknown; the new holder corrects that within seconds.

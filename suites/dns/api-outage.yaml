@@ -15,6 +15,8 @@ spec:
     # CoreDNS responds from its informer cache. 2 s allows for a lost datagram, which is not sent again.
     - gap: {of: names, max: 2s}
     - gap: {of: workload/service/*, max: 0s}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 4m, optional: true}
   expects:
     # Leases cannot be renewed without the API, so their holders exit after the renew deadline of 10 s.
     - leaseMoves: any

@@ -27,6 +27,10 @@ spec:
     - gap: {of: workload/service/*, max: 1s}
     - gap: {of: workload/pod/*, max: 1s}
     - noLostWrites: {}
+    # CoreDNS responds from its informer cache.
+    - available: {of: [dns], within: 5s, optional: true}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 2m, optional: true}
   expects:
     # Leases cannot be renewed during the fault, so their holders exit after the renew deadline of 10 s.
     - leaseMoves: any

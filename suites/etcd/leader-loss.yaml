@@ -27,6 +27,8 @@ spec:
     - gap: {of: workload/service/*, max: 0s}
     - gap: {of: workload/pod/*, max: 0s}
     - noLostWrites: {}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 2m, optional: true}
   expects:
     # Controller-manager and scheduler use the API server on their own node. If it cannot write for longer than their
     # renew deadline of 10 s, they exit and lose their leases.
@@ -50,8 +52,11 @@ spec:
       # shorter than the two minutes after which the kubelet would kill the member. See `keepaliveTime` in
       # <https://github.com/kubernetes/apiserver/blob/v0.35.0/pkg/storage/storagebackend/factory/etcd3.go>.
       steps:
-        - signal: {process: etcd, on: raftLeader, signal: STOP, for: 15s}
+        - signal: {process: etcd, on: raftLeader, signal: STOP, for: 20s}
       milestones:
+        - {name: new leader, when: newLeader, beforeUndo: true}
+        - {name: writes through the others, when: {stable: api/write/@others/reused}, beforeUndo: true}
+        - {name: new connections through the load balancer, when: {stable: api/read/lb/new}, beforeUndo: true}
         # Counted from SIGCONT, after which the old leader becomes a follower.
         - {name: old leader's node writes again, when: {stable: api/write/@target/reused}, since: undo}
         - {name: old leader caught up, when: caughtUp, since: undo}

@@ -14,7 +14,7 @@ spec:
   observe: 120s
   milestones:
     - {name: member lost, when: {fails: etcd/status/@target}}
-    - {name: new connections through the load balancer, when: {stable: api/read/lb/new}}
+    - {name: new connections through the load balancer, when: {stable: api/read/lb/new}, beforeUndo: true}
     # From Kubernetes 1.33 on, the kubelet deletes the mirror pod through the API server on its own node. That server
     # has lost its etcd member, so each attempt takes 34 s, and the kubelet notices the restored manifest only
     # afterwards.
@@ -30,6 +30,10 @@ spec:
     - gap: {of: workload/pod/*, max: 0s}
     - sameLeader: {}
     - noLostWrites: {}
+    # CoreDNS responds from its informer cache.
+    - available: {of: [dns], within: 5s, optional: true}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 4m, optional: true}
   expects:
     # Like etcd/member-loss, but for longer: kubelets connected to this API server cannot report until it has its etcd
     # member again.

@@ -17,7 +17,7 @@ spec:
   milestones:
     - {name: member lost, when: {fails: etcd/status/@target}}
     # The API server on the same node fails with its etcd member, and the load balancer must notice.
-    - {name: new connections through the load balancer, when: {stable: api/read/lb/new}}
+    - {name: new connections through the load balancer, when: {stable: api/read/lb/new}, beforeUndo: true}
     # Kubelets and controllers use such connections. An API server without etcd responds only to HTTP/2 pings, so
     # neither side closes the connection until the member is back or the liveness probe restarts the server.
     - {name: kept connections through the load balancer, when: {stable: api/*/lb/reused}}
@@ -28,8 +28,8 @@ spec:
     # Writes do not need this follower: the other two members are the majority. 3 s allows for a busy host.
     - gap: {of: api/write/@others/reused, max: 3s}
     - succeeds: {of: api/write/@others/reused, after: 1s, share: 0.98}
-    # If the lease holder is on the lost member's node, another one takes over within 24 s and then starts its
-    # controllers.
+    # These show a recovery, not a failover: a kubelet or a client on a keep-alive connection may have to wait for the
+    # member. failover/control-plane tests the failover.
     - gap: {of: converge, max: 60s}
     - gap: {of: schedule, max: 60s}
     # Running pods and Service routing do not depend on the control plane, so no request may be lost.
@@ -37,6 +37,10 @@ spec:
     - gap: {of: workload/pod/*, max: 0s}
     - sameLeader: {}
     - noLostWrites: {}
+    # CoreDNS responds from its informer cache.
+    - available: {of: [dns], within: 5s, optional: true}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 2m, optional: true}
   expects:
     # Controller-manager and scheduler use the API server on their own node. If it cannot write for longer than their
     # renew deadline of 10 s, they exit and lose their leases.

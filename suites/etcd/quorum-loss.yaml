@@ -10,7 +10,7 @@ spec:
   milestones:
     - {name: no leader, when: noLeader}
     # Killed 10 s after the fault. The kubelet does not need the API to restart a container.
-    - {name: killed container serves again, when: {stable: workload/pod/@target}}
+    - {name: killed container serves again, when: {stable: workload/pod/@target}, beforeUndo: true}
     - {name: quorum back, when: {stable: etcd/put/*}, since: undo}
     - {name: writes back, when: {stable: api/write/*/reused}, since: undo}
     # Kubelets and controllers use such connections. They work again when their API server has its etcd member back.
@@ -29,10 +29,14 @@ spec:
     # return.
     - succeeds: {of: workload/pod/@others, share: 0.99}
     # Without the API, the killed container's address stays in the routes: every other request fails for a second or
-    # two, and again when a pod is deleted afterwards.
-    - gap: {of: workload/service/*, max: 5s}
+    # two. A pod that is deleted afterwards stays in the routes until kube-proxy has reconnected.
+    - gap: {of: workload/service/*, max: 5s, partial: 90s}
     - noReplacementDuringFault: {}
     - noLostWrites: {}
+    # CoreDNS responds from its informer cache.
+    - available: {of: [dns], within: 5s, optional: true}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 4m, optional: true}
   expects:
     # The remaining member steps down. Once there is a majority again, it or another member is elected.
     - leaderMoves: others

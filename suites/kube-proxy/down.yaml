@@ -17,7 +17,7 @@ spec:
   assertions:
     # The other worker updates its routes, but the deleted pod stops responding about 1 s before that.
     - gap: {of: workload/service/@others, max: 5s}
-    # With a stale route, only every other request fails, which a `gap` assertion would miss. The pod is deleted at most
+    # With a stale route, only every other request fails, which `gap` tolerates for a while. The pod is deleted at most
     # 6 s after the fault, and kube-proxy's `minSyncPeriod` may be 10 s.
     - succeeds: {of: workload/service/@others, after: 16s, share: 0.9}
     - gap: {of: api/write/lb/reused, max: 3s}

@@ -16,7 +16,7 @@ spec:
     - {name: node not ready, when: notReady}
     - {name: node tainted, when: tainted}
     - {name: pod evicted, when: evicted}
-    - {name: pod replaced, when: replaced}
+    - {name: pod replaced, when: replaced, beforeUndo: true}
     - {name: node ready, when: ready, since: undo}
     # The returned kubelet learns that the pod was deleted, and stops it.
     - {name: old copy gone, when: staleGone, since: undo}
@@ -30,4 +30,4 @@ spec:
     - name: default
       steps:
         # Eviction takes at most 60 s + 5 s + 15 s; then the replacement runs while the old copy still does.
-        - unit: {unit: kubelet, on: workloadNode, for: 110s}
+        - unit: {unit: kubelet, on: workloadNode, for: 115s}

@@ -14,7 +14,7 @@ spec:
     - {name: node not ready, when: notReady}
     - {name: node tainted, when: tainted}
     - {name: pod evicted, when: evicted}
-    - {name: pod replaced, when: replaced}
+    - {name: pod replaced, when: replaced, beforeUndo: true}
     - {name: node ready, when: ready, since: undo}
     - {name: old copy gone, when: staleGone, since: undo}
   assertions:
@@ -26,4 +26,4 @@ spec:
     - name: default
       steps:
         # Eviction takes at most 60 s + 5 s + 15 s; then the replacement runs while the old copy still does.
-        - drop: {on: workloadNode, ports: [6443], for: 110s}
+        - drop: {on: workloadNode, ports: [6443], for: 115s}

@@ -14,7 +14,7 @@ spec:
     - {name: node not ready, when: notReady}
     - {name: node tainted, when: tainted}
     - {name: pod evicted, when: evicted}
-    - {name: pod replaced, when: replaced}
+    - {name: pod replaced, when: replaced, beforeUndo: true}
     - {name: node ready, when: ready, since: undo}
   assertions:
     # Until the node becomes NotReady, every other request still goes to the lost pod and hangs; the next one succeeds.
@@ -24,13 +24,13 @@ spec:
     - name: paused
       steps:
         # Eviction takes at most 60 s + 5 s + 15 s; the rest is time for the replacement.
-        - pause: {on: workloadNode, for: 110s}
+        - pause: {on: workloadNode, for: 115s}
       milestones:
         # The pod was frozen with its node. When the node resumes, it responds until its kubelet learns that it was deleted.
         - {name: old copy gone, when: staleGone, since: undo}
     - name: stopped
       steps:
-        - stopNode: {on: workloadNode, for: 110s}
+        - stopNode: {on: workloadNode, for: 115s}
       expects:
         # Containers restart with their node.
         - containerRestarts: {on: target}

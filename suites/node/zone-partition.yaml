@@ -15,7 +15,7 @@ spec:
     # The third zone reaches both others. If the raft leader is there, all members follow it. A leader in a partitioned
     # zone keeps its quorum with the third zone's member, which votes for no other candidate while it hears from the
     # leader. The remaining member then has no leader, and the load balancer removes its API server (see node/zone-loss).
-    - {name: new connections through the load balancer, when: {stable: api/read/lb/new}, within: 20s}
+    - {name: new connections through the load balancer, when: {stable: api/read/lb/new}, within: 20s, beforeUndo: true}
     # TCP backs off while packets are dropped: the next attempt may come up to 20 s later.
     - {name: members answer, when: {stable: etcd/put/*}, since: undo, within: 45s}
     - {name: API servers write, when: {stable: api/write/*/reused}, since: undo, within: 60s}
@@ -28,6 +28,8 @@ spec:
     # An election takes up to 2 s. Up to etcd 3.4, a member that had no leader forces one or more when it is back.
     - gap: {of: api/write/@others/reused, max: 10s}
     - noLostWrites: {}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 4m, optional: true}
   expects:
     # See the elections above.
     - leaderMoves: others
@@ -37,14 +39,14 @@ spec:
     - name: short
       steps:
         # Too short for a node to become NotReady, so the Service keeps the pods of both zones.
-        - drop: {between: [zone-a, zone-b], for: 20s}
+        - drop: {between: [zone-a, zone-b], for: 25s}
       assertions:
         # Every other request goes to the other zone and hangs; the next one succeeds.
         - gap: {of: workload/service/*, max: 5s}
     - name: one-way
       steps:
         # The first zone still receives packets of the second one, but its replies are lost, so no new connection works.
-        - drop: {between: [zone-a, zone-b], oneWay: true, for: 20s}
+        - drop: {between: [zone-a, zone-b], oneWay: true, for: 25s}
       assertions:
         # As above.
         - gap: {of: workload/service/*, max: 5s}

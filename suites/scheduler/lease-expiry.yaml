@@ -22,6 +22,8 @@ spec:
     - gap: {of: workload/pod/*, max: 0s}
     - oldHolderStaysOut: kube-scheduler
     - oldProcessGone: {}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 2m, optional: true}
   variants:
     - name: kill
       steps:
@@ -38,4 +40,7 @@ spec:
     - name: stop
       # Longer than the slowest takeover, so that the resumed holder finds its lease taken.
       steps:
-        - signal: {process: kube-scheduler, on: {leaseHolder: kube-scheduler}, signal: STOP, for: 40s}
+        - signal: {process: kube-scheduler, on: {leaseHolder: kube-scheduler}, signal: STOP, for: 45s}
+      milestones:
+        - {name: new holder, when: {newHolder: kube-scheduler}, beforeUndo: true}
+        - {name: pods are scheduled again, when: {stable: schedule}, beforeUndo: true}

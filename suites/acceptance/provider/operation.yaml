@@ -15,6 +15,8 @@ spec:
     - gap: {of: api/read/lb/new, max: 10s}
     - gap: {of: api/write/lb/reused, max: 15s}
     - noLostWrites: {}
+    # A client that lost its API server reconnects after client-go's back-off of up to a minute.
+    - recovers: {of: [dns, in-cluster-api, service-routing], within: 2m, optional: true}
   expects:
     # The vendor decides which of the hidden components restart.
     - leaseMoves: any
