@@ -72,7 +72,7 @@ pub struct Expect {
     /// an inconclusive result, as CPU contention does.
     #[serde(default = "pass")]
     pub without: Verdict,
-    /// A text that a reason of the verdict or a note of the result must contain.
+    /// A text that a reason of the verdict, a likely cause or a note of the result must contain.
     pub because: Option<String>,
     /// Overrides `because` on a real cluster.
     pub because_on_kind: Option<String>,
@@ -110,6 +110,9 @@ pub enum Defect {
     Harness(HarnessDefect),
     /// The experiment is an unsafe variant, which has the defect in its own steps or settings.
     Unsafe,
+    /// A shell script that misconfigures a kind cluster, which is deleted afterwards. It can call the functions
+    /// in tests/controls/script.sh.
+    Script(String),
 }
 
 /// A defect on the cluster's nodes. Its undo is written to an undo log before the defect is applied.
@@ -308,8 +311,9 @@ fn control(file: &Path, known: &[Plan]) -> Result<Control> {
         "metadata.name must be controls/{name}, not {:?}",
         metadata.name
     );
-    let plan = known.iter().find(|plan| plan.id == spec.experiment);
-    let mut plan = plan.with_context(|| format!("there is no experiment {:?}", spec.experiment))?.clone();
+    let plan = known.iter().find(|plan| plan.id == spec.experiment).cloned();
+    let plan = plan.or_else(|| known.iter().find_map(|plan| plan.turn_with_id(&spec.experiment)));
+    let mut plan = plan.with_context(|| format!("there is no experiment {:?}", spec.experiment))?;
     plan.observe = spec.observe.unwrap_or(plan.observe);
     for (name, budget) in &spec.budgets {
         let milestone = plan.milestones.iter_mut().find(|milestone| milestone.name == *name);

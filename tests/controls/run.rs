@@ -81,7 +81,7 @@ impl Runner {
                     let defect = Arc::new(ClusterControl::new(defect.clone(), armed.clone()));
                     (Arc::<ClusterControl>::clone(&defect), Some(defect))
                 }
-                Defect::Unsafe => (Arc::new(Unchanged), None),
+                Defect::Unsafe | Defect::Script(_) => (Arc::new(Unchanged), None),
                 Defect::Harness(defect) => {
                     (Arc::new(HarnessControl::new(defect.clone(), armed.clone())), None)
                 }
@@ -97,6 +97,9 @@ impl Runner {
                     defect.start(&cluster).await?;
                 }
                 let provider = FaultyProvider::with(Arc::clone(&base), interceptor);
+                if let Defect::Script(script) = &control.spec.defect {
+                    return self.with_script(control, script, provider).await;
+                }
                 self.experiment(control, provider).await
             };
             let ran = ran.await;
@@ -139,6 +142,40 @@ impl Runner {
         Ok(result)
     }
 
+    /// Runs the experiment on a cluster that `script` misconfigures. A script has no undo, so the cluster has its
+    /// own name, and is deleted afterwards.
+    async fn with_script(
+        &self,
+        control: &Control,
+        script: &str,
+        provider: Arc<dyn Provider>,
+    ) -> Result<ControlResult> {
+        const CLUSTER: &str = "recoup-misconfigured";
+        let settings = Settings { name: Some(CLUSTER.to_owned()), adopt: false, ..self.settings.clone() };
+        let progress = |message: String| eprintln!("{message}");
+        let (_, created) =
+            provider.obtain(&settings.cluster_request(&control.plan.profile)?, &progress).await?;
+        let ran = async {
+            anyhow::ensure!(
+                created,
+                "a killed test left the cluster {CLUSTER} behind: run the control again"
+            );
+            let script = [include_str!("script.sh"), script].concat();
+            let status = tokio::process::Command::new("sh")
+                .args(["-euc", &script])
+                .env("CLUSTER", CLUSTER)
+                .status()
+                .await?;
+            anyhow::ensure!(status.success(), "the defect's script failed: {status}");
+            Runner { settings, created_clusters: Arc::default() }
+                .experiment(control, Arc::clone(&provider))
+                .await
+        };
+        let ran = ran.await;
+        provider.delete(CLUSTER, &progress).await?;
+        ran
+    }
+
     async fn experiment(&self, control: &Control, provider: Arc<dyn Provider>) -> Result<ControlResult> {
         let kind = provider.kind();
         let (ran, dir, kubernetes) = self.run_session(control, provider).await?;
@@ -147,7 +184,8 @@ impl Runner {
             Execution::Skipped { why } => return Ok(ControlResult::Skipped(why)),
         };
         let expected = control.spec.expect.with(kind);
-        let messages = result.reasons.iter().chain(&result.notes);
+        let causes = result.causes();
+        let messages = result.reasons.iter().chain(&causes).chain(&result.notes);
         let because = control.spec.expect.reason(kind);
         let found = because.is_none_or(|text| messages.clone().any(|reason| reason.contains(text)));
         let mut text = explain(&result, &dir);
