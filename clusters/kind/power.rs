@@ -5,6 +5,7 @@
 
 use std::{
     collections::BTreeSet,
+    fs::{File, TryLockError},
     net::Ipv4Addr,
     sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -47,6 +48,21 @@ impl Drop for Queued {
     }
 }
 
+/// Waits until no other recoup process starts a node, because its placeholders may occupy this node's address.
+/// Returns `None` if the lock is not available, which must not keep a node powered off.
+async fn lock_host() -> Option<File> {
+    let path = std::env::temp_dir().join("recoup-node-start.lock");
+    let file = File::create_new(&path).or_else(|_| File::open(&path)).ok()?;
+    let poll = Poll::new(Duration::from_millis(50), TURN_LIMIT);
+    loop {
+        match file.try_lock() {
+            Ok(()) => return Some(file),
+            Err(TryLockError::WouldBlock) if poll.again().await => {}
+            Err(_) => return None,
+        }
+    }
+}
+
 /// Starts a node, and returns false if it was running. The node starts even if its address is taken. The
 /// comparison of its snapshots then reports the new address.
 pub async fn start(docker: &Docker, node: &str) -> Result<bool, ClusterError> {
@@ -63,6 +79,7 @@ pub async fn start(docker: &Docker, node: &str) -> Result<bool, ClusterError> {
     let poll = Poll::new(Duration::from_millis(50), TURN_LIMIT);
     while waiting().first().is_some_and(|first| *first < address) && poll.again().await {}
     let _starting = STARTING.lock().await;
+    let _host = lock_host().await;
 
     let mut placeholders = Vec::new();
     if let Err(error) = occupy_lower_addresses(docker, node, address, &mut placeholders).await {

@@ -40,12 +40,12 @@ spec:
       assertions:
         - comesBack: {within: 60s}
     - name: stop
-      # Longer than the slowest takeover, so that the resumed holder finds its lease taken.
+      # Longer than the slowest takeover, so that the resumed holder finds its lease taken. Shorter than the
+      # node monitor's grace period of 50 s, after which the resumed holder would mark all pods as not ready.
       steps:
-        - signal: {process: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, signal: STOP, for: 55s}
+        - signal: {process: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, signal: STOP, for: 40s}
       milestones:
         - {name: new holder, when: {newHolder: kube-controller-manager}, beforeUndo: true}
-        - {name: a change converges again, when: {stable: converge}, beforeUndo: true}
       expects:
         # The resumed instance has stale node states. Until it notices that it has lost the lease, it may mark a node
         # as unknown; the new holder corrects that within seconds.

@@ -175,6 +175,14 @@ fn needed_file(host: &Host, file: &NeededFile, report: Report<'_>) {
             "Restore it before the next restart",
         );
     }
+    for volatile in found.all("volatile").filter(|_| host.units.contains_key(component)) {
+        report(
+            "volatile-storage",
+            RiskTrigger::Boot,
+            format!("{component} on {NODES} needs {volatile} ({path}), which a reboot erases"),
+            "Use a file on a persistent disk, or enable the service that creates it",
+        );
+    }
     if ["tmpfs", "ramfs"].contains(&found.get("filesystem")) || path.starts_with("/tmp/") {
         let verb = if is_data { "keeps its data in" } else { "needs" };
         report(

@@ -90,8 +90,8 @@ fn backends(facts: &Facts, what: &str, service: &Value, functions: Vec<ClusterFu
             format!("The only ready pod of {what} runs {place} (Service {name})"),
             "Run at least two replicas, on different nodes",
         ),
-        count => (
-            format!("All {count} ready pods of {what} run {place} (Service {name})"),
+        _ => (
+            format!("All ready pods of {what} run {place} (Service {name})"),
             "Add topologySpreadConstraints, and restart the pods",
         ),
     };

@@ -319,7 +319,8 @@ fn load_balancer(facts: &Facts, risks: &mut Risks) {
         .into_iter()
         .filter(|node| !checks_all && server_line(node).is_some_and(|words| !words.contains(&"check")))
     {
-        let evidence = format!("The load balancer has no health check for {NODES} ({})", file.place);
+        let evidence =
+            format!("The load balancer has no health check for the API server on {NODES} ({})", file.place);
         risks.add_from(
             &node.name,
             risk("load-balancer", trigger(), [&node.name], evidence, "Check /readyz of every API server"),

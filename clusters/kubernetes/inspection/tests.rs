@@ -81,6 +81,7 @@ fn each_defect_of_a_node_is_one_risk() {
         ("=always", "=no", "unit-stays-down cp3"),
         ("BindsTo=", "BindsTo=containerd.service", "unit-stays-down cp3"),
         ("file /etc/kubelet.conf", "file /other", "missing-file cp3"),
+        ("age=200", "volatile=/tmp/resolv.conf", "volatile-storage cp3"),
         ("age=200", "age=20", "changed-file cp3"),
         ("kind: Pod", "kind: [", "static-pod cp3"),
     ] {

@@ -9,22 +9,34 @@ use recoup_model::{
     result::{ExperimentResult, ReasonKind, SuggestedFix, Verdict},
 };
 
-use crate::analysis::timeline::Timeline;
+use crate::analysis::{leftovers::boot_changes, timeline::Timeline};
+
+/// These rules find something unusual that is often harmless. They are a likely cause only if no other rule matches.
+const WEAK_RULES: [&str; 2] = ["changed-file", "nodes-differ"];
 
 /// Returns a fix for each risk whose trigger was injected, if the experiment failed as the risk predicts.
 pub(crate) fn matching(timeline: &Timeline, result: &ExperimentResult) -> Vec<SuggestedFix> {
-    let risks = timeline
+    let after_boot = Vec::from_iter(boot_changes(&timeline.snapshots).into_iter().map(|evidence| Risk {
+        rule: "changed-at-boot".to_owned(),
+        trigger: RiskTrigger::Boot,
+        nodes: timeline.snapshots.keys().cloned().collect(),
+        evidence,
+        fix: "Make the settings that the node applies at boot match those that worked".to_owned(),
+    }));
+    let (weak, strong): (Vec<&Risk>, Vec<&Risk>) = timeline
         .plan
         .risks
         .iter()
-        .filter(|risk| result.verdict == Verdict::Fail && explains(risk, timeline, result));
+        .chain(&after_boot)
+        .filter(|risk| result.verdict == Verdict::Fail && explains(risk, timeline, result))
+        .partition(|risk| WEAK_RULES.contains(&&*risk.rule));
     let fix = |risk: &Risk| SuggestedFix {
         outage: risk.evidence.clone(),
         setting: risk.fix.clone(),
         experiment: String::new(),
         risk: Some(risk.rule.clone()),
     };
-    risks.map(fix).collect()
+    if strong.is_empty() { weak } else { strong }.into_iter().map(fix).collect()
 }
 
 fn explains(risk: &Risk, timeline: &Timeline, result: &ExperimentResult) -> bool {

@@ -43,7 +43,11 @@ fn an_application_fits_every_experiment_and_no_client_on_a_lost_node_judges_it()
             Vec::from_iter(plan.shared_setup().iter().map(|one| one.describe())),
             ["./apps/deploy applied"]
         );
-        assert!(plan.observe > Span::seconds(1200), "an outage can outlast its limit");
+        // A power cut omits the `gap`.
+        assert!(
+            plan.id == "failover/power-cut" || plan.observe > Span::seconds(1200),
+            "an outage can outlast its limit"
+        );
         let own = &plan.assertions[plan.app.clone().unwrap().assertions];
         without_target.extend((own[0].patterns()[0].0 == "shop/@others").then(|| plan.id.clone()));
         assert!(

@@ -437,7 +437,11 @@ pub(crate) fn further_reasons(experiment: &ExperimentResult) -> Vec<Reason> {
     // Each report has a section for the violations of rules.
     let reasons =
         reasons.filter(|reason| reason.kind() != ReasonKind::State || reason.ground.verdict != Verdict::Fail);
-    reasons.filter(|reason| !has(&reason.text) && !said.contains(&reason.text)).collect()
+    let mut reasons: Vec<Reason> =
+        reasons.filter(|reason| !has(&reason.text) && !said.contains(&reason.text)).collect();
+    // The terminal shows only the first lines.
+    reasons.sort_by_key(|reason| reason.ground.verdict != Verdict::Fail);
+    reasons
 }
 
 /// Whether `reason` only repeats the time and budget of a milestone that is already in the summary.

@@ -117,7 +117,7 @@ fn simulated_experiments_are_marked_only_among_real_ones() {
     assert_eq!(brief(&fixtures::simulated()).matches("SIMULATED").count(), 1);
     let mut run = fixtures::mixed();
     run.experiments[4].simulated = true;
-    assert!(brief(&run).contains("kubelet/down (SIMULATED)\n"));
+    assert!(brief(&run).lines().any(|line| line.contains("kubelet/down") && line.ends_with("(SIMULATED)")));
 }
 
 /// An experiment in which the stream `shop` receives HTTP 404 for half a second at each of `moments`.

@@ -11,7 +11,7 @@ fn reports_of_real_runs_are_short() {
     let number = experiments.len();
     let run = fixtures::run(experiments);
     let each = [json(&run).unwrap(), summary(&run)].map(|text| text.len() / number);
-    assert!(each[0] <= 150_000 && each[1] <= 1_100, "{each:?} bytes for each of {number} experiments");
+    assert!(each[0] <= 150_000 && each[1] <= 1_150, "{each:?} bytes for each of {number} experiments");
 }
 
 /// All repetitions failed, so that as many as possible have their own section.

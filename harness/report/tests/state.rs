@@ -63,7 +63,9 @@ fn the_version_table_shows_which_version_has_which_issue() {
 fn an_acceptance_leads_with_its_coverage_and_names_only_what_is_missing() {
     let mut file =
         acceptance::load("managed", include_str!("../../../suites/acceptance/managed.yaml")).unwrap();
-    file.spec.questions[4].needs = Some("a driver and --workload-image".into());
+    let about_pods =
+        file.spec.questions.iter_mut().find(|one| one.experiments.iter().any(|id| id == "provider/pods"));
+    about_pods.unwrap().needs = Some("a driver and --workload-image".into());
     let run = fixtures::run(vec![
         fixtures::bare("provider/steady", "", Verdict::Pass, 0.0, 1.0),
         ExperimentResult {
@@ -74,7 +76,7 @@ fn an_acceptance_leads_with_its_coverage_and_names_only_what_is_missing() {
     ]);
     let (terminal, page) = (answers_terminal(&file, &run), readme(&file, &run));
     for line in [terminal.lines().last(), page.lines().nth(2)] {
-        assert!(line.unwrap().starts_with("Only 1 of 6 required questions could be tested."), "{line:?}");
+        assert!(line.unwrap().starts_with("Only 1 of 7 required questions could be tested."), "{line:?}");
     }
     for text in [terminal, page] {
         assert!(text.contains("needs a driver") && text.contains("Known issues: k"), "{text}");

@@ -225,7 +225,7 @@ fn a_summary_of_many_experiments_fits_on_one_screen() {
         parts.map(|part| part.split_once("</details>").map_or(part, |(_, shown)| shown)).collect();
     assert!(screen.lines().count() <= 40, "{screen}");
     for number in 1..=50 {
-        let row = format!("| mine/{number} |");
+        let row = format!("| mine/{number} (on ");
         assert!(text.contains(&row), "{row} {text}");
         assert_eq!(screen.contains(&row), number % 10 == 0, "{row} {screen}");
     }

@@ -111,6 +111,7 @@ pub enum Command {
     List(List),
     /// Show the faults, targets and time limits of experiments.
     ///
+    /// For an existing cluster, it also lists the risks to high availability in the cluster's configuration.
     /// This command changes nothing.
     Plan(Plan),
     /// Check that this host can run kind clusters.

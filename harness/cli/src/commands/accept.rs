@@ -293,6 +293,7 @@ mod tests {
             moment,
             excerpts: Vec::new(),
             missing: Vec::new(),
+            components: Vec::new(),
         });
         let line = Record { at, event: Event::Diagnosed { diagnostics } }.to_json().unwrap();
         let folder = tempfile::tempdir().unwrap();

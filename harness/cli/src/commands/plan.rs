@@ -370,6 +370,6 @@ fn describe_plan(
             line("warning", format!("{}: no interval is predicted: {why}", milestone.name));
         }
     }
-    plan.assertions.iter().for_each(|assertion| line("assertion", describe::assertion(assertion)));
+    describe::assertions(&plan.assertions).for_each(|text| line("assertion", text));
     Ok(Block { id: plan.id.clone(), rows })
 }

@@ -57,11 +57,29 @@ pub fn milestone(plan: &Plan, milestone: &Milestone) -> String {
     };
     let when =
         if crate::output::is_verbose() { format!("{}: ", when(&milestone.when)) } else { String::new() };
-    format!("{}: {when}{budget}", milestone.name)
+    let deadline = if milestone.before_undo { ", and before the undo" } else { "" };
+    format!("{}: {when}{budget}{deadline}", milestone.name)
 }
 
 fn after_fault(after: Span) -> String {
     if after.0.is_zero() { "from the fault".to_owned() } else { format!("from {after} after the fault") }
+}
+
+/// Describes each assertion. Consecutive cluster functions with the same budget share one description.
+pub fn assertions(all: &[Assertion]) -> impl Iterator<Item = String> {
+    let groups = all.chunk_by(|first, second| match (first, second) {
+        (Assertion::Available(first), Assertion::Available(second))
+        | (Assertion::Recovers(first), Assertion::Recovers(second)) => first.within == second.within,
+        _ => false,
+    });
+    groups.map(|group| {
+        let titles: Vec<String> = group.iter().filter_map(|one| Some(one.availability()?.title())).collect();
+        let text = assertion(&group[0]);
+        match titles.first() {
+            Some(first) => text.replacen(first, &humanize::list(&titles), 1),
+            None => text,
+        }
+    })
 }
 
 pub fn assertion(assertion: &Assertion) -> String {
@@ -71,7 +89,13 @@ pub fn assertion(assertion: &Assertion) -> String {
             format!("all of {} never fail at once for longer than {}", g.of.0, g.max)
         }
         Assertion::Gap(g) if g.max.0.is_zero() => format!("no attempt of {} fails", g.of.0),
-        Assertion::Gap(g) => format!("no outage of {} is longer than {}", g.of.0, g.max),
+        Assertion::Gap(g) => {
+            let partial = g
+                .partial
+                .map(|limit| format!(", and no partial outage is longer than {limit}"))
+                .unwrap_or_default();
+            format!("no outage of {} is longer than {}{partial}", g.of.0, g.max)
+        }
         Assertion::Fails(s) => {
             format!(
                 "{} until it is undone, {} of the attempts of {} must fail",
@@ -144,10 +168,14 @@ pub fn assertion(assertion: &Assertion) -> String {
             format!("the API server executes at most {} of `{}`", most.count, most.matching.title())
         }
         Assertion::Available(settings) => {
-            format!("{} works within {} of the fault, and before the undo", settings.title(), settings.within)
+            format!(
+                "{} must work within {} of the fault, and before the undo",
+                settings.title(),
+                settings.within
+            )
         }
         Assertion::Recovers(settings) => {
-            format!("{} works within {} after the fault is over", settings.title(), settings.within)
+            format!("{} must work within {} after the fault is over", settings.title(), settings.within)
         }
         Assertion::NoPanic(_) => "no client panics".to_owned(),
         Assertion::Unchanged(unchanged) => {

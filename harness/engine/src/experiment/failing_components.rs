@@ -46,7 +46,15 @@ pub(super) fn owners(result: &ExperimentResult, nodes: &[Node]) -> Vec<FunctionO
             };
             // Healthy components also log errors while they fail over, so ignore the first half.
             let from = from.plus(to.since(from) / 2);
-            found.extend(nodes.iter().filter(provides).map(|node| FunctionOwner {
+            // A node's kubelet and kube-proxy serve only that node, whereas any DNS pod serves all nodes.
+            let is_affected = |node: &&Node| {
+                let name = format!("health/{}/{}", function.key(), node.name);
+                matches!(function, ClusterFunction::Dns | ClusterFunction::NewNames)
+                    || result.streams.iter().find(|stream| stream.name == name).is_none_or(|stream| {
+                        stream.outages.iter().any(|outage| outage.to.is_none_or(|end| end > from))
+                    })
+            };
+            found.extend(nodes.iter().filter(provides).filter(is_affected).map(|node| FunctionOwner {
                 component: Component { name: function.component().to_owned(), node: node.name.clone() },
                 from,
                 to,
@@ -81,8 +89,11 @@ pub(super) fn describe(
         let log = lines(component);
         add(component, state, log.iter().map(|(_, line)| line).max_by_key(|line| severity(line)));
     }
-    for FunctionOwner { component, from, to } in
-        owners.iter().filter(|owner| down.iter().all(|(other, _)| other.node != owner.component.node))
+    // A component that is down explains the errors on its node, unless it never started and so has no log.
+    let is_explained = |owner: &Component| {
+        down.iter().any(|(other, _)| other == owner || (other.node == owner.node && !lines(other).is_empty()))
+    };
+    for FunctionOwner { component, from, to } in owners.iter().filter(|owner| !is_explained(&owner.component))
     {
         let log = lines(component);
         let errors =
@@ -100,7 +111,7 @@ enum Severity {
     Other,
     /// An error, which healthy components log too.
     Error,
-    /// A server is unreachable, or rejects the component.
+    /// A server is unreachable or rejects the component, or the kubelet cannot create a pod's sandbox.
     Blocked,
     /// systemd stopped the unit.
     Stopped,
@@ -111,7 +122,7 @@ enum Severity {
 fn severity(line: &str) -> Severity {
     const FATAL: [&str; 4] =
         [r#""level":"fatal""#, r#""level":"panic""#, "\"command failed\"", "level=fatal"];
-    const BLOCKED: [&str; 9] = [
+    const BLOCKED: [&str; 10] = [
         "dial tcp",
         "deadline exceeded",
         "Timeout exceeded",
@@ -121,7 +132,10 @@ fn severity(line: &str) -> Severity {
         "Unauthorized",
         "is forbidden",
         "failed calling webhook",
+        "sandbox",
     ];
+    // A healthy kubelet asks for pods that were just deleted, and a healthy API server cancels connections to etcd.
+    const ROUTINE: [&str; 2] = ["no relationship found", "operation was canceled"];
     let has_level = |level: char| line.strip_prefix(level).is_some_and(|rest| rest.starts_with(['0', '1']));
     if has_level('F')
         || ["panic:", "Error:", "containerd:"].iter().any(|start| line.starts_with(start))
@@ -130,6 +144,8 @@ fn severity(line: &str) -> Severity {
         Severity::Fatal
     } else if line.starts_with("Stopped ") {
         Severity::Stopped
+    } else if ROUTINE.iter().any(|part| line.contains(part)) {
+        Severity::Error
     } else if BLOCKED.iter().any(|part| line.contains(part)) {
         Severity::Blocked
     } else if has_level('E') || line.contains("ERROR") || line.contains(r#""level":"error""#) {
@@ -186,7 +202,7 @@ mod tests {
             "E0101 a.go:1] dial tcp: first",
             "E0101 a.go:1] dial tcp: second",
             "E0101 noise",
-            "E0101 noise",
+            "E0101 pod is forbidden: no relationship found",
         ]);
         let since = |from| {
             describe(

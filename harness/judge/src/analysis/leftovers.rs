@@ -76,7 +76,7 @@ pub fn find_leftovers(snapshots: &ByNode, healthy: bool) -> Vec<String> {
                 let has_relay = before.iter().any(is_of_relay);
                 let stays = |line: &&String| {
                     !((has_relay && is_of_relay(line))
-                        || (found.restarted && line.starts_with(STARTED))
+                        || (found.restarted && (line.starts_with(STARTED) || is_set_at_boot(line)))
                         || (found.rebuilt && line.starts_with(MANIFEST)))
                 };
                 let stay = |all: &[String]| all.iter().filter(stays).cloned().collect::<Vec<_>>();
@@ -92,6 +92,27 @@ pub fn find_leftovers(snapshots: &ByNode, healthy: bool) -> Vec<String> {
                 ));
             }
             (None, None) => {}
+        }
+    }
+    sentences
+}
+
+/// Whether a line describes a setting that is not recoup's, and that a node loses or creates when it boots.
+fn is_set_at_boot(line: &str) -> bool {
+    ["packet filter: ", "drop-in /run/"].iter().any(|prefix| line.starts_with(prefix))
+        && !line.contains("recoup")
+}
+
+/// Describes how the nodes that a step restarted differ from their running state before the fault.
+pub(crate) fn boot_changes(snapshots: &ByNode) -> Vec<String> {
+    let mut sentences = Vec::new();
+    for (node, found) in snapshots.iter().filter(|(_, found)| found.restarted) {
+        let (Some(before), Some(after)) = (&found.before, &found.after) else { continue };
+        for (change, lines) in
+            [("with a new", surplus(after, before)), ("without its", surplus(before, after))]
+        {
+            let changed = lines.into_iter().filter(|line| is_set_at_boot(line)).take(3);
+            sentences.extend(changed.map(|line| format!("{node} booted {change} {line}")));
         }
     }
     sentences
@@ -215,6 +236,16 @@ mod tests {
             [snapshot_taken(Stage::Before, &before), restarted, snapshot_taken(Stage::After, &after)];
         let records = events.map(|event| Record { at: Offset(0), event });
         assert_eq!(find_leftovers(&collect_snapshots(&records), true), [""; 0]);
+    }
+
+    #[test]
+    fn a_firewall_that_starts_at_boot_is_not_a_leftover() {
+        let after = ["packet filter: policy DROP", "packet filter: recoup:1"].map(String::from).to_vec();
+        let node =
+            NodeSnapshots { before: Some(Vec::new()), after: Some(after), restarted: true, rebuilt: false };
+        let found = ByNode::from([("w1".to_owned(), node)]);
+        assert_eq!(find_leftovers(&found, true), ["left behind on w1: packet filter: recoup:1"]);
+        assert_eq!(boot_changes(&found), ["w1 booted with a new packet filter: policy DROP"]);
     }
 
     #[test]

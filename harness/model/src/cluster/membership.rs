@@ -221,7 +221,15 @@ mod tests {
         let plans = builtin().unwrap_or_else(|e| panic!("{e}"));
         for plan in &plans {
             // Every zone contains an etcd member.
-            let areas = ["etcd/", "state/etcd/", "node/zone-", "certificates/expiry/etcd", "upgrade/"];
+            let areas = [
+                "etcd/",
+                "state/etcd/",
+                "node/zone-",
+                "certificates/expiry/etcd",
+                "upgrade/",
+                "failover/control-plane",
+                "failover/power-cut",
+            ];
             let etcd = areas.iter().any(|area| plan.id.starts_with(area));
             assert_eq!(depends_on_majority(plan, &nodes()), etcd, "{}", plan.id);
         }

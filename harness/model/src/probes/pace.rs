@@ -218,7 +218,8 @@ mod tests {
     fn every_milestone_of_the_built_in_experiments_has_the_full_rate() {
         let names = nodes().map(|node| node.name);
         for mut plan in builtin().unwrap().into_iter().map(ResolvedPlan::from) {
-            let full = plan.probes.streams(&nodes(), &[]);
+            let mut full = plan.probes.streams(&nodes(), &[]);
+            full.extend(crate::probes::functions::streams(&plan.probed_functions(), &nodes(), &[]));
             plan.resolve_probes(&nodes(), &[], None);
             assert_eq!(plan.streams.len(), full.len());
             for (stream, full) in plan.streams.iter().zip(&full) {

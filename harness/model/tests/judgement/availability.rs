@@ -139,6 +139,7 @@ fn a_risk_fails_nothing_and_explains_only_the_failure_that_it_predicts() {
     let mut scenario = asserting("available: {of: [dns, scheduler], within: 20s}");
     scenario.plan.risks = vec![
         risk("matching", "cp2", RiskTrigger::NodeLoss(vec![ClusterFunction::Dns])),
+        risk("nodes-differ", "cp2", RiskTrigger::NodeLoss(vec![ClusterFunction::Dns])),
         risk("other-node", "cp1", RiskTrigger::NodeLoss(vec![ClusterFunction::Dns])),
         risk("other-function", "cp2", RiskTrigger::NodeLoss(vec![ClusterFunction::Scheduler])),
         risk("other-trigger", "cp2", RiskTrigger::Boot),

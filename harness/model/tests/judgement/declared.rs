@@ -159,7 +159,8 @@ fn a_share_notices_what_a_gap_does_not_also_after_a_fault_without_a_duration() {
         let result = scenario(KUBELET, lines).fails("shop", FailureClass::Refused, half).judged();
         [0, 1].map(|n| result.assertions[n].verdict)
     };
-    assert_eq!([verdicts(31.0), verdicts(12.0)], [[Verdict::Pass, Verdict::Fail], [Verdict::Pass; 2]]);
+    assert_eq!(verdicts(31.0), [Verdict::Fail; 2], "a long partial outage");
+    assert_eq!([verdicts(24.0), verdicts(12.0)], [[Verdict::Pass, Verdict::Fail], [Verdict::Pass; 2]]);
 }
 
 #[test]
