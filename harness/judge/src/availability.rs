@@ -203,10 +203,23 @@ fn judge(timeline: &Timeline, settings: &Availability, mut window: Window) -> Ju
             window.from.max(timeline.fault().map_or(window.from, |fault| fault.at).plus(HEARTBEAT_LAG));
     }
     let budget = settings.within;
-    let courses: Vec<Course<'_>> = tested(timeline, settings, window)
+    let mut courses: Vec<Course<'_>> = tested(timeline, settings, window)
         .into_iter()
         .map(|series| Course::of(series, window, budget))
         .collect();
+    // A booting node's prober records no failures until it runs, so the outage counts from power-on.
+    if !window.is_during_fault
+        && timeline.faults().any(|(_, step, _)| step.has(|effect| matches!(effect, Effect::NodeStops)))
+    {
+        let booted = timeline.targets();
+        for course in &mut courses {
+            if let (Some(node), Some(recovered)) = (node_of(course.series), course.recovered)
+                && booted.iter().any(|target| target == node)
+            {
+                course.outage = recovered.since(window.from);
+            }
+        }
+    }
     // Of equally bad streams, prefer the first, which is the function's own and has the clearest errors.
     let severity = |course: &&Course<'_>| {
         (course.verdict, !course.is_proven, if course.is_proven { course.outage } else { Duration::ZERO })

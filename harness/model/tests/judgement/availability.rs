@@ -86,6 +86,15 @@ fn the_lost_node_counts_only_after_its_return() {
 }
 
 #[test]
+fn the_outage_of_a_booting_worker_includes_the_time_without_its_prober() {
+    let lines = "  assertions: [{recovers: {of: [dns], within: 40s}}]";
+    let scenario = away("stopNode: {on: worker, for: 60s}", lines, "w1");
+    let result =
+        scenario.fails("health/dns/w1", FailureClass::Observer, |_, t| t > FAULT && t < UNDO + 25.0).judged();
+    assert!(result.assertions[0].detail.contains("after an outage of 25"), "{:?}", result.assertions);
+}
+
+#[test]
 fn a_node_returns_early_only_after_the_functions_have_worked_without_it() {
     let lines = "  untilReached: true\n  assertions: [{available: {of: [dns], within: 45s}}]";
     let scenario = away(STOP, lines, "cp2").down("health/dns", FAULT, 48.0);
