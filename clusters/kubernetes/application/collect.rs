@@ -93,6 +93,9 @@ impl Archive {
             (Some(nodes), Some(unit), _) => nodes.unit(node, unit, sources.since).await,
             (Some(nodes), None, _) => nodes.container(node, None, name, sources.since).await,
             (None, Some(_), _) => Err(LogError::NoJournal),
+            (None, None, Some(pod)) if all_containers(pod).count() > 1 => {
+                return self.add_pod(sources, pod).await;
+            }
             (None, None, Some(pod)) => {
                 let has_restarted = all_containers(pod)
                     .any(|container| container.name == *name && container.restart_count > 0);
