@@ -7,34 +7,41 @@ use recoup_model::{
 
 use crate::fixtures::*;
 
-/// A run that took each control plane node away. The assertions in `failed` failed for the second node.
+/// A run that took each control plane node and one worker away. The assertions in `failed` failed for the second node.
 fn failover(failed: &[&str]) -> RunResult {
     let cluster = fingerprint();
-    let results = (1..).zip(cluster.with_role(NodeRole::ControlPlane)).map(|(number, node)| {
-        let mut result = bare(&format!("failover/control-plane/{number}"), "h", Verdict::Pass, 0.0, 99.0);
-        result.faults = vec![FaultWindow {
-            step: 1,
-            key: "stopNode".into(),
-            description: "off".into(),
-            targets: vec![node.name.clone()],
-            from: at(10.0),
-            to: Some(at(70.0)),
-            evidence: Vec::new(),
-        }];
-        for name in ClusterFunction::ALL
-            .iter()
-            .flat_map(|function| ["available", "recovers"].map(|key| format!("{key} {}", function.key())))
-        {
-            let verdict = if number == 2 && failed.contains(&&*name) { Verdict::Fail } else { Verdict::Pass };
-            let assertion =
-                checked(&name, verdict, "detail", (name == "available scheduler").then(|| measured(16.2)));
-            if verdict == Verdict::Fail {
-                result.add(assertion.reason());
+    let results = (1..)
+        .zip(cluster.with_role(NodeRole::ControlPlane).chain(cluster.with_role(NodeRole::Worker).take(1)))
+        .map(|(number, node)| {
+            let mut result = bare(&format!("failover/control-plane/{number}"), "h", Verdict::Pass, 0.0, 99.0);
+            result.faults = vec![FaultWindow {
+                step: 1,
+                key: "stopNode".into(),
+                description: "off".into(),
+                targets: vec![node.name.clone()],
+                from: at(10.0),
+                to: Some(at(70.0)),
+                evidence: Vec::new(),
+            }];
+            for name in ClusterFunction::ALL
+                .iter()
+                .flat_map(|function| ["available", "recovers"].map(|key| format!("{key} {}", function.key())))
+            {
+                let verdict =
+                    if number == 2 && failed.contains(&&*name) { Verdict::Fail } else { Verdict::Pass };
+                let assertion = checked(
+                    &name,
+                    verdict,
+                    "detail",
+                    (name == "available scheduler").then(|| measured(16.2)),
+                );
+                if verdict == Verdict::Fail {
+                    result.add(assertion.reason());
+                }
+                result.assertions.push(assertion);
             }
-            result.assertions.push(assertion);
-        }
-        result
-    });
+            result
+        });
     run(results.collect())
 }
 
@@ -75,4 +82,11 @@ fn a_missing_or_invalid_row_confirms_nothing() {
             &["High availability is not confirmed: there is no complete result for control-plane2."],
         );
     }
+}
+
+#[test]
+fn the_control_plane_alone_confirms_nothing() {
+    let mut run = failover(&[]);
+    run.experiments.pop();
+    expect(&run, &["there is no complete result for a worker."]);
 }

@@ -178,7 +178,8 @@ impl<'r> Table<'r> {
         tables
     }
 
-    /// Says whether the cluster is highly available. That requires a passed row for every control plane node.
+    /// Says whether the cluster is highly available. That requires a passed row for every control plane node,
+    /// and for one worker.
     pub fn conclusion(&self) -> String {
         let failures: Vec<String> = self.rows.iter().flat_map(Row::failures).collect();
         if !failures.is_empty() {
@@ -197,6 +198,13 @@ impl<'r> Table<'r> {
         );
         if self.cluster.with_role(NodeRole::ControlPlane).next().is_none() {
             open.push("the control plane");
+        }
+        // The power cut is optional, because it runs only on clusters that recoup created.
+        let workers: Vec<&String> = self.cluster.with_role(NodeRole::Worker).map(|node| &node.name).collect();
+        let has_worker =
+            |row: &Row<'_>| !row.is_power_cut() && row.nodes.iter().any(|node| workers.contains(&node));
+        if !workers.is_empty() && !self.rows.iter().any(has_worker) {
+            open.push("a worker");
         }
         if !open.is_empty() {
             return format!(
