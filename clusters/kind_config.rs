@@ -16,7 +16,7 @@ use recoup_model::{
     action::Capability,
     cluster::json::items,
     limits,
-    suite::yaml::{self, Problem, SuiteError},
+    yaml::{self, Problem, SuiteError},
 };
 use serde::{Deserialize, Deserializer, Serialize, de::Error as _};
 use serde_json::Value;

@@ -14,10 +14,8 @@ use recoup_model::{
     humanize,
     limits::MANIFEST_BYTES,
     plan::Plan,
-    suite::{
-        API_VERSION, LocalProcess, SetupStep,
-        yaml::{self, Problem, SuiteError},
-    },
+    suite::{API_VERSION, LocalProcess, SetupStep},
+    yaml::{self, Problem, SuiteError},
 };
 use serde_json::Value;
 use tokio::process::Command;
@@ -271,7 +269,8 @@ async fn preview(
     let words = ["helm", "template", "--include-crds", "--skip-tests", &namespace].map(str::to_owned);
     let output = output(id, &[&words[..], options, &chart_arguments(helm)].concat(), programs).await?;
     let text = String::from_utf8_lossy(without_preamble(&output));
-    let mut all = yaml::parse_manifests(&format!("the chart {}", helm.chart), &text, |_| Ok(()))?;
+    let mut all =
+        yaml::parse_manifests(&format!("the chart {}", helm.chart), &text, |_| Ok::<(), String>(()))?;
     // Drop invalid manifests instead of failing, because a Helm hook need not have a name.
     all.retain(|manifest| check_manifest(manifest).is_ok());
     Ok(all)

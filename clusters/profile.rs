@@ -8,11 +8,9 @@ use recoup_model::{
         configuration::{Configuration, Setting},
         topology::NodeRole,
     },
-    suite::{
-        is_kind_config,
-        yaml::{self, SuiteError},
-    },
+    suite::is_kind_config,
     time::Span,
+    yaml::{self, SuiteError},
 };
 use serde::{Deserialize, Serialize};
 

@@ -16,7 +16,7 @@ use recoup_model::{
     plan::{Plan, builtin::builtin, requirements::requirements},
     record::event::{Event, Record},
     result::{ExperimentResult, RunResult},
-    suite::yaml::SuiteError,
+    yaml::SuiteError,
 };
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;

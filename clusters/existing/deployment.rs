@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use recoup_model::{hash, suite::yaml};
+use recoup_model::{hash, yaml};
 use serde_json::{Value, json};
 
 use crate::kubernetes::permissions::Permissions;

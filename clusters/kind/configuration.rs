@@ -11,8 +11,8 @@ use recoup_model::{
         observation::Failure,
         topology::NodeRole,
     },
-    suite::yaml::{self, SuiteError},
     time::Span,
+    yaml::{self, SuiteError},
 };
 use serde_json::Value;
 use tokio::time::timeout;

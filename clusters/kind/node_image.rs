@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use bollard::query_parameters::ListImagesOptionsBuilder;
 use recoup_model::{
     remedy::{Remedy, RunOn},
-    suite::yaml,
+    yaml,
 };
 use serde::Deserialize;
 

@@ -5,8 +5,9 @@ use recoup_model::{
     cluster::topology::ProviderKind,
     plan::{Plan, from_suite::load},
     result::Verdict,
-    suite::{API_VERSION, Metadata, Within, yaml},
+    suite::{API_VERSION, Metadata, Within},
     time::Span,
+    yaml,
 };
 use std::{
     collections::BTreeMap,

@@ -12,10 +12,8 @@ use recoup_model::{
         predict::{DEFAULT_MINOR, predict},
         requirements::requirements,
     },
-    suite::{
-        ExperimentFile,
-        yaml::{self, SuiteError},
-    },
+    suite::ExperimentFile,
+    yaml::{self, SuiteError},
 };
 use serde_json::Value;
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hyper_rustls::ConfigBuilderExt as _;
 use k8s_openapi::ByteString;
-use recoup_model::suite::yaml;
+use recoup_model::yaml;
 use rustls::{
     ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
     client::{

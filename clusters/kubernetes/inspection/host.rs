@@ -6,7 +6,7 @@ use std::{
     path::Path,
 };
 
-use recoup_model::suite::yaml;
+use recoup_model::yaml;
 use serde_json::Value;
 
 use super::servers::host_of;

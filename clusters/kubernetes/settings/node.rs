@@ -3,8 +3,8 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use recoup_model::{
-    suite::yaml::{self, SuiteError},
     time::Span,
+    yaml::{self, SuiteError},
 };
 use recoup_node::Settings;
 use serde_json::Value;

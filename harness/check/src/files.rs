@@ -5,10 +5,8 @@ use recoup_model::{
     faults::{ExerciseAction, Step},
     plan::Plan,
     streams::Streams,
-    suite::{
-        API_VERSION, SetupStep,
-        yaml::{entry, flow, scalar},
-    },
+    suite::{API_VERSION, SetupStep},
+    yaml::{entry, flow, scalar},
 };
 use serde_json::{Value, json};
 

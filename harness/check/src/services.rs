@@ -3,7 +3,7 @@
 use recoup_model::{
     cluster::json::{items, text},
     streams::{StreamSpec, is_declared},
-    suite::yaml::slug,
+    yaml::slug,
 };
 use serde_json::{Value, json};
 

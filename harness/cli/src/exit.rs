@@ -13,7 +13,7 @@ use recoup_judge::run::RecordError;
 use recoup_model::{
     remedy::{Remedy, RunOn},
     result::Verdict,
-    suite::yaml::SuiteError,
+    yaml::SuiteError,
 };
 use recoup_runner::RunnerError;
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use recoup_model::suite::{Expected, yaml};
+use recoup_model::{suite::Expected, yaml};
 use serde::Deserialize;
 use serde_json::Value;
 

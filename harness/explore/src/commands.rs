@@ -9,7 +9,7 @@ use recoup_model::{
         canaries::{Canary, Operation},
         placement::Placement,
     },
-    suite::yaml,
+    yaml,
 };
 use serde_json::{Value, json};
 

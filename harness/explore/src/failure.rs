@@ -4,8 +4,8 @@ use recoup_model::{
     cluster::json::text,
     result::{Cause, Diagnostics, ExperimentResult, ReasonKind, Verdict, Violation},
     state::canaries::{self, Operation},
-    suite::yaml::slug,
     time::Offset,
+    yaml::slug,
 };
 use serde_json::json;
 

@@ -4,11 +4,9 @@ use std::collections::BTreeSet;
 
 use recoup_model::{
     faults::{ChangeCanaries, Step, Wait},
-    suite::{
-        API_VERSION,
-        yaml::{entry, flow, scalar},
-    },
+    suite::API_VERSION,
     time::Span,
+    yaml::{entry, flow, scalar},
 };
 use serde_json::{Value, json};
 

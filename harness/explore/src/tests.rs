@@ -9,8 +9,8 @@ use recoup_model::{
         Verdict, Violation,
     },
     state::{Level, RuleName, canaries},
-    suite::yaml,
     time::Offset,
+    yaml,
 };
 use serde_json::json;
 

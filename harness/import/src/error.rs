@@ -1,6 +1,6 @@
 //! The reasons for skipping an entire experiment.
 
-use recoup_model::suite::yaml::SuiteError;
+use recoup_model::yaml::SuiteError;
 
 /// Why a draft cannot become a suite.
 #[derive(Debug, thiserror::Error)]

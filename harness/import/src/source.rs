@@ -2,7 +2,7 @@
 
 use std::{cell::RefCell, collections::BTreeSet, time::Duration};
 
-use recoup_model::suite::yaml::Untyped;
+use recoup_model::yaml::Untyped;
 use serde_json::Value;
 
 use crate::Untranslated;

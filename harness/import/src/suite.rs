@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use recoup_model::suite::{API_VERSION, yaml};
+use recoup_model::{suite::API_VERSION, yaml};
 use serde_json::{Value, json};
 
 use crate::{

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-pub use recoup_model::suite::yaml::scalar;
-use recoup_model::{suite::yaml, time::Span};
+pub use recoup_model::yaml::scalar;
+use recoup_model::{time::Span, yaml};
 
 /// The width of comments, with their indentation.
 const WIDTH: usize = 116;

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, fmt};
 use recoup_model::{
     plan::from_suite::load,
     remedy::Remedy,
-    suite::yaml::{Problem, SuiteError, parse_untyped},
+    yaml::{Problem, SuiteError, parse_untyped},
 };
 
 use crate::{

@@ -7,10 +7,8 @@ use crate::{
     defaults::number,
     limits,
     result::{ExperimentResult, ReasonKind, Verdict},
-    suite::{
-        Metadata,
-        yaml::{self, ProblemCollector, SuiteError},
-    },
+    suite::Metadata,
+    yaml::{self, ProblemCollector, SuiteError},
 };
 
 /// An acceptance file.

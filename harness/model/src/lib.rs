@@ -21,6 +21,7 @@ pub mod stats;
 pub mod streams;
 pub mod suite;
 pub mod trials;
+pub mod yaml;
 
 pub use recoup_action::{
     action, await_process, canary, humanize, impairment, maintenance, quantity, random, relay, snapshot, time,

@@ -1,10 +1,6 @@
 //! Files of `kind: Application`, and how they extend the plans of experiments.
 
-use recoup_model::{
-    plan::builtin::builtin,
-    suite::{ApplicationFile, yaml::SuiteError},
-    time::Span,
-};
+use recoup_model::{plan::builtin::builtin, suite::ApplicationFile, time::Span, yaml::SuiteError};
 
 const STREAM: &str = "streams: {shop: {http: {service: shop/web}}}";
 

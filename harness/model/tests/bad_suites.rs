@@ -1,6 +1,6 @@
 //! The problems that recoup reports for invalid suite files.
 
-use recoup_model::{plan::from_suite::load, suite::yaml};
+use recoup_model::{plan::from_suite::load, yaml};
 
 /// A valid suite, which each test case modifies.
 pub const VALID_SUITE: &str = "\

@@ -9,7 +9,7 @@ use recoup_model::{
     },
     faults::{ExerciseAction, Listings},
     plan::from_suite::load,
-    suite::yaml::parse,
+    yaml::parse,
 };
 use serde_json::{Value, json};
 

@@ -1,6 +1,6 @@
 //! Each limit on a suite file accepts its boundary value and rejects values beyond it.
 
-use recoup_model::{limits, plan::from_suite::load, suite::yaml};
+use recoup_model::{limits, plan::from_suite::load, yaml};
 
 use crate::bad_suites::{VALID_SUITE, problems};
 

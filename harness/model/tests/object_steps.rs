@@ -5,7 +5,7 @@ use recoup_model::{
     actions::{Action, ApiAction, ApiReport, Found, MARK, Rendered},
     faults::{Injection, InjectionError, Site, Step},
     plan::{from_suite::load, requirements::requirements},
-    suite::yaml::parse,
+    yaml::parse,
 };
 use serde_json::{Value, json};
 
@@ -210,7 +210,7 @@ fn helm_gets_no_chart_of_which_an_object_or_the_release_exists() {
 
 #[test]
 fn manifests_are_read_as_kubectl_reads_them() {
-    let read = |text| recoup_model::suite::yaml::parse_manifests("f", text, |_| Ok(()));
+    let read = |text| recoup_model::yaml::parse_manifests("f", text, |_| Ok::<(), String>(()));
     assert_eq!(
         read("a:\n  b: \"goes\n  on\nand on\"\n").unwrap(),
         [json!({ "a": { "b": "goes on and on" } })]

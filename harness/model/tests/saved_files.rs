@@ -3,7 +3,8 @@
 use recoup_model::{
     acceptance,
     plan::{Plan, from_suite::load},
-    suite::{ExperimentFile, Gap, yaml},
+    suite::{ExperimentFile, Gap},
+    yaml,
 };
 
 use crate::bad_suites::{VALID_SUITE, problems};

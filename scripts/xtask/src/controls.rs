@@ -1,6 +1,6 @@
 //! Generates the table of controls: each deliberate defect, and whether recoup detected it.
 
-use recoup_model::{cluster::topology::ProviderKind, result::Verdict, suite::yaml};
+use recoup_model::{cluster::topology::ProviderKind, result::Verdict, yaml};
 use std::{collections::BTreeMap, fs, path::Path};
 
 use anyhow::{Context as _, Result};

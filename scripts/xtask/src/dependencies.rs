@@ -112,7 +112,7 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
     );
     let mut readers = tree(root, &["--workspace", "--invert", "serde-saphyr", "--depth", "1"])?;
     readers.retain(|name| name.starts_with("recoup") && name != "recoup-model");
-    let why = "depends on the YAML parser directly: use recoup_model::suite::yaml";
+    let why = "depends on the YAML parser directly: use recoup_model::yaml";
     found.extend(readers.iter().map(|name| format!("{name} {why}")));
     Ok(found)
 }

@@ -131,11 +131,8 @@ fn times(plans: &[Plan]) -> String {
 mod tests {
 
     use recoup_model::{
-        acceptance,
-        plan::from_suite,
-        state::known_issues,
-        suite::{ApplicationFile, yaml::SuiteError},
-        trials::baseline::Baseline,
+        acceptance, plan::from_suite, state::known_issues, suite::ApplicationFile,
+        trials::baseline::Baseline, yaml::SuiteError,
     };
 
     use super::*;

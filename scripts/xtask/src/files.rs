@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, fs, path::Path};
 
 use anyhow::{Context as _, Result};
-use recoup_model::suite::yaml;
+use recoup_model::yaml;
 use serde::de::IgnoredAny;
 
 use crate::repository_files;

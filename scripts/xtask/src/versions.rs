@@ -1,7 +1,7 @@
 //! `cargo xtask versions`: lists the Kubernetes versions in clusters/versions.yaml, as text or as a workflow
 //! matrix.
 
-use recoup_model::suite::yaml;
+use recoup_model::yaml;
 use std::{fs, path::Path};
 
 use anyhow::{Context as _, Result, ensure};

@@ -8,7 +8,7 @@ use recoup_model::{
     actions::{Helm, Release},
     cluster::observation::Failure,
     faults::check_manifest,
-    suite::yaml::parse_manifests,
+    yaml::parse_manifests,
 };
 use serde_json::Value;
 use tempfile::NamedTempFile;

@@ -17,8 +17,9 @@ use recoup_model::{
     cluster::request::{AnyOf, RequestMatch},
     faults::{RequestsStep, Step, Wait},
     quantity::Frequency,
-    suite::{Assertion, NoRetryStorm, yaml::slug},
+    suite::{Assertion, NoRetryStorm},
     time::Span,
+    yaml::slug,
 };
 pub(crate) use required::RequiredSet;
 pub(crate) use watches::NOTICED;

@@ -10,7 +10,7 @@ use recoup_model::{
         json::{items, text},
     },
     faults::{ExerciseAction, Expectation, Step},
-    suite::yaml::slug,
+    yaml::slug,
 };
 use serde_json::Value;
 

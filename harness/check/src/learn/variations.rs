@@ -11,7 +11,7 @@ use recoup_model::{
     cluster::{digest::Fields, objects::ObjectRef},
     faults::{ExerciseAction, PatchObject},
     result::TrialSet,
-    suite::yaml::slug,
+    yaml::slug,
 };
 use serde_json::{Value, json};
 

@@ -3,7 +3,8 @@
 use recoup_judge::{Symptom, SymptomKind};
 use recoup_model::{
     faults::Difference,
-    suite::{Assertion, AtMost, yaml::slug},
+    suite::{Assertion, AtMost},
+    yaml::slug,
 };
 
 use crate::manifests::without_group;

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use recoup_model::{hash::stable, plan::shard::Shard, result::CheckTrial, suite::yaml::slug};
+use recoup_model::{hash::stable, plan::shard::Shard, result::CheckTrial, yaml::slug};
 
 use crate::{
     learn::Variation,

@@ -15,7 +15,7 @@ use recoup_model::{
     plan::{Plan, builtin::builtin, from_suite},
     remedy::Remedy,
     result::{RunResult, Verdict},
-    suite::yaml::SuiteError,
+    yaml::SuiteError,
 };
 use recoup_report::{Redactor, answers_terminal, html_with_answers, json, junit, readme};
 

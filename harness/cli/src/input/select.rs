@@ -18,7 +18,7 @@ use recoup_model::{
     },
     remedy::Remedy,
     similar::{nearest, similar},
-    suite::yaml::SuiteError,
+    yaml::SuiteError,
 };
 
 use crate::{

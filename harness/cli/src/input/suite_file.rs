@@ -10,7 +10,7 @@ use std::{fs::File, io::Read, path::Path};
 use recoup_model::{
     limits,
     similar::similar,
-    suite::yaml::{decode, write},
+    yaml::{decode, write},
 };
 
 /// The kinds of recoup files that are not suites.

@@ -10,10 +10,8 @@ use anyhow::{Context, Result};
 use recoup_model::{
     limits,
     state::known_issues::{self, KnownIssue},
-    suite::{
-        ApplicationFile,
-        yaml::{Problem, SuiteError, decode},
-    },
+    suite::ApplicationFile,
+    yaml::{Problem, SuiteError, decode},
 };
 
 use crate::exit::{CliError, Exit};

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use recoup_model::{cluster::objects::ObjectRef, faults::check_manifest, suite::yaml::parse_manifests};
+use recoup_model::{cluster::objects::ObjectRef, faults::check_manifest, yaml::parse_manifests};
 
 use super::{actions, repeats::Repeats};
 use crate::{

@@ -4,8 +4,9 @@ use super::Plan;
 use crate::{
     cluster::function::ClusterFunction,
     faults::{Step, counts},
-    suite::{Assertion, Availability, ExperimentSpec, Variant, yaml::ProblemCollector},
+    suite::{Assertion, Availability, ExperimentSpec, Variant},
     time::Span,
+    yaml::ProblemCollector,
 };
 
 /// Checks that the assertion can be judged with the variant's steps.

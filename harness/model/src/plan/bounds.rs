@@ -9,8 +9,9 @@ use serde_json::Value;
 use crate::{
     humanize, limits,
     quantity::{Bytes, Frequency},
-    suite::{ExperimentFile, yaml::ProblemCollector},
+    suite::ExperimentFile,
     time::Span,
+    yaml::ProblemCollector,
 };
 
 /// Free-text fields, whose values may look like a duration or a rate.

@@ -3,7 +3,7 @@
 pub use recoup_suites::SUITES;
 
 use super::{Plan, from_suite::load};
-use crate::suite::yaml::{Problem, SuiteError};
+use crate::yaml::{Problem, SuiteError};
 
 /// The id suffix of variants that reproduce an incident and are expected to fail.
 const UNSAFE: &str = "/unsafe";
@@ -85,7 +85,7 @@ mod tests {
         let found: BTreeSet<&str> = found.filter(|name| !others(name)).collect();
         assert_eq!(found, SUITES.iter().map(|(name, _)| *name).collect());
         for (name, text) in SUITES {
-            let file: crate::suite::ExperimentFile = crate::suite::yaml::parse(name, text).expect("a suite");
+            let file: crate::suite::ExperimentFile = crate::yaml::parse(name, text).expect("a suite");
             assert_eq!(file.metadata.name, *name);
         }
     }

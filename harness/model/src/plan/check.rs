@@ -15,9 +15,10 @@ use crate::{
     streams,
     suite::{
         Assertion, ExperimentSpec, Flags, HoldsUpTo, Mesh, MeshChange, Milestone, Pattern, SetupStep, Since,
-        Variant, When, Window, Within, variant_key, yaml::ProblemCollector,
+        Variant, When, Window, Within, variant_key,
     },
     time::Span,
+    yaml::ProblemCollector,
 };
 
 const ZERO: &str = "must be longer than 0 s";

@@ -6,7 +6,8 @@ use super::Plan;
 use crate::{
     cluster::{client::Client, lock::Lock, observation::LEASES},
     faults::{RequestsStep, Step},
-    suite::{Assertion, ExperimentSpec, Variant, yaml::ProblemCollector},
+    suite::{Assertion, ExperimentSpec, Variant},
+    yaml::ProblemCollector,
 };
 
 impl Plan {

@@ -10,9 +10,9 @@ use crate::{
     suite::{
         ApplicationFile, ApplicationSpec, Assertion, ExperimentSpec, Gap, SetupStep, Share, Slowdown,
         Variant, variant_key,
-        yaml::{self, ProblemCollector, SuiteError},
     },
     time::Span,
+    yaml::{self, ProblemCollector, SuiteError},
 };
 
 /// An application and an experiment declare a stream with the same name.

@@ -11,9 +11,9 @@ use crate::{
     suite::{
         self, Assertion, Expected, ExperimentFile, Flags, Metadata, Milestone, Since, Variant, When, Within,
         WorkloadSpec,
-        yaml::{self, Document, Problem, ProblemCollector, SuiteError},
     },
     time::Span,
+    yaml::{self, Document, Problem, ProblemCollector, SuiteError},
 };
 
 /// Parses a suite file, or returns all its problems. Each YAML document in the file is one experiment.

@@ -158,7 +158,7 @@ mod tests {
 
     fn load(rest: &str) -> LoadStep {
         let text = format!("mix: {{list: 1, get: 6, create: 2, delete: 1, update: 0}}\n{rest}");
-        crate::suite::yaml::parse("t.yaml", &text).unwrap_or_else(|e| panic!("{e}"))
+        crate::yaml::parse("t.yaml", &text).unwrap_or_else(|e| panic!("{e}"))
     }
 
     #[test]

@@ -4,7 +4,8 @@ use crate::{
     faults::Step,
     similar::choices,
     state::{StateChecks, canaries},
-    suite::{ExperimentSpec, Variant, yaml::ProblemCollector},
+    suite::{ExperimentSpec, Variant},
+    yaml::ProblemCollector,
 };
 
 /// The state checks of a variant.

@@ -11,7 +11,8 @@ use super::{
 use crate::{
     cluster::topology::{Fingerprint, Node, NodeRole},
     faults::Target,
-    suite::{Variant, yaml::ProblemCollector},
+    suite::Variant,
+    yaml::ProblemCollector,
 };
 
 /// The nodes for which a plan runs.

@@ -7,7 +7,7 @@ use std::{collections::BTreeMap, sync::LazyLock};
 use serde::Deserialize;
 use serde_json::Value;
 
-use crate::{suite::yaml, time::Span};
+use crate::{time::Span, yaml};
 
 /// The namespace of the canaries, and a second one that a change may delete.
 pub const NAMESPACES: [&str; 2] = ["recoup-canaries", "recoup-canaries-2"];

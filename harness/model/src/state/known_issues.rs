@@ -7,10 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::{RuleName, version::VersionRange};
 use crate::{
     action::Process,
-    suite::{
-        Metadata,
-        yaml::{self, ProblemCollector, SuiteError},
-    },
+    yaml::{self, Metadata, ProblemCollector, SuiteError},
 };
 
 /// A known bug. A violation matches it if the rule, the symptom, the trigger and the version all match.

@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 use super::{Streams, check, resolve_paths};
-use crate::suite::yaml::{self, Problem, ProblemCollector, SuiteError};
+use crate::yaml::{self, Problem, ProblemCollector, SuiteError};
 
 /// A suite, of which only the streams are read.
 #[derive(Deserialize)]

@@ -50,7 +50,7 @@ pub use tcp::{Payload, Tcp};
 pub use token::Token;
 pub use write::Write;
 
-use crate::{limits, probes::Rate, suite::yaml::ProblemCollector, time::Span};
+use crate::{limits, probes::Rate, time::Span, yaml::ProblemCollector};
 
 /// Declared streams, by their names.
 pub type Streams = BTreeMap<String, StreamSpec>;

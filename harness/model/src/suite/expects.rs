@@ -3,8 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{Side, variant_key, yaml::ProblemCollector};
-use crate::similar::choices;
+use super::{Side, variant_key};
+use crate::{similar::choices, yaml::ProblemCollector};
 
 /// An expected side effect: a change to a component that depends on a fault's target. The value says where it
 /// may happen: `target` (on a target node), `others` (on any other node) or `any`.

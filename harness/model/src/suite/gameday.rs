@@ -3,8 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ExperimentSpec, Variant, When, yaml::ProblemCollector};
-use crate::faults::Step;
+use super::{ExperimentSpec, Variant, When};
+use crate::{faults::Step, yaml::ProblemCollector};
 
 /// A game day scenario, in which a team finds and fixes the variant's faults. The variant's milestones select
 /// the streams that represent users.

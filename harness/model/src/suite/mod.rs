@@ -9,7 +9,6 @@ pub(crate) mod names;
 mod request_assertion;
 mod setup;
 mod unchanged;
-pub mod yaml;
 
 pub use application::{ApplicationFile, ApplicationSpec};
 pub use assertion::{
@@ -41,8 +40,7 @@ use crate::{
     time::Span,
 };
 
-/// The value of `apiVersion` that this version reads.
-pub const API_VERSION: &str = "recoup/v1";
+pub use crate::yaml::{API_VERSION, Metadata};
 
 /// Whether `profile` is the path of a kind configuration, and not the name of a built-in profile.
 pub fn is_kind_config(profile: &str) -> bool {
@@ -69,21 +67,6 @@ pub struct ExperimentFile {
     pub metadata: Metadata,
     /// The experiment.
     pub spec: ExperimentSpec,
-}
-
-/// The name of an experiment or an application.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct Metadata {
-    /// An experiment's name has the form `AREA/EXPERIMENT`, like its file path, for example `shop/node-loss`.
-    /// An application's name is one word, for example `shop`.
-    pub name: String,
-    /// Labels, for other tools; recoup ignores them.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub labels: BTreeMap<String, String>,
-    /// Annotations, for other tools; recoup ignores them.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub annotations: BTreeMap<String, String>,
 }
 
 /// An experiment.

@@ -1,8 +1,7 @@
 //! Names and paths in the files that users write.
 
+use crate::yaml::ProblemCollector;
 use std::path::{Path, PathBuf};
-
-use super::yaml::ProblemCollector;
 
 pub(crate) fn name(name: &str, path: &str, found: &mut ProblemCollector<'_>) {
     let allowed = name.chars().all(|c| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-');

@@ -13,8 +13,8 @@ use crate::{
     },
     result::{ExperimentResult, HostCpuUsage, Length, MilestoneResult, RunResult, Verdict},
     stats::median,
-    suite::yaml::{self, Problem, SuiteError},
     time::Span,
+    yaml::{self, Problem, SuiteError},
 };
 
 /// The minimum number of repetitions needed to derive a limit.

@@ -3,8 +3,8 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::Result;
-use recoup_model::suite::{
-    API_VERSION, ApplicationFile, SetupStep,
+use recoup_model::{
+    suite::{API_VERSION, ApplicationFile, SetupStep},
     yaml::{self, slug},
 };
 use serde_json::{Value, json};

@@ -25,7 +25,8 @@ use recoup_model::{
     plan::{Plan, predict::DEFAULT_MINOR},
     record::event::Event,
     result::{CheckTrial, TrialSet},
-    suite::{ApplicationFile, SetupStep, yaml::slug},
+    suite::{ApplicationFile, SetupStep},
+    yaml::slug,
 };
 use recoup_runner::{Options, RunnerError};
 

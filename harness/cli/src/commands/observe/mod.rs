@@ -16,8 +16,9 @@ use recoup_model::{
     result::Verdict,
     state::{StateChecks, known_issues},
     streams::{self, Streams},
-    suite::{Assertion, Gap, Pattern, yaml},
+    suite::{Assertion, Gap, Pattern},
     time::Span,
+    yaml,
 };
 use recoup_report::{observation, write_all};
 use tokio::time::sleep;

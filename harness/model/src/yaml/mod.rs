@@ -5,6 +5,7 @@
 mod collector;
 mod document;
 mod foreign;
+mod header;
 mod line;
 mod node;
 mod problem;
@@ -16,6 +17,7 @@ pub(crate) use collector::ProblemCollector;
 pub(crate) use document::{Document, documents, only_document};
 pub use document::{parse, parse_manifests};
 pub use foreign::{Untyped, parse_untyped, write};
+pub use header::{API_VERSION, Metadata};
 pub use line::{entry, flow, scalar, slug};
 pub use problem::{Problem, SuiteError};
 pub use text::decode;

@@ -11,7 +11,7 @@ use super::{
     scan::{ExpandedSize, ScanError, indent_quoted, scan},
     text, wording,
 };
-use crate::{faults::ManifestError, limits, remedy::Remedy, similar::similar};
+use crate::{limits, remedy::Remedy, similar::similar};
 
 /// The suffix that turns a bare keyword into a field with empty settings.
 const NO_SETTINGS: &str = ": {}";
@@ -31,10 +31,10 @@ pub fn parse<T: DeserializeOwned>(file: &str, text: &str) -> Result<T, SuiteErro
 /// - `0644` is an octal number.
 /// - The last of two duplicate keys wins.
 /// - A quoted string may continue on an unindented line.
-pub fn parse_manifests(
+pub fn parse_manifests<E: std::fmt::Display>(
     file: &str,
     text: &str,
-    check: impl Fn(&serde_json::Value) -> Result<(), ManifestError>,
+    check: impl Fn(&serde_json::Value) -> Result<(), E>,
 ) -> Result<Vec<serde_json::Value>, SuiteError> {
     let mut all = Vec::new();
     let mut total = 0;

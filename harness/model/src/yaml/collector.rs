@@ -2,8 +2,8 @@
 
 use std::{collections::BTreeSet, fmt::Display};
 
-use super::{Document, Problem};
-use crate::{limits, suite::API_VERSION};
+use super::{API_VERSION, Document, Problem};
+use crate::limits;
 
 /// The problems of a document so far.
 pub(crate) struct ProblemCollector<'a> {
