@@ -6,7 +6,7 @@ use serde_json::Value;
 /// `UPDATE_SCHEMA=1 cargo test schema` regenerates the file.
 #[test]
 fn the_schema_of_suites_is_up_to_date() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../suites/schema.json");
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../suites/schema.json");
     let mut expected = schemars::schema_for!(ExperimentFile).to_value();
     // Whether a map keeps its order depends on the features that other crates in the build enable.
     expected.sort_all_objects();

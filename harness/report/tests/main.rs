@@ -11,7 +11,7 @@ mod html;
 mod load;
 mod recorded;
 mod repeated;
-#[path = "../../model/tests/runs/mod.rs"]
+#[path = "../../judge/tests/runs/mod.rs"]
 mod runs;
 mod state;
 mod text;

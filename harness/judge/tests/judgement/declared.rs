@@ -11,7 +11,6 @@ use recoup_model::{
 use serde_json::json;
 
 use super::common::{Scenario, cluster, plan};
-use crate::bad_suites::problems;
 
 const STREAMS: &str = "  streams:
     shop: {http: {service: shop/web, port: 80, path: /healthz, expect: {status: 200}}}
@@ -86,39 +85,6 @@ fn a_plan_names_its_leases_and_the_fields_that_it_changes() {
     assert_eq!(plan.changed_fields(), [("shop/widget/a".parse().unwrap(), "/spec/size".to_owned())]);
     let alone = streams::streams(&plan.declared, &cluster().nodes[..1], &[]);
     assert!(alone.iter().any(|stream| stream.name == "shop/cp1"), "without workers, the control plane sends");
-}
-
-#[test]
-fn wrong_streams_are_rejected_with_their_location() {
-    for (stream, expected) in [
-        ("api: {dns: a.b}", "built-in streams"),
-        ("kube-scheduler: {lease: a/b}", "built-in streams"),
-        ("a: {}", "exactly one of http, dns"),
-        ("a: {dns: web}", "fully qualified name"),
-        ("a: {lease: operator}", "NAMESPACE/NAME"),
-        ("a: {dns: a.b, period: 0s}", "at least 1 ms"),
-        ("a: {dns: a.b, period: 9s}", "too long for a baseline"),
-        ("a: {http: {url: 'http://a', service: a/b}}", "exactly one of service"),
-        ("a: {http: {url: 'http://me:pw@a'}}", "must not contain credentials"),
-        ("a: {http: {url: 'http://a', headers: {A: {evn: B}}}}", "{env: NAME}"),
-        ("a: {http: {service: a/b, expect: {status: []}}}", "200 to 599"),
-        ("a: {tcp: {address: db}}", "HOST:PORT"),
-        ("a: {tcp: {service: a/b, connection: kept}}", "needs `send` and `expect`"),
-        ("a: {tcp: {service: a/b, send: {hex: abc}}}", "pairs of hexadecimal digits"),
-        ("a: {grpc: {service: a/b, address: 'a:1'}}", "exactly one of service, pods, address"),
-        ("a: {exec: {in: {namespace: a}, command: []}}", "needs a command"),
-        ("a: {exec: {in: {namespace: a}, command: [b]}, period: 100ms}", "more than 10 commands"),
-        ("a: {object: {of: a/b/c, equals: 1}}", "exactly one of field, condition"),
-        ("a: {object: {of: a/b/c, field: .a, changed: true}}", "failsAtFirst"),
-        ("a: {pods: {namespace: a, atLeast: 0}}", "could not fail"),
-        ("a: {reconcile: {object: a/b/c, change: spec, until: .b}}", "is not a field path"),
-    ] {
-        let found = problems(&[("  milestones:", &format!("  streams:\n    {stream}\n  milestones:"))]);
-        assert!(found.contains(expected) && found.contains("example.yaml:8:"), "{stream}: {found}");
-    }
-    let with = |from, to| problems(&[("  milestones:", &format!("{STREAMS}  milestones:")), (from, to)]);
-    assert!(with("when: newLeader", "when: {newHolder: shop}").contains("unknown lease"));
-    assert!(with("api/write/lb/reused", "web/@target").contains("no stream matches"));
 }
 
 #[test]

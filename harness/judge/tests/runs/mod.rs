@@ -145,7 +145,7 @@ pub fn recorded(path: &Path) -> (ResolvedPlan, Fingerprint, Vec<Record>) {
 pub fn files() -> BTreeMap<String, PathBuf> {
     // The tests of the reports use this file, too.
     let harness = Path::new(env!("CARGO_MANIFEST_DIR")).ancestors().find(|dir| dir.ends_with("harness"));
-    let dir = harness.expect("a package in harness").join("model/tests/recorded");
+    let dir = harness.expect("a package in harness").join("judge/tests/recorded");
     let files = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().path());
     files.map(|path| (path.file_stem().unwrap().to_str().unwrap().to_owned(), path)).collect()
 }

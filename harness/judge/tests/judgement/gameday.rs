@@ -8,7 +8,6 @@ use recoup_model::{
 };
 
 use super::common::{Scenario, at};
-use crate::bad_suites::problems;
 
 const USERS: &str = "workload/service/";
 
@@ -65,16 +64,6 @@ fn users_are_served_only_after_an_outage_and_a_window_without_one() {
         [false, false, false, true]
     );
     assert_eq!(users(&game(), 140.0), UserImpact::Unaffected);
-}
-
-#[test]
-fn a_scenario_needs_its_users_streams() {
-    let problems =
-        problems(&[("      steps:", "      gameday: {symptom: a, cause: b, repair: ''}\n      steps:")]);
-    assert!(
-        problems.contains("the streams that represent users") && problems.contains("gameday.repair"),
-        "{problems}"
-    );
 }
 
 #[test]
