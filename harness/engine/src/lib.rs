@@ -28,10 +28,10 @@ pub use error::EngineError;
 pub use experiment::requirements;
 pub use probing::{observe, overhead, probes};
 pub use record::{
-    lines::EVENTS,
     reader,
     recorder::{self, Listener},
 };
+pub use recoup_model::record::lines::EVENTS;
 pub use remote::RemoteControl;
 pub use session::{
     settings::{Settings, TRIES, WorkerRole, profile_of_file},

@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use recoup_model::{
     plan::Plan,
-    record::event::{Event, FORMAT},
+    record::{
+        event::{Event, FORMAT},
+        lines::EVENTS,
+    },
 };
 
-use super::{
-    lines::EVENTS,
-    recorder::{Clock, Listener, Recorder},
-};
+use super::recorder::{Clock, Listener, Recorder};
 use crate::error::EngineError;
 
 /// Creates a run's directory and writes the first line of its record.

@@ -2,7 +2,6 @@
 
 pub(crate) mod directory;
 pub(crate) mod jobs;
-pub(crate) mod lines;
 pub mod reader;
 pub mod recorder;
 pub(crate) mod writer;

@@ -10,17 +10,17 @@ use std::{
 use recoup_judge::run::{RecordError, ResultCollector};
 use recoup_model::{
     humanize, limits,
-    record::event::{Event, FORMAT, Record},
+    record::{
+        event::{Event, FORMAT, Record},
+        lines::{EVENTS, Lines, is_sample},
+    },
     result::{RunResult, Verdict},
     trials::merge::add_worker_results,
 };
 use serde::{Deserialize, de::Error};
 use zstd::Decoder;
 
-use super::{
-    jobs::job_dirs,
-    lines::{EVENTS, Lines, is_sample},
-};
+use super::jobs::job_dirs;
 
 /// The record's file name before format 8, which introduced compression.
 const OLD_EVENTS: &str = "events.jsonl";

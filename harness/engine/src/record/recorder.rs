@@ -12,12 +12,15 @@ use std::{
 use recoup_model::{
     credentials::hide_in_urls,
     history::HistoryEntry,
-    record::event::{Event, Record, WatchEvent},
+    record::{
+        event::{Event, Record, WatchEvent},
+        lines::Lines,
+    },
     time::Offset,
 };
 use tokio::time::{Instant, sleep};
 
-use super::{lines::Lines, writer::Writer};
+use super::writer::Writer;
 use crate::{
     error::EngineError,
     sync::{blocking, lock},

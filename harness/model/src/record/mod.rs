@@ -2,6 +2,7 @@
 
 pub mod event;
 pub mod histogram;
+pub mod lines;
 pub mod load_slice;
 pub mod processors;
 pub mod reading;

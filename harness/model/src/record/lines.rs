@@ -3,12 +3,13 @@
 
 use std::{borrow::Cow, collections::BTreeMap};
 
-use recoup_model::{
+use serde::{Deserialize, Serialize};
+
+use crate::{
     cluster::observation::{Failure, Observed},
     record::event::{Event, Record, Sample},
     time::Offset,
 };
-use serde::{Deserialize, Serialize};
 
 /// The record's file name in a run's directory.
 pub const EVENTS: &str = "events.jsonl.zst";
@@ -43,7 +44,7 @@ impl ResponseLine<'_> {
 
 /// Encodes or decodes the lines of a record. All lines must be processed in order.
 #[derive(Default)]
-pub(crate) struct Lines {
+pub struct Lines {
     /// When the last sample of each stream was due.
     due: BTreeMap<u32, Offset>,
 }
@@ -73,6 +74,7 @@ impl Lines {
         Ok(line)
     }
 
+    /// Decodes the next line.
     pub fn read(&mut self, line: &[u8]) -> serde_json::Result<Record> {
         if !is_sample(line) {
             return Record::from_json(line);
@@ -90,7 +92,8 @@ impl Lines {
     }
 }
 
-pub(crate) fn is_sample(line: &[u8]) -> bool {
+/// Whether an encoded line is a sample.
+pub fn is_sample(line: &[u8]) -> bool {
     line.starts_with(b"[")
 }
 
@@ -107,7 +110,7 @@ fn add(from: Offset, difference: i64) -> Offset {
 
 #[cfg(test)]
 mod tests {
-    use recoup_model::cluster::observation::FailureClass;
+    use crate::cluster::observation::FailureClass;
 
     use super::*;
 
