@@ -1,11 +1,11 @@
 //! The variations of the exercise, and the explanation of their findings.
 
-use recoup_check::Ownership;
+use recoup_check::{ExperimentRun, Ownership};
 use recoup_model::{
     cluster::{digest::Digest, objects::ObjectRef},
     plan::from_suite::load,
     record::event::Event,
-    result::{TrialOutcome, Verdict},
+    result::{ExperimentResult, ReasonKind, TrialOutcome, Verdict},
 };
 use serde_json::json;
 
@@ -139,4 +139,19 @@ fn selecting_a_fault_type_warns_that_variations_are_not_tested() {
     };
     assert!(warns(&["lost-responses"]));
     assert!(!warns(&["lost-responses", "variations"]) && !warns(&[LOST]));
+}
+
+#[test]
+fn a_required_variation_that_fails_while_it_is_learned_prevents_a_pass() {
+    let mut environment = environment(&[LOST]);
+    environment.overrides.insert("learn/widgets-scale-size-trying".into(), |cluster| {
+        let result = ExperimentResult::because(ReasonKind::Application.of("").failed("the operator crashed"));
+        ExperimentRun::new(result, Vec::new(), cluster)
+    });
+    let result = environment.check();
+    let trial = result.with(TrialOutcome::Unmeasured).next().unwrap();
+    assert_eq!(
+        (&*trial.id, &*trial.detail),
+        ("check/widgets-scale-size", "without any fault, the operator crashed")
+    );
 }

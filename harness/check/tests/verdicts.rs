@@ -9,7 +9,7 @@ use recoup_model::{
         event::{Event, Record},
         processors::Processors,
     },
-    result::{BEFORE_ANY_FAULT, CheckResult, ExperimentResult, TrialOutcome, Verdict},
+    result::{BEFORE_ANY_FAULT, Cause, CheckResult, ExperimentResult, ReasonKind, TrialOutcome, Verdict},
     suite::ApplicationFile,
 };
 
@@ -268,4 +268,32 @@ fn a_trial_is_flaky_if_the_next_one_finds_the_application_broken() {
     let result = environment.check();
     assert_eq!(outcome(&result, first), TrialOutcome::NotRepeated);
     assert_eq!(result.verdict(), Verdict::Inconclusive);
+}
+
+#[test]
+fn a_retry_cannot_hide_a_failure_in_an_inconclusive_trial() {
+    fn inconclusive(cause: Cause) -> ExperimentResult {
+        let mut result =
+            ExperimentResult::because(ReasonKind::BusyMachine.of("").spoiled("the host was busy"));
+        result.add(ReasonKind::Exercise.of("").reason(
+            Verdict::Inconclusive,
+            Some(cause),
+            "besides, a duplicate",
+        ));
+        result
+    }
+    let mut failed = RecordedEnvironment::new(SINGLETON, &["watch-widgets-cut"]);
+    failed.copy("check/watch-widgets-cut", "again/watch-widgets-cut");
+    let mut invalid = failed.clone();
+    let id = || "check/watch-widgets-cut".to_owned();
+    failed
+        .overrides
+        .insert(id(), |cluster| ExperimentRun::new(inconclusive(Cause::Finding), Vec::new(), cluster));
+    invalid
+        .overrides
+        .insert(id(), |cluster| ExperimentRun::new(inconclusive(Cause::Spoiled), Vec::new(), cluster));
+    assert_eq!(invalid.check().verdict(), Verdict::Pass);
+    let result = failed.check();
+    assert_eq!(result.verdict(), Verdict::Inconclusive);
+    assert!(result.with(TrialOutcome::NotRepeated).next().unwrap().detail.ends_with("a duplicate"));
 }

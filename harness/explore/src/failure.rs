@@ -2,8 +2,11 @@
 
 use recoup_model::{
     cluster::json::text,
-    result::{Cause, Diagnostics, ExperimentResult, ReasonKind, Verdict, Violation},
-    state::canaries::{self, Operation},
+    result::{Diagnostics, ExperimentResult, ReasonKind, Verdict, Violation},
+    state::{
+        RuleName,
+        canaries::{self, Operation},
+    },
     time::Offset,
     yaml::slug,
 };
@@ -29,7 +32,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// Returns all failures of a run. A violation counts even if the run was inconclusive for another reason.
+    /// Returns all failures of a run. A failure counts even if the run was inconclusive for another reason.
     pub(crate) fn all_in(result: &ExperimentResult) -> Vec<Failure> {
         let ineffective =
             result.faults.iter().filter(|fault| fault.evidence.iter().any(|(_, held, _)| !held));
@@ -47,15 +50,15 @@ impl Failure {
         let mut all: Vec<Failure> = violations
             .map(|one| failure(format!("{} {}", one.rule, one.symptom), one.describe(), Some(one)))
             .collect();
-        // An ineffective fault makes the run inconclusive, but a failure caused by the other fault is still a
-        // finding.
-        let mut problems =
-            result.grounds.iter().map(|one| one.topic.kind).filter(|kind| kind.is_doubt()).peekable();
-        let only_lacks_effect =
-            problems.peek().is_some() && problems.all(|kind| kind == ReasonKind::NoEffect);
-        for reason in result.typed_reasons() {
-            let is_finding = only_lacks_effect && reason.ground.cause == Some(Cause::Finding);
-            if (reason.ground.verdict == Verdict::Fail || is_finding) && reason.kind() != ReasonKind::State {
+        // The violation describes a crash better than its side effects do.
+        let has_crash = result
+            .violations()
+            .iter()
+            .any(|violation| violation.fails && violation.rule == RuleName::ComponentsKeepRunning);
+        for reason in result.standing_failures() {
+            let is_consequence =
+                has_crash && matches!(reason.kind(), ReasonKind::ContainerRestarts | ReasonKind::LeaseMoves);
+            if reason.kind() != ReasonKind::State && !is_consequence {
                 // In `coredns on worker2`, the node differs from run to run.
                 let subject = reason.ground.topic.subject.split(" on ").next().unwrap_or_default();
                 all.push(failure(

@@ -202,7 +202,7 @@ fn two_jobs_do_not_work_on_the_same_finding() {
 }
 
 #[test]
-fn a_failure_beside_a_fault_without_effect_is_a_finding() {
+fn a_broken_cluster_is_a_finding_even_if_the_scenario_is_inconclusive() {
     let run = |problem: ReasonKind| {
         let mut result = ExperimentResult::because(problem.of("").spoiled("no verdict"));
         result.add(ReasonKind::Health.of("").reason(
@@ -212,7 +212,7 @@ fn a_failure_beside_a_fault_without_effect_is_a_finding() {
         ));
         crate::Failure::all_in(&result).len()
     };
-    assert_eq!([run(ReasonKind::NoEffect), run(ReasonKind::Aborted)], [1, 0]);
+    assert_eq!([run(ReasonKind::NoEffect), run(ReasonKind::Aborted)], [1, 1]);
 }
 
 #[test]

@@ -164,11 +164,20 @@ fn findings(conditions: &Conditions, timeline: &Timeline) -> impl Iterator<Item 
     let mut causes = unsteady(timeline);
     nodes_changed(timeline, &mut causes);
     let is_real = timeline.aborted.is_none() && timeline.fault().is_some() && causes.is_empty();
-    let outages = conditions
-        .own
-        .iter()
-        .filter(move |one| one.kind() == ReasonKind::State || (is_real && one.kind() == ReasonKind::Gap));
-    conditions.others.iter().chain(outages).filter(has_failed).cloned().chain(unhealthy(timeline))
+    let has_working_proxy = timeline.requests.lost_relays.is_empty();
+    let stands = move |reason: &&Reason| match reason.kind() {
+        ReasonKind::State => true,
+        ReasonKind::Gap => is_real,
+        // These conditions do not depend on samples.
+        ReasonKind::Exercise
+        | ReasonKind::Unchanged
+        | ReasonKind::AtMost
+        | ReasonKind::NoPanic
+        | ReasonKind::NoWritesWithoutLease => is_real && has_working_proxy,
+        _ => false,
+    };
+    let own = conditions.own.iter().chain(&conditions.steps).filter(stands);
+    conditions.others.iter().chain(own).filter(has_failed).cloned().chain(unhealthy(timeline))
 }
 
 /// Downgrades a finding to inconclusive. Other crates match the prefix that this adds.

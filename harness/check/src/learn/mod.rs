@@ -32,6 +32,7 @@ pub(crate) use races::Race;
 pub(crate) use samples::{Sample, samples};
 pub(crate) use survey::{WriteCoverage, verb_of};
 pub(crate) use variations::Variation;
+pub(crate) use varied::LearnedVariation;
 pub(crate) use writes::Writes;
 
 use recoup_model::result::{ReasonKind, Verdict};

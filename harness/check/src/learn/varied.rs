@@ -2,39 +2,66 @@
 
 use std::time::Duration;
 
-use recoup_model::{cluster::digest::Digest, faults::ExerciseAction};
+use recoup_model::{
+    cluster::digest::Digest,
+    faults::ExerciseAction,
+    result::{ReasonKind, Verdict},
+};
 
 use super::{Stop, Variation, WriteCoverage, exercise::rejected_request, failure_reason, requests::Requests};
 use crate::{AppModel, ExperimentRun, TestEnvironment, manifests::is_resource};
 
+/// The result of learning a variation that did not fail.
+pub(crate) enum LearnedVariation {
+    /// The model with the variation as its exercise, and the variation's writes.
+    Usable(Box<AppModel>, WriteCoverage),
+    /// Other exercises cause the same writes.
+    Redundant,
+    /// The application ignores or rejects the change, for this reason.
+    Inapplicable(String),
+    /// recoup could not execute the actions, for this reason.
+    NotRun(String),
+}
+
 impl AppModel {
-    /// Returns the model with `variation` as its exercise. [`Stop::Problem`] skips only this variation.
-    /// Returns `None` after the first run if `is_needed` rejects the variation's writes.
+    /// Learns a variation, unless `is_needed` rejects the writes of its first run. [`Stop::Problem`] means that the
+    /// variation failed without a fault.
     pub(crate) async fn learn_variation<L: TestEnvironment>(
         &mut self,
         variation: &Variation,
         is_needed: impl Fn(&WriteCoverage) -> bool,
         environment: &mut L,
-    ) -> Result<Option<(AppModel, WriteCoverage)>, Stop<L::Error>> {
+    ) -> Result<LearnedVariation, Stop<L::Error>> {
         let mut varied = self.clone();
         varied.exercise.clone_from(&variation.actions);
         varied.variation = Some(variation.clone());
         varied.untouched = None;
         varied.content.clear();
         varied.races.clear();
-        let first = environment
-            .run(varied.exercising(&varied.learning_id("trying"), variation.actions.clone()))
-            .await?;
+        let plan = |name: &str| varied.exercising(&varied.learning_id(name), variation.actions.clone());
+        let mut first = environment.run(plan("trying")).await?;
+        let was_aborted = |ran: &ExperimentRun| {
+            ran.result.grounds.iter().any(|ground| ground.topic.kind == ReasonKind::Aborted)
+        };
+        if first.result.spoiled() && !was_aborted(&first) && failure_reason(&first).is_some() {
+            environment.reinstall("an exercise had no result");
+            first = environment.run(plan("trying-again")).await?;
+        }
         if let Some(why) = failure_reason(&first) {
             environment.reinstall("an exercise failed");
+            if first.result.verdict == Verdict::Skipped || (first.result.spoiled() && was_aborted(&first)) {
+                return Ok(LearnedVariation::NotRun(why));
+            }
             return Err(Stop::Problem(format!("without any fault, {why}")));
         }
         if let Some(why) = self.why_variation_unusable(variation, &first) {
-            return Err(Stop::Problem(rejected_request(&first).unwrap_or_else(|| why.to_owned())));
+            return Ok(LearnedVariation::Inapplicable(
+                rejected_request(&first).unwrap_or_else(|| why.to_owned()),
+            ));
         }
         let reach = self.reach_in(&first, &variation.actions, variation.own.clone());
         if !is_needed(&reach) {
-            return Ok(None);
+            return Ok(LearnedVariation::Redundant);
         }
         varied.written.extend(self.written_in(&first));
         // Reuse the first run if it listed all written kinds, because it shows what differs on first use.
@@ -46,7 +73,7 @@ impl AppModel {
         varied.choose_untouched(environment).await;
         varied.except(self.untouched.iter().flat_map(|untouched| untouched.except.clone()).collect());
         varied.except_what_varies(&runs, &Requests::of(&runs));
-        Ok(Some((varied, reach)))
+        Ok(LearnedVariation::Usable(Box::new(varied), reach))
     }
 
     /// The estimated time to learn one variation.

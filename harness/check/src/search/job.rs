@@ -148,6 +148,7 @@ impl<'a, L: TestEnvironment> CheckWorker<'a, L> {
     /// Repeats the first pass of a trial until it has a result. `areas` holds the id prefix of each attempt.
     async fn first_pass_with_retries(&mut self, trial: &Trial, areas: &[&str]) -> Result<(), L::Error> {
         let inapplicable = Trial { set: TrialSet::Inapplicable, ..trial.clone() };
+        let mut seen: Vec<String> = Vec::new();
         for area in areas {
             let previous = self.previous.take();
             let (outcome, ran) = self.run_first_pass(trial, area).await?;
@@ -155,11 +156,10 @@ impl<'a, L: TestEnvironment> CheckWorker<'a, L> {
                 (TrialVerdict::Passed, _) => {
                     self.advise_on_timeouts(trial, &ran);
                     self.previous = Some(trial.clone());
-                    self.conclude(
-                        trial,
-                        TrialOutcome::Passed,
-                        if *area == "check" { "" } else { "passed when it was retried" },
-                    );
+                    let mut detail =
+                        if *area == "check" { "" } else { "passed when it was retried" }.to_owned();
+                    detail.extend(seen.iter().map(|failure| format!("; in an invalid attempt, {failure}")));
+                    self.conclude(trial, TrialOutcome::Passed, detail);
                     break;
                 }
                 // The proxy has worked on this cluster before, so this is a failure of recoup.
@@ -184,6 +184,11 @@ impl<'a, L: TestEnvironment> CheckWorker<'a, L> {
                     (TrialOutcome::Unmeasured, why)
                 }
                 (TrialVerdict::NoResult { why, is_before_fault }, _) => {
+                    if !is_before_fault && let Some(failure) = ran.result.standing_failures().pop() {
+                        let text = failure.text.trim_start_matches("besides, ").to_owned();
+                        self.state.borrow_mut().standing_failures.insert(trial.name.clone(), text);
+                    }
+                    seen.extend(ran.result.seen());
                     if is_before_fault && let Some(previous) = previous {
                         let was_broken = why.contains(BEFORE_ANY_FAULT) || !ran.result.seen().is_empty();
                         self.look_for_delayed_symptom(previous, &why, was_broken).await?;

@@ -77,6 +77,8 @@ pub(super) struct SearchState {
     pub open: Vec<Trial>,
     /// The unconfirmed findings whose confirmation runs had no result, by trial name.
     pub undecided: BTreeMap<String, PendingConfirmation>,
+    /// By trial name: a failure in a first pass that had no result. A retry cannot make the trial pass.
+    pub standing_failures: BTreeMap<String, String>,
     pub required: RequiredSet,
     /// The writes of the main exercise and of the required variations.
     pub reached: WriteCoverage,
@@ -102,6 +104,7 @@ impl SearchState {
             trials: Vec::new(),
             open: Vec::new(),
             undecided: BTreeMap::new(),
+            standing_failures: BTreeMap::new(),
             required: RequiredSet::default(),
             reached: WriteCoverage::default(),
             controlled: Vec::new(),
@@ -163,7 +166,15 @@ impl SearchState {
     }
 
     /// Records the result of `trial`, replacing any earlier result.
-    pub fn conclude(&mut self, trial: &Trial, conclusion: Conclusion) {
+    pub fn conclude(&mut self, trial: &Trial, mut conclusion: Conclusion) {
+        if let Some(failure) = self.standing_failures.get(&trial.name)
+            && matches!(conclusion.outcome, TrialOutcome::Passed | TrialOutcome::NotTried)
+        {
+            conclusion = Conclusion::new(
+                TrialOutcome::NotRepeated,
+                format!("the trial failed once, but not when it was retried: {failure}"),
+            );
+        }
         self.open.retain(|open| open.name != trial.name);
         if conclusion.is_open() {
             self.open.push(trial.clone());

@@ -1,16 +1,16 @@
 //! Turns a variation of the exercise into trials.
 
-use recoup_model::result::{TrialOutcome, TrialSet};
+use recoup_model::result::{CheckTrial, TrialOutcome, TrialSet};
 
 use super::{
     job::CheckWorker,
     selection::{EXCLUDED_BY_ONLY, is_of_variation, is_selected_by, keep_only},
-    state::{Conclusion, SearchState},
+    state::{Conclusion, SearchState, variation_entry},
 };
 use crate::{
     AppModel, TestEnvironment,
     catalogue::trials_of_variation,
-    learn::{Stop, Variation, WriteCoverage},
+    learn::{LearnedVariation, Stop, Variation, WriteCoverage},
 };
 
 impl<L: TestEnvironment> CheckWorker<'_, L> {
@@ -28,7 +28,8 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
         let mut learned = self.known.learn_variation(variation, is_needed, self.environment).await;
         // The variation itself may have broken the installation.
         let is_own_failure = self.environment.will_install();
-        if let Err(Stop::Problem(why)) = &learned
+        if let Err(Stop::Problem(why))
+        | Ok(LearnedVariation::Inapplicable(why) | LearnedVariation::NotRun(why)) = &learned
             && let Some(previous) = previous
             && !self.still_works().await?
         {
@@ -38,8 +39,10 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
         }
         let leftovers = self.known.leftovers(self.environment).await;
         match learned {
-            Ok(Some((varied, reach))) => state.borrow_mut().add_variation(variation, varied, reach),
-            Ok(None) => {
+            Ok(LearnedVariation::Usable(varied, reach)) => {
+                state.borrow_mut().add_variation(variation, *varied, reach)
+            }
+            Ok(LearnedVariation::Redundant) => {
                 self.environment.say("  variation not required: it triggers no new API requests");
                 state
                     .borrow_mut()
@@ -47,17 +50,27 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
                     .variations
                     .push(Variation { set: TrialSet::Extended, ..variation.clone() });
             }
-            Err(Stop::Problem(why)) => {
-                self.environment.say(&format!("  variation skipped: {why}"));
-                self.state
-                    .borrow_mut()
-                    .unusable
-                    .push(format!("{} was not tested with faults, because {why}", variation.title));
+            Ok(LearnedVariation::Inapplicable(why)) => self.skip_variation(variation, &why, None),
+            Ok(LearnedVariation::NotRun(why)) => {
+                self.skip_variation(variation, &why, Some(TrialOutcome::NotTried))
             }
+            Err(Stop::Problem(why)) => self.skip_variation(variation, &why, Some(TrialOutcome::Unmeasured)),
             Err(Stop::TestEnvironment(error)) => return Err(error),
         }
         state.borrow_mut().except(leftovers);
         Ok(())
+    }
+
+    /// Reports a variation without trials. A required variation is also listed as a trial with `outcome`.
+    fn skip_variation(&self, variation: &Variation, why: &str, outcome: Option<TrialOutcome>) {
+        self.environment.say(&format!("  variation skipped: {why}"));
+        let mut state = self.state.borrow_mut();
+        state.unusable.push(format!("{} was not tested with faults, because {why}", variation.title));
+        if let Some(outcome) = outcome
+            && variation.set == TrialSet::Required
+        {
+            state.trials.push(CheckTrial { outcome, ..variation_entry(variation, why) });
+        }
     }
 
     /// True if the installation is still in use, and the main exercise goes as expected on it.

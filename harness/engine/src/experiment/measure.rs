@@ -10,7 +10,7 @@ use recoup_model::{
     cluster::configuration::Configuration,
     faults::{LONGEST_GRACE, Step},
     plan::{ResolvedPlan, majority, requirements::requirements, room::missing_capacity},
-    record::event::{Event, Phase, Stage},
+    record::event::{Event, Phase, Record, Stage},
 };
 use tokio::{
     task::JoinSet,
@@ -92,7 +92,17 @@ pub(super) async fn measure(
     unless_cancelled(cancel, record_containers(context, Stage::Before)).await?;
     let tracker = unless_cancelled(cancel, Tracker::with_logs(context, plan)).await?;
     let began = Timestamp::now();
-    probe(context, plan, Subject::Cluster).await?;
+    if let Err(error) = probe(context, plan, Subject::Cluster).await {
+        // A step may have failed because an earlier fault had broken the cluster.
+        let is_fault = |record: &Record| matches!(record.event, Event::Evidence { effective: true, .. });
+        if !matches!(error, ExperimentError::Run(_)) && recorder.experiment().iter().any(is_fault) {
+            let problems = unless_cancelled(cancel, context.wait_until_healthy()).await?;
+            if !problems.is_empty() {
+                recorder.record(Event::Health { stage: Stage::After, problems });
+            }
+        }
+        return Err(error);
+    }
     drop((history, canaries));
     let checks = check_afterwards(context, plan, configuration, tracker);
     unless_cancelled(cancel, join(checks, canaries::remove_early(context))).await?.0?;

@@ -184,12 +184,6 @@ pub struct ExperimentResult {
 }
 
 impl ExperimentResult {
-    /// Whether the result is invalid because of recoup or its host, and has no finding that a retry would
-    /// hide.
-    pub fn spoiled(&self) -> bool {
-        self.verdict == Verdict::Inconclusive && self.findings.is_empty()
-    }
-
     /// Whether the experiment stopped before anything was injected or judged, because it was skipped or its
     /// setup failed.
     pub fn never_began(&self) -> bool {
@@ -293,24 +287,11 @@ impl ExperimentResult {
     }
 
     /// The result of every condition that affects the verdict, including conditions that held.
-    fn conditions(&self) -> impl Iterator<Item = Reason> {
+    pub(super) fn conditions(&self) -> impl Iterator<Item = Reason> {
         let milestones = self.milestones.iter().filter(|one| one.milestone.decides());
         let application = self.application.iter().map(|one| &one.whole);
         let checked = self.assertions.iter().chain(&self.invariants).chain(application);
         let all = milestones.map(MilestoneResult::reason).chain(checked.map(AssertionResult::reason));
         all.chain(self.bystanders.iter().map(SideEffect::reason))
-    }
-
-    /// All findings, even if the result is invalid, so that a retry cannot hide them.
-    pub fn seen(&self) -> Vec<String> {
-        let stands =
-            |one: &Reason| one.ground.verdict == Verdict::Fail || one.ground.cause == Some(Cause::Finding);
-        let conditions: Vec<Reason> = self.conditions().filter(stands).collect();
-        // The reasons repeat some of these, but also cover the cluster's health.
-        let mut others = self.typed_reasons();
-        others.retain(|one| {
-            stands(one) && conditions.iter().all(|known| known.ground.topic != one.ground.topic)
-        });
-        conditions.into_iter().chain(others).map(|one| one.text).collect()
     }
 }

@@ -15,6 +15,7 @@ mod metric;
 mod reason;
 mod repetition;
 mod requests;
+mod retry;
 mod run;
 mod services;
 mod state;

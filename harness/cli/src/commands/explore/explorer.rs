@@ -49,6 +49,10 @@ fn is_broken_cluster(error: &EngineError) -> bool {
     }
 }
 
+fn is_unhealthy(result: &ExperimentResult) -> bool {
+    result.grounds.iter().any(|ground| ground.topic.kind == ReasonKind::Health)
+}
+
 /// The first line of an error, unless it is an interruption.
 fn summarize(outcome: &Result<()>) -> Option<String> {
     let error = outcome.as_ref().err().filter(|error| Exit::of_error(error) != Exit::Interrupted)?;
@@ -119,8 +123,7 @@ impl Explorer {
                 )
                 .into());
             }
-            let is_unhealthy = result.grounds.iter().any(|one| one.topic.kind == ReasonKind::Health);
-            damage = (is_unhealthy || failed_starts == FAILED_STARTS - 1).then_some(reasons);
+            damage = (is_unhealthy(&result) || failed_starts == FAILED_STARTS - 1).then_some(reasons);
         }
         Ok(())
     }
@@ -153,6 +156,18 @@ impl Explorer {
             Execution::Ran(result) => *result,
             Execution::Skipped { why } => ExperimentResult::because(ReasonKind::Unmet.of("").spoiled(why)),
         };
+        // For example, an undo has failed, or the API servers are gone.
+        if !result.never_began()
+            && !is_unhealthy(&result)
+            && let Err(error) = run.cluster(plan).await
+            && is_broken_cluster(&error)
+        {
+            let message = error.to_string();
+            let cause = message.split("; ").next().unwrap_or_default();
+            result.add(
+                ReasonKind::Health.of("").failed(format!("the cluster was unusable afterwards: {cause}")),
+            );
+        }
         if let Some(diagnostics) = &mut result.diagnostics {
             // Each job has its own directory.
             diagnostics.folder = run.dir().join(&diagnostics.folder).display().to_string();
