@@ -25,12 +25,13 @@ use crate::analysis::{
 
 /// The minimum number of write attempts per stream while quorum is lost.
 const MIN_SAMPLES: usize = 10;
+const MIN_SAMPLES_IF_SHORT: usize = 3;
 
 /// A time during which a majority of the members was down.
 #[derive(Clone, Debug)]
 pub(crate) struct QuorumLoss {
     /// The number of the step that stopped the last member that was needed for quorum.
-    step: u32,
+    pub(crate) step: u32,
     pub(crate) from: Offset,
     pub(crate) to: Offset,
 }
@@ -116,7 +117,9 @@ pub(crate) fn lost(timeline: &Timeline, loss: &QuorumLoss) -> Evidence {
         let counted: Vec<_> = during.filter(|attempt| attempt.outcome != AttemptStatus::Lost).collect();
         let name = &series.stream.name;
         let count = counted.len();
-        if count < MIN_SAMPLES {
+        // A short fault has room for fewer attempts.
+        let possible = loss.to.since(from).div_duration_f64(series.stream.rate.period.0);
+        if count < ((possible / 2.0) as usize).clamp(MIN_SAMPLES_IF_SHORT, MIN_SAMPLES) {
             few.get_or_insert(format!("{name} made only {count} attempts during the fault"));
         }
         all += count;
