@@ -12,6 +12,8 @@ issues:
     rule: pods-stay-ready
     symptom: with-probe
     trigger: [{restart: kubelet}]
+    within: 30s
+    maxDuration: 2m
     versions: {fixedIn: ["1.35"]}
     reproducedBy: [state/kubelet/restart, kubelet/crash-patterns/one]
   - {<<: *readiness-reset, symptom: new-container, reproducedBy: []}
@@ -24,22 +26,47 @@ issues:
     rule: pods-stay-ready
     symptom: new-container
     trigger: [{restart: kubelet}]
+    within: 30s
+    maxDuration: 2m
     versions: {from: "1.35"}
 
-  - {<<: *new-container, rule: containers-keep-running}
+  - {<<: *new-container, rule: containers-keep-running, within: 5m}
 
-  - id: kubernetes#142305
+  # The fixes of these two bugs were merged after the release of 1.37.
+  - id: kubernetes#141473
+    title: A restarted kubelet applies the probe results of a container to its replacement.
+    link: https://github.com/kubernetes/kubernetes/issues/141473
+    rule: probe-order
+    trigger: [{restart: kubelet}, containerRestart]
+    within: 1m
+    versions: {from: "1.35", fixedIn: ["1.38"]}
+  - id: kubernetes#141155
+    title: A restarted container counts as started before its startup probe has passed.
+    link: https://github.com/kubernetes/kubernetes/issues/141155
+    rule: probe-order
+    trigger: [containerRestart]
+    within: 30s
+    versions: {from: "1.35", fixedIn: ["1.38"]}
+
+  - &startup-probe-ignored
+    id: kubernetes#142305
     title: A restarted kubelet reports a pod as ready whose startup probe has never passed.
     link: https://github.com/kubernetes/kubernetes/issues/142305
     rule: pods-stay-unready
     symptom: startup-probe-ignored
     trigger: [{restart: kubelet}]
+    within: 30s
+  - {<<: *startup-probe-ignored, rule: probe-order, symptom: probed-early}
+
   - id: kubernetes#135795
     title: A restarted kubelet briefly reports a pod as ready whose readiness probe has never passed.
     link: https://github.com/kubernetes/kubernetes/issues/135795
     rule: pods-stay-unready
     symptom: readiness-probe-ignored
     trigger: [{restart: kubelet}]
+    within: 30s
+    # Three failed probes, 10 s apart, make the pod not ready again.
+    maxDuration: 45s
   - &startup-probe-repeated
     id: kubernetes#133579
     title: A restarted kubelet runs startup probes again, and kills a healthy container if its probe fails.
@@ -47,6 +74,8 @@ issues:
     rule: containers-keep-running
     symptom: startup-probe-repeated
     trigger: [{restart: kubelet}]
+    # The container is killed after `failureThreshold` periods of its probe.
+    within: 5m
     versions: {fixedIn: ["1.35"]}
     reproducedBy: [state/kubelet/restart, kubelet/crash-patterns/one]
   - {<<: *startup-probe-repeated, symptom: new-container, reproducedBy: []}
@@ -56,6 +85,7 @@ issues:
     link: https://github.com/kubernetes/kubernetes/issues/124586
     rule: node-affinity
     trigger: [{restart: kubelet}]
+    within: 1m
     reproducedBy: [state/kubelet/changes-while-down]
   - id: kubernetes#126341
     title: A restarted kubelet admits finished pods again, and fails those that do not fit.
@@ -63,6 +93,7 @@ issues:
     rule: terminal-phase
     symptom: changed
     trigger: [{restart: kubelet}]
+    within: 30s
     versions: {fixedIn: ["1.29.9", "1.30.5", "1.31.1"]}
     reproducedBy: [state/kubelet/restart]
   - id: kubernetes#124397
@@ -71,6 +102,8 @@ issues:
     rule: node-stays-ready
     symptom: reported-not-ready
     trigger: [{restart: kubelet}]
+    within: 30s
+    maxDuration: 20s
     versions: {fixedIn: ["1.31"]}
   - id: kubernetes#136910
     title: After a kubelet restart, a crashed container is never restarted if its pod has a sidecar with a startup probe.
@@ -78,7 +111,9 @@ issues:
     rule: restart-policy
     symptom: not-restarted-with-sidecar
     trigger: [{restart: kubelet}]
-    versions: {from: "1.35", fixedIn: ["1.36"]}
+    # The container may crash at any later time.
+    within: 24h
+    versions: {from: "1.35", fixedIn: ["1.35.4", "1.36"]}
   - id: kubernetes#126650
     title: After a node reboot, a pod is Running while its init containers run again.
     link: https://github.com/kubernetes/kubernetes/issues/126650
@@ -101,14 +136,22 @@ issues:
     rule: lost-node-pods
     symptom: after-not-ready
     trigger: [{restart: kubelet}]
+    within: 0s
     reproducedBy: [state/containerd/second-fault]
-  - id: kubernetes#108268
+  - &eviction-timer
+    id: kubernetes#108268
     title: A restarted controller-manager counts tolerationSeconds from the beginning.
     link: https://github.com/kubernetes/kubernetes/issues/108268
     rule: taint-eviction
     symptom: late
     trigger: [{restart: kube-controller-manager}]
+    object: Pod recoup-canaries/bare
+    # The pod's toleration of 50 s, and a leader election.
+    maxDuration: 75s
     reproducedBy: [state/node/second-fault]
+  # The default toleration is 5 minutes.
+  - {<<: *eviction-timer, object: Pod *, within: 6m, maxDuration: 6m, reproducedBy: []}
+
   - id: kubernetes#101078
     title: The garbage collector does not start if one kind cannot be listed.
     link: https://github.com/kubernetes/kubernetes/issues/101078
@@ -146,7 +189,7 @@ issues:
     link: https://github.com/kubernetes/kubernetes/issues/139628
     rule: conntrack
     symptom: stale-without-endpoints
-    versions: {from: "1.32"}
+    versions: {from: "1.32", fixedIn: ["1.37"]}
     reproducedBy: [state/kube-proxy/second-fault]
   - id: kubernetes#122740
     title: A restarted kube-proxy moves established UDP flows to other pods.
@@ -154,19 +197,23 @@ issues:
     rule: udp-flows
     symptom: moved
     trigger: [{restart: kube-proxy}]
+    within: 30s
     versions: {fixedIn: ["1.32"]}
     reproducedBy: [state/kube-proxy/restart]
   - id: kubernetes#141255
     title: The scheduler exits if a pod is recreated on another node while its watch is down.
     link: https://github.com/kubernetes/kubernetes/issues/141255
     rule: components-keep-running
-    trigger: [{staleCache: kube-scheduler}]
+    trigger: [{staleCache: kube-scheduler}, podMoved]
+    object: Pod kube-system/kube-scheduler-*
+    within: 75s
     reproducedBy: [state/scheduler/expired-watch]
   - id: kubernetes#137308
     title: A scheduler that takes over with a stale cache overcommits a node.
     link: https://github.com/kubernetes/kubernetes/issues/137308
     rule: node-capacity
     trigger: [{staleCache: kube-scheduler}, {restart: kube-scheduler}]
+    within: 1m
 
   - id: kubernetes#118321
     title: A pod with restartPolicy Never stays Pending if its node reboots before its container has started.

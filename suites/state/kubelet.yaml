@@ -6,7 +6,8 @@ spec:
     When a kubelet restarts or has a stale cache, its pods keep running and stay ready, and it applies every change
     that it has missed.
   profile: ha
-  baseline: 4s
+  # From Kubernetes 1.35, a restarted kubelet keeps the probe results of containers that are older than 10 s.
+  baseline: 12s
   probes:
     metrics: {enabled: false}
   variants:

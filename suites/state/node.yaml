@@ -9,9 +9,6 @@ spec:
   baseline: 4s
   probes:
     metrics: {enabled: false}
-  expects:
-    # Containers restart with their node.
-    - containerRestarts: {on: target}
   variants:
     - name: restart
       canaries: [probes, init-containers, sidecar, finished-pod, static-pod, udp]
@@ -23,9 +20,10 @@ spec:
         - stopNode: {on: worker, for: 5s}
         - change: [pod/delete, deployment/roll-out, statefulset/delete-pods, job/create]
     # The node is tainted after 35 to 60 s, so the controller-manager restarts while a toleration of 50 s runs.
+    # The node stays off until even a restarted timer has expired.
     - name: second-fault
       canaries: [pod, deployment, cronjob]
       steps:
-        - stopNode: {on: worker, for: 135s}
+        - stopNode: {on: worker, for: 190s}
         - wait: 70s
         - signal: {process: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, signal: KILL}

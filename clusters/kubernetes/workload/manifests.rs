@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// The namespace of recoup's canary pods, probers and other objects.
-pub const NAMESPACE: &str = "recoup";
+pub const NAMESPACE: &str = recoup_model::state::canaries::WORKLOAD_NAMESPACE;
 /// The name of the Deployment and the Service of the canary pods, and the value of their `app` label.
 pub const WORKLOAD: &str = "workload";
 /// A second Service for the canary pods, which is recreated before every experiment.

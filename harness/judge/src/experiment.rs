@@ -45,6 +45,7 @@ use crate::{
         windows::{response_times, windows},
     },
     error::MissingData,
+    impacts::Impacts,
 };
 
 /// Judges an experiment from its records. The same records always give the same result.
@@ -257,7 +258,18 @@ impl LiveJudge {
         let windows = windows(timeline);
         let milestones = plan.milestones.iter().map(|one| judge_milestone(timeline, one));
         let assertions = plan.assertions.iter().map(|one| assertion::check(timeline, one, contention));
-        let state = crate::state::judge(timeline, contention);
+        let mut impacts = Impacts::of(timeline);
+        let mut state = crate::state::judge(timeline, &impacts, contention);
+        for (process, node, at) in &state.known_exits {
+            impacts.add_known_exit(*process, node, *at);
+        }
+        let side_effects = side_effects(timeline, &impacts, contention);
+        state.reasons.extend(crate::unrelated_streams::failure(
+            timeline,
+            &impacts,
+            &side_effects,
+            contention,
+        ));
         let notes = timeline.notes.iter().cloned();
         let membership = membership(timeline).filter(|(_, matters)| !matters).map(|(members, _)| {
             format!("etcd's member list does not match the control plane nodes: {members}")
@@ -281,7 +293,7 @@ impl LiveJudge {
             assertions: assertions.chain(super::steps::conditions(timeline, contention)).collect(),
             invariants: invariants(timeline),
             state: state.result,
-            bystanders: side_effects(timeline, contention),
+            bystanders: side_effects,
             application: super::application::application(timeline, contention),
             diagnostics: None,
             streams: timeline.series.iter().map(|one| stream_result(timeline, one, &windows)).collect(),

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use recoup_model::{
     cluster::observation::Observation,
-    faults::Effect,
     result::{Measure, Verdict},
     suite::Gap,
     time::{Offset, Span},
@@ -15,9 +14,9 @@ use crate::{
     analysis::{
         attempt::{Attempt, AttemptStatus},
         observer_stall::prober_node,
-        states::{leases, node_lists, renewals},
-        timeline::{Series, Timeline, responses},
+        timeline::{Series, Timeline},
     },
+    impacts::{Component, ImpactType, Impacts, Subject},
     outcome::AssertionOutcome,
 };
 
@@ -29,59 +28,19 @@ const SAME_OUTAGE: Duration = Duration::from_secs(3);
 const ONE_IN: usize = 10;
 /// How often successes must interrupt the failures. With fewer interruptions, `max` judges each outage.
 const MIN_INTERRUPTIONS: usize = 4;
-/// How long a node takes after it is powered on, until its pods run and their new addresses are known.
-const BOOT: Duration = Duration::from_secs(60);
-/// The controller-manager has no working leader if its Lease is not renewed for this long.
-const NO_LEADER: Duration = Duration::from_secs(8);
 
 /// The periods in which a healthy cluster loses some of the stream's requests.
 fn expected_losses(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
     let observation = &series.stream.observation;
-    let uses_endpoints =
-        prober_node(observation).is_some() || matches!(observation, Observation::Declared { .. });
-    let mut periods = Vec::new();
-    for (_, step, trace) in timeline.faults() {
-        let Some(trace) = trace else { continue };
-        let undone = trace.undone.iter().map(|(.., ended)| *ended).max().unwrap_or(timeline.ended());
-        for effect in step.fault().effects() {
-            match effect {
-                // These faults delay or drop some requests on purpose. `succeeds` and `slowdown` judge that.
-                Effect::Short { .. } | Effect::Impaired { .. } => periods.push((trace.started, undone)),
-                // Kubernetes keeps the endpoints of a lost node until the node is NotReady.
-                Effect::NodeHangs | Effect::NodeStops | Effect::Unreachable { .. } | Effect::Partitioned
-                    if uses_endpoints =>
-                {
-                    let not_ready = node_lists(timeline).into_iter().find(|(_, done, nodes)| {
-                        *done > trace.started
-                            && nodes
-                                .iter()
-                                .all(|node| node.ready != "True" || !trace.targets.contains(&node.name))
-                    });
-                    match not_ready.map(|(_, done, _)| done).filter(|done| *done < undone) {
-                        Some(noticed) => periods.push((trace.started, noticed)),
-                        None if effect == Effect::NodeStops => {
-                            periods.push((trace.started, undone.plus(BOOT)))
-                        }
-                        None => periods.push((trace.started, undone)),
-                    }
-                }
-                _ => {}
-            }
-        }
+    let mut subject = Subject::new(Component::Streams, "");
+    if prober_node(observation).is_some() || matches!(observation, Observation::Declared { .. }) {
+        subject = subject.and(Component::Traffic, "");
     }
-    // Only the leading controller-manager updates endpoints.
-    for (_, lease) in
-        leases(timeline).filter(|(name, _)| uses_endpoints && *name == "kube-controller-manager")
-    {
-        let renewed: Vec<Offset> = renewals(responses(lease)).iter().map(|renewal| renewal.first).collect();
-        periods.extend(
-            renewed
-                .windows(2)
-                .map(|pair| (pair[0], pair[1]))
-                .filter(|(from, to)| to.since(*from) > NO_LEADER),
-        );
-    }
-    periods
+    Impacts::of(timeline)
+        .on(&subject, &[ImpactType::PartialLoss])
+        .iter()
+        .map(|impact| (impact.from, impact.to))
+        .collect()
 }
 
 /// Returns a failure if the stream has a partial outage after `since` that exceeds the limit of the `gap`.

@@ -5,7 +5,10 @@ use std::collections::BTreeSet;
 use maud::{Markup, html};
 use recoup_model::{
     humanize::count,
-    result::{ExperimentResult, HistoryGap, IssueRef, RunResult, Transition, Violation},
+    result::{
+        CaseCounts, ExcusedCases, ExperimentResult, HistoryGap, IssueRef, RunResult, StateResult, Transition,
+        Violation,
+    },
     time::{Offset, Span},
 };
 
@@ -27,18 +30,73 @@ pub(crate) fn tolerated(experiments: &[ExperimentResult]) -> Option<String> {
     (!parts.is_empty()).then(|| parts.join(" and "))
 }
 
-/// What was checked, for example `21 rules checked on 48 objects, with 2 known issues`.
+/// What was checked, for example `21 rules checked in 148 cases, with 2 known issues`.
 pub(crate) fn coverage(experiment: &ExperimentResult) -> Option<String> {
     let state = experiment.state.as_ref()?;
     let outcome = match tolerated(std::slice::from_ref(experiment)) {
         _ if state.violations.iter().any(|one| one.fails) => count(state.violations.len(), "violation"),
         tolerated => tolerated.unwrap_or_else(|| "no violation".to_owned()),
     };
+    let rules = count(state.checked.len(), "rule");
+    if state.cases.is_empty() {
+        return Some(format!("{rules} checked on {}, with {outcome}", count(state.objects, "object")));
+    }
+    let sum = |field: fn(&CaseCounts) -> usize| state.cases.iter().map(field).sum::<usize>();
+    let others = list_counts(&[
+        (sum(|cases| cases.excused), "more excused"),
+        (sum(|cases| cases.unobserved), "more unobserved"),
+    ]);
+    let others = if others.is_empty() { others } else { format!(" ({others})") };
     Some(format!(
-        "{} checked on {}, with {outcome}",
-        count(state.checked.len(), "rule"),
-        count(state.objects, "object")
+        "{rules} checked in {}{others}, with {outcome}",
+        count(sum(|cases| cases.held + cases.violated), "case")
     ))
+}
+
+/// The counts that are not zero, for example `4 held, 1 excused`.
+fn list_counts(counts: &[(usize, &str)]) -> String {
+    let counted = counts.iter().filter(|(number, _)| *number > 0);
+    counted.map(|(number, outcome)| format!("{number} {outcome}")).collect::<Vec<String>>().join(", ")
+}
+
+/// A sentence with the cases of each rule, and a sentence with the rules that had none.
+fn cases(state: &StateResult) -> Vec<String> {
+    let (mut with_cases, mut without): (Vec<String>, Vec<String>) = Default::default();
+    for CaseCounts { rule, held, excused, unobserved, violated } in state.cases.iter().copied() {
+        let counts = list_counts(&[
+            (held, "held"),
+            (violated, "violated"),
+            (excused, "excused"),
+            (unobserved, "unobserved"),
+        ]);
+        if counts.is_empty() {
+            without.push(rule.to_string());
+        } else {
+            with_cases.push(format!("{rule} ({counts})"));
+        }
+    }
+    let lists = [("Cases", with_cases), ("Not exercised", without)]
+        .into_iter()
+        .filter(|(_, rules)| !rules.is_empty());
+    lists.map(|(title, rules)| format!("{title}: {}.", rules.join(", "))).collect()
+}
+
+/// One sentence for each group of excused cases.
+fn excused(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
+    let groups = experiment.state.iter().flat_map(|state| &state.excused);
+    groups.map(|ExcusedCases { rule, objects, at, message, impact, .. }| {
+        let mut named = objects.first().cloned().unwrap_or_default();
+        if objects.len() > 1 {
+            named += &format!(" and {} more", objects.len() - 1);
+        }
+        format!("Excused by {impact}. {named} at {} ({rule}): {message}.", moment(experiment, *at))
+    })
+}
+
+/// The lines that `--verbose` adds. The cases are listed only if the verdict depends on them.
+pub(crate) fn details(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
+    let enforced = experiment.state.iter().filter(|state| state.enforced);
+    enforced.flat_map(cases).chain(excused(experiment)).chain(gaps(experiment))
 }
 
 /// The first line of a violation.
@@ -169,10 +227,11 @@ pub(crate) fn html(experiment: &ExperimentResult) -> Markup {
             p { (explanation(violation)) " " (anchor(link(violation), link(violation))) }
             div.log { @for one in &violation.transitions { div { (transition(experiment, one)) } } }
         }
-        @for line in not_reproduced(experiment).chain(gaps(experiment)) { p.note { (line) } }
+        @for line in not_reproduced(experiment).chain(excused(experiment)).chain(gaps(experiment)) { p.note { (line) } }
         details {
             summary { (coverage(experiment).unwrap_or_default()) }
-            p { @for rule in &state.checked { code { (rule) } " " } }
+            @for line in cases(state) { p { (line) } }
+            @if state.cases.is_empty() { p { @for rule in &state.checked { code { (rule) } " " } } }
         }
     }
 }

@@ -115,7 +115,7 @@ fn body(run: &RunResult) -> String {
         ("Inspection of the configuration", crate::inspection::markdown(run)),
         ("All repetitions", repetitions(run)),
         ("Request load", measured),
-        ("Side effects on components that no fault targeted", bystanders),
+        ("Side effects", bystanders),
         ("Retries", retries),
         ("Variants with different flags", compared(run)),
     ] {

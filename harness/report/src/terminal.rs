@@ -78,7 +78,7 @@ fn block(experiment: &ExperimentResult, trial: &str) -> String {
     others.for_each(|text| line(&format!("- {text}")));
     wording::warnings(experiment).iter().for_each(|text| line(text));
     predicted::missed(experiment).iter().for_each(|text| line(text));
-    crate::state::gaps(experiment).for_each(|text| line(&text));
+    crate::state::details(experiment).for_each(|text| line(&text));
     out += &crate::state::text(experiment, INDENT, WIDTH, &mut Default::default());
     for one in load::measured(experiment) {
         // The summary of a conclusive experiment already includes the capacity.

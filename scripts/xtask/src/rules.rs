@@ -18,10 +18,14 @@ pub fn rules() -> String {
             format!("{}{limit}", rule.statement),
             rule.exceptions.to_owned(),
             code_list(rule.symptoms.iter().copied()),
+            rule.case.to_owned(),
             rule.requirement().unwrap_or_default().to_owned(),
         ]
     };
-    table(&["rule", "what must hold", "exceptions", "symptoms", "needs"], RULES.iter().map(row))
+    table(
+        &["rule", "what must hold", "exceptions", "symptoms", "exercised by", "needs"],
+        RULES.iter().map(row),
+    )
 }
 
 /// One row per canary.

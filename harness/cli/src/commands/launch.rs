@@ -6,8 +6,10 @@ use anyhow::{Context as _, Result, ensure};
 use recoup_clusters::{Discarded, existing::KubeconfigOptions};
 use recoup_engine::{Settings, TRIES};
 use recoup_model::{
-    plan::Plan,
+    acceptance::selects,
+    plan::{Plan, builtin::builtin},
     remedy::{Remedy, RunOn},
+    similar::similar,
 };
 use recoup_runner::{Consent, Existing, Options, Prepared, Run, Runner, new_seed};
 
@@ -104,8 +106,37 @@ pub async fn prepare_generated(options: Options, plan: Plan) -> Result<Prepared>
     prepared.pop().context("the generated experiment has no plan")
 }
 
+/// Warns of each `reproducedBy` in the user's known issues that selects nothing. This is not an error, because the
+/// experiment may be in a suite file that this run does not load.
+pub fn warn_of_unknown_experiments<'a>(
+    options: &Options,
+    selected: impl Iterator<Item = &'a str>,
+) -> Result<()> {
+    if options.known_issues.is_empty() {
+        return Ok(());
+    }
+    let builtin = builtin()?;
+    let mut ids: Vec<&str> = selected.collect();
+    ids.extend(builtin.iter().map(|plan| &*plan.id));
+    for issue in &options.known_issues {
+        for name in issue.reproduced_by.iter().filter(|name| !ids.iter().any(|id| selects(name, id))) {
+            let advice = similar(name, ids.iter().copied())
+                .first()
+                .map(|id| format!("; did you mean {id}?"))
+                .unwrap_or_default();
+            say(&format!(
+                "warning: known issue {}: `reproducedBy` has {name:?}, which is neither a built-in nor a selected \
+                 experiment{advice}",
+                issue.id
+            ));
+        }
+    }
+    Ok(())
+}
+
 fn choose(args: &args::RunOptions, options: Options, plans: Vec<Plan>) -> Result<(Runner, Vec<Prepared>)> {
     ensure!(!plans.is_empty(), "there is no experiment");
+    warn_of_unknown_experiments(&options, plans.iter().map(|plan| &*plan.id))?;
     let plans = options.schedule(plans)?;
     let runner = Runner::choose(options, &plans)?;
     if runner.selected().kind.simulated() {

@@ -14,6 +14,7 @@ use recoup_engine::{
     requirements::{cluster_lacks, profile_lacks},
     runtime,
 };
+use recoup_judge::state::RULES;
 use recoup_model::{
     cluster::{
         configuration::Configuration,
@@ -59,6 +60,7 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
     let args = &args;
     let options = launch::options(args)?;
     let plans = options.dry_run(plans)?;
+    launch::warn_of_unknown_experiments(&options, plans.iter().map(|plan| &*plan.id))?;
     let of_run = options.settings_for(&plans);
     let kind = if args.cluster == ClusterOption::Sim { ProviderKind::Sim } else { ProviderKind::Kind };
     // Must outlive the clusters, whose connections run on it.
@@ -317,6 +319,17 @@ fn describe_plan(
     line("workload", count(plan.workload.replicas as usize, "pod") + &tolerations + routing);
     if let Some(app) = &plan.app {
         line("application", format!("{}, installed once for all experiments", app.name));
+    }
+    let state = &plan.state;
+    if !state.canaries.is_empty() {
+        line("canaries", format!("{}; all rules are enforced on them", state.canaries.join(", ")));
+    }
+    if !state.optional_canaries.is_empty() {
+        line("canaries", format!("{}, only on kind", state.optional_canaries.join(", ")));
+    }
+    for rule in RULES.iter().filter(|rule| state.rules.contains(&rule.name)) {
+        line("rule", format!("{}: a PASS needs {}", rule.name, rule.case));
+        rule.missing_canary(state).into_iter().for_each(|problem| line("PROBLEM", problem));
     }
     plan.setup.iter().for_each(|step| line("setup", step.describe()));
     for (name, stream) in &plan.declared {

@@ -25,6 +25,12 @@ pub(crate) struct Gap {
     pub reason: String,
 }
 
+impl Gap {
+    pub fn overlaps(&self, from: Offset, to: Offset) -> bool {
+        self.from <= to && self.to.is_none_or(|end| end > from)
+    }
+}
+
 /// An entry of a node's journal, on the run's clock.
 #[derive(Clone, Debug)]
 pub(crate) struct JournalEvent {
@@ -45,8 +51,6 @@ pub struct History {
     pub(crate) inspections: BTreeMap<String, Vec<(Offset, NodeInspection)>>,
     /// The journal entries of each pod in chronological order, by the pod UID that its containers see.
     journals: HashMap<String, Vec<JournalEvent>>,
-    /// The time and the pod UID of each container that recoup killed.
-    pub(crate) crashes: Vec<(Offset, String)>,
     /// When the last `change` step finished.
     pub(crate) last_change: Offset,
 }
@@ -75,7 +79,7 @@ impl History {
                 }
                 self.inspections.entry(node.clone()).or_default().push((at, inspection));
             }
-            HistoryEntry::Crashed { uid } => self.crashes.push((at, uid.clone())),
+            HistoryEntry::Crashed { .. } => {}
             HistoryEntry::CanariesChanged => self.last_change = at,
         }
     }
@@ -120,8 +124,12 @@ impl History {
 
     /// Whether the history has every change of a resource in a namespace during an interval.
     pub(crate) fn is_synced(&self, resource: Resource, namespace: &str, from: Offset, to: Offset) -> bool {
-        let misses = |gap: &Gap| gap.from > to || gap.to.is_some_and(|end| end <= from);
-        self.gaps_in(resource, namespace).is_some_and(|gaps| gaps.iter().all(misses))
+        self.gaps_in(resource, namespace).is_some_and(|gaps| !gaps.iter().any(|gap| gap.overlaps(from, to)))
+    }
+
+    /// Whether the first list of a resource in a namespace was complete at the time `at`.
+    pub(crate) fn is_listed(&self, resource: Resource, namespace: &str, at: Offset) -> bool {
+        self.gaps_in(resource, namespace).is_some_and(|gaps| !gaps[0].overlaps(at, at))
     }
 
     pub(crate) fn tracks_of(&self, resource: Resource) -> impl Iterator<Item = &Track> {
@@ -202,7 +210,7 @@ impl History {
     /// The latest inspection of each node at the time `at`, unless the inspection has expired.
     pub(crate) fn inspections_at(&self, at: Offset) -> impl Iterator<Item = (&str, &NodeInspection)> {
         self.inspections.iter().filter_map(move |(node, all)| {
-            let (time, inspection) = all.iter().rfind(|(time, _)| *time <= at)?;
+            let (time, inspection) = all[..all.partition_point(|(time, _)| *time <= at)].last()?;
             (at.since(*time) <= INSPECTION_LIFETIME).then_some((node.as_str(), inspection))
         })
     }

@@ -12,6 +12,7 @@ use recoup_model::{
         topology::{Fingerprint, Node, NodeRole},
     },
     faults::{Effect, Step, counts},
+    history::HistoryEntry,
     maintenance::Task,
     plan::ResolvedPlan,
     record::{
@@ -105,6 +106,10 @@ pub(crate) struct StepTrace {
     pub(crate) processes_after: Vec<(String, Vec<ProcessState>)>,
     /// The responses to the step's deletion or eviction requests, by the pods in the request.
     pub(crate) deletions: BTreeMap<Vec<String>, Vec<DeletionResponse>>,
+    /// The pods whose containers received a signal.
+    pub(crate) signalled: Vec<String>,
+    /// When a `change` step killed containers, and the name of their pod.
+    pub(crate) crashed: Vec<(Offset, String)>,
     /// When killed pods had been replaced.
     pub(crate) replaced: Option<BoundedTime>,
     /// When the evicted or deleted pods had terminated. `None` while recoup still waits for them.
@@ -195,8 +200,6 @@ pub struct Timeline {
     pub(crate) objects_before: Option<Listing>,
     /// The objects that `unchanged` assertions select, at the end of the experiment.
     pub(crate) objects_after: Option<Listing>,
-    /// The pods whose containers received a signal from a fault, or whose requests a rule matched.
-    pub(crate) signalled: Vec<String>,
     /// The `waitFor` step that reached its time limit. The plan has no steps after it.
     pub(crate) expired_wait: Option<u32>,
     /// The requirement of the experiment that the cluster does not meet.
@@ -246,7 +249,16 @@ impl Timeline {
                     *self.resent.entry(series.stream.name.clone()).or_default() += 1;
                 }
             }
-            Event::History { entry } => self.history.push(at, entry),
+            Event::History { entry } => {
+                self.history.push(at, entry);
+                // No other step starts during a `change`.
+                if let HistoryEntry::Crashed { uid } = &**entry
+                    && let Some(pod) = self.history.get::<()>(uid, at)
+                    && let Some(trace) = self.steps.values_mut().next_back()
+                {
+                    trace.crashed.push((at, pod.meta.name.clone()));
+                }
+            }
             Event::RequirementUnmet { reason } => self.unmet = Some(reason.clone()),
             Event::PhaseStarted { phase } => {
                 let started = self.phases.entry(*phase).or_insert(at);
@@ -331,7 +343,7 @@ impl Timeline {
                     _ => {}
                 }
                 if let Action::Node(NodeAction::SignalContainers { pod, .. }) = action {
-                    self.signalled.push(pod.clone());
+                    self.trace(*step).signalled.push(pod.clone());
                 }
                 if !only_reads {
                     self.trace(*step).injected.push(Injection {
@@ -418,9 +430,6 @@ impl Timeline {
     /// Records a match of a rule. For a rule with a duration, only the first match counts as an injection.
     /// For other rules, every match does.
     fn add_rule_match(&mut self, hit: &RuleMatch, at: Offset) {
-        if !hit.by.namespace.is_empty() && !self.signalled.contains(&hit.by.name) {
-            self.signalled.push(hit.by.name.clone());
-        }
         let lasts = self.lasts(hit.step);
         let trace = self.trace(hit.step);
         if !lasts || trace.injected.is_empty() {

@@ -10,7 +10,7 @@ pub(crate) use lease::no_writes_without_lease;
 pub(crate) use resumes::{awaits_resumption, awaits_resumption_since, resumes};
 pub(crate) use retries::no_retry_storm;
 pub(crate) use transient::{at_most, no_panic};
-pub(crate) use watches::{awaits_watches, watches_return};
+pub(crate) use watches::{awaits_watches, watches_reopened, watches_return};
 
 use recoup_model::{
     faults::Effect,

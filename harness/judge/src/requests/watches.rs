@@ -6,7 +6,7 @@ use std::{
 };
 
 use recoup_model::{
-    cluster::request::ApiRequest,
+    cluster::request::{ApiRequest, RequestMatch},
     faults::{RequestFault, RequestsStep},
     record::request::{EndedBy, Exchange, Instance},
     result::{Measure, Verdict},
@@ -40,7 +40,7 @@ struct LostWatch<'t> {
 
 fn losses<'t>(
     timeline: &'t Timeline,
-    settings: &WatchesReturn,
+    matching: &RequestMatch,
     fault: Offset,
     undo: Offset,
 ) -> Vec<LostWatch<'t>> {
@@ -56,7 +56,7 @@ fn losses<'t>(
         gone.extend(&hit.ids);
     }
     let by_server = |one: &Exchange| requests.ends.get(&one.id).filter(|(_, by)| *by == EndedBy::Server);
-    for (answered, one) in watches.iter().filter(|(_, one)| settings.matching.matches(&one.request)) {
+    for (answered, one) in watches.iter().filter(|(_, one)| matching.matches(&one.request)) {
         // Only a watch that was open before the fault is known to be long-lived.
         let ended = by_server(one).map(|(at, _)| *at).filter(|_| one.sent < fault);
         let broken = ended.filter(|at| (fault..=undo.plus(AFTERMATH)).contains(at));
@@ -92,13 +92,20 @@ fn losses<'t>(
     with_return.collect()
 }
 
+/// When the clients had reopened all watches that the faults terminated, or `None` if they have not yet.
+pub(crate) fn watches_reopened(timeline: &Timeline) -> Option<Offset> {
+    let undo = timeline.undo()?.at;
+    let lost = losses(timeline, &RequestMatch::default(), timeline.fault()?.low, undo);
+    lost.iter().try_fold(undo, |latest, watch| Some(latest.max(watch.back?)))
+}
+
 /// Whether a terminated watch may still be reopened within the limit.
 pub(crate) fn awaits_watches(timeline: &Timeline, settings: &WatchesReturn, now: Offset) -> bool {
     let (Some(fault), Some(undo)) = (timeline.fault(), timeline.undo()) else { return true };
     let stable = timeline.plan.stable.0;
     let is_open = |loss: &LostWatch<'_>| loss.back.is_none_or(|back| now < back.plus(stable));
     now < undo.at.plus(settings.within.0 + stable)
-        && losses(timeline, settings, fault.low, undo.at).iter().any(is_open)
+        && losses(timeline, &settings.matching, fault.low, undo.at).iter().any(is_open)
 }
 
 /// Judges `watchesReturn` by the last watch to be reopened, measured from the last undo.
@@ -106,7 +113,7 @@ pub(crate) fn watches_return(timeline: &Timeline, settings: &WatchesReturn, faul
     require_all(timeline)?;
     let undo = timeline.undo().ok_or(MissingData::NoFaultEnd)?.at;
     let end = timeline.ended();
-    let losses = losses(timeline, settings, fault, undo);
+    let losses = losses(timeline, &settings.matching, fault, undo);
     let back = |loss: &LostWatch<'_>| loss.back.filter(|back| *back <= end);
     let Some(last) = losses.iter().max_by_key(|loss| back(loss).unwrap_or(Offset(u64::MAX))) else {
         return inconclusive("no fault terminated a watch, so reconnecting was not tested");

@@ -5,16 +5,26 @@ use std::collections::BTreeMap;
 use recoup_model::{
     action::NodeAction,
     canary::{ContainerEvent, ContainerRef, JournalEntry, NodeInspection},
+    cluster::observation::Observed,
     faults::Step,
     history::{HistoryEntry, ObjectState, Resource},
-    record::event::{Event, Phase, Record},
+    probes::ProbeSpecs,
+    record::{
+        event::{Event, Phase, Record, Sample},
+        processors::Processors,
+        request::{Instance, RuleMatch},
+    },
     state::canaries::NAMESPACES,
     time::{Offset, Span},
 };
 pub use serde_json::{Value, json};
 
 use super::verdict::{Judgement, judge};
-use crate::analysis::timeline::Timeline;
+use crate::{
+    analysis::timeline::{Series, Timeline},
+    contention::host_use,
+    impacts::Impacts,
+};
 
 const END: u64 = 400;
 
@@ -26,7 +36,7 @@ pub struct Control {
     records: Vec<Record>,
 }
 
-fn at(seconds: u64) -> Offset {
+pub fn at(seconds: u64) -> Offset {
     Offset(seconds * 1_000_000)
 }
 
@@ -80,6 +90,7 @@ pub fn container(uid: &str, name: &str) -> ContainerRef {
 impl Control {
     pub fn new() -> Control {
         let mut timeline = Timeline { kubernetes: "v1.34.3-eks-1a2b3c".into(), ..Timeline::default() };
+        timeline.control_planes.push("cp".into());
         timeline.plan.id = "a/b".into();
         timeline.plan.state.canaries.push("probes".into());
         timeline.plan.steps.push(serde_json::from_value(json!({"wait": "1s"})).unwrap());
@@ -90,11 +101,12 @@ impl Control {
             control.entry(1, HistoryEntry::Synced(resource.in_cluster()));
         }
         control.event(1, Event::PhaseStarted { phase: Phase::Baseline });
+        control.event(2, Event::PhaseStarted { phase: Phase::Fault });
         control.event(END, Event::PhaseStarted { phase: Phase::Cleanup });
         control
     }
 
-    fn event(&mut self, time: u64, event: Event) -> &mut Control {
+    pub fn event(&mut self, time: u64, event: Event) -> &mut Control {
         self.records.push(Record { at: at(time), event });
         self
     }
@@ -154,12 +166,18 @@ impl Control {
 
     /// Injects a fault on `n1`.
     pub fn fault(&mut self, from: u64, to: u64, step: Value) -> &mut Control {
+        self.fault_on("n1", from, to, step)
+    }
+
+    pub fn fault_on(&mut self, target: &str, from: u64, to: u64, step: Value) -> &mut Control {
         let step: Step = serde_json::from_value(step).unwrap();
         let key = step.key().to_owned();
         self.timeline.plan.steps.push(step);
         let step = self.timeline.plan.steps.len() as u32;
-        let (node, action) = (|| "n1".to_owned(), || NodeAction::Pause.into());
+        let (node, action) = (|| target.to_owned(), || NodeAction::Pause.into());
         self.event(from, Event::StepStarted { step, description: key.clone(), key, targets: vec![node()] });
+        let by = Instance { name: "client".into(), node: node(), ..Instance::default() };
+        self.event(from, Event::RuleMatch(Box::new(RuleMatch { step, by, ..RuleMatch::default() })));
         let report = Box::default();
         self.event(
             from,
@@ -179,6 +197,42 @@ impl Control {
         self.fault(from, to, json!({"unit": {"unit": "kubelet", "on": "worker", "for": "1s"}}))
     }
 
+    /// Other processes use all CPU time.
+    pub fn busy(&mut self, from: u64, to: u64) -> &mut Control {
+        for time in [from, to] {
+            self.event(
+                time,
+                Event::Processors(Processors { count: 1, busy_ms: time * 1000, ..Processors::default() }),
+            );
+        }
+        self
+    }
+
+    /// The leader on `cp` renews its Lease every second, except between these times.
+    pub fn unrenewed(&mut self, lease: &str, from: u64, to: u64) -> &mut Control {
+        let stream = ProbeSpecs::default()
+            .streams(&[], &[])
+            .into_iter()
+            .find(|stream| stream.name == format!("lease/{lease}"));
+        self.timeline.series = vec![Series::new(stream.unwrap())];
+        for time in 0..END {
+            let renewed = if (from..to).contains(&time) { from } else { time }.to_string();
+            let observed = Some(Observed::Lease { holder: "cp_a".into(), renewed });
+            self.event(
+                time,
+                Event::Sample(Sample {
+                    stream: 0,
+                    due: at(time),
+                    sent: at(time),
+                    done: at(time),
+                    observed,
+                    failure: None,
+                }),
+            );
+        }
+        self
+    }
+
     pub fn log(&mut self, time: u64, uid: &str, name: &str, event: ContainerEvent) -> &mut Control {
         let journal = vec![JournalEntry { time: 0, source: container(uid, name), event }];
         self.inspect(time..time + 1, NodeInspection { journal, ..NodeInspection::default() })
@@ -192,10 +246,23 @@ impl Control {
         self
     }
 
-    pub fn judge(&mut self) -> Judgement {
+    /// The timeline until a time.
+    pub fn until(&mut self, time: u64) -> Timeline {
         let mut timeline = self.timeline.clone();
         self.records.sort_by_key(|record| record.at);
-        self.records.iter().filter(|record| record.at <= at(END)).for_each(|record| timeline.push(record));
-        judge(&timeline, None)
+        self.records.iter().filter(|record| record.at <= at(time)).for_each(|record| timeline.push(record));
+        timeline
+    }
+
+    pub fn judge(&mut self) -> Judgement {
+        let timeline = self.until(END);
+        judge(&timeline, &Impacts::of(&timeline), host_use(&timeline).1.as_ref())
+    }
+
+    /// The first second after `from` at which a run would stop observing.
+    pub fn stops_at(&mut self, from: u64) -> u64 {
+        (from..END)
+            .find(|time| super::progress::awaited(&self.until(*time), at(*time)).is_none())
+            .unwrap_or(END)
     }
 }

@@ -1,71 +1,165 @@
-//! Matches findings with known issues.
+//! Matches violations with known issues.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use recoup_model::{
     acceptance::selects,
+    canary::ContainerEvent,
+    history::{Pod, Resource},
     result::{IssueRef, Violation},
     state::{
         RuleName,
-        known_issues::{KnownIssue, Trigger},
+        known_issues::{DEFAULT_WITHIN, KnownIssue, Trigger},
         version::Version,
     },
+    time::Offset,
 };
 
-use super::{
-    faults::is_node_component,
-    rule::{Context, Finding, SKEW},
+use super::{case::Case, context::SKEW, history::History};
+use crate::{
+    analysis::timeline::Timeline,
+    impacts::{Component, ImpactType, Impacts, Subject, runs_on_each_node},
 };
 
-/// How a finding relates to the known issues.
+/// How a violation relates to the known issues.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Match<'h> {
-    /// The finding matches this issue.
+    /// The violation matches this issue.
     Known(&'h KnownIssue),
-    /// The finding matches this issue, but the issue should not affect this Kubernetes version.
+    /// The violation matches this issue, but the issue should not affect this Kubernetes version.
     OtherVersion(&'h KnownIssue),
     Unknown,
 }
 
-pub(super) fn find<'h>(cx: &Context<'h>, rule: RuleName, finding: &Finding<'_>) -> Match<'h> {
-    // recoup cannot see what a provider restarts.
-    let are_faults_hidden = cx.is_observation() || cx.timeline.has_operation();
-    let has_begun = |trigger: &Trigger| {
-        are_faults_hidden
-            || cx.faults_before(finding.at.plus(SKEW)).any(|fault| fault.is(*trigger, finding.node))
-    };
-    let mut similar = cx.timeline.plan.state.known_issues.iter().filter(|issue| {
-        issue.rule == rule
-            && issue.symptom.as_ref().is_none_or(|symptom| symptom == finding.symptom)
-            && issue.trigger.iter().all(has_begun)
-    });
-    let is_affected =
-        |issue: &&KnownIssue| version(cx, issue, finding).is_some_and(|one| issue.versions.contains(one));
-    match similar.clone().find(is_affected) {
-        Some(issue) => Match::Known(issue),
-        None => similar.next().map_or(Match::Unknown, Match::OtherVersion),
+impl Match<'_> {
+    /// Whether the case may still last too long for its known issue.
+    pub fn is_provisional(self, case: &Case<'_>) -> bool {
+        matches!(self, Match::Known(issue) if issue.max_duration.is_some()) && case.until.is_none()
     }
+}
+
+/// A violation with its times.
+pub(super) struct Occurrence<'a> {
+    pub rule: RuleName,
+    pub case: &'a Case<'a>,
+    /// The earliest time at which the violation may have begun.
+    pub earliest: Offset,
+    /// How long the violation has lasted while the responsible components could work.
+    pub lasted: Duration,
+}
+
+pub(super) fn find<'h>(
+    timeline: &'h Timeline,
+    impacts: &Impacts<'_>,
+    occurrence: &Occurrence<'_>,
+) -> Match<'h> {
+    let case = occurrence.case;
+    let object = case.track.meta().title();
+    let mut matched = Match::Unknown;
+    let mut ruled_out: Vec<&String> = Vec::new();
+    for issue in &timeline.plan.state.known_issues {
+        let within = issue.within.unwrap_or(DEFAULT_WITHIN).0;
+        let is_similar = issue.rule == occurrence.rule
+            && issue.symptom.as_ref().is_none_or(|symptom| symptom == case.symptom)
+            && issue.affects(&object)
+            && !ruled_out.contains(&&issue.id);
+        if !is_similar {
+            continue;
+        }
+        let is_recent = |(from, to): &(Offset, Offset)| {
+            *from <= case.at.plus(SKEW) && occurrence.earliest <= to.plus(within)
+        };
+        let is_in_limits = issue.max_duration.is_none_or(|limit| occurrence.lasted <= limit.0)
+            && issue
+                .trigger
+                .iter()
+                .all(|trigger| periods(timeline, impacts, *trigger, case).iter().any(is_recent));
+        if !is_in_limits {
+            // An entry for certain objects takes precedence over later entries of the same issue.
+            ruled_out.extend(issue.object.as_ref().map(|_| &issue.id));
+        } else if version(timeline, issue, case).is_some_and(|version| issue.versions.contains(version)) {
+            return Match::Known(issue);
+        } else if matched == Match::Unknown {
+            matched = Match::OtherVersion(issue);
+        }
+    }
+    matched
+}
+
+/// When a trigger has occurred for the object of a case.
+fn periods(
+    timeline: &Timeline,
+    impacts: &Impacts<'_>,
+    trigger: Trigger,
+    case: &Case<'_>,
+) -> Vec<(Offset, Offset)> {
+    let (subject, impact_type) = match trigger {
+        Trigger::Restart(process) => (Subject::processes(&[process], case.node), ImpactType::Restart),
+        Trigger::StaleCache(process) => (Subject::processes(&[process], case.node), ImpactType::StaleCache),
+        Trigger::NodeReboot => (Subject::new(Component::Node, case.node), ImpactType::Restart),
+        Trigger::ContainerRestart => return container_restarts(&timeline.history, case),
+        Trigger::PodMoved => return moved_pods(&timeline.history),
+    };
+    let mut causes = impacts.on(&subject, &[impact_type]);
+    // recoup cannot see what happens during a vendor operation or an observation.
+    causes.extend(impacts.on(&Subject::new(Component::Objects, ""), &[ImpactType::UnseenRollback]));
+    // A component that has restarted since the fault has a new cache.
+    if impact_type == ImpactType::StaleCache && case.exited_process().is_some() {
+        let restarts = container_restarts(&timeline.history, case);
+        causes.retain(|cause| !restarts.iter().any(|(at, _)| (cause.ended..case.at).contains(at)));
+    }
+    causes.iter().map(|impact| (impact.from, impact.ended)).collect()
+}
+
+fn container_restarts(history: &History, case: &Case<'_>) -> Vec<(Offset, Offset)> {
+    let count = |pod: &Pod| pod.containers.iter().map(|container| container.restarts).sum::<u32>();
+    let pairs = case.track.all::<Pod>().zip(case.track.all::<Pod>().skip(1));
+    let reported = pairs.filter(|(before, after)| count(after) > count(before)).map(|(_, after)| after.at);
+    // The journal also has the restarts that the kubelet could not report in time.
+    let mut started: BTreeSet<&str> = BTreeSet::new();
+    let journal = case.track.all::<Pod>().take(1).flat_map(|pod| history.journal(pod));
+    let logged = journal
+        .filter(|entry| entry.event == ContainerEvent::Started && !started.insert(&entry.source.container));
+    reported.chain(logged.map(|entry| entry.at)).map(|at| (at, at)).collect()
+}
+
+fn moved_pods(history: &History) -> Vec<(Offset, Offset)> {
+    let mut nodes: BTreeMap<String, &str> = BTreeMap::new();
+    let bound = history
+        .tracks_of(Resource::Pod)
+        .filter_map(|track| track.all::<Pod>().find(|pod| !pod.node.is_empty()));
+    let moved = bound.filter(|pod| {
+        nodes.insert(pod.meta.title(), &pod.fields.node).is_some_and(|earlier| earlier != pod.node)
+    });
+    moved.map(|pod| (pod.at, pod.at)).collect()
 }
 
 /// The Kubernetes version to compare with the issue. This is the kubelet's version if only node faults
 /// trigger the issue, because a node may be older than the control plane.
-fn version(cx: &Context<'_>, issue: &KnownIssue, finding: &Finding<'_>) -> Option<Version> {
+fn version(timeline: &Timeline, issue: &KnownIssue, case: &Case<'_>) -> Option<Version> {
     let is_of_node = |trigger: &Trigger| match trigger {
-        Trigger::NodeReboot => true,
-        Trigger::Restart(process) | Trigger::StaleCache(process) => is_node_component(*process),
+        Trigger::NodeReboot | Trigger::ContainerRestart => true,
+        Trigger::PodMoved => false,
+        Trigger::Restart(process) | Trigger::StaleCache(process) => runs_on_each_node(*process),
     };
-    let node = cx
-        .node(finding.node, finding.at)
+    let node = timeline
+        .history
+        .node(case.node, case.at)
         .filter(|_| !issue.trigger.is_empty() && issue.trigger.iter().all(is_of_node));
-    node.and_then(|node| node.kubelet_version.parse().ok()).or_else(|| cx.timeline.kubernetes.parse().ok())
+    node.and_then(|node| node.kubelet_version.parse().ok()).or_else(|| timeline.kubernetes.parse().ok())
 }
 
 /// The issues that this experiment should have shown on this version, but did not.
 pub(super) fn not_reproduced(
-    cx: &Context<'_>,
+    timeline: &Timeline,
     checked: &[RuleName],
     violations: &[Violation],
 ) -> Vec<IssueRef> {
-    let plan = &cx.timeline.plan;
-    let Ok(version) = cx.timeline.kubernetes.parse::<Version>() else { return Vec::new() };
+    let plan = &timeline.plan;
+    let Ok(version) = timeline.kubernetes.parse::<Version>() else { return Vec::new() };
     let is_missing = |issue: &&KnownIssue| {
         issue.reproduced_by.iter().any(|id| selects(id, &plan.id))
             && issue.versions.contains(version)

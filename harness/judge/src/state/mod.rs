@@ -1,13 +1,16 @@
 //! Judges the state of a cluster's objects: applies the rules to the history, and matches violations with known issues.
 
+mod case;
+mod context;
 #[cfg(test)]
 mod control;
 mod convergence;
-mod faults;
+mod gaps;
 mod known_issues;
 mod progress;
 mod rule;
 mod rules;
+mod ruling;
 #[cfg(test)]
 mod tests;
 mod transitions;

@@ -3,27 +3,24 @@
 use std::time::Duration;
 
 use recoup_model::{
-    faults::{Step, WatchFault},
+    faults::{RequestFault, RequestsStep},
     history::Ownership,
     time::Offset,
 };
 
-use super::{
-    History, RULES,
-    convergence::Sampler,
-    rule::{Context, Finding},
-    verdict::{is_enforced, unobserved},
+use super::{History, RULES, gaps::unobserved, ruling::StateJudge};
+use crate::{
+    LiveJudge,
+    analysis::timeline::Timeline,
+    contention::host_use,
+    impacts::{ImpactType, Impacts},
+    requests::watches_reopened,
 };
-use crate::{LiveJudge, contention::host_use};
 
-/// A restarted component may damage objects during its first seconds, so the state is watched for this long.
+/// A component may damage objects during its first seconds after a restart or a relist.
 const AFTER_RECOVERY: Duration = Duration::from_secs(8);
 /// The state has converged when no canary has changed for this long.
 const QUIET: Duration = Duration::from_secs(4);
-
-fn describe(difference: &Finding<'_>) -> String {
-    format!("{}: {}", difference.track.meta().title(), difference.message)
-}
 
 impl LiveJudge {
     /// The history of objects so far.
@@ -33,44 +30,57 @@ impl LiveJudge {
 
     /// Why the canaries are not ready for a fault, or `None` if they are.
     pub fn canary_problem(&self, now: Offset) -> Option<String> {
-        let cx = Context::new(&self.timeline, None);
-        let checks = RULES.iter().flat_map(|rule| rule.convergences().map(move |one| (rule, one)));
-        let mut differences = checks.flat_map(|(rule, one)| Sampler::new(&cx, rule, one).at(now).to_vec());
-        let difference = differences.find(|one| one.track.meta().ownership() == Ownership::Canary);
-        unobserved(&cx, now).or(difference.as_ref().map(describe))
+        let impacts = Impacts::of(&self.timeline);
+        let cx = StateJudge::new(&self.timeline, &impacts, None, now).cx;
+        let mut cases =
+            RULES.iter().flat_map(|rule| rule.convergences()).flat_map(|check| (check.differences)(&cx, now));
+        let difference =
+            cases.find(|case| case.is_violated() && case.track.meta().ownership() == Ownership::Canary);
+        unobserved(&self.timeline, now).or(difference.map(|case| case.describe()))
     }
 
     /// What the verdict on the state still waits for, or `None` if everything has converged or is overdue.
     pub fn awaited_state(&self, now: Offset) -> Option<String> {
-        let (_, contention) = host_use(&self.timeline);
-        let cx = Context::new(&self.timeline, contention.as_ref());
-        if let Some(reason) = unobserved(&cx, now) {
-            return Some(reason);
-        }
-        for rule in RULES.iter().filter(|rule| rule.applies(&cx)) {
-            for convergence in rule.convergences() {
-                let mut sampler = Sampler::new(&cx, rule, convergence);
-                for difference in sampler.at(now).to_vec() {
-                    if is_enforced(&cx, rule, &difference)
-                        && sampler.exceeded_limit(&difference, now).is_none()
-                    {
-                        return Some(describe(&difference));
-                    }
-                }
-            }
-        }
-        let faults = cx.faults.iter().map(|fault| match fault.step {
-            Step::Requests(rule) if matches!(rule.watches, Some(WatchFault::Late(_))) => {
-                fault.to.min(now).plus(fault.recovery_time())
-            }
-            _ => fault.to,
-        });
-        let recovered = faults.chain(cx.leaderless.iter().map(|(.., to)| *to)).max().unwrap_or_default();
-        let canaries = cx.tracks.iter().filter(|track| track.meta().ownership() == Ownership::Canary);
-        let changed =
-            canaries.filter_map(|track| Some(track.versions.last()?.at)).fold(cx.last_change, Offset::max);
-        (now.since(recovered) < AFTER_RECOVERY || now.since(changed) < QUIET).then(|| {
-            "all components must be running and the objects must stay correct for a few seconds".to_owned()
-        })
+        awaited(&self.timeline, now)
     }
+}
+
+pub(super) fn awaited(timeline: &Timeline, now: Offset) -> Option<String> {
+    if let Some(reason) = unobserved(timeline, now) {
+        return Some(reason);
+    }
+    let ((_, contention), impacts) = (host_use(timeline), Impacts::of(timeline));
+    let judge = StateJudge::new(timeline, &impacts, contention.as_ref(), now);
+    for rule in RULES {
+        for (case, ruling) in judge.evaluate(rule, now) {
+            if judge.is_enforced(rule, &case) && judge.needs_time(&case, &ruling) {
+                return Some(case.describe());
+            }
+        }
+    }
+    if now < relisted(timeline, &impacts).plus(AFTER_RECOVERY) {
+        return Some("informers may still be waiting to relist".to_owned());
+    }
+    let delays =
+        impacts.iter().filter(|impact| impact.impact_type == ImpactType::Delay).map(|delay| delay.ended);
+    let recovered = delays.chain(timeline.undo().map(|undo| undo.at)).max().unwrap_or_default();
+    let canaries = judge.cx.tracks.iter().filter(|track| track.meta().ownership() == Ownership::Canary);
+    let changed =
+        canaries.filter_map(|track| Some(track.versions.last()?.at)).fold(judge.cx.last_change, Offset::max);
+    (now.since(recovered) < AFTER_RECOVERY || now.since(changed) < QUIET).then(|| {
+        "all components must be running and the objects must stay correct for a few seconds".to_owned()
+    })
+}
+
+/// When all stale caches are current again. Only the proxy can show that an informer has relisted early.
+fn relisted(timeline: &Timeline, impacts: &Impacts<'_>) -> Offset {
+    let stale = impacts.iter().filter(|impact| impact.impact_type == ImpactType::StaleCache);
+    let ends = stale.map(|impact| {
+        let request_fault =
+            impact.origin.step().and_then(|step| timeline.plan.rule(step)).and_then(RequestsStep::harm);
+        let reopened =
+            request_fault.is_some_and(RequestFault::ends_watch).then(|| watches_reopened(timeline)).flatten();
+        reopened.map_or(impact.to, |at| at.min(impact.to))
+    });
+    ends.max().unwrap_or_default()
 }

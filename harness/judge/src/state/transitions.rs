@@ -8,10 +8,8 @@ use recoup_model::{
     time::Offset,
 };
 
-use super::{
-    rule::{Context, Finding},
-    track::Track,
-};
+use super::{case::Case, track::Track};
+use crate::analysis::timeline::Timeline;
 
 /// The number of transitions that are shown up to a violation, and after it.
 const SHOWN: (usize, usize) = (4, 3);
@@ -80,10 +78,10 @@ fn states(track: &Track, start: Offset) -> Vec<(Offset, Vec<String>)> {
     states
 }
 
-/// The transitions of the object around a finding, merged with the experiment's steps.
-pub(super) fn around(cx: &Context<'_>, finding: &Finding<'_>) -> Vec<Transition> {
-    let states = states(finding.track, cx.timeline.started().min(finding.at));
-    let index = states.partition_point(|(at, _)| *at <= finding.at);
+/// The transitions of the object around a case, merged with the experiment's steps.
+pub(super) fn around(timeline: &Timeline, case: &Case<'_>) -> Vec<Transition> {
+    let states = states(case.track, timeline.started().min(case.at));
+    let index = states.partition_point(|(at, _)| *at <= case.at);
     let mut all: Vec<Transition> = Vec::new();
     let mut previous: &[String] = &[];
     for (at, phrases) in &states[index.saturating_sub(SHOWN.0)..states.len().min(index + SHOWN.1)] {
@@ -91,23 +89,22 @@ pub(super) fn around(cx: &Context<'_>, finding: &Finding<'_>) -> Vec<Transition>
         all.push(Transition { at: *at, text: if new.is_empty() { phrases } else { &new }.join(", ") });
         previous = phrases;
     }
-    for (number, trace) in &cx.timeline.steps {
+    for (number, trace) in &timeline.steps {
         all.push(Transition { at: trace.started, text: format!("step {number}: {}", trace.description) });
-        let undone =
-            trace.undone.iter().map(|(.., ended)| *ended).max().filter(|at| *at < cx.timeline.ended());
+        let undone = trace.undone.iter().map(|(.., ended)| *ended).max().filter(|at| *at < timeline.ended());
         all.extend(undone.map(|at| Transition { at, text: format!("step {number} is undone") }));
     }
-    if all.iter().all(|transition| transition.at != finding.at) {
-        all.push(Transition { at: finding.at, text: "the violation begins".to_owned() });
+    if all.iter().all(|transition| transition.at != case.at) {
+        all.push(Transition { at: case.at, text: "the violation begins".to_owned() });
     }
     all.sort_by_key(|transition| transition.at);
     all
 }
 
 /// The object's row in the timeline of the HTML report.
-pub(super) fn timeline_row(cx: &Context<'_>, track: &Track) -> StateRow {
-    let states = states(track, cx.timeline.started());
-    let ends = states.iter().skip(1).map(|(at, _)| *at).chain([cx.timeline.ended()]);
+pub(super) fn timeline_row(timeline: &Timeline, track: &Track) -> StateRow {
+    let states = states(track, timeline.started());
+    let ends = states.iter().skip(1).map(|(at, _)| *at).chain([timeline.ended()]);
     let spans = states.iter().zip(ends).map(|((from, phrases), to)| StateSpan {
         from: *from,
         to: to.max(*from),

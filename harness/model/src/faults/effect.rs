@@ -122,7 +122,7 @@ impl Effect {
     }
 
     /// Whether the effect applies to the named component on the target nodes. Node and network effects apply
-    /// to every component.
+    /// to every component. This selects probes and logs; the judge's table of impacts decides what a fault excuses.
     pub fn hits(&self, program: &str) -> bool {
         match self {
             Effect::ContainerEnds => program == "workload",

@@ -192,6 +192,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn an_infeasible_resize_does_not_count() {
+        let requests = |reason: &str| {
+            let containers = |cpu: &str| json!([{"resources": {"requests": {"cpu": cpu}}}]);
+            let conditions = json!([{"type": "PodResizePending", "status": "True", "reason": reason}]);
+            let status = json!({"conditions": conditions, "containerStatuses": containers("1")});
+            Pod::parse(&json!({"spec": {"containers": containers("64")}, "status": status})).requests.0[0]
+        };
+        assert_eq!(["Infeasible", "Deferred"].map(requests), [1000, 64_000]);
+    }
+
+    #[test]
     fn the_state_contains_no_labels_annotations_variables_or_data() {
         let object = json!({
             "metadata": {"name": "a", "labels": {"private": "private"}, "annotations": {"a": "private"}},

@@ -61,6 +61,9 @@ pub struct Container {
     pub restart_policy: String,
     pub has_startup_probe: bool,
     pub has_readiness_probe: bool,
+    /// Whether a probe runs a command, which needs the container runtime.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub has_exec_probe: bool,
     /// The container ID, without the name of the runtime.
     pub id: String,
     pub state: RunState,
@@ -106,7 +109,12 @@ impl Pod {
             condition(pod, name).filter(|one| one["status"] == expected)?["reason"].as_str()
         };
         let reason = status["reason"].as_str().or_else(|| reason_of("DisruptionTarget", "True"));
-        let requests = items(&spec["containers"]).map(|one| Amounts::parse(&one["resources"]["requests"]));
+        // The scheduler ignores the spec of a resize that the kubelet has rejected. Kubernetes 1.33 replaced
+        // `status.resize` with a condition.
+        let is_infeasible =
+            reason_of("PodResizePending", "True") == Some("Infeasible") || status["resize"] == "Infeasible";
+        let requests = items(if is_infeasible { &status["containerStatuses"] } else { &spec["containers"] })
+            .map(|one| Amounts::parse(&one["resources"]["requests"]));
         let tolerations =
             items(&spec["tolerations"]).filter(|one| ["", "NoExecute"].contains(&text(&one["effect"])));
         let pvcs =
@@ -171,6 +179,9 @@ impl Container {
             restart_policy: policy.to_owned(),
             has_startup_probe: spec["startupProbe"].is_object(),
             has_readiness_probe: spec["readinessProbe"].is_object(),
+            has_exec_probe: ["livenessProbe", "readinessProbe", "startupProbe"]
+                .iter()
+                .any(|probe| spec[probe]["exec"].is_object()),
             id: text(&status["containerID"]).rsplit('/').next().unwrap_or_default().to_owned(),
             state,
             started: status["started"] == true,

@@ -16,6 +16,7 @@ use crate::{
     cluster::{configuration::Configuration, risk::Risk, safeguard::Safeguard},
     faults::{ManifestFault, Step},
     probes::Stream,
+    state::known_issues,
     suite::{Assertion, Availability, Within},
     time::{Offset, Span},
 };
@@ -76,6 +77,10 @@ impl ResolvedPlan {
     /// Converts a plan from a record of that format. Up to format 6, `staticPod` moved the manifest aside.
     pub fn as_of(&self, format: u32) -> ResolvedPlan {
         let mut plan = self.clone();
+        // The built-in known issues of format 13 have no limits, so they would hide other violations.
+        if format == 13 {
+            known_issues::refresh_builtin(&mut plan.state.known_issues);
+        }
         for step in plan.steps.iter_mut().filter(|_| format <= 6) {
             if let Step::StaticPod(fault) = step {
                 *step = Step::ManifestRemoved(ManifestFault(fault.clone()));

@@ -39,6 +39,8 @@ pub use repetition::{Distribution, Drift, Length, Method, OtherInstance, Percent
 pub use requests::{RequestOutcome, RequestRow, RequestSpan};
 pub use run::{Overhead, RunResult};
 pub use services::{ProxyUse, ServiceGrowth, ServiceStage};
-pub use state::{HistoryGap, IssueRef, StateResult, Transition, VIOLATING_OBJECT, Violation};
+pub use state::{
+    CaseCounts, ExcusedCases, HistoryGap, IssueRef, StateResult, Transition, VIOLATING_OBJECT, Violation,
+};
 pub use stream::{Outage, StreamResult, WindowResult, WindowSpan};
 pub use verdict::{Cause, Measure, Verdict};

@@ -19,14 +19,55 @@ pub struct StateResult {
     pub enforced: bool,
     /// The number of objects in the history.
     pub objects: usize,
-    /// The rules for which the history had the necessary objects.
+    /// The rules that were exercised: at least one of their cases held or was violated.
     pub checked: Vec<RuleName>,
+    /// The cases of each rule. Absent in older results.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub cases: Vec<CaseCounts>,
+    /// The cases that a fault excuses.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excused: Vec<ExcusedCases>,
     /// The violations. Those that fail the experiment come first.
     pub violations: Vec<Violation>,
     /// The known issues that this experiment should have shown on this version, but did not.
     pub not_reproduced: Vec<IssueRef>,
     /// The periods in which objects could not be watched, and were not judged.
     pub gaps: Vec<HistoryGap>,
+}
+
+/// The cases of one rule. Each object counts once, with its worst outcome.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct CaseCounts {
+    /// The rule.
+    pub rule: RuleName,
+    /// The objects for which the rule held.
+    pub held: usize,
+    /// The objects that deviated from the rule within the impact of a fault.
+    pub excused: usize,
+    /// The objects for which recoup lacks the data to decide.
+    pub unobserved: usize,
+    /// The objects that violated the rule, including known issues.
+    pub violated: usize,
+}
+
+/// The cases of one rule and symptom that the same impact excuses.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ExcusedCases {
+    /// The rule.
+    pub rule: RuleName,
+    /// The objects, for example `Pod shop/web-0`.
+    pub objects: Vec<String>,
+    /// When the first case began.
+    pub at: Offset,
+    /// What happened to the first object.
+    pub message: String,
+    /// The number of the step that excuses the cases. Absent for other causes, such as the suite's `expects`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub step: Option<u32>,
+    /// The cause and its impact, for example `step 1 (stopNode): pods on worker may restart`.
+    pub impact: String,
 }
 
 /// A violation of a rule. It describes the first object, and counts other objects with the same symptom.

@@ -11,6 +11,8 @@ use crate::{time::Span, yaml};
 
 /// The namespace of the canaries, and a second one that a change may delete.
 pub const NAMESPACES: [&str; 2] = ["recoup-canaries", "recoup-canaries-2"];
+/// The namespace of recoup's probers and of its `workload` Deployment.
+pub const WORKLOAD_NAMESPACE: &str = "recoup";
 /// The label of a canary namespace that is reused across experiments. Its value is `true`.
 pub const REUSED: &str = "recoup.dev/reused";
 /// The label of a canary pod that is allowed to stay Pending. Its value is `true`.

@@ -7,10 +7,11 @@ use serde::{Deserialize, Serialize};
 use super::{RuleName, version::VersionRange};
 use crate::{
     action::Process,
+    time::Span,
     yaml::{self, Metadata, ProblemCollector, SuiteError},
 };
 
-/// A known bug. A violation matches it if the rule, the symptom, the trigger and the version all match.
+/// A known bug. A violation matches it if every field matches.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KnownIssue {
@@ -25,7 +26,16 @@ pub struct KnownIssue {
     /// The symptom, if the bug causes only one of the rule's symptoms.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub symptom: Option<String>,
-    /// The faults that must all have begun before the violation.
+    /// The affected objects, for example `Pod shop/web-*`. A trailing `*` matches any suffix.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub object: Option<String>,
+    /// How long after the end of each trigger the violation may begin. The default is [`DEFAULT_WITHIN`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub within: Option<Span>,
+    /// How long the violation may last. The default is no limit.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_duration: Option<Span>,
+    /// The events that must all have begun before the violation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub trigger: Vec<Trigger>,
     /// The affected versions.
@@ -37,7 +47,20 @@ pub struct KnownIssue {
     pub reproduced_by: Vec<String>,
 }
 
-/// A type of fault. A fault of a node, kubelet or container runtime must be on the node of the violation.
+/// The default of [`KnownIssue::within`], which covers a leader election and the back-off of an informer.
+pub const DEFAULT_WITHIN: Span = Span::seconds(120);
+
+impl KnownIssue {
+    /// Whether the issue may affect an object, such as `Pod shop/web-0`.
+    pub fn affects(&self, object: &str) -> bool {
+        self.object.as_deref().is_none_or(|pattern| match pattern.strip_suffix('*') {
+            Some(prefix) => object.starts_with(prefix),
+            None => object == pattern,
+        })
+    }
+}
+
+/// An event that triggers a bug. A fault of a node, kubelet or container runtime must be on the node of the violation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Trigger {
@@ -47,6 +70,10 @@ pub enum Trigger {
     StaleCache(Process),
     /// The node was powered off and on.
     NodeReboot,
+    /// A container of the violating pod was restarted.
+    ContainerRestart,
+    /// Any pod was recreated under the same name on another node.
+    PodMoved,
 }
 
 #[derive(Deserialize)]
@@ -79,8 +106,31 @@ pub fn load(
         found.reject_if(issue.id.trim().is_empty(), at("id"), "must not be empty");
         let is_url = issue.link.starts_with("https://") || issue.link.starts_with("http://");
         found.reject_if(!is_url, at("link"), "must be the URL of the bug report, beginning with https://");
-        let is_empty = issue.versions.fixed_in.iter().any(|fix| Some(*fix) <= issue.versions.from);
-        found.reject_if(is_empty, at("versions.fixedIn"), "must be later than `from`");
+        for fix in issue.versions.fixed_in.iter().filter(|fix| Some(**fix) <= issue.versions.from) {
+            let mut message = "must be later than `from`".to_owned();
+            if Some(*fix) == issue.versions.from {
+                message += &format!(
+                    ", but both are {fix}, because recoup ignores a vendor's build number. Omit `fixedIn`, and \
+                     pass this file only when you test the affected builds"
+                );
+            }
+            found.add(at("versions.fixedIn"), message);
+        }
+        let is_title = |object: &String| {
+            object.starts_with(char::is_uppercase)
+                && object.contains(' ')
+                && !object.trim_end_matches('*').contains('*')
+        };
+        found.reject_if(
+            !issue.object.iter().all(is_title),
+            at("object"),
+            "must be a kind and a name with an optional trailing `*`, for example \"Pod shop/web-*\"",
+        );
+        found.reject_if(
+            issue.within.is_some() && issue.trigger.is_empty(),
+            at("within"),
+            "is measured from a trigger: add `trigger`",
+        );
         let valid = symptoms(issue.rule);
         if let Some(symptom) = issue.symptom.as_deref().filter(|symptom| !valid.contains(symptom)) {
             let choices = crate::similar::choices(symptom, valid);
@@ -99,4 +149,14 @@ pub fn builtin() -> &'static [KnownIssue] {
         file.map(|file| file.issues).unwrap_or_default()
     });
     &ISSUES
+}
+
+/// Replaces the built-in issues in a recorded list with the current ones. They follow the user's issues.
+pub fn refresh_builtin(issues: &mut Vec<KnownIssue>) {
+    let is_first = |issue: &KnownIssue| {
+        issue.id == "kubernetes#100277" && issue.symptom.as_deref() == Some("with-probe")
+    };
+    if let Some(first) = issues.iter().rposition(is_first) {
+        issues.splice(first.., builtin().iter().cloned());
+    }
 }

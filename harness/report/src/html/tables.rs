@@ -140,7 +140,7 @@ pub(super) fn bystanders(experiment: &ExperimentResult, scale: &Scale) -> Markup
     };
     html! {
         @if !experiment.bystanders.is_empty() {
-            h3 { "Side effects on components that no fault targeted" }
+            h3 { "Side effects" }
             (table("", &["verdict", "component", "expected", "from", "to", "details"], &rows))
         }
     }

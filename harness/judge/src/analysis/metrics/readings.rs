@@ -84,12 +84,12 @@ pub(crate) fn intervals<'a>(readings: &[(Offset, &'a Values)]) -> Vec<Interval<'
         .collect()
 }
 
-/// Restarted instances, with the first reading of the new process.
-pub(crate) fn restarts(timeline: &Timeline) -> Vec<(StaticPod, &str, Offset)> {
+/// Restarted instances, with the last reading of the old process and the first reading of the new one.
+pub(crate) fn restarts(timeline: &Timeline) -> Vec<(StaticPod, &str, Offset, Offset)> {
     let mut found = Vec::new();
     for (component, node, series) in instances(timeline) {
         let restarted = intervals(&readings(series)).into_iter().filter(|one| one.earlier.is_none());
-        found.extend(restarted.map(|one| (component, node, one.to)));
+        found.extend(restarted.map(|one| (component, node, one.from, one.to)));
     }
     found
 }

@@ -2,26 +2,26 @@ use super::prelude::*;
 
 pub(super) const RULE: Rule = Rule {
     name: RuleName::ContainersKeepRunning,
-    level: Level::Guaranteed,
+    level: Level::Expected,
     source: "https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#kubelet-restarts",
-    statement: "A restart or an outage of a Kubernetes component stops no healthy container.",
-    exceptions: "Pods that a step deletes or crashes, and pods on a node that is switched off, frozen or cut \
-        off. Your own pods are judged only for one minute after a restart of their kubelet or \
-        container runtime.",
+    statement: "A healthy container keeps running. Kubernetes guarantees this for a restart of the kubelet, \
+        but not of the container runtime.",
+    case: "a ready container",
+    exceptions: "Pods that are being deleted, and your own pods if they were not ready before the first step.",
     symptoms: &["startup-probe-repeated", "new-container", "stopped"],
     reads: &[Resource::Pod],
-    requires: Requires::Faults,
-    checks: &[Check::Never(violations)],
+    requires: Requires::Steps,
+    checks: &[Check::Never(transitions)],
     #[cfg(test)]
     control,
 };
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
-    for (before, after) in cx.changes::<Pod>(Resource::Pod) {
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = cx.held::<Pod>(Resource::Pod, |pod| pod.ready && is_judged(cx, *pod));
+    for (before, after) in cx.changes_after_baseline::<Pod>(Resource::Pod) {
         for (index, (old, new)) in before.containers.iter().zip(&after.containers).enumerate() {
             let has_stopped = old.is_running() && (!new.is_running() || new.id != old.id);
-            if !has_stopped || old.restart_policy != "Always" || !must_be_unaffected(cx, after) {
+            if !has_stopped || old.restart_policy != "Always" || !is_judged(cx, after) {
                 continue;
             }
             let was_ready = before.track.during::<Pod>(Offset(0), before.at).any(|version| {
@@ -31,7 +31,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                     .is_some_and(|container| container.id == old.id && container.ready)
             });
             let (symptom, what) = match old.has_startup_probe && !old.started {
-                true if was_new_at_restart(cx, before, old) => (
+                true if cx.is_new_container(before, old) => (
                     "new-container",
                     "was killed by a repeated startup probe, because the container had started just before \
                      the kubelet restarted",
@@ -41,13 +41,29 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                 }
                 false => ("stopped", "stopped running"),
             };
-            found.extend(
-                was_ready
-                    .then(|| after.finding(symptom, format!("the healthy container {} {what}", old.name))),
-            );
+            if was_ready || after.meta.labels.has(NEVER_READY, "true") {
+                let case = after.violated(symptom, format!("the healthy container {} {what}", old.name));
+                cases.push(Case { deviation: Deviation::Restart, key: old.name.clone(), ..case });
+            }
         }
     }
-    found
+    cases
+}
+
+/// The kubelet reports a rejection, or deletes a mirror pod, within this time after it has stopped the containers.
+const LEAVING: Duration = Duration::from_secs(60);
+
+/// Whether a version of a pod is meant to be running.
+pub(super) fn is_judged(cx: &Context<'_>, pod: Object<'_, Pod>) -> bool {
+    // The rule node-affinity reports a pod that the kubelet rejects.
+    let is_leaving = pod.track.during::<Pod>(pod.at, pod.at.plus(LEAVING)).any(|later| {
+        later.reason == "NodeAffinity"
+            || (later.is_deleting() && (later.at == pod.at || pod.mirror_of.is_some()))
+    });
+    // The user's pod may fail by itself.
+    let is_healthy =
+        pod.is_canary() || pod.track.at::<Pod>(cx.baseline_end).is_some_and(|before| before.ready);
+    is_healthy && !is_leaving && !super::node_affinity::has_lost_label(cx, pod)
 }
 
 #[cfg(test)]
@@ -60,7 +76,9 @@ fn control(cluster: &mut Control, symptom: &str) {
         )
         .stop_kubelet(10, 11);
     if symptom.is_empty() {
-        cluster.entry(12, recoup_model::history::HistoryEntry::Crashed { uid: "a".into() });
+        cluster
+            .pod(0, "b", json!({}))
+            .entry(12, recoup_model::history::HistoryEntry::Crashed { uid: "a".into() });
     }
     cluster.patch(12, "a", app("running", 0, symptom == "stopped")).patch(15, "a", app("running", 1, true));
 }

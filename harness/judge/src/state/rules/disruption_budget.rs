@@ -5,20 +5,21 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Guaranteed,
     source: "https://kubernetes.io/docs/concepts/workloads/pods/disruptions/#pod-disruption-budgets",
     statement: "No eviction leaves fewer healthy pods than a PodDisruptionBudget requires.",
+    case: "the eviction of a pod that has a PodDisruptionBudget",
     exceptions: "Pods that have just been lost in another way, and budgets whose selector has \
         `matchExpressions`.",
     symptoms: &["exceeded"],
     reads: &[Resource::PodDisruptionBudget, Resource::Pod],
     requires: Requires::Nothing,
-    checks: &[Check::Never(violations)],
+    checks: &[Check::Never(transitions)],
     #[cfg(test)]
     control,
 };
 
 const EVICTED: &str = "EvictionByEvictionAPI";
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for (before, pod) in cx.changes::<Pod>(Resource::Pod) {
         if !(before.is_serving() && pod.is_deleting() && pod.reason == EVICTED) {
             continue;
@@ -29,9 +30,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                 pod.namespace == budget.meta.namespace
                     && budget.selector.as_ref().is_some_and(|one| pod.labels.matches(one))
             };
-            if !covers(pod.meta) || !cx.is_synced(Resource::Pod, &pod.meta.namespace, since, pod.at) {
+            if !covers(pod.meta) {
                 continue;
             }
+            cases.push(budget.held());
             // The budget may still count a pod that has just failed, but never one that was evicted.
             let healthy = cx.tracks_of(Resource::Pod).filter(|track| {
                 track.during::<Pod>(since, pod.at).any(|one| one.is_serving() && covers(one.meta))
@@ -47,11 +49,12 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             {
                 let message =
                     format!("the eviction of {} left {healthy} of {required} required pods", pod.meta.name);
-                found.push(Finding { at: pod.at, ..budget.finding("exceeded", message) });
+                let case = Case { at: pod.at, ..budget.violated("exceeded", message) };
+                cases.extend(cx.if_watched(case, RULE.reads, since));
             }
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

@@ -6,13 +6,14 @@ pub(super) const RULE: Rule = Rule {
     source: "https://kubernetes.io/docs/concepts/services-networking/endpoint-slices/#conditions",
     statement: "The ready endpoints of a Service converge to its ready pods, and a pod that stays ready is \
         never dropped. Without a selector, the EndpointSlices converge to the Endpoints object.",
+    case: "a Service with an endpoint",
     exceptions: "Duplicate endpoints, and the second family of a dual-stack Service. Endpoints objects are \
         watched only for canaries.",
     symptoms: &["slices-differ", "endpoints-differ", "mirror-differs", "dropped"],
-    reads: &[Resource::Service, Resource::EndpointSlice, Resource::Pod, Resource::Node],
+    reads: &[Resource::Service, Resource::EndpointSlice, Resource::Pod],
     requires: Requires::Nothing,
     checks: &[
-        Check::Never(violations),
+        Check::Never(transitions),
         Check::Converges(Convergence {
             within: 20,
             components: &[Process::KubeControllerManager],
@@ -50,8 +51,8 @@ fn ready_addresses<'h>(service: &Service, objects: &[Object<'h, Endpoints>]) -> 
         .collect()
 }
 
-fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     let [slices, endpoints] =
         [Resource::EndpointSlice, Resource::Endpoints].map(|resource| by_service(cx, resource, now));
     let mut by_label: HashMap<u64, Vec<Object<'h, Pod>>> = HashMap::new();
@@ -62,16 +63,20 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         let key = (service.meta.namespace.as_str(), service.meta.name.as_str());
         let [slices, endpoints] =
             [&slices, &endpoints].map(|all| all.get(&key).map_or(&[][..], Vec::as_slice));
-        let has_endpoints = service.is_canary() && cx.is_synced(Resource::Endpoints, key.0, now, now);
+        let has_endpoints = service.is_canary() && cx.is_listed(Resource::Endpoints, key.0, now);
         let mut compare = |symptom: &'static str,
                            expected: &BTreeSet<&'h String>,
                            objects: &[Object<'h, Endpoints>]| {
+            if !expected.is_empty() {
+                cases.extend(objects.first().map(Object::held));
+            }
             for address in expected.symmetric_difference(&ready_addresses(&service, objects)) {
                 let problem =
                     if expected.contains(address) { "should be ready, but is not" } else { "is still ready" };
-                let finding = service.finding(symptom, format!("the endpoint {address} {problem}"));
+                let case = service.violated(symptom, format!("the endpoint {address} {problem}"));
                 let track = objects.first().map_or(service.track, |object| object.track);
-                found.push(Finding { key: (*address).clone(), track, ..finding });
+                let also_reads = Vec::from_iter((symptom != "slices-differ").then_some(Resource::Endpoints));
+                cases.push(Case { key: (*address).clone(), track, also_reads, ..case });
             }
         };
         let Some(selector) = &service.selector else {
@@ -95,11 +100,11 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             }
         }
     }
-    found
+    cases
 }
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     // An endpoint may move between the slices of a large Service. A canary Service needs only one slice.
     for (before, slice) in
         cx.changes::<Endpoints>(Resource::EndpointSlice).into_iter().filter(|(_, one)| one.is_canary())
@@ -113,22 +118,31 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         if slice.meta.owners.iter().any(|owner| owner.uid != service.meta.uid) {
             continue;
         }
-        for pod in cx.pods(until).filter(|pod| pod.at <= since && is_backend(service, *pod)) {
+        let stays_backend = |pod: &Object<'_, Pod>| {
+            pod.track.at::<Pod>(since).is_some()
+                && pod
+                    .track
+                    .during::<Pod>(since, until)
+                    .all(|then| is_backend(service, then) && then.ip == pod.ip)
+        };
+        for pod in cx
+            .pods(until)
+            .filter(|pod| before.ready.contains(&pod.ip) && !slice.ready.contains(&pod.ip))
+            .filter(stays_backend)
+        {
             let is_listed = |other: Object<'_, Endpoints>| {
                 other.service == slice.service && other.ready.contains(&pod.ip)
             };
-            if is_listed(before)
-                && !cx.all(Resource::EndpointSlice, slice.at).any(is_listed)
-                && cx.is_synced(Resource::Pod, &pod.meta.namespace, since, until)
-            {
-                found.push(slice.finding(
+            if !cx.all(Resource::EndpointSlice, slice.at).any(is_listed) {
+                let case = slice.violated(
                     "dropped",
                     format!("the EndpointSlice dropped pod {}, although the pod stayed ready", pod.meta.name),
-                ));
+                );
+                cases.extend(cx.if_watched(case, RULE.reads, since));
             }
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

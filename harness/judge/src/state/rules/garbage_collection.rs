@@ -5,13 +5,14 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Guaranteed,
     source: "https://kubernetes.io/docs/concepts/architecture/garbage-collection/#owners-dependents",
     statement: "A dependent is deleted if, and only if, all its owners are gone.",
+    case: "an object with an owner",
     exceptions: "Orphaned dependents, foreground deletion, finalizers, and owners of a kind that recoup does \
         not watch. Early deletion is judged only for the ConfigMaps of canaries.",
     symptoms: &["not-collected", "owner-recreated", "collected-early"],
     reads: &[Resource::Pod],
     requires: Requires::Nothing,
     checks: &[
-        Check::Never(violations),
+        Check::Never(transitions),
         // The garbage collector discovers new kinds every 30 s, and waits for up to 30 s for their caches.
         // See the call of its `Sync` method in
         // <https://github.com/kubernetes/kubernetes/blob/master/cmd/kube-controller-manager/app/core.go>.
@@ -25,29 +26,31 @@ pub(super) const RULE: Rule = Rule {
     control,
 };
 
-fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for object in cx.tracks.iter().filter_map(|track| track.at::<()>(now)) {
-        let is_synced = |resource: Resource| cx.is_synced(resource, &object.meta.namespace, now, now);
+        // During a gap, the last known state counts.
+        let is_watched = |resource: Resource| cx.is_listed(resource, &object.meta.namespace, now);
         let is_gone =
-            |owner: &Owner| cx.get::<()>(&owner.uid, now).is_none() && owner.resource.is_some_and(is_synced);
+            |owner: &Owner| cx.get::<()>(&owner.uid, now).is_none() && owner.resource.is_some_and(is_watched);
         let owners = &object.meta.owners;
-        if !owners.is_empty()
-            && !object.is_deleting()
-            && owners.iter().all(is_gone)
-            && is_synced(object.meta.resource)
-        {
-            found.push(match owners.iter().any(|owner| is_recreated(cx, owner, now)) {
-                true => object.finding(
+        if owners.iter().any(|owner| owner.resource.is_some_and(is_watched)) {
+            cases.push(object.held());
+        }
+        if !owners.is_empty() && !object.is_deleting() && owners.iter().all(is_gone) {
+            let case = match owners.iter().any(|owner| is_recreated(cx, owner, now)) {
+                true => object.violated(
                     "owner-recreated",
                     "the object still exists, although its owner was deleted and recreated",
                 ),
                 false => object
-                    .finding("not-collected", "the object still exists, although its owners were deleted"),
-            });
+                    .violated("not-collected", "the object still exists, although its owners were deleted"),
+            };
+            let also_reads = owners.iter().filter_map(|owner| owner.resource).collect();
+            cases.push(Case { also_reads, ..case });
         }
     }
-    found
+    cases
 }
 
 /// Whether another object has had the name of a deleted owner.
@@ -64,24 +67,24 @@ fn is_recreated(cx: &Context<'_>, owner: &Owner, now: Offset) -> bool {
     })
 }
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for track in cx.tracks_of(Resource::ConfigMap).filter(|track| track.removed.is_some()) {
         let Some(object) = track.all::<()>().next_back().filter(Object::is_canary) else { continue };
         // An owner that exists at the end has existed all the time, even during a gap.
-        let end = cx.timeline.ended();
+        let end = cx.ended;
         let mut owners = object.meta.owners.iter().filter_map(|owner| cx.get::<()>(&owner.uid, end));
         if let Some(owner) = owners.find(|owner| !owner.is_deleting())
             && object.at.plus(SKEW) < end
             && cx.is_synced(owner.meta.resource, &owner.meta.namespace, end, end)
         {
-            found.push(object.finding(
+            cases.push(object.violated(
                 "collected-early",
                 format!("the object was deleted, although its owner {} exists", owner.meta.title()),
             ));
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

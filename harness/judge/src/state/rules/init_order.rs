@@ -5,6 +5,7 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Guaranteed,
     source: "https://kubernetes.io/docs/concepts/workloads/pods/init-containers/#detailed-behavior",
     statement: "Each init container succeeds before the next container starts.",
+    case: "a pod with an init container",
     exceptions: "Init containers may run again, for example after a node reboot.",
     symptoms: &["overlap", "skipped"],
     reads: &[Resource::Pod],
@@ -14,8 +15,12 @@ pub(super) const RULE: Rule = Rule {
     control,
 };
 
-fn in_status<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn has_init_container(pod: &Object<'_, Pod>) -> bool {
+    pod.with_role(ContainerRole::Init).next().is_some()
+}
+
+fn in_status<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = cx.held::<Pod>(Resource::Pod, has_init_container);
     for (before, after) in cx.changes::<Pod>(Resource::Pod) {
         let mut containers = before.containers.iter().zip(&after.containers);
         let Some((_, init)) = containers.find(|(_, new)| new.role == ContainerRole::Init && new.is_running())
@@ -25,14 +30,14 @@ fn in_status<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         if let Some((_, later)) = containers.find(|(old, new)| new.is_running() && new.id != old.id) {
             let message =
                 format!("container {} started while init container {} was running", later.name, init.name);
-            found.push(after.finding("overlap", message));
+            cases.push(after.violated("overlap", message));
         }
     }
-    found
+    cases
 }
 
-fn in_journal<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn in_journal<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = cx.missing_journals(has_init_container);
     for (pod, journal) in cx.journals() {
         for (index, start) in
             journal.iter().enumerate().filter(|(_, entry)| entry.event == ContainerEvent::Started)
@@ -44,12 +49,12 @@ fn in_journal<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                 if last.is_none_or(|entry| entry.event != ContainerEvent::Exited) {
                     let message =
                         format!("container {name} started before init container {} had succeeded", init.name);
-                    found.push(Finding { at: start.at, ..pod.finding("skipped", message) });
+                    cases.push(Case { at: start.at, ..pod.violated("skipped", message) });
                 }
             }
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

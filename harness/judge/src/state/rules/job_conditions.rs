@@ -6,12 +6,13 @@ pub(super) const RULE: Rule = Rule {
     source: "https://kubernetes.io/docs/concepts/workloads/controllers/job/#terminal-job-conditions",
     statement: "A Job with enough succeeded pods becomes Complete. The conditions Complete and Failed are \
         final and exclusive.",
+    case: "a finished Job",
     exceptions: "Jobs that another controller manages.",
     symptoms: &["changed", "not-complete"],
     reads: &[Resource::Job],
     requires: Requires::Nothing,
     checks: &[
-        Check::Never(violations),
+        Check::Never(transitions),
         Check::Converges(Convergence {
             within: 60,
             components: &[Process::KubeControllerManager, Process::Kubelet],
@@ -22,8 +23,8 @@ pub(super) const RULE: Rule = Rule {
     control,
 };
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = cx.held::<Job>(Resource::Job, |job| job.is_finished() && !job.is_external);
     for (before, job) in cx.changes::<Job>(Resource::Job) {
         let has_changed = before.is_finished()
             && (before.is_complete, before.is_failed) != (job.is_complete, job.is_failed);
@@ -32,14 +33,14 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                 "the Job's conditions changed to Complete={} and Failed={}",
                 job.is_complete, job.is_failed
             );
-            found.push(job.finding("changed", message));
+            cases.push(job.violated("changed", message));
         }
     }
-    found
+    cases
 }
 
-fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for job in cx
         .all::<Job>(Resource::Job, now)
         .filter(|job| !job.is_finished() && !job.is_external && !job.is_deleting())
@@ -49,12 +50,15 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         // Nothing suspends a canary Job or rejects its pods, so it must always have a pod or be finished.
         if (has_enough || job.is_canary()) && cx.dependents::<Pod>(job.meta, now).all(|pod| pod.is_terminal())
         {
-            found.push(
-                job.finding("not-complete", "the Job has no running pod, but is neither Complete nor Failed"),
+            cases.push(
+                job.violated(
+                    "not-complete",
+                    "the Job has no running pod, but is neither Complete nor Failed",
+                ),
             );
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

@@ -5,12 +5,13 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Guaranteed,
     source: "https://kubernetes.io/docs/concepts/workloads/controllers/job/#job-tracking-with-finalizers",
     statement: "The counters of a Job never decrease, and count each succeeded pod once.",
+    case: "a Job with a finished pod",
     exceptions: "Indexed Jobs, and Jobs that another controller manages.",
     symptoms: &["decreased", "counted-twice", "not-counted"],
     reads: &[Resource::Job, Resource::Pod],
     requires: Requires::Nothing,
     checks: &[
-        Check::Never(violations),
+        Check::Never(transitions),
         Check::Converges(Convergence {
             within: 30,
             components: &[Process::KubeControllerManager],
@@ -28,44 +29,42 @@ pub(super) fn succeeded_pods(cx: &Context<'_>, job: Object<'_, Job>, by: Offset)
     cx.dependent_tracks(job.meta).filter(|pod| pod.during(Offset(0), by).any(has_succeeded)).count() as u32
 }
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> =
+        cx.held::<Job>(Resource::Job, |job| job.succeeded + job.failed > 0 && !job.is_external);
     for (before, job) in cx.changes::<Job>(Resource::Job).into_iter().filter(|(_, job)| !job.is_external) {
         if job.failed < before.failed || (job.succeeded < before.succeeded && !job.is_indexed) {
-            found.push(job.finding("decreased", "the Job's `status.succeeded` or `status.failed` decreased"));
+            cases
+                .push(job.violated("decreased", "the Job's `status.succeeded` or `status.failed` decreased"));
         }
         let first = &job.track.versions[0];
         let pods = cx.dependent_tracks(job.meta).count() as u32;
-        if first.is_live
-            && cx.is_synced(Resource::Pod, &job.meta.namespace, first.at, job.at)
-            && job.succeeded.max(job.failed) > pods
-        {
-            found.push(job.finding(
+        if first.is_live && job.succeeded.max(job.failed) > pods {
+            let case = job.violated(
                 "counted-twice",
                 format!("the Job's status counts more finished pods than the {pods} that the Job created"),
-            ));
+            );
+            cases.extend(cx.if_watched(case, &[Resource::Pod], first.at));
         }
     }
-    found
+    cases
 }
 
-fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for job in cx.all::<Job>(Resource::Job, now) {
         if !job.is_finished() && !job.is_indexed && !job.is_external && !job.is_deleting() {
             let pods = succeeded_pods(cx, job, now);
-            let finding = || {
-                job.finding(
+            let case = || {
+                job.violated(
                     "not-counted",
                     format!("the Job's status counts only {} of {pods} succeeded pods", job.succeeded),
                 )
             };
-            found.extend(
-                (job.succeeded < pods).then(|| Finding { key: job.succeeded.to_string(), ..finding() }),
-            );
+            cases.extend((job.succeeded < pods).then(|| Case { key: job.succeeded.to_string(), ..case() }));
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

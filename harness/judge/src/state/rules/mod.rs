@@ -37,7 +37,6 @@ mod taint_eviction;
 mod terminal_before_removal;
 mod terminal_phase;
 mod udp_flows;
-mod unaffected;
 
 use recoup_model::state::RuleName;
 

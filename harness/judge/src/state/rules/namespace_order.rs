@@ -6,12 +6,13 @@ pub(super) const RULE: Rule = Rule {
     source: "https://github.com/kubernetes/enhancements/issues/5080",
     statement: "A deleted namespace disappears. From Kubernetes 1.33, its pods are gone before its other \
         objects are deleted.",
+    case: "the deletion of a namespace",
     exceptions: "Only canaries are judged.",
     symptoms: &["pods-last", "stuck"],
     reads: &[Resource::Namespace],
-    requires: Requires::Canaries,
+    requires: Requires::Canary(&["namespace"]),
     checks: &[
-        Check::Never(violations),
+        Check::Never(transitions),
         Check::Converges(Convergence {
             within: 90,
             components: &[Process::KubeControllerManager, Process::Kubelet],
@@ -22,30 +23,29 @@ pub(super) const RULE: Rule = Rule {
     control,
 };
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
-    let is_ordered =
-        cx.timeline.kubernetes.parse::<Version>().is_ok_and(|version| version >= Version(1, 33, 0));
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = cx.held::<()>(Resource::Namespace, Object::is_deleting);
+    let is_ordered = cx.kubernetes.parse::<Version>().is_ok_and(|version| version >= Version(1, 33, 0));
     for object in cx.removals::<()>(Resource::ConfigMap).filter(|object| is_ordered && object.is_canary()) {
         let (namespace, later) = (&object.meta.namespace, object.at.plus(SKEW));
         if cx
             .all::<()>(Resource::Namespace, object.at)
             .any(|one| one.meta.name == *namespace && one.is_deleting())
-            && cx.is_synced(Resource::Pod, namespace, object.at, later)
             && let Some(pod) = cx.pods(later).find(|pod| pod.meta.namespace == *namespace)
         {
-            found.push(object.finding(
+            let case = object.violated(
                 "pods-last",
                 format!("the deletion of the namespace removed this ConfigMap before pod {}", pod.meta.name),
-            ));
+            );
+            cases.extend(cx.if_watched(case, &[Resource::Pod], object.at));
         }
     }
-    found
+    cases
 }
 
-fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
     let terminating = cx.all::<()>(Resource::Namespace, now).filter(Object::is_deleting);
-    terminating.map(|namespace| namespace.finding("stuck", "the namespace is still terminating")).collect()
+    terminating.map(|namespace| namespace.violated("stuck", "the namespace is still terminating")).collect()
 }
 
 #[cfg(test)]

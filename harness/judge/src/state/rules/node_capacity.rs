@@ -6,20 +6,22 @@ pub(super) const RULE: Rule = Rule {
     source: "https://kubernetes.io/docs/concepts/configuration/manage-resources-containers/#how-pods-with-resource-requests-are-scheduled",
     statement: "The scheduler binds a pod only to a node whose allocatable resources cover the requests of \
         all its pods.",
+    case: "the binding of a pod with resource requests",
     exceptions: "Finished, terminating and static pods, and pods that are created with a `nodeName`, are not \
         counted.",
     symptoms: &["overcommitted"],
     reads: &[Resource::Pod, Resource::Node],
     requires: Requires::Nothing,
-    checks: &[Check::Never(violations)],
+    checks: &[Check::Never(transitions)],
     #[cfg(test)]
     control,
 };
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for (before, pod) in cx.changes::<Pod>(Resource::Pod) {
         let Some(node) = cx.node(&pod.node, pod.at).filter(|_| before.node.is_empty()) else { continue };
+        cases.extend((pod.requests != Amounts::default()).then(|| pod.held()));
         let counts = |other: &Object<'_, Pod>| {
             let bypassed_scheduler = |first: Object<'_, Pod>| first.is_live && !first.node.is_empty();
             other.node == pod.node
@@ -38,11 +40,12 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                      allocatable {name}",
                     pod.node
                 );
-                found.push(pod.finding("overcommitted", message));
+                let case = pod.violated("overcommitted", message);
+                cases.extend(cx.if_watched(case, &[Resource::Pod], pod.at));
             }
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

@@ -4,14 +4,15 @@ pub(super) const RULE: Rule = Rule {
     name: RuleName::NodeStaysReady,
     level: Level::Expected,
     source: "https://kubernetes.io/docs/reference/node/node-status/#condition",
-    statement: "A restarted kubelet does not report its healthy node as not ready, and a node is ready again \
-        after its faults.",
-    exceptions: "Missed heartbeats, and any other fault on the node.",
+    statement: "A kubelet does not report its healthy node as not ready, and a node that is not ready \
+        recovers.",
+    case: "a ready node",
+    exceptions: "Nodes that were not ready before the first step, or that leave the cluster.",
     symptoms: &["reported-not-ready", "not-recovered"],
     reads: &[Resource::Node],
-    requires: Requires::Faults,
+    requires: Requires::Steps,
     checks: &[
-        Check::Never(violations),
+        Check::Never(transitions),
         Check::Converges(Convergence {
             within: 90,
             components: &[Process::Kubelet, Process::KubeControllerManager],
@@ -22,39 +23,38 @@ pub(super) const RULE: Rule = Rule {
     control,
 };
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
-    for (before, after) in cx.changes::<Node>(Resource::Node) {
-        let mut faults = cx.faults_before(after.at).filter(|fault| fault.is_on(&after.meta.name)).peekable();
-        let is_only_restarted =
-            faults.peek().is_some() && faults.all(|fault| fault.restarts(Process::Kubelet));
-        if before.is_ready() && after.ready == "False" && is_only_restarted {
-            found.push(
-                after.finding("reported-not-ready", "the kubelet reported Ready=False after it restarted"),
-            );
-        }
-    }
-    found
+fn is_judged(cx: &Context<'_>, node: &Object<'_, Node>) -> bool {
+    node.track.removed.is_none()
+        && node.track.at::<Node>(cx.baseline_end).is_some_and(|before| before.is_ready())
 }
 
-fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
-    for node in cx.all::<Node>(Resource::Node, now).filter(|node| !node.is_ready()) {
-        if cx.timeline.targets().contains(&node.meta.name) {
-            found.push(
-                node.finding(
-                    "not-recovered",
-                    format!("the node still has the condition Ready={}", node.ready),
-                ),
-            );
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = cx.held::<Node>(Resource::Node, |node| is_judged(cx, node));
+    for (before, after) in cx.changes_after_baseline::<Node>(Resource::Node) {
+        if before.is_ready() && after.ready == "False" && is_judged(cx, &after) {
+            let case = after.violated("reported-not-ready", "the kubelet reported Ready=False");
+            cases.push(Case {
+                deviation: Deviation::NotReady,
+                until: after.next_time(Node::is_ready),
+                ..case
+            });
         }
     }
-    found
+    cases
+}
+
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
+    let unready = cx.all::<Node>(Resource::Node, now).filter(|node| !node.is_ready() && is_judged(cx, node));
+    unready
+        .map(|node| {
+            node.violated("not-recovered", format!("the node still has the condition Ready={}", node.ready))
+        })
+        .collect()
 }
 
 #[cfg(test)]
 fn control(cluster: &mut Control, symptom: &str) {
     cluster.stop_kubelet(10, 200);
     cluster.patch(60, "n1", ready(if symptom == "reported-not-ready" { "False" } else { "Unknown" }));
-    cluster.patch(if symptom == "not-recovered" { 390 } else { 210 }, "n1", ready("True"));
+    cluster.patch(if symptom == "not-recovered" { 390 } else { 240 }, "n1", ready("True"));
 }

@@ -5,30 +5,32 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Guaranteed,
     source: "https://kubernetes.io/docs/concepts/workloads/pods/init-containers/#detailed-behavior",
     statement: "A pod is Pending while one of its init containers runs and none of its app containers does.",
+    case: "an init container that runs",
     exceptions: "Pods with `restartPolicyRules`.",
     symptoms: &["without-sidecar", "with-sidecar"],
     reads: &[Resource::Pod],
     requires: Requires::Nothing,
-    checks: &[Check::Never(violations)],
+    checks: &[Check::Never(transitions)],
     #[cfg(test)]
     control,
 };
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> =
+        cx.held::<Pod>(Resource::Pod, |pod| pod.with_role(ContainerRole::Init).any(Container::is_running));
     for (_, pod) in cx.changes::<Pod>(Resource::Pod) {
         let Some(init) = pod.with_role(ContainerRole::Init).find(|init| init.is_running()) else { continue };
         let has_running_app = pod.with_role(ContainerRole::App).any(Container::is_running);
         if pod.phase == PodPhase::Running && !has_running_app && !init.restart_policy.is_empty() {
             let symptom =
                 pod.with_role(ContainerRole::Sidecar).next().map_or("without-sidecar", |_| "with-sidecar");
-            found.push(pod.finding(
+            cases.push(pod.violated(
                 symptom,
                 format!("the pod's phase was Running while init container {} was running", init.name),
             ));
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

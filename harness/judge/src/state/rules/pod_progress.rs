@@ -6,16 +6,24 @@ pub(super) const RULE: Rule = Rule {
     source: "https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/",
     statement: "A canary pod is scheduled and becomes ready or succeeds, and it disappears after its \
         deletion.",
+    case: "a canary pod",
     exceptions: "Pods that do not fit on a node, and pods on a node that is not ready. The kubelet's back-off \
         is added to the time limit.",
     symptoms: &["not-scheduled", "not-ready", "never-started", "not-removed"],
-    reads: &[Resource::Pod, Resource::Node],
+    reads: &[Resource::Pod],
     requires: Requires::Canaries,
-    checks: &[Check::Converges(Convergence {
-        within: 60,
-        components: &[Process::Kubelet, Process::KubeScheduler, Process::KubeControllerManager],
-        differences,
-    })],
+    checks: &[
+        Check::Converges(Convergence {
+            within: 60,
+            components: &[Process::Kubelet, Process::KubeScheduler, Process::KubeControllerManager],
+            differences: unscheduled,
+        }),
+        Check::Converges(Convergence {
+            within: 60,
+            components: &[Process::Kubelet, Process::KubeControllerManager],
+            differences,
+        }),
+    ],
     #[cfg(test)]
     control,
 };
@@ -27,24 +35,30 @@ fn is_only_created(container: &Container) -> bool {
         && !container.id.is_empty()
 }
 
-fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn unscheduled<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
     let is_closed =
         |node: Object<'_, Node>| node.taints.iter().any(|taint| taint.starts_with("node.kubernetes.io/"));
-    for pod in cx.pods(now).filter(Object::is_canary) {
+    let may_wait = |pod: &Object<'_, Pod>| {
+        pod.reason == "Unschedulable"
+            && (pod.meta.labels.has(MAY_STAY_PENDING, "true") || cx.all(Resource::Node, now).any(is_closed))
+    };
+    let waiting = cx
+        .pods(now)
+        .filter(|pod| pod.node.is_empty() && pod.is_canary() && !pod.is_deleting() && !may_wait(pod));
+    waiting.map(|pod| pod.violated("not-scheduled", "the pod is not scheduled")).collect()
+}
+
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
+    for pod in cx.pods(now).filter(|pod| pod.is_canary() && (!pod.node.is_empty() || pod.is_deleting())) {
+        cases.push(pod.held());
         let is_up = pod.ready || (pod.meta.labels.has(NEVER_READY, "true") && pod.phase == PodPhase::Running);
-        if pod.node.is_empty() {
-            let may_wait =
-                pod.meta.labels.has(MAY_STAY_PENDING, "true") || cx.all(Resource::Node, now).any(is_closed);
-            if !(may_wait && pod.reason == "Unschedulable") {
-                found.push(pod.finding("not-scheduled", "the pod is not scheduled"));
-            }
-        } else if !cx.is_node_ready(&pod.node, now, now) {
+        if !pod.node.is_empty() && !cx.is_node_ready(&pod.node, now, now) {
             continue;
         } else if pod.is_deleting() {
-            found.push(pod.finding("not-removed", "the pod is still terminating"));
+            cases.push(pod.violated("not-removed", "the pod is still terminating"));
         } else if pod.phase == PodPhase::Pending && pod.containers.iter().any(is_only_created) {
-            found.push(pod.finding(
+            cases.push(pod.violated(
                 "never-started",
                 "the pod has restartPolicy Never, and its container was created but never started",
             ));
@@ -57,13 +71,13 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             });
             let extra_time =
                 pod.containers.iter().map(super::restart_policy::restart_backoff).max().unwrap_or_default();
-            found.push(Finding {
+            cases.push(Case {
                 extra_time,
-                ..pod.finding("not-ready", format!("the pod is not ready{}", waiting.unwrap_or_default()))
+                ..pod.violated("not-ready", format!("the pod is not ready{}", waiting.unwrap_or_default()))
             });
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

@@ -8,7 +8,6 @@ pub(super) use std::{
 pub(super) use recoup_model::{
     action::Process,
     canary::*,
-    faults::Effect,
     history::*,
     state::{
         Level, RuleName,
@@ -18,10 +17,11 @@ pub(super) use recoup_model::{
     time::{Offset, Span},
 };
 
-pub(super) use super::unaffected::{must_be_unaffected, was_new_at_restart};
 #[cfg(test)]
 pub(super) use crate::state::control::*;
 pub(super) use crate::state::{
-    rule::{Check, Context, Convergence, Finding, Requires, Rule, SKEW},
+    case::{Case, Deviation},
+    context::{Context, SKEW},
+    rule::{Check, Convergence, Requires, Rule},
     track::Object,
 };

@@ -5,33 +5,36 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Guaranteed,
     source: "https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#types-of-probe",
     statement: "A container receives no readiness probe before it has passed its startup probe.",
+    case: "a container with a startup probe and a readiness probe",
     exceptions: "None.",
     symptoms: &["probed-early"],
     reads: &[Resource::Pod],
-    requires: Requires::NodeAccess,
-    checks: &[Check::Never(violations)],
+    requires: Requires::NodeAccess(&["probes"]),
+    checks: &[Check::Never(transitions)],
     #[cfg(test)]
     control,
 };
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> =
+        cx.missing_journals(|pod| pod.containers.iter().any(|container| container.has_startup_probe));
     for (pod, journal) in cx.journals() {
         for container in pod.containers.iter().filter(|container| container.has_startup_probe) {
             let entries = journal.iter().filter(|entry| entry.source.container == container.name);
             for (previous, probe) in entries.clone().zip(entries.skip(1)) {
+                cases.extend((probe.event == ContainerEvent::ReadinessProbed).then(|| pod.held()));
                 if previous.event == ContainerEvent::Started && probe.event == ContainerEvent::ReadinessProbed
                 {
                     let message = format!(
                         "container {} received a readiness probe before it had passed its startup probe",
                         container.name
                     );
-                    found.push(Finding { at: probe.at, ..pod.finding("probed-early", message) });
+                    cases.push(Case { at: probe.at, ..pod.violated("probed-early", message) });
                 }
             }
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

@@ -6,13 +6,14 @@ pub(super) const RULE: Rule = Rule {
     source: "https://kubernetes.io/docs/concepts/policy/resource-quotas/",
     statement: "A ResourceQuota admits no object above its `hard` count, and `used` converges after a \
         deletion.",
+    case: "the creation or deletion of an object that a ResourceQuota counts",
     exceptions: "Quotas with scopes, compute resources, and a quota that was lowered. A failed creation stays \
         charged until the next resync.",
     symptoms: &["exceeded", "used-differs"],
     reads: &[Resource::ResourceQuota],
     requires: Requires::Nothing,
     checks: &[
-        Check::Never(violations),
+        Check::Never(transitions),
         Check::Converges(Convergence {
             within: 45,
             components: &[Process::KubeControllerManager],
@@ -32,8 +33,8 @@ fn count(cx: &Context<'_>, resource: Resource, namespace: &str, at: Offset) -> (
     counted.fold((0, 0), |(least, most), object| (least + u64::from(!object.is_deleting()), most + 1))
 }
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for track in cx.tracks_of(Resource::ResourceQuota) {
         let namespace = &track.meta().namespace;
         let limited: BTreeSet<&Resource> =
@@ -42,28 +43,29 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         for object in created.filter(|object| object.meta.namespace == *namespace) {
             let (resource, from, to) = (object.meta.resource, object.at.minus(SKEW), object.at.plus(SKEW));
             let Some((quota, later)) = track.at::<Quota>(from).zip(track.at::<Quota>(to)) else { continue };
+            cases.push(quota.held());
             let (count, _) = count(cx, resource, namespace, object.at);
             if let Some(hard) =
                 quota.hard.get(&resource).filter(|hard| count > **hard && quota.hard == later.hard)
-                && cx.is_synced(Resource::ResourceQuota, namespace, from, to)
             {
                 let message = format!(
                     "the quota admitted {count} {}, but its hard limit is {hard}",
                     resource.names().2
                 );
-                found.push(Finding { at: object.at, ..quota.finding("exceeded", message) });
+                let case = Case { at: object.at, ..quota.violated("exceeded", message) };
+                cases.extend(cx.if_watched(case, RULE.reads, from));
             }
         }
     }
-    found
+    cases
 }
 
-fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for quota in cx.all::<Quota>(Resource::ResourceQuota, now) {
         let namespace = &quota.meta.namespace;
         for (resource, used) in
-            quota.used.iter().filter(|(resource, _)| cx.is_synced(**resource, namespace, now, now))
+            quota.used.iter().filter(|(resource, _)| cx.is_listed(**resource, namespace, now))
         {
             // A deletion makes the quota controller recalculate the usage. After a later charge, only the
             // periodic resync does.
@@ -71,6 +73,7 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             let Some(deleted) = tracks.filter_map(|track| track.removed).filter(|at| *at <= now).max() else {
                 continue;
             };
+            cases.push(quota.held());
             let usage = quota
                 .track
                 .during::<Quota>(deleted.minus(SKEW), now)
@@ -79,15 +82,15 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
             let (least, most) = count(cx, *resource, namespace, now);
             if !was_charged && !(least..=most).contains(used) {
                 let name = resource.names().2;
-                let finding = quota.finding(
+                let case = quota.violated(
                     "used-differs",
                     format!("the quota's `status.used` counts {used} {name}, but there are {most}"),
                 );
-                found.push(Finding { key: name.to_owned(), ..finding });
+                cases.push(Case { key: name.to_owned(), also_reads: vec![*resource], ..case });
             }
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

@@ -5,14 +5,15 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Expected,
     source: "https://kubernetes.io/docs/concepts/workloads/controllers/replicaset/#how-a-replicaset-works",
     statement: "The pods and the status of a Deployment, ReplicaSet, StatefulSet or DaemonSet converge to \
-        its spec, and a ReplicaSet that has enough pods creates no more.",
-    exceptions: "Pods that the API server rejects, and a StatefulSet or rollout that waits for a pod. Of your \
-        own workloads, only ReplicaSets are compared with their pods.",
+        its spec, and a workload that has enough pods creates no more.",
+    case: "a ReplicaSet, or a canary with replicas",
+    exceptions: "A StatefulSet or rollout that waits for a pod. Of your own workloads, only ReplicaSets are \
+        compared with their pods, unless the API server rejects those.",
     symptoms: &["count-differs", "status-differs", "extra-pod"],
     reads: &[Resource::Pod, Resource::ReplicaSet],
     requires: Requires::Nothing,
     checks: &[
-        Check::Never(violations),
+        Check::Never(transitions),
         Check::Converges(Convergence {
             within: 45,
             components: &[Process::KubeControllerManager],
@@ -23,17 +24,20 @@ pub(super) const RULE: Rule = Rule {
     control,
 };
 
-fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     let resources = [Resource::Deployment, Resource::ReplicaSet, Resource::StatefulSet, Resource::DaemonSet];
     for controller in resources.into_iter().flat_map(|resource| cx.all::<Controller>(resource, now)) {
         let ObjectState { resource, namespace, .. } = controller.meta;
         let is_replica_set = *resource == Resource::ReplicaSet;
-        let is_judged =
-            (is_replica_set || controller.is_canary()) && cx.is_synced(*resource, namespace, now, now);
-        if !is_judged || controller.is_deleting() || controller.has_replica_failure {
+        let is_judged = (is_replica_set || controller.is_canary()) && cx.is_listed(*resource, namespace, now);
+        if !is_judged
+            || controller.is_deleting()
+            || (controller.has_replica_failure && !controller.is_canary())
+        {
             continue;
         }
+        cases.push(controller.held());
         let owners = cx.dependents::<Controller>(controller.meta, now).chain([controller]);
         let pods: Vec<Object<'h, Pod>> = owners.flat_map(|owner| cx.dependents(owner.meta, now)).collect();
         if !is_replica_set && !pods.iter().all(Object::is_serving) {
@@ -51,46 +55,68 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         let active = pods.iter().filter(|pod| pod.is_active()).count() as u32;
         let ready = pods.iter().filter(|pod| pod.is_serving()).count() as u32;
         let Controller { replicas, ready_replicas, updated_replicas, is_unobserved, .. } = *controller;
-        let finding = if active != replicas {
-            controller.finding(
+        let case = if active != replicas {
+            let cause = if controller.has_replica_failure {
+                "; the API server rejects its pods, as its events show"
+            } else {
+                ""
+            };
+            controller.violated(
                 "count-differs",
-                format!("the workload has {active} pods, but should have {replicas}"),
+                format!("the workload has {active} pods, but should have {replicas}{cause}"),
             )
         } else if ready != ready_replicas {
-            controller.finding(
+            controller.violated(
                 "status-differs",
                 format!("`status` shows {ready_replicas} ready pods, but the workload has {ready}"),
             )
         } else if is_unobserved || (!is_replica_set && updated_replicas != replicas) {
-            controller.finding("status-differs", "the workload's latest spec is not rolled out")
+            controller.violated("status-differs", "the workload's latest spec is not rolled out")
         } else {
             continue;
         };
         // A large workload takes longer than the limit, so any progress restarts the clock.
-        found.push(Finding { key: finding.message.clone(), ..finding });
+        cases.push(Case { key: format!("{active} {ready} {ready_replicas} {replicas}"), ..case });
     }
-    found
+    cases
 }
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for pod in cx.creations::<Pod>(Resource::Pod).filter(Object::is_canary) {
-        let Some(set) = cx.owner::<Controller>(pod.meta, Resource::ReplicaSet, pod.at) else { continue };
-        let most = set.track.all::<Controller>().map(|version| version.replicas).max().unwrap_or_default();
+        let resources = [Resource::ReplicaSet, Resource::StatefulSet, Resource::DaemonSet];
+        let Some(set) =
+            resources.into_iter().find_map(|resource| cx.owner::<Controller>(pod.meta, resource, pod.at))
+        else {
+            continue;
+        };
+        let since = cx.oldest_cache(pod.at);
+        // A DaemonSet reports its size only after it has created its pods.
+        let (from, to) = if set.meta.resource == Resource::DaemonSet {
+            (Offset(0), cx.ended)
+        } else {
+            (since, pod.at.plus(SKEW))
+        };
+        let most = set
+            .track
+            .during::<Controller>(from, to)
+            .map(|version| version.replicas)
+            .max()
+            .unwrap_or_default();
         let active = cx.dependents::<Pod>(set.meta, pod.at).filter(Object::is_active).count() as u32;
-        // The controller has to repeat a creation whose response was lost.
-        let may_be_retry = cx.faults_before(pod.at).any(|fault| {
-            fault.may_affect_api()
-                || (matches!(fault.effect, Effect::Requests { .. }) && !fault.affects_only_watches())
-        });
-        if active > most && !may_be_retry {
-            let message = format!(
-                "the ReplicaSet grew to {active} pods, although `spec.replicas` never exceeded {most}"
-            );
-            found.push(Finding { at: pod.at, ..set.finding("extra-pod", message) });
+        let is_sized = set.meta.resource != Resource::DaemonSet || most > 0;
+        if active > most && is_sized {
+            let message =
+                format!("the workload grew to {active} pods, although it should have at most {most}");
+            let case = Case {
+                at: pod.at,
+                deviation: Deviation::RepeatedWrite,
+                ..set.violated("extra-pod", message)
+            };
+            cases.extend(cx.if_watched(case, &[set.meta.resource], since));
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

@@ -5,13 +5,14 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Guaranteed,
     source: "https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#restart-policy",
     statement: "A container that has exited is restarted if, and only if, its restart policy says so.",
+    case: "a container that exits",
     exceptions: "The kubelet's back-off of up to 300 s is added to the time limit. Pods that are initializing \
         or terminating, that have `restartPolicyRules`, or whose node is not ready are skipped.",
     symptoms: &["not-restarted", "not-restarted-with-sidecar", "restarted"],
-    reads: &[Resource::Pod, Resource::Node],
+    reads: &[Resource::Pod],
     requires: Requires::Nothing,
     checks: &[
-        Check::Never(violations),
+        Check::Never(transitions),
         Check::Converges(Convergence { within: 30, components: &[Process::Kubelet], differences }),
     ],
     #[cfg(test)]
@@ -28,42 +29,48 @@ fn must_restart(container: &Container) -> Option<bool> {
     }
 }
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for (before, after) in cx.changes::<Pod>(Resource::Pod) {
         for (old, new) in before.with_role(ContainerRole::App).zip(after.with_role(ContainerRole::App)) {
             let has_run =
                 matches!(old.state, RunState::Running | RunState::Terminated(_)) && !old.id.is_empty();
+            if has_run
+                && (matches!(new.state, RunState::Terminated(_)) || new.id != old.id)
+                && !after.is_deleting()
+            {
+                cases.push(after.held());
+            }
             if has_run && must_restart(old) == Some(false) && new.is_running() && new.id != old.id {
                 let message = format!(
                     "container {} was restarted despite restartPolicy {}",
                     new.name, new.restart_policy
                 );
-                found.push(after.finding("restarted", message));
+                cases.push(after.violated("restarted", message));
             }
         }
     }
-    found
+    cases
 }
 
-fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for pod in cx.pods(now).filter(Object::is_active) {
         for container in pod.with_role(ContainerRole::App).filter(|one| must_restart(one) == Some(true)) {
             if awaits_restart(&pod) && cx.is_node_ready(&pod.node, now, now) {
                 let has_sidecar = pod.with_role(ContainerRole::Sidecar).next().is_some();
                 let symptom = if has_sidecar { "not-restarted-with-sidecar" } else { "not-restarted" };
-                let finding = pod
-                    .finding(symptom, format!("container {} exited and was not restarted", container.name));
-                found.push(Finding {
+                let case = pod
+                    .violated(symptom, format!("container {} exited and was not restarted", container.name));
+                cases.push(Case {
                     key: container.id.clone(),
                     extra_time: restart_backoff(container),
-                    ..finding
+                    ..case
                 });
             }
         }
     }
-    found
+    cases
 }
 
 /// Whether the pod is initialized, and has an app container that must be restarted.

@@ -5,18 +5,19 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Guaranteed,
     source: "https://kubernetes.io/docs/concepts/workloads/controllers/deployment/#rolling-update-deployment",
     statement: "A rolling update scales its ReplicaSets within `maxSurge` and `maxUnavailable`.",
+    case: "a rolling update of a Deployment",
     exceptions: "Terminating pods, pods that become unavailable for another reason, and Deployments that are \
         being scaled.",
     symptoms: &["surge", "unavailable"],
     reads: &[Resource::Deployment, Resource::ReplicaSet],
     requires: Requires::Nothing,
-    checks: &[Check::Never(violations)],
+    checks: &[Check::Never(transitions)],
     #[cfg(test)]
     control,
 };
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     let created = cx.creations::<Controller>(Resource::ReplicaSet).map(|set| (0, set));
     let changed =
         cx.changes::<Controller>(Resource::ReplicaSet).into_iter().map(|(old, new)| (old.replicas, new));
@@ -29,7 +30,6 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         let mut recent = deployment.track.during::<Controller>(since, set.at.plus(SKEW));
         if recent
             .any(|one| (one.replicas, one.rollout_limits) != (deployment.replicas, deployment.rollout_limits))
-            || !cx.is_synced(Resource::ReplicaSet, &set.meta.namespace, since, set.at)
         {
             continue;
         }
@@ -38,6 +38,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             u64::from(available.max().unwrap_or_default().min(one.replicas))
         };
         let sets = || cx.dependents::<Controller>(deployment.meta, set.at);
+        cases.extend((sets().count() > 1).then(|| deployment.held()));
         let total: u64 = sets().map(|one| u64::from(one.replicas)).sum();
         let available: u64 = sets().map(remaining).sum();
         let most = u64::from(deployment.replicas.saturating_add(surge));
@@ -60,9 +61,10 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         } else {
             continue;
         };
-        found.push(Finding { at: set.at, ..deployment.finding(symptom, message) });
+        let case = Case { at: set.at, ..deployment.violated(symptom, message) };
+        cases.extend(cx.if_watched(case, RULE.reads, since));
     }
-    found
+    cases
 }
 
 #[cfg(test)]

@@ -5,17 +5,19 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Guaranteed,
     source: "https://kubernetes.io/docs/concepts/services-networking/cluster-ip-allocation/",
     statement: "ClusterIPs and NodePorts are unique, and the ClusterIP of a Service does not change.",
+    case: "a Service with a ClusterIP",
     exceptions: "Headless and ExternalName Services.",
     symptoms: &["duplicate", "changed"],
     reads: &[Resource::Service],
     requires: Requires::Nothing,
-    checks: &[Check::Never(violations)],
+    checks: &[Check::Never(transitions)],
     #[cfg(test)]
     control,
 };
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> =
+        cx.held::<Service>(Resource::Service, |service| !service.cluster_ip.is_empty());
     let mut assigned: Vec<Object<'h, Service>> = cx.creations(Resource::Service).collect();
     for (before, after) in
         cx.changes::<Service>(Resource::Service).into_iter().filter(|(_, after)| after.is_live)
@@ -26,7 +28,7 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
         {
             let message =
                 format!("the Service's ClusterIP changed from {} to {}", before.cluster_ip, after.cluster_ip);
-            found.push(after.finding("changed", message));
+            cases.push(after.violated("changed", message));
         }
         assigned.push(after);
     }
@@ -42,13 +44,13 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                 && other.track.at(later).is_some_and(|other| conflicts(&other))
         };
         if let Some(other) = cx.all(Resource::Service, service.at).filter(conflicts).find(is_certain) {
-            found.push(service.finding(
+            cases.push(service.violated(
                 "duplicate",
                 format!("the Service has the same ClusterIP or NodePort as {}", other.meta.title()),
             ));
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

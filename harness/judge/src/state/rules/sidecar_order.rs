@@ -6,17 +6,19 @@ pub(super) const RULE: Rule = Rule {
     source: "https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#termination-with-sidecars",
     statement: "When a pod is deleted, its sidecars receive SIGTERM after the app containers have exited, in \
         reverse order.",
+    case: "the deletion of a pod with a sidecar",
     exceptions: "The grace period has expired.",
     symptoms: &["stopped-early"],
     reads: &[Resource::Pod],
-    requires: Requires::NodeAccess,
-    checks: &[Check::Never(violations)],
+    requires: Requires::NodeAccess(&["sidecar"]),
+    checks: &[Check::Never(transitions)],
     #[cfg(test)]
     control,
 };
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> =
+        cx.missing_journals(|pod| pod.with_role(ContainerRole::Sidecar).next().is_some());
     for (pod, journal) in cx.journals() {
         let Some(deleted) = pod.track.all::<Pod>().find(Object::is_deleting) else { continue };
         let grace = Duration::from_secs(deleted.meta.deletion.unwrap_or_default());
@@ -32,19 +34,20 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                 container.role != ContainerRole::Init
                     && later.any(|entry| entry.event == ContainerEvent::Exited)
             };
-            if signal.event == ContainerEvent::Terminating
-                && period.contains(&signal.at)
-                && let Some(running) = containers.find(exits_later)
-            {
+            if signal.event != ContainerEvent::Terminating || !period.contains(&signal.at) {
+                continue;
+            }
+            cases.push(pod.held());
+            if let Some(running) = containers.find(exits_later) {
                 let message = format!(
                     "sidecar {} received SIGTERM before container {} had exited",
                     sidecar.name, running.name
                 );
-                found.push(Finding { at: signal.at, ..pod.finding("stopped-early", message) });
+                cases.push(Case { at: signal.at, ..pod.violated("stopped-early", message) });
             }
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

@@ -6,6 +6,7 @@ pub(super) const RULE: Rule = Rule {
     source: "https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#deployment-and-scaling-guarantees",
     statement: "A StatefulSet creates a pod only after its predecessor is ready, scales down from the \
         highest ordinal, and keeps the PVC of each ordinal.",
+    case: "a StatefulSet that creates or deletes a pod",
     exceptions: "The Parallel policy, and `maxUnavailable` above 1. Deletions and PVCs are judged only for \
         canaries, because users and retention policies may delete both.",
     symptoms: &["created-early", "deleted-early", "pvc-deleted"],
@@ -26,8 +27,8 @@ fn member<'h>(cx: &Context<'h>, pod: Object<'h, Pod>) -> Option<(Object<'h, Cont
     (set.is_ordered && !set.is_deleting()).then_some((set, ordinal(pod.meta)?))
 }
 
-fn creations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn creations<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for pod in cx.creations::<Pod>(Resource::Pod) {
         let Some((set, own)) = member(cx, pod).filter(|(set, own)| *own > set.first_ordinal) else {
             continue;
@@ -37,39 +38,43 @@ fn creations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
             cx.dependent_tracks(set.meta).filter(|track| ordinal(track.meta()) == Some(own - 1));
         let was_ready =
             predecessors.flat_map(|track| track.during::<Pod>(since, pod.at)).any(|one| one.ready);
-        if !was_ready && cx.is_synced(Resource::Pod, &pod.meta.namespace, since, pod.at) {
-            found.push(pod.finding(
+        cases.push(pod.held());
+        if !was_ready {
+            let case = pod.violated(
                 "created-early",
                 "the pod was created before the pod with the previous ordinal was ready",
-            ));
+            );
+            cases.extend(cx.if_watched(case, &[Resource::Pod], since));
         }
     }
-    found
+    cases
 }
 
-fn deletions<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn deletions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for (before, pod) in cx.changes::<Pod>(Resource::Pod) {
         let is_deleted = pod.is_canary() && pod.is_deleting() && before.is_active() && pod.reason.is_empty();
         let Some((set, own)) = member(cx, pod).filter(|_| is_deleted) else { continue };
         let is_surplus =
             set.track.during::<Controller>(pod.at.minus(SKEW), pod.at).all(|set| own >= set.replicas);
+        cases.extend(is_surplus.then(|| pod.held()));
         if is_surplus && cx.dependents::<Pod>(set.meta, pod.at).any(|other| ordinal(other.meta) > Some(own)) {
-            found.push(pod.finding(
+            let case = pod.violated(
                 "deleted-early",
                 "the pod was deleted while a pod with a higher ordinal still existed",
-            ));
+            );
+            cases.extend(cx.if_watched(case, RULE.reads, pod.at));
         }
     }
     for pvc in cx.removals::<()>(Resource::PersistentVolumeClaim).filter(Object::is_canary) {
         let pods = cx.tracks_of(Resource::StatefulSet).flat_map(|set| cx.dependent_tracks(set.meta()));
         if pods.flat_map(|pod| pod.all::<Pod>()).any(|pod| pod.pvcs.contains(&pvc.meta.name)) {
-            found.push(
-                pvc.finding("pvc-deleted", "the PVC was deleted, although its StatefulSet retains PVCs"),
+            cases.push(
+                pvc.violated("pvc-deleted", "the PVC was deleted, although its StatefulSet retains PVCs"),
             );
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

@@ -5,13 +5,14 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Guaranteed,
     source: "https://kubernetes.io/docs/concepts/scheduling-eviction/taint-and-toleration/#taint-based-evictions",
     statement: "A NoExecute taint evicts a pod when its `tolerationSeconds` have elapsed, and not before.",
+    case: "a pod whose toleration of a NoExecute taint expires",
     exceptions: "Static pods. The time counts from the taint, so the rate limit for tainting nodes does not \
         matter. It keeps counting if a node that stays unhealthy loses its taint for only a moment.",
     symptoms: &["late", "early"],
     reads: &[Resource::Pod, Resource::Node],
     requires: Requires::Nothing,
     checks: &[
-        Check::Never(violations),
+        Check::Never(transitions),
         Check::Converges(Convergence {
             within: 10,
             components: &[Process::KubeControllerManager],
@@ -35,8 +36,8 @@ fn toleration(pod: &Pod, node: &Node) -> Option<(Duration, Duration)> {
     bounds.min()
 }
 
-fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for pod in cx.pods(now).filter(|pod| pod.is_active() && pod.mirror_of.is_none()) {
         let Some(node) = cx.node(&pod.node, now) else { continue };
         let Some((_, longest)) = toleration(&pod, &node) else { continue };
@@ -49,38 +50,40 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Finding<'h>> {
         };
         if pod.track.at::<Pod>(since).is_some_and(|then| then.node == pod.node)
             && node.track.during::<Node>(since, now).all(stays_tainted)
-            && cx.is_synced(Resource::Node, "", since, now)
+            && cx.is_listed(Resource::Node, "", since)
         {
-            found.push(pod.finding(
+            cases.push(pod.violated(
                 "late",
                 format!("the pod was not evicted, although its toleration of {} expired", Span(longest)),
             ));
         }
     }
-    found
+    cases
 }
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> = Vec::new();
     for (before, pod) in cx.changes::<Pod>(Resource::Pod) {
         let is_evicted = pod.reason == "DeletionByTaintManager" && before.reason != pod.reason;
         let Some(node) = cx.node(&pod.node, pod.at).filter(|_| is_evicted) else { continue };
         let Some((shortest, _)) = toleration(&pod, &node) else { continue };
+        cases.push(pod.held());
         let tainted = node.track.all::<Node>().find(|then| toleration(&pod, then).is_some());
         if let Some(tainted) =
             tainted.filter(|tainted| tainted.is_live && pod.at.since(tainted.at) + SKEW < shortest)
         {
             let (elapsed, shortest) = (Span(pod.at.since(tainted.at)), Span(shortest));
-            found.push(pod.finding(
+            let case = pod.violated(
                 "early",
                 format!(
                     "the pod was evicted {elapsed} after its node was tainted, but tolerates the taint for \
                      {shortest}"
                 ),
-            ));
+            );
+            cases.extend(cx.if_watched(case, &[Resource::Node], pod.at));
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

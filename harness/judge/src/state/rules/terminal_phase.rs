@@ -5,20 +5,23 @@ pub(super) const RULE: Rule = Rule {
     level: Level::Guaranteed,
     source: "https://kubernetes.io/docs/concepts/workloads/pods/pod-lifecycle/#pod-phase",
     statement: "The phases Succeeded and Failed are final, and no container of the pod starts afterwards.",
+    case: "a pod that has succeeded or failed",
     exceptions: "Static pods, and containers on a node that is not ready.",
     symptoms: &["changed", "container-started"],
     reads: &[Resource::Pod],
     requires: Requires::Nothing,
-    checks: &[Check::Never(violations)],
+    checks: &[Check::Never(transitions)],
     #[cfg(test)]
     control,
 };
 
-fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
-    let mut found: Vec<Finding<'h>> = Vec::new();
+fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
+    let mut cases: Vec<Case<'h>> =
+        cx.held::<Pod>(Resource::Pod, |pod| pod.is_terminal() && pod.mirror_of.is_none());
+    cases.extend(cx.missing_journals(|pod| pod.track.all::<Pod>().any(|later| later.is_terminal())));
     for (before, after) in cx.changes::<Pod>(Resource::Pod) {
         if before.is_terminal() && after.phase != before.phase && after.mirror_of.is_none() {
-            found.push(after.finding(
+            cases.push(after.violated(
                 "changed",
                 format!("the pod's phase changed from {:?} to {:?}", before.phase, after.phase),
             ));
@@ -32,11 +35,11 @@ fn violations<'h>(cx: &Context<'h>) -> Vec<Finding<'h>> {
                     "container {} started after the pod had reached the phase {:?}",
                     start.source.container, terminal.phase
                 );
-                found.push(Finding { at: start.at, ..pod.finding("container-started", message) });
+                cases.push(Case { at: start.at, ..pod.violated("container-started", message) });
             }
         }
     }
-    found
+    cases
 }
 
 #[cfg(test)]

@@ -1,3 +1,7 @@
+mod cases;
+mod impacts;
+mod known;
+
 use recoup_model::{
     history::Resource,
     result::{Verdict, Violation},
@@ -32,6 +36,32 @@ fn every_symptom_of_every_rule_has_a_negative_control() {
     assert_eq!(wrong, [""; 0]);
 }
 
+fn stop(pod: &str) -> Value {
+    json!({"staticPod": {"pod": pod, "on": "controlPlanes", "for": "1s"}})
+}
+
+fn on_worker(key: &str) -> Value {
+    json!({key: {"on": "worker", "for": "1s"}})
+}
+
+fn reasons(control: &mut Control) -> String {
+    control.judge().reasons.into_iter().map(|reason| reason.text + "\n").collect()
+}
+
+/// The scheduler on `n1` exits at this time.
+fn scheduler_exit(time: u64) -> Control {
+    let status = |restarts: u32| json!({"containerStatuses": [{"name": "kube-scheduler", "state": {"running": {}}, "restartCount": restarts}]});
+    let mut control = Control::new();
+    let canaries = std::mem::replace(&mut control.namespace, "kube-system");
+    control.pod(
+        0,
+        "kube-scheduler-n1",
+        json!({"spec": {"containers": [{"name": "kube-scheduler"}]}, "status": status(0)}),
+    );
+    control.patch(time, "kube-scheduler-n1", json!({"status": status(1)})).namespace = canaries;
+    control
+}
+
 /// A pod is not ready for a moment after a kubelet restart.
 fn readiness_flip(namespace: &'static str, version: &str) -> Control {
     let mut control = Control::new();
@@ -41,49 +71,6 @@ fn readiness_flip(namespace: &'static str, version: &str) -> Control {
     control.pod(0, "a", json!({"spec": {"containers": [{"name": "app", "readinessProbe": {}}]}}));
     control.stop_kubelet(10, 11).patch(12, "a", ready("False")).patch(13, "a", ready("True"));
     control
-}
-
-#[test]
-fn a_known_issue_fails_only_outside_its_versions_or_with_strict() {
-    let mut known = readiness_flip("recoup-canaries", "v1.34.3-eks-1a2b3c");
-    assert_eq!(verdict(&mut known), Verdict::Pass);
-    let found = violations(&mut known, RuleName::PodsStayReady).remove(0);
-    assert_eq!(found.known_issue.unwrap().id, "kubernetes#100277");
-    let texts: Vec<&str> = found.transitions.iter().map(|one| one.text.as_str()).collect();
-    assert_eq!(
-        texts,
-        [
-            "Running, ready, on n1, container app running",
-            "step 2: unit",
-            "step 2 is undone",
-            "not ready",
-            "ready"
-        ]
-    );
-    known.timeline.plan.state.strict = true;
-    assert_eq!(verdict(&mut known), Verdict::Fail);
-
-    let mut regression = readiness_flip("recoup-canaries", "v1.35.0");
-    assert_eq!(verdict(&mut regression), Verdict::Fail);
-    assert!(violations(&mut regression, RuleName::PodsStayReady)[0].regression_of.is_some());
-    regression.patch(0, "n1", json!({"status": {"nodeInfo": {"kubeletVersion": "v1.34.1"}}}));
-    assert_eq!(verdict(&mut regression), Verdict::Pass, "the kubelet is older than the control plane");
-}
-
-#[test]
-fn a_known_symptom_after_another_trigger_fails() {
-    let mut control = readiness_flip("recoup-canaries", "v1.34.3");
-    let other = json!({"unit": {"unit": "containerd", "on": "worker", "for": "1s"}});
-    control.timeline.plan.steps[1] = serde_json::from_value(other).unwrap();
-    assert_eq!(verdict(&mut control), Verdict::Fail);
-}
-
-#[test]
-fn a_crash_after_a_write_is_a_restart_for_known_issues() {
-    let mut control = readiness_flip("recoup-canaries", "v1.34.3");
-    let crash = json!({"requests": {"of": "kubelet", "kill": "afterWrite"}});
-    control.timeline.plan.steps[1] = serde_json::from_value(crash).unwrap();
-    assert!(violations(&mut control, RuleName::PodsStayReady)[0].known_issue.is_some());
 }
 
 #[test]
@@ -97,16 +84,6 @@ fn a_violation_in_an_application_fails_only_if_the_suite_names_the_rule() {
     assert_eq!(verdict(&mut control), Verdict::Fail);
     control.timeline.plan.state.rules = vec![RuleName::JobPods];
     assert_eq!(verdict(&mut control), Verdict::Inconclusive, "there is no Job to check");
-}
-
-#[test]
-fn an_issue_that_does_not_reproduce_on_an_affected_version_is_reported() {
-    for (version, expected) in [("v1.34.3", vec!["kubernetes#133579"]), ("v1.36.0", vec![])] {
-        let mut control = readiness_flip("recoup-canaries", version);
-        control.timeline.plan.id = "state/kubelet/restart".into();
-        let missing = control.judge().result.unwrap().not_reproduced;
-        assert_eq!(Vec::from_iter(missing.iter().map(|one| &one.id)), expected);
-    }
 }
 
 /// The owner of a ConfigMap is removed at 10 s, and the ConfigMap at `collected`.
@@ -132,7 +109,7 @@ fn a_time_limit_does_not_run_during_a_gap_or_a_fault_of_the_responsible_componen
     let outage =
         || json!({"staticPod": {"pod": "kube-controller-manager", "on": "controlPlanes", "for": "1s"}});
     assert_eq!(verdict(&mut garbage(200)), Verdict::Fail);
-    assert_eq!(verdict(garbage(200).gap(Resource::ConfigMap, 20, 201)), Verdict::Pass);
+    assert_eq!(verdict(garbage(200).gap(Resource::ConfigMap, 20, 201)), Verdict::Inconclusive);
     assert_eq!(verdict(garbage(200).fault(5, 180, outage())), Verdict::Pass);
     assert_eq!(verdict(garbage(200).stop_kubelet(5, 180)), Verdict::Fail);
     assert_eq!(verdict(garbage(999).fault(5, 390, outage())), Verdict::Inconclusive);
@@ -151,38 +128,4 @@ fn an_observation_does_not_compare_across_a_gap_because_etcd_may_have_been_resto
     assert_eq!(violations(&mut control, RuleName::TerminalPhase).len(), 1);
     control.timeline.plan.steps.clear();
     assert_eq!(violations(&mut control, RuleName::TerminalPhase), []);
-}
-
-#[test]
-fn the_built_in_known_issues_are_valid_and_name_existing_experiments() {
-    let text = include_str!("../../../../suites/canaries/known-issues.yaml");
-    let issues =
-        known_issues::load("known-issues.yaml", text, symptoms).unwrap_or_else(|error| panic!("{error}"));
-    assert_eq!(issues, known_issues::builtin());
-    let plans = recoup_model::plan::builtin::builtin().unwrap_or_else(|error| panic!("{error}"));
-    for id in issues.iter().flat_map(|issue| &issue.reproduced_by) {
-        assert!(plans.iter().any(|plan| plan.id == *id), "{id}");
-    }
-}
-
-#[test]
-fn a_wrong_entry_is_reported_with_its_location() {
-    let load = |field: &str| {
-        let text = format!(
-            "apiVersion: recoup/v1\nkind: KnownIssues\nissues:\n- id: a\n  title: b\n  link: https://example.com\n  rule: quota\n  {field}"
-        );
-        known_issues::load("own.yaml", &text, symptoms).map_err(|error| error.to_string())
-    };
-    assert_eq!(
-        load("versions: {from: 1.30}").unwrap()[0].versions.to_string(),
-        "introduced in 1.30.0, not fixed"
-    );
-    for (field, expected) in [
-        ("symptom: exceded", "exceeded"),
-        ("versions: {from: latest}", "not a Kubernetes version"),
-        ("versions: {from: 1.34, fixedIn: [1.33]}", "later than"),
-    ] {
-        let error = load(field).unwrap_err();
-        assert!(error.contains("own.yaml:8") && error.contains(expected), "{error}");
-    }
 }

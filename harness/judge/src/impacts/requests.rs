@@ -1,0 +1,84 @@
+//! The rows of the table for request faults. Only the clients whose requests the rule has matched are affected.
+
+#![deny(clippy::wildcard_enum_match_arm)]
+
+use std::{collections::BTreeSet, time::Duration};
+
+use recoup_model::{
+    action::Process,
+    cluster::request::{AnyOf, RequestMatch},
+    faults::{NoAnswer, RequestFault, Step, WatchFault},
+    record::request::Instance,
+};
+
+use super::{
+    declaration::{Declaration, INFORMER_BACKOFF, POD_RECOVERY, RENEWAL, STARTUP},
+    impact::{
+        Component,
+        ImpactType::{self, *},
+        Nodes,
+    },
+};
+use crate::analysis::timeline::Timeline;
+
+pub(super) fn declare<'t>(fault: &mut Declaration<'_, 't>, timeline: &'t Timeline, step: &'t Step) {
+    let Step::Requests(rule) = step else { return };
+    let Some(request_fault) = rule.harm() else { return };
+    let is_sustained = fault.duration() >= RENEWAL;
+    let affects_reads = rule.matching.allows("list") || rule.matching.allows("watch");
+    // The back-off of a work queue doubles, so the last delay may be as long as the fault.
+    let retried = INFORMER_BACKOFF.max(fault.duration());
+    // The client first has to notice a dead connection, a silent watch or a hanging request.
+    let noticed = if rule.duration.is_none() { INFORMER_BACKOFF * 2 } else { retried };
+    // The client's impacts, its recovery time, and whether the matched writes may fail for a renew deadline.
+    let (types, recovery, blocks_writes): (&[ImpactType], Duration, bool) = match request_fault {
+        RequestFault::Status(..) if affects_reads => (&[Delay, StaleCache], retried, is_sustained),
+        RequestFault::Status(..) => (&[Delay], retried, is_sustained),
+        RequestFault::NoAnswer(NoAnswer::Lost) => (&[Delay, RepeatedWrite], retried, is_sustained),
+        RequestFault::NoAnswer(NoAnswer::Never) | RequestFault::DeadConnections => {
+            (&[Delay, StaleCache, RepeatedWrite], noticed, true)
+        }
+        RequestFault::Delay(delay) if delay.0 * 2 < RENEWAL => (&[Delay, StaleCache], STARTUP, false),
+        RequestFault::Delay(delay) => (&[Delay, StaleCache, RepeatedWrite], STARTUP + delay.0, true),
+        RequestFault::Watches(WatchFault::Late(delay)) => (&[Delay, StaleCache], delay.0, false),
+        RequestFault::Watches(WatchFault::Silent) => (&[Delay, StaleCache], noticed, false),
+        RequestFault::Watches(WatchFault::Cut | WatchFault::Expired) | RequestFault::OldView => {
+            (&[Delay, StaleCache], INFORMER_BACKOFF, false)
+        }
+        // The record does not say when the client runs again.
+        RequestFault::Kill => (&[Delay, RepeatedWrite], POD_RECOVERY, false),
+    };
+    let is_killed = request_fault == RequestFault::Kill;
+    let loses_lease = blocks_writes && may_match_lease(&rule.matching);
+    let hits = timeline.requests.hits.iter().filter(|(_, hit)| Some(hit.step) == fault.origin.step());
+    let clients: BTreeSet<&Instance> = hits.map(|(_, hit)| &hit.by).collect();
+    for client in clients {
+        let mut fault = fault.on(Nodes::only(&client.node));
+        let Some(process) = rule.of.process() else {
+            fault.everywhere(Component::Pod(&client.name), &[NotReady], recovery);
+            // The conditions of an Application decide whether its pods may restart.
+            if is_killed || loses_lease || timeline.plan.app.is_some() {
+                fault.everywhere(Component::Pod(&client.name), &[Restart], recovery);
+            }
+            continue;
+        };
+        fault.here(Component::Process(process), types, recovery);
+        // The component asks the API server to authorize requests for its metrics.
+        if blocks_writes && rule.matching.resource.is_none() {
+            fault.here(Component::Process(process), &[Errors], recovery);
+        }
+        if is_killed {
+            fault.process_restarts(process, STARTUP);
+        } else if loses_lease && process == Process::Kubelet {
+            fault.node_misses_heartbeats(recovery);
+        } else if loses_lease && process != Process::KubeProxy {
+            fault.process_restarts(process, recovery);
+        }
+    }
+}
+
+fn may_match_lease(matching: &RequestMatch) -> bool {
+    let has_leases = |resources: &AnyOf| resources.words().iter().any(|name| name.starts_with("leases"));
+    ["get", "update", "patch"].iter().any(|verb| matching.allows(verb))
+        && matching.resource.iter().all(has_leases)
+}

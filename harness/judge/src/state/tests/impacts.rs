@@ -1,0 +1,136 @@
+//! What faults excuse, and when that ends.
+
+use recoup_model::history::HistoryEntry;
+
+use super::*;
+use Verdict::{Fail, Inconclusive, Pass};
+
+fn restart(time: u64) -> Control {
+    let mut control = Control::new();
+    control.pod(0, "a", json!({})).patch(time, "a", app("running", 1, true));
+    control
+}
+
+#[test]
+fn a_restart_is_excused_only_by_the_right_fault_on_the_right_node_at_the_right_time() {
+    assert_eq!(verdict(restart(30).fault(10, 20, on_worker("stopNode"))), Pass);
+    assert_eq!(verdict(restart(5).fault(10, 20, on_worker("stopNode"))), Fail);
+    assert_eq!(verdict(restart(90).fault(10, 20, on_worker("stopNode"))), Fail);
+    assert_eq!(verdict(restart(30).fault_on("n2", 10, 20, on_worker("stopNode"))), Fail);
+    for fault in ["cordon", "drain", "pause", "drop"].map(on_worker).into_iter().chain([stop("etcd")]) {
+        assert_eq!(verdict(restart(15).fault(10, 20, fault.clone())), Fail, "{fault}");
+    }
+}
+
+#[test]
+fn a_crash_may_be_reported_late_only_if_the_kubelet_or_the_watch_was_down() {
+    let crashed = || {
+        let mut control = restart(200);
+        control
+            .fault(9, 9, json!({"change": ["probes/crash"]}))
+            .entry(10, HistoryEntry::Crashed { uid: "a".into() });
+        control
+    };
+    assert_eq!(verdict(&mut crashed()), Fail);
+    assert_eq!(verdict(crashed().stop_kubelet(11, 100).stop_kubelet(110, 195)), Pass);
+    assert_eq!(verdict(crashed().stop_kubelet(110, 195)), Fail);
+    assert_eq!(violations(crashed().gap(Resource::Pod, 11, 201), RuleName::ContainersKeepRunning), []);
+}
+
+#[test]
+fn a_runtime_restart_excuses_only_pods_with_exec_probes() {
+    let probed = |handler: &str| {
+        let mut control = Control::new();
+        control.pod(
+            0,
+            "a",
+            json!({"spec": {"containers": [{"name": "app", "livenessProbe": {handler: {}}}]}}),
+        );
+        control.patch(21, "a", app("running", 1, true));
+        verdict(control.fault(10, 20, json!({"unit": {"unit": "containerd", "on": "worker", "for": "1s"}})))
+    };
+    assert_eq!(["exec", "httpGet"].map(probed), [Pass, Fail]);
+}
+
+#[test]
+fn a_request_fault_excuses_an_exit_only_if_it_blocks_the_lease() {
+    let exit = |resource: &str, to: u64| {
+        let rule =
+            json!({"of": "kube-scheduler", "match": {"resource": resource}, "answer": 500, "for": "1s"});
+        verdict(scheduler_exit(21).fault(10, to, json!({"requests": rule})))
+    };
+    assert_eq!([exit("leases", 30), exit("leases", 12), exit("pods", 30)], [Pass, Fail, Fail]);
+}
+
+#[test]
+fn a_leader_that_cannot_renew_its_lease_on_a_busy_host_proves_nothing() {
+    assert_eq!(verdict(scheduler_exit(61).busy(50, 60).unrenewed("kube-scheduler", 50, 70)), Inconclusive);
+    assert_eq!(verdict(scheduler_exit(61).busy(50, 60).unrenewed("kube-scheduler", 60, 76)), Fail);
+    assert_eq!(verdict(scheduler_exit(61).busy(200, 210).unrenewed("kube-scheduler", 50, 70)), Fail);
+}
+
+#[test]
+fn a_restarted_kubelet_may_report_its_node_as_not_ready_for_a_moment() {
+    let not_ready = |from: u64, to: u64| {
+        let mut control = Control::new();
+        control.patch(from, "n1", ready("False")).patch(to, "n1", ready("True"));
+        control
+    };
+    assert_eq!(verdict(not_ready(12, 22).stop_kubelet(10, 11)), Pass);
+    assert_eq!(verdict(not_ready(12, 70).stop_kubelet(10, 11)), Fail);
+    assert_eq!(
+        verdict(not_ready(62, 90).stop_kubelet(10, 11).fault_on("cp", 9, 60, stop("kube-apiserver"))),
+        Pass
+    );
+    assert_eq!(verdict(not_ready(62, 63).stop_kubelet(10, 11)), Fail);
+    assert_eq!(verdict(not_ready(395, 999).stop_kubelet(393, 394)), Inconclusive);
+}
+
+#[test]
+fn a_stale_cache_excuses_only_a_decision_that_was_right_for_an_earlier_state() {
+    let dropped = |ready_since: u64| {
+        let mut control = Control::new();
+        control.service().pod(ready_since, "a", json!({"status": {"podIP": "10.1.0.1"}}));
+        control.add(ready_since, Resource::EndpointSlice, "slice", slice(&["10.1.0.1"]));
+        control.patch(100, "slice", slice(&[])).patch(101, "slice", slice(&["10.1.0.1"]));
+        control.fault(
+            50,
+            110,
+            json!({"requests": {"of": "kube-controller-manager", "watches": "silent", "for": "1s"}}),
+        );
+        let result = control.judge().result.unwrap();
+        (
+            result.violations.iter().any(|found| found.symptom == "dropped"),
+            result.cases[RuleName::Endpoints as usize].excused,
+        )
+    };
+    assert_eq!([0, 60].map(dropped), [(true, 0), (false, 1)]);
+}
+
+#[test]
+fn a_time_limit_waits_for_an_election_only_after_a_fault() {
+    let leader = "kube-controller-manager";
+    assert_eq!(verdict(garbage(200).unrenewed(leader, 8, 190).fault_on("cp", 9, 10, stop(leader))), Pass);
+    assert_eq!(verdict(garbage(200).unrenewed(leader, 8, 190)), Fail);
+    assert_eq!(verdict(garbage(200).unrenewed(leader, 0, 0).fault(9, 190, stop(leader))), Fail, "a standby");
+}
+
+#[test]
+fn contention_and_an_observation_extend_a_time_limit() {
+    assert_eq!([75, 76].map(|time| verdict(&mut garbage(time))), [Pass, Fail]);
+    assert_eq!([140, 141].map(|time| verdict(garbage(time).busy(20, 30))), [Pass, Fail]);
+    assert_eq!(verdict(garbage(100).busy(300, 310)), Fail);
+    let observed = |time: u64| {
+        let mut control = garbage(time);
+        control.timeline.plan.steps.clear();
+        verdict(&mut control)
+    };
+    assert_eq!([135, 136].map(observed), [Pass, Fail]);
+}
+
+#[test]
+fn a_run_observes_until_the_state_has_converged_and_informers_have_relisted() {
+    assert_eq!(Control::new().stop_kubelet(10, 20).stops_at(10), 28);
+    assert_eq!(Control::new().fault_on("cp", 10, 20, stop("kube-apiserver")).stops_at(10), 88);
+    assert_eq!([40, 999].map(|time| garbage(time).stops_at(10)), [44, 75]);
+}

@@ -1,0 +1,113 @@
+//! A built-in stream must keep working if it depends on no target of a fault, even if the suite has no condition for it.
+
+use std::time::Duration;
+
+use recoup_model::{
+    cluster::observation::{Observation, Route},
+    result::{Change, Reason, ReasonKind, SIDE_EFFECT, SideEffect},
+    time::{Offset, Span},
+};
+
+use crate::{
+    analysis::{
+        attempt::{Attempt, AttemptStatus},
+        timeline::{Series, Timeline},
+    },
+    contention::Contention,
+    impacts::{INFORMER_BACKOFF, ImpactType, Impacts, MAX_RESTART_BACKOFF, OPEN, Subject},
+    parties,
+    precondition::decisive,
+};
+
+/// Shorter outages are judged only by the suite's conditions.
+const MIN_DURATION: Duration = Duration::from_secs(10);
+const MIN_FAILURES: usize = 4;
+/// An outage is over after this many successful attempts in a row.
+const RECOVERED: usize = 6;
+
+/// The reason for the first stream that has an unexplained outage.
+pub(crate) fn failure(
+    timeline: &Timeline,
+    impacts: &Impacts<'_>,
+    side_effects: &[SideEffect],
+    contention: Option<&Contention>,
+) -> Option<Reason> {
+    let plan = &timeline.plan;
+    let fault = timeline.fault()?.low;
+    if plan.expects.is_none() || plan.gameday.is_some() {
+        return None;
+    }
+    // A side effect has its own verdict.
+    let disruptive = side_effects
+        .iter()
+        .filter(|effect| matches!(effect.change, Change::NodeNotReady | Change::ContainerRestarts));
+    let explained: Vec<(Offset, Offset)> = disruptive
+        .map(|effect| {
+            (effect.from.minus(INFORMER_BACKOFF), effect.to.unwrap_or(effect.from).plus(INFORMER_BACKOFF))
+        })
+        .collect();
+    let judged_by_suite = decisive(timeline);
+    let others = timeline
+        .series
+        .iter()
+        .filter(|series| judged_by_suite.iter().all(|judged| judged.stream.name != series.stream.name));
+    let outages = others.filter_map(|series| {
+        Some((&series.stream.name, unexplained_outage(timeline, series, impacts, explained.clone())?))
+    });
+    let (name, attempts) = outages.min_by_key(|(_, attempts)| attempts[0].sent)?;
+    let (from, to) = (attempts[0].sent, attempts.last()?.sent);
+    let text = format!(
+        "{SIDE_EFFECT}: {} of {} attempts of the stream {name} failed within {}, starting {} after the fault; the \
+         stream depends on no target of a fault, and the suite has no `gap` for it",
+        attempts.iter().filter(|attempt| attempt.response().is_none()).count(),
+        attempts.len(),
+        Span(to.since(from)),
+        Span(from.since(fault)),
+    );
+    let reason = match contention.filter(|contention| contention.touches(from, to)) {
+        Some(contention) => ReasonKind::Gap.of(name).spoiled(format!("{text}; {}", contention.description)),
+        None => ReasonKind::Gap.of(name).failed(text),
+    };
+    Some(reason.against(parties::cluster(plan)))
+}
+
+/// The attempts of the first full or partial outage that begins outside all impacts and `explained` periods.
+fn unexplained_outage<'t>(
+    timeline: &Timeline,
+    series: &'t Series,
+    impacts: &Impacts<'_>,
+    mut explained: Vec<(Offset, Offset)>,
+) -> Option<Vec<&'t Attempt>> {
+    let observation = &series.stream.observation;
+    // The address of a single pod does not come back after the pod has been replaced.
+    let is_to_pod =
+        matches!(observation, Observation::Workload { to: Route::Pod, .. } | Observation::PodMesh { .. });
+    let impacts = impacts.on(&Subject::stream(observation)?, &[ImpactType::Outage, ImpactType::Errors]);
+    explained.extend(impacts.iter().map(|impact| (impact.from, impact.to)));
+    let measured: Vec<&Attempt> =
+        series.attempts.iter().filter(|attempt| attempt.outcome != AttemptStatus::Lost).collect();
+    let failed: Vec<usize> =
+        (0..measured.len()).filter(|index| measured[*index].response().is_none()).collect();
+    let baseline_end = timeline.baseline_end();
+    failed.chunk_by(|earlier, later| later - earlier <= RECOVERED).find_map(|failures| {
+        let attempts = &measured[failures[0]..=*failures.last()?];
+        let (first, last) = (attempts[0], attempts.last()?);
+        let inside = |attempt: &Attempt| {
+            explained
+                .iter()
+                .filter(|(from, to)| *from <= attempt.done && attempt.sent <= *to)
+                .map(|(_, to)| *to)
+                .max()
+        };
+        // Milestones and the health check judge how soon a disrupted component is back.
+        let excused_until =
+            inside(first).map_or(Offset(0), |to| if is_to_pod { OPEN } else { to.plus(MAX_RESTART_BACKOFF) });
+        let outside = failures
+            .iter()
+            .map(|index| measured[*index])
+            .filter(|attempt| attempt.sent >= excused_until && inside(attempt).is_none());
+        let was_working = failures[0] > 0 && first.sent >= baseline_end;
+        (was_working && last.sent.since(first.sent) >= MIN_DURATION && outside.count() >= MIN_FAILURES)
+            .then(|| attempts.to_vec())
+    })
+}
