@@ -65,16 +65,11 @@ components:
     target: controlPlane
     canaries: *controllers
     followedBy: [kubelet]
-    # A leader exits if it cannot renew its Lease.
-    expects: &lost-leases
-      - leaseMoves: any
-      - containerRestarts: {of: [kube-controller-manager, kube-scheduler], on: any}
   etcd:
     weight: 2
     target: raftLeader
     canaries: *controllers
     followedBy: [kubelet]
-    expects: *lost-leases
 
 canaryWeights: {cronjob: 2, custom-resource: 1, namespace: 1, static-pod: 5}
 

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use recoup_model::{suite::Expected, yaml};
+use recoup_model::yaml;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -35,9 +35,6 @@ pub(crate) struct Component {
     pub followed_by: Vec<String>,
     #[serde(default)]
     pub writes: Vec<Write>,
-    /// The expected side effects of faults in this component.
-    #[serde(default)]
-    pub expects: Vec<Expected>,
 }
 
 /// A write that a component sends to the API server.

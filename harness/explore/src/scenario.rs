@@ -8,9 +8,7 @@ use recoup_model::{
     time::Span,
     yaml::{entry, flow, scalar},
 };
-use serde_json::{Value, json};
-
-use crate::catalog::catalog;
+use serde_json::json;
 
 /// Canaries, and a sequence of changes and faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -147,25 +145,8 @@ impl Scenario {
         if faults.is_empty() { "no fault".to_owned() } else { faults.join(", then ") }
     }
 
-    /// Returns the expected side effects of the scenario's faults.
-    fn expects(&self) -> Vec<Value> {
-        let of_components =
-            self.components().into_iter().flat_map(|name| &catalog().components[name].expects);
-        let mut all: Vec<Value> = of_components.map(|expected| json!(expected)).collect();
-        if self.faults().any(|fault| matches!(*fault.step, Step::StopNode(_))) {
-            all.push(json!({"containerRestarts": {"on": "target"}}));
-        }
-        all
-    }
-
     /// The suite file. The search runs exactly this text, so a replay is the same experiment.
     pub fn suite(&self, id: &str, settings: &SuiteSettings) -> String {
-        let expects = self.expects();
-        let expects = if expects.is_empty() {
-            String::new()
-        } else {
-            format!("  expects: {}\n", flow(&json!(expects)))
-        };
         let steps: String = self.step_lines().iter().map(|line| format!("        - {line}\n")).collect();
         format!(
             "\
@@ -178,7 +159,7 @@ spec:
   baseline: {baseline}
   probes: {{metrics: {{enabled: false}}, newConnections: {{enabled: false}}, workload: {{period: 60ms}}}}
   canaries: {canaries}
-{expects}  variants:
+  variants:
     - name: default
       steps:
 {steps}",
