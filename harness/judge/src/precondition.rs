@@ -157,6 +157,15 @@ pub(crate) fn decisive(timeline: &Timeline) -> Vec<&Series> {
     matching(timeline, &decisive_patterns(timeline))
 }
 
+/// The streams whose outages the suite judges itself.
+pub(crate) fn with_outage_limit(timeline: &Timeline) -> Vec<&Series> {
+    use Assertion::{Balance, NoLostWrites, Slowdown};
+    matching(
+        timeline,
+        &patterns_of(timeline, |assertion| !matches!(assertion, Slowdown(_) | NoLostWrites(_) | Balance(_))),
+    )
+}
+
 fn matching<'t>(timeline: &'t Timeline, patterns: &[Pattern]) -> Vec<&'t Series> {
     let mut found: Vec<&Series> = patterns.iter().flat_map(|pattern| timeline.matching(pattern)).collect();
     // `metricMoves` itself checks whether there are enough readings: one instance is sufficient.

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use recoup_model::{
+    action::Process,
     cluster::observation::{Observation, Route},
     result::{Change, Reason, ReasonKind, SIDE_EFFECT, SideEffect},
     time::{Offset, Span},
@@ -14,9 +15,9 @@ use crate::{
         timeline::{Series, Timeline},
     },
     contention::Contention,
-    impacts::{INFORMER_BACKOFF, ImpactType, Impacts, MAX_RESTART_BACKOFF, OPEN, Subject},
+    impacts::{Component, INFORMER_BACKOFF, ImpactType, Impacts, MAX_RESTART_BACKOFF, OPEN, Subject},
     parties,
-    precondition::decisive,
+    precondition::with_outage_limit,
 };
 
 /// Shorter outages are judged only by the suite's conditions.
@@ -37,22 +38,13 @@ pub(crate) fn failure(
     if plan.expects.is_none() || plan.gameday.is_some() {
         return None;
     }
-    // A side effect has its own verdict.
-    let disruptive = side_effects
-        .iter()
-        .filter(|effect| matches!(effect.change, Change::NodeNotReady | Change::ContainerRestarts));
-    let explained: Vec<(Offset, Offset)> = disruptive
-        .map(|effect| {
-            (effect.from.minus(INFORMER_BACKOFF), effect.to.unwrap_or(effect.from).plus(INFORMER_BACKOFF))
-        })
-        .collect();
-    let judged_by_suite = decisive(timeline);
+    let judged_by_suite = with_outage_limit(timeline);
     let others = timeline
         .series
         .iter()
         .filter(|series| judged_by_suite.iter().all(|judged| judged.stream.name != series.stream.name));
     let outages = others.filter_map(|series| {
-        Some((&series.stream.name, unexplained_outage(timeline, series, impacts, explained.clone())?))
+        Some((&series.stream.name, unexplained_outage(timeline, series, impacts, side_effects)?))
     });
     let (name, attempts) = outages.min_by_key(|(_, attempts)| attempts[0].sent)?;
     let (from, to) = (attempts[0].sent, attempts.last()?.sent);
@@ -71,19 +63,31 @@ pub(crate) fn failure(
     Some(reason.against(parties::cluster(plan)))
 }
 
-/// The attempts of the first full or partial outage that begins outside all impacts and `explained` periods.
+/// The attempts of the first full or partial outage that begins outside all impacts and side effects.
 fn unexplained_outage<'t>(
     timeline: &Timeline,
     series: &'t Series,
     impacts: &Impacts<'_>,
-    mut explained: Vec<(Offset, Offset)>,
+    side_effects: &[SideEffect],
 ) -> Option<Vec<&'t Attempt>> {
     let observation = &series.stream.observation;
     // The address of a single pod does not come back after the pod has been replaced.
     let is_to_pod =
         matches!(observation, Observation::Workload { to: Route::Pod, .. } | Observation::PodMesh { .. });
-    let impacts = impacts.on(&Subject::stream(observation)?, &[ImpactType::Outage, ImpactType::Errors]);
-    explained.extend(impacts.iter().map(|impact| (impact.from, impact.to)));
+    let subject = Subject::stream(observation)?;
+    let impacts = impacts.on(&subject, &[ImpactType::Outage, ImpactType::Errors]);
+    let mut explained: Vec<(Offset, Offset)> =
+        impacts.iter().map(|impact| (impact.from, impact.to)).collect();
+    // A side effect has its own verdict.
+    for effect in side_effects
+        .iter()
+        .filter(|effect| disrupted(effect).is_some_and(|component| subject.includes(component)))
+    {
+        explained.push((
+            effect.from.minus(INFORMER_BACKOFF),
+            effect.to.unwrap_or(effect.from).plus(INFORMER_BACKOFF),
+        ));
+    }
     let measured: Vec<&Attempt> =
         series.attempts.iter().filter(|attempt| attempt.outcome != AttemptStatus::Lost).collect();
     let failed: Vec<usize> =
@@ -110,4 +114,21 @@ fn unexplained_outage<'t>(
         (was_working && last.sent.since(first.sent) >= MIN_DURATION && outside.count() >= MIN_FAILURES)
             .then(|| attempts.to_vec())
     })
+}
+
+/// The component that a side effect may make unavailable.
+fn disrupted(effect: &SideEffect) -> Option<Component<'static>> {
+    match effect.change {
+        Change::NodeNotReady => Some(Component::Traffic),
+        Change::ContainerRestarts => {
+            let container = effect.who.split(' ').next()?;
+            Some(
+                Process::ALL
+                    .into_iter()
+                    .find(|process| process.program() == container)
+                    .map_or(Component::Traffic, Component::Process),
+            )
+        }
+        Change::LeaseMoves | Change::LeaderMoves => None,
+    }
 }

@@ -23,7 +23,6 @@ type Term = (&'static str, Scope, &'static str);
 
 /// Only unambiguous words belong here. For example, "answer" is correct for an acceptance question.
 const TERMS: &[Term] = &[
-    ("excuse", Scope::Everywhere, "attribute to CPU contention"),
     ("insist", Scope::Everywhere, "retry"),
     ("mishap", Scope::Everywhere, "injected fault"),
     ("objection", Scope::Everywhere, "failure reason"),

@@ -27,6 +27,7 @@ mod released_steps;
 mod releases;
 mod repeated;
 mod rerun;
+mod rules;
 mod screen;
 mod several_faults;
 mod shards;

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, time::Duration};
 
 use recoup_model::{
     action::{NodeAction, ProcessId, ProcessState, ProxyWork},
-    actions::Action,
+    actions::{Action, ApiAction},
     cluster::{
         digest::Listing,
         membership::{Hashes, Membership},
@@ -110,6 +110,10 @@ pub(crate) struct StepTrace {
     pub(crate) signalled: Vec<String>,
     /// When a `change` step killed containers, and the name of their pod.
     pub(crate) crashed: Vec<(Offset, String)>,
+    /// The kinds of the objects that the step has created or patched, in lower case.
+    pub(crate) kinds: Vec<String>,
+    /// When the last action of an exercise had finished.
+    pub(crate) exercised: Option<Offset>,
     /// When killed pods had been replaced.
     pub(crate) replaced: Option<BoundedTime>,
     /// When the evicted or deleted pods had terminated. `None` while recoup still waits for them.
@@ -345,6 +349,11 @@ impl Timeline {
                 if let Action::Node(NodeAction::SignalContainers { pod, .. }) = action {
                     self.trace(*step).signalled.push(pod.clone());
                 }
+                if let Action::Api(ApiAction::Create { object, .. } | ApiAction::Patch { object, .. }) =
+                    action
+                {
+                    self.trace(*step).kinds.push(object.kind.to_lowercase());
+                }
                 if !only_reads {
                     self.trace(*step).injected.push(Injection {
                         node: node.clone(),
@@ -357,6 +366,9 @@ impl Timeline {
             }
             Event::Evidence { step, node, check, effective, seen } => {
                 self.trace(*step).evidence.push((node.clone(), check.clone(), *effective, seen.clone()));
+            }
+            Event::Exercised { step, .. } => {
+                drop(self.steps.entry(*step).and_modify(|trace| trace.exercised = Some(at)))
             }
             Event::OutcomeMissed { step, check } => self.trace(*step).missed_outcomes.push(check.clone()),
             Event::ProcessBack { step, node, missing, seen, .. } => {

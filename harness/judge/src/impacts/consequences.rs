@@ -39,6 +39,7 @@ const KUBE_VIP_RENEWAL: Duration = Duration::from_secs(2);
 const AFTERMATH: Duration = Duration::from_secs(90);
 /// A Lease that is not renewed for this long has no working leader. A leader renews it every 2 s.
 const MISSED_RENEWALS: Duration = Duration::from_secs(4);
+const LONGEST_RETRY_PERIOD: Duration = Duration::from_secs(30);
 
 /// A fault, or an outage that a fault explains.
 #[derive(Clone, Copy)]
@@ -91,6 +92,25 @@ pub(super) fn add<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
     of_api_outages(timeline, impacts);
     of_lost_nodes(timeline, impacts);
     of_elections(timeline, impacts);
+    of_stale_routes(impacts);
+}
+
+/// The route to a lost pod stays until the controller-manager and kube-proxy can act.
+fn of_stale_routes(impacts: &mut [Impact<'_>]) {
+    let routers = [KubeControllerManager, Process::KubeProxy].map(Component::Process);
+    let delays =
+        impacts.iter().filter(|impact| impact.impact_type == Delay && routers.contains(&impact.component));
+    let delays: Vec<(Offset, Offset)> = delays.map(|delay| (delay.from, delay.to)).collect();
+    for outage in impacts
+        .iter_mut()
+        .filter(|impact| impact.component == Component::Traffic && impact.impact_type == Outage)
+    {
+        outage.to = delays
+            .iter()
+            .filter(|(from, to)| outage.overlaps(*from, *to))
+            .map(|(_, to)| *to)
+            .fold(outage.to, Offset::max);
+    }
 }
 
 fn of_api_outages<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
@@ -252,8 +272,10 @@ fn of_elections<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
                 && impact.impact_type == Delay
                 && is_on_standby(timeline, impact, &renewals))
         });
+        // One election must not explain the next.
+        let causes = impacts.len();
         for (from, to) in leaderless(timeline, leader) {
-            let cause = impacts.iter().filter(|impact| {
+            let cause = impacts[..causes].iter().filter(|impact| {
                 impact.component == component
                     && matches!(impact.impact_type, Delay | LeaderChange)
                     && impact.overlaps(from, from.plus(MISSED_RENEWALS))
@@ -302,8 +324,16 @@ fn is_on_standby(timeline: &Timeline, impact: &Impact<'_>, renewals: &[Renewal<'
 pub(crate) fn leaderless(timeline: &Timeline, process: Process) -> Vec<(Offset, Offset)> {
     let renewals = renewals_of(timeline, process);
     let ends = renewals.iter().skip(1).map(|next| next.first).chain([OPEN]);
+    // The retry period may be longer than the default.
+    let shortest = renewals
+        .windows(2)
+        .skip(1)
+        .filter(|pair| pair[0].holder == pair[1].holder)
+        .map(|pair| pair[1].first.since(pair[0].first))
+        .min();
+    let limit = MISSED_RENEWALS.max(shortest.unwrap_or_default().min(LONGEST_RETRY_PERIOD) * 2);
     let missed = renewals.iter().zip(ends).filter(|(renewal, next)| {
-        renewal.age() >= MISSED_RENEWALS || (*next != OPEN && next.since(renewal.first) > MISSED_RENEWALS * 2)
+        renewal.age() >= limit || (*next != OPEN && next.since(renewal.first) > limit * 2)
     });
     missed.map(|(renewal, next)| (renewal.first, next)).collect()
 }

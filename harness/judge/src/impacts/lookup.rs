@@ -35,6 +35,10 @@ impl<'s> Subject<'s> {
         self
     }
 
+    pub(crate) fn includes(&self, component: Component<'_>) -> bool {
+        self.0.iter().any(|(own, _)| *own == component)
+    }
+
     /// The instances of these processes that are responsible for the objects of a node.
     pub fn processes(processes: &[Process], node: &'s str) -> Subject<'s> {
         let instance = |process: &Process| {

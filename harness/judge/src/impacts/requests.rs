@@ -49,7 +49,7 @@ pub(super) fn declare<'t>(fault: &mut Declaration<'_, 't>, timeline: &'t Timelin
         RequestFault::Kill => (&[Delay, RepeatedWrite], POD_RECOVERY, false),
     };
     let is_killed = request_fault == RequestFault::Kill;
-    let loses_lease = blocks_writes && may_match_lease(&rule.matching);
+    let loses_lease = blocks_writes && may_match_lease(&rule.matching, rule.of.process());
     let hits = timeline.requests.hits.iter().filter(|(_, hit)| Some(hit.step) == fault.origin.step());
     let clients: BTreeSet<&Instance> = hits.map(|(_, hit)| &hit.by).collect();
     for client in clients {
@@ -77,8 +77,20 @@ pub(super) fn declare<'t>(fault: &mut Declaration<'_, 't>, timeline: &'t Timelin
     }
 }
 
-fn may_match_lease(matching: &RequestMatch) -> bool {
-    let has_leases = |resources: &AnyOf| resources.words().iter().any(|name| name.starts_with("leases"));
-    ["get", "update", "patch"].iter().any(|verb| matching.allows(verb))
-        && matching.resource.iter().all(has_leases)
+/// Whether a rule may match the renewals of a client's Lease. The Lease of a pod may have any name.
+fn may_match_lease(matching: &RequestMatch, client: Option<Process>) -> bool {
+    let allows = |field: &Option<AnyOf>, value: &str| {
+        field.iter().all(|any| any.words().iter().any(|word| word == value))
+    };
+    let is_own = match client {
+        None => true,
+        Some(Process::Kubelet) => allows(&matching.namespace, "kube-node-lease"),
+        Some(leader) => {
+            allows(&matching.namespace, "kube-system") && allows(&matching.name, leader.program())
+        }
+    };
+    is_own
+        && ["get", "update", "patch"].iter().any(|verb| matching.allows(verb))
+        && ["leases", "leases.coordination.k8s.io"].iter().any(|name| allows(&matching.resource, name))
+        && allows(&matching.subresource, "")
 }

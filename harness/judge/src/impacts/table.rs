@@ -9,6 +9,7 @@ use recoup_model::{
         self, Containerd, Etcd, KubeApiserver, KubeControllerManager, KubeProxy, KubeScheduler, Kubelet,
         PodNetworkDaemon,
     },
+    cluster::ports::{API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT},
     faults::{Declared, Effect, Step},
     state::canaries::NAMESPACES,
     suite::{Expected, Side},
@@ -24,6 +25,10 @@ use crate::analysis::timeline::{StepTrace, Timeline};
 const CONTROL_PLANE: [Process; 4] = [Etcd, KubeApiserver, KubeControllerManager, KubeScheduler];
 const API_CLIENTS: [Process; 5] =
     [KubeControllerManager, KubeScheduler, Kubelet, KubeProxy, PodNetworkDaemon];
+/// Parts of the names of the kinds that can reject or delay API requests.
+const REQUEST_FILTERS: [&str; 4] = ["webhookconfiguration", "admissionpolic", "flowschema", "prioritylevel"];
+/// Lease renewals and liveness probes tolerate a shorter network delay.
+const SEVERE_DELAY: Duration = Duration::from_millis(500);
 /// After a restore, a cache may keep the lost state until its watch times out. See `defaultMinWatchTimeout` in
 /// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/cache/reflector.go>.
 const WATCH_TIMEOUT: Duration = Duration::from_secs(600);
@@ -34,12 +39,15 @@ pub(super) fn declared(timeline: &Timeline) -> Vec<Impact<'_>> {
     for (number, step) in (1..).zip(&timeline.plan.steps) {
         let Some(trace) = timeline.steps.get(&number) else { continue };
         let returned = trace.returns.iter().map(|(_, time)| time.at).max();
-        let ended = if step.duration().is_some() {
+        let injected = trace.injected.iter().map(|injection| injection.done).max();
+        let ended = if !step.is_fault() {
+            injected.max(trace.exercised).or(Some(trace.started))
+        } else if step.duration().is_some() {
             trace.undone.iter().map(|(.., ended)| *ended).max()
         } else if step.has(|effect| effect.restarts().is_some()) {
             returned
         } else {
-            trace.injected.iter().map(|injection| injection.done).max()
+            injected
         };
         let mut fault = Declaration {
             impacts: &mut impacts,
@@ -51,7 +59,7 @@ pub(super) fn declared(timeline: &Timeline) -> Vec<Impact<'_>> {
         for effect in step.fault().effects() {
             fault.effect(timeline, step, &effect);
         }
-        fault.step(step, trace);
+        fault.step(timeline, step, trace);
     }
     expected(timeline, &mut impacts);
     impacts
@@ -86,14 +94,23 @@ impl<'t> Declaration<'_, 't> {
                 }
             }
             Effect::NodeHangs => {
-                self.node_is_cut_off(timeline);
+                self.node_is_cut_off(timeline, &[]);
                 // Probes and the kubelet's health checks time out.
                 self.here(Component::Pods, &[NotReady], STARTUP);
                 self.process_stalls(Containerd);
             }
-            Effect::Unreachable { .. } | Effect::Partitioned => self.node_is_cut_off(timeline),
-            Effect::Impaired { .. } => {
-                self.node_is_cut_off(timeline);
+            Effect::Partitioned => self.node_is_cut_off(timeline, &[]),
+            Effect::Unreachable { ref ports, .. } => self.node_is_cut_off(timeline, ports),
+            Effect::Impaired { ref ports, delay } => {
+                if delay.0 < SEVERE_DELAY
+                    && matches!(step, Step::Slow(slow) if slow.loss.0 == 0 && slow.bandwidth.is_none())
+                {
+                    for process in self.networked(timeline, ports) {
+                        self.process_is_out(process, INFORMER_BACKOFF);
+                    }
+                } else {
+                    self.node_is_cut_off(timeline, ports);
+                }
                 self.everywhere(Component::Streams, &[PartialLoss], Duration::ZERO);
             }
             Effect::ContainerEnds => {
@@ -133,9 +150,27 @@ impl<'t> Declaration<'_, 't> {
     }
 
     /// What a step does in addition to its effects.
-    fn step(&mut self, step: &'t Step, trace: &'t StepTrace) {
+    fn step(&mut self, timeline: &Timeline, step: &'t Step, trace: &'t StepTrace) {
         for pod in &trace.signalled {
             self.everywhere(Component::Pod(pod), &[Restart, NotReady], POD_RECOVERY);
+        }
+        let pods = trace.signalled.iter().chain(trace.deletions.keys().flatten());
+        for container in timeline.containers.0.iter().flatten() {
+            if let Some(process) = Process::ALL.into_iter().find(|process| process.is_named(&container.name))
+                && pods.clone().any(|pod| pod.rsplit('/').next() == Some(&container.pod))
+            {
+                self.on(Nodes::only(&container.node)).process_restarts(process, POD_RECOVERY);
+            }
+        }
+        // Without `for`, the objects stay until the experiment finishes.
+        if step.duration().is_none()
+            && trace.kinds.iter().any(|kind| REQUEST_FILTERS.iter().any(|filter| kind.contains(filter)))
+        {
+            Declaration { ended: OPEN, ..self.on(Nodes::All) }.here(
+                Component::Process(KubeApiserver),
+                &[Errors],
+                Duration::ZERO,
+            );
         }
         for (at, pod) in &trace.crashed {
             Declaration { from: *at, ended: *at, ..self.on(Nodes::All) }.here(
@@ -156,7 +191,7 @@ impl<'t> Declaration<'_, 't> {
         if matches!(step, Step::Upgrade(_)) {
             self.everywhere(Component::Canaries, &[Restart, NotReady], MAINTENANCE);
             self.everywhere(Component::Process(Kubelet), &[Restart, Outage], MAINTENANCE);
-            self.everywhere(Component::Process(KubeProxy), &[Outage], MAINTENANCE);
+            self.everywhere(Component::Process(KubeProxy), &[Restart, Outage], MAINTENANCE);
             self.everywhere(Component::Node, &[BrieflyNotReady], MAINTENANCE);
         }
     }
@@ -220,10 +255,20 @@ impl<'t> Declaration<'_, 't> {
         }
     }
 
-    fn node_is_cut_off(&mut self, timeline: &Timeline) {
+    /// The processes on the target nodes that a network fault on these ports disrupts. An empty list means all ports.
+    fn networked(&self, timeline: &Timeline, ports: &[u16]) -> Vec<Process> {
+        let spares_pods = !ports.is_empty()
+            && ports.iter().all(|port| [API_PORT, ETCD_CLIENT_PORT, ETCD_PEER_PORT].contains(port));
+        let own: &[Process] =
+            if spares_pods { &[Kubelet, KubeProxy] } else { &[Kubelet, KubeProxy, PodNetworkDaemon] };
+        [own, self.control_plane(timeline)].concat()
+    }
+
+    fn node_is_cut_off(&mut self, timeline: &Timeline, ports: &[u16]) {
         self.here(Component::AddOns, &[Restart], INFORMER_BACKOFF);
-        for process in [Kubelet, KubeProxy, PodNetworkDaemon].iter().chain(self.control_plane(timeline)) {
-            self.process_stalls(*process);
+        self.here(Component::Applications, &[Restart, NotReady], INFORMER_BACKOFF);
+        for process in self.networked(timeline, ports) {
+            self.process_stalls(process);
         }
     }
 

@@ -7,6 +7,7 @@ use std::{
 
 use recoup_model::{
     acceptance::selects,
+    action::Process,
     canary::ContainerEvent,
     history::{Pod, Resource},
     result::{IssueRef, Violation},
@@ -101,7 +102,7 @@ fn periods(
         Trigger::StaleCache(process) => (Subject::processes(&[process], case.node), ImpactType::StaleCache),
         Trigger::NodeReboot => (Subject::new(Component::Node, case.node), ImpactType::Restart),
         Trigger::ContainerRestart => return container_restarts(&timeline.history, case),
-        Trigger::PodMoved => return moved_pods(&timeline.history),
+        Trigger::PodMoved => return moved_pods(&timeline.history, impacts),
     };
     let mut causes = impacts.on(&subject, &[impact_type]);
     // recoup cannot see what happens during a vendor operation or an observation.
@@ -126,7 +127,8 @@ fn container_restarts(history: &History, case: &Case<'_>) -> Vec<(Offset, Offset
     reported.chain(logged.map(|entry| entry.at)).map(|at| (at, at)).collect()
 }
 
-fn moved_pods(history: &History) -> Vec<(Offset, Offset)> {
+/// A component with a stale cache learns of a move only after its fault.
+fn moved_pods(history: &History, impacts: &Impacts<'_>) -> Vec<(Offset, Offset)> {
     let mut nodes: BTreeMap<String, &str> = BTreeMap::new();
     let bound = history
         .tracks_of(Resource::Pod)
@@ -134,7 +136,11 @@ fn moved_pods(history: &History) -> Vec<(Offset, Offset)> {
     let moved = bound.filter(|pod| {
         nodes.insert(pod.meta.title(), &pod.fields.node).is_some_and(|earlier| earlier != pod.node)
     });
-    moved.map(|pod| (pod.at, pod.at)).collect()
+    let clients = Subject::processes(&Process::ALL, "");
+    let noticed = |at: Offset| {
+        impacts.covering(&clients, &[ImpactType::StaleCache], at, at).map_or(at, |stale| stale.ended.max(at))
+    };
+    moved.map(|pod| (pod.at, noticed(pod.at))).collect()
 }
 
 /// The Kubernetes version to compare with the issue. This is the kubelet's version if only node faults

@@ -121,7 +121,7 @@ fn a_clock_adjustment_is_not_reported_as_a_restart() {
         scenario.judged().bystanders.len()
     };
     assert_eq!((restarted(1.0), restarted(-3.0)), (0, 0));
-    assert_eq!(restarted(100.0), 2, "other processes, on the nodes without a fault");
+    assert_eq!(restarted(100.0), 3, "a short network delay excuses no restart");
 }
 
 #[test]

@@ -310,3 +310,18 @@ fn a_lease_is_lost_by_design_only_if_the_fault_took_its_holders_api_server_for_l
     );
     assert_eq!(verdict("kubelet", "cp1", 12.0), Verdict::Fail, "an API server needs no kubelet");
 }
+
+#[test]
+fn a_stream_that_depends_on_no_target_must_keep_working() {
+    let verdict = |stream: &'static str, length: f64, assertion: &str| {
+        let lines = format!("{EXPECTS_NOTHING}{assertion}");
+        kill(&lines).down(stream, FAULT + 5.0, FAULT + 5.0 + length).expecting(&lines).judged().verdict
+    };
+    assert_eq!(verdict("workload/service/w1", 12.0, ""), Verdict::Fail);
+    assert_eq!(verdict("workload/service/w1", 8.0, ""), Verdict::Pass);
+    assert_eq!(verdict("api/read/cp2", 12.0, ""), Verdict::Pass, "the API depends on etcd");
+    assert_eq!(
+        verdict("workload/service/w1", 12.0, "\n    - gap: {of: workload/service/*, max: 20s}"),
+        Verdict::Pass
+    );
+}

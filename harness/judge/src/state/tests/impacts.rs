@@ -1,6 +1,6 @@
 //! What faults excuse, and when that ends.
 
-use recoup_model::history::HistoryEntry;
+use recoup_model::{history::HistoryEntry, record::event::Event};
 
 use super::*;
 use Verdict::{Fail, Inconclusive, Pass};
@@ -133,4 +133,39 @@ fn a_run_observes_until_the_state_has_converged_and_informers_have_relisted() {
     assert_eq!(Control::new().stop_kubelet(10, 20).stops_at(10), 28);
     assert_eq!(Control::new().fault_on("cp", 10, 20, stop("kube-apiserver")).stops_at(10), 88);
     assert_eq!([40, 999].map(|time| garbage(time).stops_at(10)), [44, 75]);
+}
+
+#[test]
+fn a_fault_that_cannot_block_the_lease_excuses_no_exit() {
+    for matching in [json!({"namespace": "shop"}), json!({"subresource": "status"}), json!({"name": "web"})] {
+        let rule = json!({"of": "kube-scheduler", "match": matching, "answer": 500, "for": "1s"});
+        assert_eq!(verdict(scheduler_exit(21).fault(10, 30, json!({"requests": rule}))), Fail, "{matching}");
+    }
+    let slow = |delay: &str| {
+        let mut control = scheduler_exit(21);
+        control.timeline.control_planes = vec!["n1".into()];
+        // Without a write probe, the fault counts as an API outage of the same length.
+        verdict(control.fault(20, 22, json!({"slow": {"on": "controlPlane", "delay": delay, "for": "1s"}})))
+    };
+    assert_eq!(["200ms", "3s"].map(slow), [Fail, Pass]);
+}
+
+#[test]
+fn an_exercise_excuses_the_restart_of_an_application_only_for_a_time() {
+    let restarted = |time: u64| {
+        let mut control = Control::new();
+        (control.namespace, control.timeline.plan.state.strict) = ("shop", true);
+        control.timeline.plan.steps[0] =
+            serde_json::from_value(json!({"exercise": {"actions": []}})).unwrap();
+        control.event(
+            10,
+            Event::StepStarted { step: 1, key: String::new(), targets: vec![], description: String::new() },
+        );
+        control.event(
+            100,
+            Event::Exercised { step: 1, began: at(10), changed: Default::default(), gone: vec![] },
+        );
+        verdict(control.pod(0, "a", json!({})).patch(time, "a", app("running", 1, true)))
+    };
+    assert_eq!([110, 300].map(restarted), [Pass, Fail]);
 }
