@@ -118,18 +118,17 @@ issues:
     title: After a node reboot, a pod is Running while its init containers run again.
     link: https://github.com/kubernetes/kubernetes/issues/126650
     rule: pending-during-init
-    symptom: without-sidecar
     trigger: [nodeReboot]
     versions: {fixedIn: ["1.32"]}
     reproducedBy: [state/node/restart]
+  # The canaries do not trigger this bug. Before 1.32, 126650 causes the same symptom.
   - id: kubernetes#127793
     title: After a node reboot, a pod with a sidecar is Running while its init containers run again.
     link: https://github.com/kubernetes/kubernetes/issues/127793
     rule: pending-during-init
     symptom: with-sidecar
     trigger: [nodeReboot]
-    versions: {fixedIn: ["1.33"]}
-    reproducedBy: [state/node/restart]
+    versions: {from: "1.32", fixedIn: ["1.33"]}
   - id: kubernetes#112733
     title: The pods of a node stay ready if the node goes from Ready=False to Unknown.
     link: https://github.com/kubernetes/kubernetes/issues/112733
