@@ -22,7 +22,7 @@ use crate::{
 
 /// Shorter outages are judged only by the suite's conditions.
 const MIN_DURATION: Duration = Duration::from_secs(10);
-const MIN_FAILURES: usize = 4;
+const MIN_FAILURES: usize = 3;
 /// An outage is over after this many successful attempts in a row.
 const RECOVERED: usize = 6;
 
@@ -96,22 +96,21 @@ fn unexplained_outage<'t>(
     failed.chunk_by(|earlier, later| later - earlier <= RECOVERED).find_map(|failures| {
         let attempts = &measured[failures[0]..=*failures.last()?];
         let (first, last) = (attempts[0], attempts.last()?);
-        let inside = |attempt: &Attempt| {
-            explained
-                .iter()
-                .filter(|(from, to)| *from <= attempt.done && attempt.sent <= *to)
-                .map(|(_, to)| *to)
-                .max()
+        let inside = |since: Offset, until: Offset| {
+            explained.iter().filter(|(from, to)| *from <= until && since <= *to).map(|(_, to)| *to).max()
         };
+        // The outage may have begun while the prober itself was down.
+        let last_success = measured[failures[0].checked_sub(1)?];
         // Milestones and the health check judge how soon a disrupted component is back.
-        let excused_until =
-            inside(first).map_or(Offset(0), |to| if is_to_pod { OPEN } else { to.plus(MAX_RESTART_BACKOFF) });
+        let excused_until = inside(last_success.sent, first.done)
+            .map_or(Offset(0), |to| if is_to_pod { OPEN } else { to.plus(MAX_RESTART_BACKOFF) });
         let outside = failures
             .iter()
             .map(|index| measured[*index])
-            .filter(|attempt| attempt.sent >= excused_until && inside(attempt).is_none());
-        let was_working = failures[0] > 0 && first.sent >= baseline_end;
-        (was_working && last.sent.since(first.sent) >= MIN_DURATION && outside.count() >= MIN_FAILURES)
+            .filter(|attempt| attempt.sent >= excused_until && inside(attempt.sent, attempt.done).is_none());
+        (first.sent >= baseline_end
+            && last.sent.since(first.sent) >= MIN_DURATION
+            && outside.count() >= MIN_FAILURES)
             .then(|| attempts.to_vec())
     })
 }

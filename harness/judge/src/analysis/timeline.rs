@@ -368,7 +368,7 @@ impl Timeline {
                 self.trace(*step).evidence.push((node.clone(), check.clone(), *effective, seen.clone()));
             }
             Event::Exercised { step, .. } => {
-                drop(self.steps.entry(*step).and_modify(|trace| trace.exercised = Some(at)))
+                self.steps.entry(*step).and_modify(|trace| trace.exercised = Some(at));
             }
             Event::OutcomeMissed { step, check } => self.trace(*step).missed_outcomes.push(check.clone()),
             Event::ProcessBack { step, node, missing, seen, .. } => {

@@ -86,6 +86,7 @@ impl<'t> Declaration<'_, 't> {
             Effect::NodeStops => {
                 self.here(Component::Node, &[Restart, NotReady], POD_RECOVERY);
                 self.here(Component::Pods, &[Restart, NotReady], POD_RECOVERY);
+                self.here(Component::Process(KubeProxy), &[Outage], POD_RECOVERY);
                 for process in [Kubelet, Containerd, KubeProxy, PodNetworkDaemon] {
                     self.process_restarts(process, STARTUP);
                 }

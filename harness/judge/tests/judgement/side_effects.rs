@@ -5,7 +5,7 @@ use super::{
     judge::kill,
 };
 use recoup_model::{
-    cluster::observation::{ContainerState, Observed},
+    cluster::observation::{ContainerState, FailureClass, Observed},
     plan::from_suite::load,
     record::event::{Event, Stage},
     result::{Cause, Change, ExperimentResult, SideEffect, Verdict},
@@ -324,4 +324,25 @@ fn a_stream_that_depends_on_no_target_must_keep_working() {
         verdict("workload/service/w1", 12.0, "\n    - gap: {of: workload/service/*, max: 20s}"),
         Verdict::Pass
     );
+}
+
+/// After a power cut, a prober may start long after its node, but still before kube-proxy.
+#[test]
+fn an_outage_that_began_while_its_prober_was_down_belongs_to_the_fault() {
+    let has_failed = |is_prober_down: bool| {
+        let step = "containerDown: {process: kube-proxy, on: worker, for: 5s}";
+        let scenario = Scenario { undo: Some(FAULT + 5.0), ..Scenario::new(step, EXPECTS_NOTHING, "w1") };
+        let scenario = scenario.responding("health/kube-proxy/w1", move |_, _, t| match t - FAULT {
+            0.0..25.0 if is_prober_down => Err(FailureClass::Observer),
+            25.0..40.0 => Err(FailureClass::Refused),
+            _ => Ok(Observed::Answered),
+        });
+        scenario
+            .expecting(EXPECTS_NOTHING)
+            .judged()
+            .reasons
+            .iter()
+            .any(|reason| reason.contains("depends on no target"))
+    };
+    assert_eq!([true, false].map(has_failed), [false, true]);
 }

@@ -21,7 +21,10 @@ fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
     for (before, after) in cx.changes_after_baseline::<Pod>(Resource::Pod) {
         for (index, (old, new)) in before.containers.iter().zip(&after.containers).enumerate() {
             let has_stopped = old.is_running() && (!new.is_running() || new.id != old.id);
-            if !has_stopped || old.restart_policy != "Always" || !is_judged(cx, after) {
+            // A canary that runs to completion never fails by itself.
+            let may_exit =
+                old.restart_policy != "Always" && !(after.is_canary() && new.restarts > old.restarts);
+            if !has_stopped || may_exit || !is_judged(cx, after) {
                 continue;
             }
             let was_ready = before.track.during::<Pod>(Offset(0), before.at).any(|version| {
@@ -41,7 +44,9 @@ fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
                 }
                 false => ("stopped", "stopped running"),
             };
-            if was_ready || after.meta.labels.has(NEVER_READY, "true") {
+            // Only a startup probe may kill a canary before it is ready.
+            let cannot_fail = !old.has_startup_probe || after.meta.labels.has(NEVER_READY, "true");
+            if was_ready || (after.is_canary() && cannot_fail) {
                 let case = after.violated(symptom, format!("the healthy container {} {what}", old.name));
                 cases.push(Case { deviation: Deviation::Restart, key: old.name.clone(), ..case });
             }

@@ -114,6 +114,17 @@ fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
         let Some(service) = services.find(|one| one.meta.name == slice.service && one.at <= since) else {
             continue;
         };
+        let source =
+            cx.owner::<Endpoints>(slice.meta, Resource::Endpoints, until).filter(|source| source.at <= since);
+        if let Some(address) = source.and_then(|source| {
+            before.ready.difference(&slice.ready).find(|address| source.ready.contains(*address))
+        }) {
+            let case = slice.violated(
+                "dropped",
+                format!("the EndpointSlice dropped {address}, although the Endpoints object still has it"),
+            );
+            cases.extend(cx.if_watched(case, &[Resource::Endpoints], since));
+        }
         // The slice of an earlier Service with the same name may be collected before the new Service has its own.
         if slice.meta.owners.iter().any(|owner| owner.uid != service.meta.uid) {
             continue;
@@ -125,11 +136,16 @@ fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
                     .during::<Pod>(since, until)
                     .all(|then| is_backend(service, then) && then.ip == pod.ip)
         };
-        for pod in cx
-            .pods(until)
-            .filter(|pod| before.ready.contains(&pod.ip) && !slice.ready.contains(&pod.ip))
-            .filter(stays_backend)
+        for pod in
+            cx.pods(until).filter(|pod| before.ready.contains(&pod.ip) && !slice.ready.contains(&pod.ip))
         {
+            let since = if stays_backend(&pod) {
+                since
+            } else if is_backend(service, pod) && has_extra_drop(cx, service, slice, &pod.ip) {
+                cx.started
+            } else {
+                continue;
+            };
             let is_listed = |other: Object<'_, Endpoints>| {
                 other.service == slice.service && other.ready.contains(&pod.ip)
             };
@@ -143,6 +159,28 @@ fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
         }
     }
     cases
+}
+
+/// Whether a slice has dropped an address more often than a pod with that address has left the Service. Even a cache
+/// that lags behind shows each change only once, unless it is replaced with an older one.
+fn has_extra_drop(
+    cx: &Context<'_>,
+    service: Object<'_, Service>,
+    slice: Object<'_, Endpoints>,
+    address: &String,
+) -> bool {
+    let falls = |states: Vec<bool>| states.windows(2).filter(|pair| pair == &[true, false]).count();
+    let until = slice.at.plus(SKEW);
+    let departures = cx.tracks_of(Resource::Pod).map(|track| {
+        let states =
+            track.during::<Pod>(cx.started, until).map(|pod| pod.ip == *address && is_backend(service, pod));
+        falls(states.chain([track.at::<Pod>(until).is_some()]).collect())
+    });
+    let listed =
+        slice.track.during::<Endpoints>(cx.started, slice.at).map(|then| then.ready.contains(address));
+    service.at <= cx.started
+        && cx.stale_caches.iter().all(|(from, to)| !(*from..=*to).contains(&slice.at))
+        && falls(listed.collect()) > departures.sum()
 }
 
 #[cfg(test)]

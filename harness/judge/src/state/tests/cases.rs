@@ -105,3 +105,32 @@ fn without_kube_proxy_a_flow_may_move_when_endpoints_change() {
     control.pod(0, "proxy", json!({"spec": {"containers": [{"name": "kube-proxy"}]}}));
     assert_eq!(violations(&mut control, RuleName::UdpFlows).len(), 1);
 }
+
+#[test]
+fn failures_and_canaries_come_first() {
+    let mut control = readiness_flip("shop", "v1.36.0");
+    control.namespace = "recoup-canaries";
+    control.pod(0, "b", json!({"spec": {"containers": [{"name": "app", "readinessProbe": {}}]}}));
+    control.patch(20, "b", ready("False")).patch(21, "b", ready("True"));
+    for strict in [false, true] {
+        control.timeline.plan.state.strict = strict;
+        let judgement = control.judge();
+        assert_eq!(judgement.result.unwrap().violations[0].object, "Pod recoup-canaries/b");
+        assert_eq!((judgement.reasons.len(), judgement.rows.len()), (1, if strict { 1 } else { 2 }));
+    }
+}
+
+#[test]
+fn one_flap_of_a_pod_explains_only_one_dropped_endpoint() {
+    let dropped = |times: &[u64]| {
+        let mut control = Control::new();
+        control.service().pod(0, "a", json!({"status": {"podIP": "10.1.0.1"}}));
+        control.add(0, Resource::EndpointSlice, "slice", slice(&["10.1.0.1"]));
+        control.patch(20, "a", ready("False")).patch(21, "a", ready("True"));
+        for time in times {
+            control.patch(*time, "slice", slice(&[])).patch(time + 1, "slice", slice(&["10.1.0.1"]));
+        }
+        violations(&mut control, RuleName::Endpoints).iter().any(|found| found.symptom == "dropped")
+    };
+    assert_eq!([dropped(&[23]), dropped(&[23, 26])], [false, true]);
+}

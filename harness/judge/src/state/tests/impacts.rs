@@ -169,3 +169,30 @@ fn an_exercise_excuses_the_restart_of_an_application_only_for_a_time() {
     };
     assert_eq!([110, 300].map(restarted), [Pass, Fail]);
 }
+
+#[test]
+fn an_impact_on_some_pods_does_not_cover_the_others() {
+    let restarted = |namespace: &'static str| {
+        let mut control = Control::new();
+        (control.namespace, control.timeline.plan.state.strict) = (namespace, true);
+        control.pod(0, "a", json!({})).patch(11, "a", app("running", 1, true));
+        verdict(control.fault(10, 10, json!({"killContainer": {"on": "workloadNode"}})))
+    };
+    assert_eq!(["recoup", "shop"].map(restarted), [Pass, Fail]);
+    assert_eq!(verdict(scheduler_exit(15).fault(10, 20, on_worker("drop"))), Fail, "it is no add-on");
+}
+
+#[test]
+fn the_restart_back_off_extends_a_time_limit() {
+    let mut control = Control::new();
+    control.pod(0, "a", json!({})).patch(10, "a", app("terminated", 0, false));
+    assert!(violations(&mut control, RuleName::RestartPolicy)[0].message.ends_with("the limit is 40 s)"));
+}
+
+#[test]
+fn a_gap_does_not_matter_if_a_fault_explains_the_delay() {
+    let mut control = garbage(200);
+    control.fault(5, 180, stop("kube-controller-manager")).gap(Resource::ConfigMap, 20, 30);
+    let result = control.judge().result.unwrap();
+    assert_eq!((verdict(&mut control), result.gaps.len(), result.objects), (Pass, 1, 3));
+}

@@ -132,7 +132,7 @@ fn a_late_eviction_is_known_but_a_missing_one_is_not() {
         control.pod(0, name, json!({"spec": {"tolerations": [{"key": "lost", "tolerationSeconds": 50}]}}));
         control.patch(10, "n1", json!({"spec": {"taints": [{"key": "lost", "effect": "NoExecute"}]}}));
         issue(
-            control.fault(40, 41, stop("kube-controller-manager")).remove(time, name),
+            control.fault_on("cp", 40, 41, stop("kube-controller-manager")).remove(time, name),
             RuleName::TaintEviction,
         )
     };
@@ -194,6 +194,7 @@ fn an_early_probe_is_known_only_in_a_restarted_container() {
     );
     assert_eq!(probed(|control| control.patch(100, "a", app("running", 1, true))), "kubernetes#141155");
     assert_eq!(probed(|control| control.patch(100, "a", app("running", 0, true))), "");
+    assert_eq!(probed(|control| control.log(3, "a", "app", Exited)), "");
 }
 
 #[test]
@@ -204,4 +205,29 @@ fn a_record_of_format_13_gets_the_current_limits_and_keeps_the_users_issues() {
     plan.state.known_issues.insert(0, own.clone());
     assert_eq!(plan.as_of(13).state.known_issues, [&[own], known_issues::builtin()].concat());
     assert_eq!(plan.as_of(14), plan);
+}
+
+#[test]
+fn a_control_plane_issue_ignores_the_pods_kubelet_and_restarts() {
+    let mut control = with_issues(Control::new());
+    let issues = &mut control.timeline.plan.state.known_issues;
+    issues.retain(|issue| issue.id == "kubernetes#130103-several-completions");
+    (issues[0].rule, issues[0].symptom) = (RuleName::PodBinding, None);
+    control.patch(0, "n1", json!({"status": {"nodeInfo": {"kubeletVersion": "v1.33.1"}}}));
+    control.pod(0, "a", json!({"spec": {"nodeName": "n2"}})).patch(25, "a", app("running", 1, true));
+    control.patch(30, "a", json!({"spec": {"nodeName": "n1"}})).fault_on(
+        "cp",
+        10,
+        11,
+        stop("kube-apiserver"),
+    );
+    assert_eq!(issue(&mut control, RuleName::PodBinding), "kubernetes#130103-several-completions");
+}
+
+#[test]
+fn an_incomplete_experiment_does_not_say_that_an_issue_is_gone() {
+    let mut control = readiness_flip("recoup-canaries", "v1.34.3");
+    (control.timeline.plan.id, control.timeline.aborted) =
+        ("state/kubelet/restart".into(), Some(String::new()));
+    assert_eq!(control.judge().result.unwrap().not_reproduced, []);
 }
