@@ -1,6 +1,10 @@
 //! Tests of the judge through its public interface.
 
+mod damage;
 mod judgement;
 mod outages;
+mod real;
 mod recorded;
 mod runs;
+mod sensitivity;
+mod track_record;
