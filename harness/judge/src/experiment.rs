@@ -391,7 +391,7 @@ fn describe_resent(timeline: &Timeline) -> Option<String> {
 fn fault_windows(timeline: &Timeline, evidence: &[Evidence]) -> Vec<FaultWindow> {
     let started = timeline.faults().filter_map(|(n, step, trace)| Some((n, step, trace?)));
     let windows = started.map(|(n, step, trace)| {
-        let undone = trace.undone.iter().map(|(_, _, ended)| *ended).max();
+        let undone = trace.undone_at();
         let is_operation = step.has(|effect| *effect == Effect::Operation);
         let done = trace.injected.iter().map(|injection| injection.done).max();
         let carried_out = done.filter(|_| is_operation);

@@ -127,6 +127,11 @@ pub(crate) struct StepTrace {
 }
 
 impl StepTrace {
+    /// The end of the last undo, if there was one.
+    pub(crate) fn undone_at(&self) -> Option<Offset> {
+        self.undone.iter().map(|(.., ended)| *ended).max()
+    }
+
     /// The step's target nodes, or a single empty name if the step has none.
     fn sites(&self) -> Vec<String> {
         if self.targets.is_empty() { vec![String::new()] } else { self.targets.clone() }

@@ -247,7 +247,7 @@ fn of_lost_nodes<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
     let loses_node = |effect: &Effect| effect.takes_node() || matches!(effect, Effect::Unreachable { .. });
     for (number, step, trace) in timeline.faults().filter(|(_, step, _)| step.has(loses_node)) {
         let Some(trace) = trace else { continue };
-        let undone = trace.undone.iter().map(|(.., ended)| *ended).max().unwrap_or(OPEN);
+        let undone = trace.undone_at().unwrap_or(OPEN);
         let noticed = node_lists(timeline).into_iter().find(|(_, done, nodes)| {
             (trace.started..undone).contains(done)
                 && nodes.iter().all(|node| node.ready != "True" || !trace.targets.contains(&node.name))
@@ -274,7 +274,7 @@ fn of_elections<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
         });
         // One election must not explain the next.
         let causes = impacts.len();
-        for (from, to) in leaderless(timeline, leader) {
+        for (from, to) in unrenewed(&renewals) {
             let cause = impacts[..causes].iter().filter(|impact| {
                 impact.component == component
                     && matches!(impact.impact_type, Delay | LeaderChange)
@@ -322,7 +322,10 @@ fn is_on_standby(timeline: &Timeline, impact: &Impact<'_>, renewals: &[Renewal<'
 
 /// The intervals in which no leader of a component is known to have renewed its Lease.
 pub(crate) fn leaderless(timeline: &Timeline, process: Process) -> Vec<(Offset, Offset)> {
-    let renewals = renewals_of(timeline, process);
+    unrenewed(&renewals_of(timeline, process))
+}
+
+fn unrenewed(renewals: &[Renewal<'_>]) -> Vec<(Offset, Offset)> {
     let ends = renewals.iter().skip(1).map(|next| next.first).chain([OPEN]);
     // The retry period may be longer than the default.
     let shortest = renewals

@@ -43,7 +43,7 @@ pub(super) fn declared(timeline: &Timeline) -> Vec<Impact<'_>> {
         let ended = if !step.is_fault() {
             injected.max(trace.exercised).or(Some(trace.started))
         } else if step.duration().is_some() {
-            trace.undone.iter().map(|(.., ended)| *ended).max()
+            trace.undone_at()
         } else if step.has(|effect| effect.restarts().is_some()) {
             returned
         } else {

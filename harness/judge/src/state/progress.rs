@@ -75,12 +75,14 @@ pub(super) fn awaited(timeline: &Timeline, now: Offset) -> Option<String> {
 /// When all stale caches are current again. Only the proxy can show that an informer has relisted early.
 fn relisted(timeline: &Timeline, impacts: &Impacts<'_>) -> Offset {
     let stale = impacts.iter().filter(|impact| impact.impact_type == ImpactType::StaleCache);
+    let reopened = watches_reopened(timeline);
     let ends = stale.map(|impact| {
         let request_fault =
             impact.origin.step().and_then(|step| timeline.plan.rule(step)).and_then(RequestsStep::harm);
-        let reopened =
-            request_fault.is_some_and(RequestFault::ends_watch).then(|| watches_reopened(timeline)).flatten();
-        reopened.map_or(impact.to, |at| at.min(impact.to))
+        match reopened {
+            Some(at) if request_fault.is_some_and(RequestFault::ends_watch) => at.min(impact.to),
+            _ => impact.to,
+        }
     });
     ends.max().unwrap_or_default()
 }

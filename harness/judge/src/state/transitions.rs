@@ -91,7 +91,7 @@ pub(super) fn around(timeline: &Timeline, case: &Case<'_>) -> Vec<Transition> {
     }
     for (number, trace) in &timeline.steps {
         all.push(Transition { at: trace.started, text: format!("step {number}: {}", trace.description) });
-        let undone = trace.undone.iter().map(|(.., ended)| *ended).max().filter(|at| *at < timeline.ended());
+        let undone = trace.undone_at().filter(|at| *at < timeline.ended());
         all.extend(undone.map(|at| Transition { at, text: format!("step {number} is undone") }));
     }
     if all.iter().all(|transition| transition.at != case.at) {
