@@ -11,7 +11,7 @@ use recoup_model::{
     remedy::{Remedy, RunOn},
     similar::similar,
 };
-use recoup_runner::{Consent, Existing, Options, Prepared, Run, Runner, new_seed};
+use recoup_runner::{Consent, Existing, Options, Prepared, Runner, new_seed};
 
 use super::reap;
 use crate::{
@@ -156,12 +156,6 @@ pub fn reject_real_cluster_options(
     }
     let message = "--adopt, --image and --kubernetes need a real cluster";
     Err(CliError::new(Exit::Usage, message, format!("remove these options, or use `{instead}`")))
-}
-
-/// Completes the record of a job other than the first, and cleans up. The reports of the first job include its results.
-pub async fn finish_further_job(run: Run) -> Result<()> {
-    run.finish().await.tear_down(say, report_retained_cluster).await?;
-    Ok(())
 }
 
 /// Tells the user how to delete a cluster that the run created and kept.

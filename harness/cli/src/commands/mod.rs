@@ -24,6 +24,7 @@ mod reap;
 mod replay;
 mod report;
 mod run;
+mod search;
 mod shell;
 mod verify;
 mod version;

@@ -15,6 +15,7 @@ use recoup_engine::Execution;
 use recoup_model::{
     actions::{ApiAction, ApiReport},
     faults::Step,
+    humanize::count,
     plan::Plan,
     record::event::Event,
     remedy::Remedy,
@@ -22,10 +23,9 @@ use recoup_model::{
 };
 use recoup_runner::{Options, Run};
 
-use super::progress::JobProgress;
 use crate::{
     args::check::Args,
-    commands::{launch::prepare_generated, replay::Flags},
+    commands::{launch::prepare_generated, replay::Flags, search::progress::JobProgress},
     input::user_file,
 };
 
@@ -170,7 +170,10 @@ impl TestEnvironment for ClusterEnvironment {
     }
 
     fn show(&self, progress: Progress<'_>) {
-        self.narration.show(progress);
+        let Progress { trial, done, trials, fault, findings, left } = progress;
+        let left = format!("about {} min left", left.as_secs() / 60 + 1);
+        self.say(&format!("trial {trial} of {trials}, {left}: {fault}"));
+        self.narration.show(done, trials, format!("trials done, {}, {left}", count(findings, "finding")));
     }
 
     fn say(&self, text: &str) {

@@ -1,4 +1,4 @@
-//! The parallel jobs of a check. Each job has its own cluster and run.
+//! Installs the application for each job of a check, while the first job learns its behaviour.
 
 use std::{
     pin::{Pin, pin},
@@ -8,22 +8,18 @@ use std::{
 use anyhow::Result;
 use futures::future::{Either, MaybeDone, join, join_all, maybe_done, select};
 use recoup_check::{Check, TestEnvironment as _};
-use recoup_clusters::kind::room_for;
-use recoup_engine::{EngineError, WorkerRole, signals::Signals};
+use recoup_engine::{EngineError, signals::Signals};
 use recoup_model::plan::Plan;
 use recoup_runner::{Run, Runner};
 use tokio::sync::Mutex;
 
-use super::{environment::ClusterEnvironment, progress::JobProgress};
+use super::environment::ClusterEnvironment;
 use crate::{
     args::check::Args,
-    commands::launch,
+    commands::search::jobs,
     exit::{CliError, Exit},
-    output::terminal::say,
 };
 
-/// More jobs save little time, because the learning phase and the longest trial then dominate.
-const MAX_DEFAULT_JOBS: usize = 4;
 const WITHOUT_TRIALS: &str = "this job cannot run trials";
 
 /// The test environments of a check, one for each job.
@@ -56,42 +52,20 @@ impl Jobs {
         began: Instant,
         signals: &Signals,
     ) -> Result<Jobs> {
-        let settings = &runner.options().settings;
-        let requested = settings.cluster_request(profile)?;
         let mut setup = runner.options().app.iter().flat_map(|app| &app.spec.setup);
-        // A local process or a kind configuration may bind host ports.
-        let is_one_cluster = setup.any(|step| step.process().is_some())
-            || settings.name.is_some()
-            || settings.kind_config.is_some();
         let count = match args.jobs {
             _ if args.list => 1,
             Some(count) => usize::from(count),
-            None if is_one_cluster || !args.only.is_empty() => 1,
-            None => room_for(&requested.profile).await.min(MAX_DEFAULT_JOBS),
+            // A local process may bind host ports.
+            None if setup.any(|step| step.process().is_some()) || !args.only.is_empty() => 1,
+            None => jobs::default_count(runner, profile, 1).await?,
         };
-        let start = |runner: &Runner, job: usize| -> Result<ClusterEnvironment> {
-            let narration = JobProgress::new(job, count, began);
-            let run = runner.start(&[], narration.listener(), Some(signals))?;
-            Ok(ClusterEnvironment::new(run, runner.options().clone(), args, narration))
-        };
-        if count == 1 {
-            return Ok(Jobs {
-                first: start(&runner.for_job(WorkerRole::First, settings.name.clone()), 1)?,
-                further: Vec::new(),
-            });
-        }
-        say(&format!(
-            "running {count} jobs, each with its own cluster and installation; use --jobs to change this"
-        ));
-        let first = start(&runner.for_job(WorkerRole::First, Some(requested.name.clone())), 1)?;
-        let mut further = Vec::new();
-        for number in 2..=count {
-            let job = WorkerRole::Additional { run: first.run.dir().to_owned() };
-            let mut environment =
-                start(&runner.for_job(job, Some(format!("{}-{number}", requested.name))), number)?;
-            environment.out.clone_from(&first.out);
-            further.push(environment);
-        }
+        let started = jobs::start(runner, count, profile, began, signals)?.into_iter();
+        let mut further: Vec<ClusterEnvironment> = started
+            .map(|(run, progress)| ClusterEnvironment::new(run, runner.options().clone(), args, progress))
+            .collect();
+        let first = further.remove(0);
+        further.iter_mut().for_each(|environment| environment.out.clone_from(&first.out));
         Ok(Jobs { first, further })
     }
 
@@ -123,11 +97,9 @@ impl Jobs {
 
     /// Finishes the additional jobs. Returns the first job's run, and the first error of any other job.
     pub async fn finish(self) -> (Run, Result<()>) {
-        let finishing =
-            self.further.into_iter().map(|environment| launch::finish_further_job(environment.run));
-        let (ended, ()) = join(join_all(finishing), self.first.run.uninstall()).await;
-        let error = ended.into_iter().find_map(Result::err);
-        (self.first.run, error.map_or(Ok(()), Err))
+        let finishing = jobs::finish_additional(self.further.into_iter().map(|environment| environment.run));
+        let (ended, ()) = join(finishing, self.first.run.uninstall()).await;
+        (self.first.run, ended)
     }
 }
 

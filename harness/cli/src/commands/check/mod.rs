@@ -7,7 +7,6 @@ mod input;
 mod jobs;
 mod next_step;
 mod prerequisites;
-mod progress;
 mod project;
 mod samples;
 mod schema;

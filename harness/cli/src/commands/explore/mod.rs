@@ -4,17 +4,16 @@ mod explorer;
 mod files;
 mod progress;
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::Result;
-use recoup_clusters::kind::room_for;
-use recoup_engine::{WorkerRole, profile_of_file, signals::Signals};
+use recoup_engine::profile_of_file;
 use recoup_explore::{Search, SearchSettings, SuiteSettings};
 use recoup_model::{cluster::topology::NodeRole, plan::Plan, record::event::Event, remedy::Remedy};
 use recoup_runner::{Options, Run, Runner};
 
 use self::{explorer::Explorer, files::FindingFiles, progress::Progress};
-use super::{launch, run::finish_and_show};
+use super::{launch, run::finish_and_show, search::jobs};
 use crate::{
     args::explore::Args,
     exit::{CliError, Exit},
@@ -23,7 +22,6 @@ use crate::{
 
 /// The smallest cluster on which all changes of the canaries are possible.
 const PROFILE: &str = "small";
-const MAX_DEFAULT_JOBS: usize = 4;
 const LONGEST: Duration = Duration::from_hours(24);
 
 pub fn explore(args: &Args) -> Result<Exit> {
@@ -55,8 +53,20 @@ pub fn explore(args: &Args) -> Result<Exit> {
         shard: args.shard,
     });
     let ended = runner.block_on(say, async |signals| {
-        let progress = Progress::start(args.time.0, seed);
-        let mut runs = start_jobs(&runner, args, &suite.profile, progress, &signals).await?;
+        let began = Instant::now();
+        let progress = Progress::start(began, args.time.0, seed);
+        let count = match args.jobs {
+            Some(count) => usize::from(count),
+            // Other jobs would slow down the application.
+            None if suite.has_app => 1,
+            // Starting and stopping the canaries doubles the load.
+            None => jobs::default_count(&runner, &suite.profile, 2).await?,
+        };
+        let count = count.min(args.scenarios.unwrap_or(u32::MAX) as usize);
+        let mut runs: Vec<Run> = jobs::start(&runner, count, &suite.profile, began, &signals)?
+            .into_iter()
+            .map(|(run, _)| run)
+            .collect();
         let explorer = Explorer {
             search: search.into(),
             options: runner.options().clone(),
@@ -69,42 +79,13 @@ pub fn explore(args: &Args) -> Result<Exit> {
         if let Some(shard) = args.shard {
             explorer.recorder.record(Event::Sharded { shard });
         }
-        let mut outcome = explorer.run(&mut runs).await;
+        let outcome = explorer.run(&mut runs).await;
         let first = runs.remove(0);
-        for run in runs {
-            outcome = launch::finish_further_job(run).await.and(outcome);
-        }
+        let outcome = jobs::finish_additional(runs.into_iter()).await.and(outcome);
         finish_and_show(first, outcome, &signals).await
     });
     terminal().finish();
     Ok(Exit::of_verdict(ended??.1.verdict()))
-}
-
-/// Starts a run for each job. The additional jobs record in subdirectories of the first job's directory.
-async fn start_jobs(
-    runner: &Runner,
-    args: &Args,
-    profile: &str,
-    progress: Progress,
-    signals: &Signals,
-) -> Result<Vec<Run>> {
-    let Options { settings, app, .. } = runner.options();
-    let cluster = settings.cluster_request(profile)?;
-    // Other jobs would slow down the application, and a kind configuration may bind host ports.
-    let needs_one_cluster = app.is_some() || settings.name.is_some() || settings.kind_config.is_some();
-    let jobs = match args.jobs {
-        Some(jobs) => usize::from(jobs),
-        None if needs_one_cluster => 1,
-        // Starting and stopping the canaries needs twice the CPU time that `room_for` assumes.
-        None => (room_for(&cluster.profile).await / 2).clamp(1, MAX_DEFAULT_JOBS),
-    };
-    let mut runs = vec![runner.start(&[], progress.listener(), Some(signals))?];
-    for number in 2..=jobs.min(args.scenarios.unwrap_or(u32::MAX) as usize) {
-        let job = WorkerRole::Additional { run: runs[0].dir().to_owned() };
-        let runner = runner.for_job(job, Some(format!("{}-{number}", cluster.name)));
-        runs.push(runner.start(&[], progress.listener(), Some(signals))?);
-    }
-    Ok(runs)
 }
 
 fn validate(args: &Args) -> Result<(), CliError> {

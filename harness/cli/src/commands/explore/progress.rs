@@ -2,43 +2,37 @@
 
 use std::{
     collections::BTreeSet,
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering::Relaxed},
-    },
     time::{Duration, Instant},
 };
 
-use recoup_engine::Listener;
 use recoup_explore::{Purpose, Search, Task};
 use recoup_model::{
     humanize::count,
-    record::event::Event,
     result::{ExperimentResult, Verdict},
     time::Span,
 };
 
-use crate::output::{bars::Status, describe::join_lines, is_verbose, progress, terminal::terminal};
+use crate::{commands::search::progress::JobProgress, output::describe::join_lines};
 
 #[derive(Clone, Copy)]
 pub(super) struct Progress {
-    began: Instant,
+    output: JobProgress,
     time: Duration,
 }
 
 impl Progress {
-    pub fn start(time: Duration, seed: u64) -> Progress {
-        let progress = Progress { began: Instant::now(), time };
+    pub fn start(began: Instant, time: Duration, seed: u64) -> Progress {
+        let progress = Progress { output: JobProgress::new(1, 1, began), time };
         progress.say(&format!("exploring for {} with --seed {seed}", Span(time).written()));
         progress
     }
 
     pub fn elapsed(self) -> Duration {
-        self.began.elapsed()
+        self.output.elapsed()
     }
 
     pub fn say(self, text: &str) {
-        progress::say_at(self.elapsed(), &join_lines(text));
+        self.output.say(&join_lines(text));
     }
 
     /// Updates the progress bar, which counts minutes.
@@ -52,7 +46,7 @@ impl Progress {
             count(search.investigations().len(), "finding"),
             task.scenario.title()
         );
-        terminal().show(Status { experiment: Some((done + 1, minutes, text)), ..Status::default() });
+        self.output.show(done, minutes, text);
     }
 
     /// `occurred` has the indices of the investigations whose failures occurred.
@@ -81,25 +75,5 @@ impl Progress {
             Some((index, Purpose::Control)) => format!("control run of {}", name(&index)),
         };
         self.say(&format!("{activity} ({}): {outcome}", task.scenario.title()));
-    }
-
-    /// Without `--verbose`, the listener reports only the start of the search.
-    pub fn listener(self) -> Listener {
-        if is_verbose() {
-            return progress::listener();
-        }
-        let has_started = AtomicBool::new(false);
-        Arc::new(move |record| match &record.event {
-            Event::ClusterReady { fingerprint, created, .. } if *created || !has_started.load(Relaxed) => {
-                self.say(&progress::cluster_ready(fingerprint));
-            }
-            Event::ExperimentStarted { .. } => has_started.store(true, Relaxed),
-            Event::ClusterProgress { message }
-                if !has_started.load(Relaxed) && !message.starts_with("explore/") =>
-            {
-                self.say(message)
-            }
-            _ => {}
-        })
     }
 }

@@ -1,4 +1,4 @@
-//! The progress messages of a check, on stderr.
+//! The progress messages of a search, on stderr.
 
 use std::{
     sync::{
@@ -8,16 +8,15 @@ use std::{
     time::{Duration, Instant},
 };
 
-use recoup_check::Progress;
 use recoup_engine::Listener;
-use recoup_model::{humanize, record::event::Event};
+use recoup_model::record::event::Event;
 
 use crate::output::{bars::Status, describe::join_lines, is_verbose, progress, terminal::terminal};
 
 /// Prints the progress of one job.
 #[derive(Clone, Copy)]
-pub(super) struct JobProgress {
-    /// The job's number, starting at 1. `None` if the check has only one job.
+pub struct JobProgress {
+    /// The job's number, starting at 1. `None` if the search has only one job.
     job: Option<usize>,
     began: Instant,
 }
@@ -27,7 +26,7 @@ impl JobProgress {
         JobProgress { job: (jobs > 1).then_some(job), began }
     }
 
-    /// The time since the check began.
+    /// The time since the search began.
     pub fn elapsed(self) -> Duration {
         self.began.elapsed()
     }
@@ -37,30 +36,29 @@ impl JobProgress {
         progress::say_at(self.elapsed(), &format!("{job}{text}"));
     }
 
-    /// Announces a trial, and updates the progress bar if stderr is a terminal.
-    pub fn show(self, progress: Progress<'_>) {
-        let Progress { trial, done, trials, fault, findings, left } = progress;
-        let left = format!("about {} min left", left.as_secs() / 60 + 1);
-        self.say(&format!("trial {trial} of {trials}, {left}: {fault}"));
-        let state = format!("trials done, {}, {left}", humanize::count(findings, "finding"));
-        terminal().show(Status { experiment: Some((done + 1, trials, state)), ..Status::default() });
+    /// Updates the progress bar if stderr is a terminal.
+    pub fn show(self, done: usize, total: usize, text: String) {
+        terminal().show(Status { experiment: Some((done + 1, total, text)), ..Status::default() });
     }
 
     /// Without `--verbose`, the listener reports only cluster creation and the first job's first
-    /// installation. The check itself reports each trial and its result.
+    /// installation. The search itself reports each trial and its result.
     pub fn listener(self) -> Listener {
         if is_verbose() {
             return progress::listener();
         }
         let is_quiet = AtomicBool::new(false);
         Arc::new(move |record| match &record.event {
-            Event::ClusterReady { fingerprint, .. } => {
+            Event::ClusterReady { fingerprint, created, .. }
+                if *created || !is_quiet.load(Ordering::Relaxed) =>
+            {
                 is_quiet.fetch_or(self.job > Some(1), Ordering::Relaxed);
                 self.say(&progress::cluster_ready(fingerprint));
             }
             Event::ExperimentStarted { .. } => is_quiet.store(true, Ordering::Relaxed),
             Event::ClusterProgress { message } => {
-                let is_of_start = !is_quiet.load(Ordering::Relaxed) && !message.starts_with("learn/");
+                let is_of_start = !is_quiet.load(Ordering::Relaxed)
+                    && !["learn/", "explore/"].iter().any(|id| message.starts_with(id));
                 if is_of_start || message.starts_with("application: ") {
                     self.say(&join_lines(message));
                 }
