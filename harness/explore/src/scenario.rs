@@ -1,12 +1,12 @@
 //! A scenario, and its suite file.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, time::Duration};
 
 use recoup_model::{
     faults::{ChangeCanaries, Step, Wait},
-    suite::API_VERSION,
+    plan::{Plan, to_suite::suite_text},
     time::Span,
-    yaml::{entry, flow, scalar},
+    yaml::entry,
 };
 use serde_json::json;
 
@@ -147,25 +147,20 @@ impl Scenario {
 
     /// The suite file. The search runs exactly this text, so a replay is the same experiment.
     pub fn suite(&self, id: &str, settings: &SuiteSettings) -> String {
-        let steps: String = self.step_lines().iter().map(|line| format!("        - {line}\n")).collect();
-        format!(
-            "\
-apiVersion: {API_VERSION}
-kind: Experiment
-metadata: {{name: {id}}}
-spec:
-  hypothesis: No object violates a rule during or after these steps.
-  profile: {profile}
-  baseline: {baseline}
-  probes: {{metrics: {{enabled: false}}, newConnections: {{enabled: false}}, workload: {{period: 60ms}}}}
-  canaries: {canaries}
-  variants:
-    - name: default
-      steps:
-{steps}",
-            profile = scalar(&settings.profile),
-            baseline = if settings.has_app { "10s" } else { "2s" },
-            canaries = flow(&json!(self.canaries)),
-        )
+        let mut plan = Plan {
+            id: id.to_owned(),
+            hypothesis: "No object violates a rule during or after these steps.".to_owned(),
+            profile: settings.profile.clone(),
+            baseline: Span::seconds(if settings.has_app { 10 } else { 2 }),
+            stable: Span::seconds(3),
+            observe: Span::seconds(60),
+            steps: self.steps.iter().map(ScenarioStep::to_step).collect(),
+            ..Plan::default()
+        };
+        plan.state.canaries.clone_from(&self.canaries);
+        plan.probes.metrics.enabled = Some(false);
+        plan.probes.new_connections.enabled = Some(false);
+        plan.probes.workload.period = Some(Span(Duration::from_millis(60)));
+        suite_text(&plan)
     }
 }

@@ -4,7 +4,7 @@
 use recoup_judge::SymptomKind;
 use recoup_model::{
     faults::Difference,
-    plan::Plan,
+    plan::{Plan, to_suite::suite_text},
     result::{Finding, TrialOutcome},
     suite::Assertion,
 };
@@ -20,7 +20,6 @@ use super::{
 use crate::{
     ExperimentRun, TestEnvironment,
     app_model::{is_about, with_short_names},
-    files::suite_text,
     learn::Control,
     trial::Trial,
 };

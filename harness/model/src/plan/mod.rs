@@ -21,6 +21,7 @@ mod resolved;
 pub mod room;
 pub mod shard;
 mod state;
+pub mod to_suite;
 mod turns;
 
 pub use from_application::StreamConflictError;
