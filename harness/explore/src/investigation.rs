@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use recoup_model::result::{ControlRun, ExplorationFinding};
+use recoup_model::result::{ControlRun, ExplorationFinding, Reproduction};
 
 use crate::{failure::Failure, scenario::Scenario};
 
@@ -82,24 +82,25 @@ impl Investigation {
         (self.failure.known_issue().is_some(), self.runs.len() > 1)
     }
 
-    fn count(&self, scenario: &Scenario, occurred: Option<bool>) -> u32 {
-        self.runs.iter().filter(|(other, own)| other == scenario && *own == occurred).count() as u32
-    }
-
-    fn attempts(&self, scenario: &Scenario) -> u32 {
-        self.runs.iter().filter(|(other, _)| other == scenario).count() as u32
+    fn runs_of(&self, scenario: &Scenario) -> Reproduction {
+        let mut runs = Reproduction::default();
+        self.runs
+            .iter()
+            .filter(|(other, _)| other == scenario)
+            .for_each(|(_, occurred)| runs.record(*occurred));
+        runs
     }
 
     fn is_flaky(&self) -> bool {
         self.runs
             .iter()
-            .any(|(scenario, occurred)| *occurred == Some(true) && self.count(scenario, Some(false)) > 0)
+            .any(|(scenario, occurred)| *occurred == Some(true) && self.runs_of(scenario).absent > 0)
     }
 
     /// Whether a scenario should run (again) before it counts as free of the failure.
     fn needs_run(&self, scenario: &Scenario) -> bool {
         let required = if self.is_flaky() { 2 } else { 1 };
-        self.count(scenario, Some(false)) < required && self.attempts(scenario) < 2
+        self.runs_of(scenario).absent < required && self.runs_of(scenario).attempts < 2
     }
 
     /// Returns the ways to shrink the smallest scenario further, with the largest reduction first.
@@ -141,7 +142,7 @@ impl Investigation {
     /// The next scenario to run, or `None` if the investigation is complete or out of time.
     pub(crate) fn next_run(&self) -> Option<(Purpose, Scenario)> {
         let has_time_for = |runs: u32| self.spent + self.run_time * runs <= TIME_LIMIT;
-        let attempts = self.attempts(&self.smallest);
+        let attempts = self.runs_of(&self.smallest).attempts;
         // The first candidate usually reproduces and shrinks at once. If it does not, the failure may be rare.
         if (self.runs.len() == 1 || (self.is_reproduced() && has_time_for(3)))
             && let Some(candidate) = self.candidates().into_iter().find(|one| self.needs_run(one))
@@ -152,7 +153,7 @@ impl Investigation {
             Some(self.control()).filter(|control| *control != self.smallest && self.needs_run(control));
         let control = control.map(|control| (Purpose::Control, control));
         let required =
-            if self.count(&self.smallest, Some(true)) == attempts { RUNS_IF_RELIABLE } else { RUNS_IF_FLAKY };
+            if self.runs_of(&self.smallest).occurred == attempts { RUNS_IF_RELIABLE } else { RUNS_IF_FLAKY };
         let repeat = (attempts < required).then(|| (Purpose::Repeat, self.smallest.clone()));
         let next = if self.is_reproduced() { control.or(repeat) } else { repeat.or(control) };
         next.filter(|_| has_time_for(1))
@@ -185,10 +186,10 @@ impl Investigation {
 
     /// Returns the finding based on the runs so far. The caller adds the version and the files.
     pub fn finding(&self) -> ExplorationFinding {
-        let failed_runs = self.count(&self.smallest, Some(true));
+        let failed_runs = self.runs_of(&self.smallest).occurred;
         let control = if self.smallest.components().is_empty() {
             ControlRun::Failed
-        } else if self.count(&self.control(), Some(false)) > 0 {
+        } else if self.runs_of(&self.control()).absent > 0 {
             ControlRun::Passed
         } else {
             ControlRun::Missing
@@ -205,12 +206,9 @@ impl Investigation {
             canaries: self.smallest.canaries.clone(),
             steps: self.smallest.step_lines(),
             scenarios: self.scenarios,
-            runs: failed_runs + self.count(&self.smallest, Some(false)),
+            runs: failed_runs + self.runs_of(&self.smallest).absent,
             failed_runs,
-            minimal: self
-                .candidates()
-                .iter()
-                .all(|one| self.count(one, Some(false)) > 0 && !self.needs_run(one)),
+            minimal: self.candidates().iter().all(|one| self.runs_of(one).absent > 0 && !self.needs_run(one)),
             control,
             took: recoup_model::time::Span(self.spent),
             ..ExplorationFinding::default()

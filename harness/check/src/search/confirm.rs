@@ -5,7 +5,7 @@ use recoup_judge::SymptomKind;
 use recoup_model::{
     faults::Difference,
     plan::{Plan, to_suite::suite_text},
-    result::{Finding, TrialOutcome},
+    result::{Finding, Reproduction, TrialOutcome},
     suite::Assertion,
 };
 
@@ -24,16 +24,10 @@ use crate::{
     trial::Trial,
 };
 
-/// The maximum number of confirmation runs per trial.
-const MAX_CONFIRMATIONS: u32 = 3;
-/// An unconfirmed symptom is dropped after this many confirmation runs without it.
-const CLEARED: u32 = 2;
-
 /// A symptom that was seen once and is not confirmed yet.
 struct UnconfirmedSymptom {
     symptom: NamedSymptom,
-    /// The number of confirmation runs that did not show the symptom.
-    absent: u32,
+    runs: Reproduction,
     /// Whether a run without the fault also showed the symptom.
     is_explained: bool,
 }
@@ -143,7 +137,7 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
         let unknown = self.unknown(trial, pending.symptoms.clone(), &pending.experiment, &mut waived);
         let mut unconfirmed_symptoms: Vec<UnconfirmedSymptom> = unknown
             .into_iter()
-            .map(|symptom| UnconfirmedSymptom { symptom, absent: 0, is_explained: false })
+            .map(|symptom| UnconfirmedSymptom { symptom, runs: Reproduction::default(), is_explained: false })
             .collect();
         if unconfirmed_symptoms.is_empty() {
             return Ok(Confirmation::Decided);
@@ -151,7 +145,7 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
         self.environment.reinstall("a confirmation run needs a fresh installation");
         let mut failure_reason = "the confirmation runs showed different symptoms".to_owned();
         let mut confirmation = Confirmation::Decided;
-        for _ in 0..MAX_CONFIRMATIONS {
+        for _ in 0..Reproduction::MAX_CONFIRMATIONS {
             self.environment.say(&format!("confirmation run: {}", trial.fault));
             let id = self.state.borrow_mut().new_id(&format!("repeat/{}", trial.name));
             let plan = without(trial.experiment(id, &self.known), &waived);
@@ -175,7 +169,9 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
             }
             match open {
                 Some(why) => failure_reason = format!("the confirmation run was inconclusive: {why}"),
-                None => unconfirmed_symptoms.iter_mut().for_each(|unconfirmed| unconfirmed.absent += 1),
+                None => unconfirmed_symptoms
+                    .iter_mut()
+                    .for_each(|unconfirmed| unconfirmed.runs.record(Some(false))),
             }
             for symptom in self.unknown(trial, symptoms, &plan.id, &mut waived) {
                 // This may be another symptom of the finding that this run just confirmed.
@@ -186,7 +182,11 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
                     .iter()
                     .position(|unconfirmed| unconfirmed.symptom.name == symptom.name)
                 else {
-                    unconfirmed_symptoms.push(UnconfirmedSymptom { symptom, absent: 0, is_explained: false });
+                    unconfirmed_symptoms.push(UnconfirmedSymptom {
+                        symptom,
+                        runs: Reproduction::default(),
+                        is_explained: false,
+                    });
                     continue;
                 };
                 match self.control(trial, &symptom, &ran).await? {
@@ -196,7 +196,7 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
                     }
                     // The next confirmation run ignores this difference, which may reveal other symptoms.
                     Control::Varies => {
-                        unconfirmed_symptoms[index].absent = CLEARED - 1;
+                        unconfirmed_symptoms[index].runs.absent = Reproduction::CLEARED - 1;
                         unconfirmed_symptoms[index].is_explained = true;
                         self.state.borrow_mut().correct(&self.known);
                     }
@@ -217,13 +217,13 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
                 )
             });
             let cleared: Vec<UnconfirmedSymptom> =
-                unconfirmed_symptoms.extract_if(.., |unconfirmed| unconfirmed.absent >= CLEARED).collect();
+                unconfirmed_symptoms.extract_if(.., |unconfirmed| unconfirmed.runs.is_cleared()).collect();
             if let Some(unconfirmed) = cleared.iter().find(|unconfirmed| !unconfirmed.is_explained) {
                 let draft = self.draft(trial, &unconfirmed.symptom, &plan.id);
                 confirmation = Confirmation::Flaky(format!(
                     "{} occurred in 1 of {} runs: {}",
                     draft.name,
-                    unconfirmed.absent + 1,
+                    unconfirmed.runs.absent + 1,
                     draft.evidence
                 ));
             }

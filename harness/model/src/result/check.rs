@@ -5,7 +5,10 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{ExperimentResult, Verdict};
+use super::{
+    CheckTrial, ExperimentResult, TrialOutcome, TrialSet, Verdict,
+    search::{ShardFinding, coverage, merge_findings},
+};
 use crate::time::Span;
 
 /// The phrase in a reason which indicates that the application was unhealthy before a trial started.
@@ -124,94 +127,6 @@ pub struct WritePair {
     pub with_fault: String,
 }
 
-/// A planned trial, which tests the application under one fault.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase", deny_unknown_fields)]
-pub struct CheckTrial {
-    /// The id of the trial's experiment.
-    pub id: String,
-    /// The fault type, for example `errors on watches`.
-    pub group: String,
-    /// A description of the fault.
-    pub fault: String,
-    /// The requests that the fault matches, for example `create pods`. Empty unless it targets a single
-    /// resource.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub request: String,
-    /// Whether a PASS needs the trial.
-    #[serde(default)]
-    pub set: TrialSet,
-    /// The result of the trial.
-    pub outcome: TrialOutcome,
-    /// The symptom, or why there is no result.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub detail: String,
-}
-
-/// Whether a PASS needs a trial.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum TrialSet {
-    /// The trial represents its equivalence class, and a PASS needs its result.
-    #[default]
-    Required,
-    /// The trial runs only with `--for` or `--only`.
-    Extended,
-    /// The fault cannot affect this application. For example, its client never accepts a stale list.
-    Inapplicable,
-}
-
-/// The result of a trial.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum TrialOutcome {
-    /// The application tolerated the fault.
-    #[serde(rename = "harmless")]
-    Passed,
-    /// The trial failed and belongs to a finding.
-    #[serde(rename = "harmful")]
-    Failed,
-    /// The trial is flaky: it failed once, and its confirmation runs passed.
-    NotRepeated,
-    /// The trial failed once and its confirmation was inconclusive, or one of its conditions could not be
-    /// judged in two attempts.
-    Undecided,
-    /// The trial produced no result, even when retried.
-    Unmeasured,
-    /// The trial did not run, for example because the time ran out or the cluster does not support it.
-    NotTried,
-}
-
-impl CheckTrial {
-    /// The trial's fault type, as reports and `--list` display it.
-    pub fn fault_type(&self) -> &str {
-        CheckTrial::display_name(&self.group)
-    }
-
-    /// Returns the display name for a `group`, whose value in `results.json` must not change.
-    pub fn display_name(group: &str) -> &str {
-        match group {
-            "broken watches" => "watch disconnects",
-            "errors on watches" => "watch errors",
-            "lasting errors" => "sustained errors",
-            "lasting errors on watches" => "sustained watch errors",
-            "late answers" => "late responses",
-            "losses of the leader" => "leader loss",
-            "lost answers" => "lost responses",
-            "outages of the API" => "API outages",
-            "outdated lists" => "stale caches",
-            "pairs of faults" => "fault pairs",
-            other => other,
-        }
-    }
-}
-
-impl TrialOutcome {
-    fn is_measured(self) -> bool {
-        matches!(self, TrialOutcome::Passed | TrialOutcome::Failed | TrialOutcome::NotRepeated)
-    }
-}
-
 impl Finding {
     /// The finding's name, and then its other names.
     pub fn names(&self) -> impl Iterator<Item = &String> {
@@ -223,6 +138,17 @@ impl Finding {
         if self.names().all(|known| known != name) {
             self.other_names.push(name.to_owned());
         }
+    }
+}
+
+impl ShardFinding for Finding {
+    fn is_same_bug(&self, other: &Finding) -> bool {
+        self.names().any(|name| other.names().any(|theirs| theirs == name))
+    }
+
+    fn absorb(&mut self, other: Finding) {
+        other.names().for_each(|name| self.add_name(name));
+        self.also.extend(other.also);
     }
 }
 
@@ -244,8 +170,7 @@ impl CheckResult {
 
     /// Returns the number of required trials that have a result, and the number of all required trials.
     pub fn coverage(&self) -> (usize, usize) {
-        let required = self.trials.iter().filter(|trial| trial.set == TrialSet::Required);
-        (required.clone().filter(|trial| trial.outcome.is_measured()).count(), required.count())
+        coverage(&self.trials)
     }
 
     /// The required trials that did not run.
@@ -294,19 +219,7 @@ impl CheckResult {
         self.took = self.took.max(other.took);
         self.problem = self.problem.take().or(other.problem);
         self.next = self.next.take().or(other.next);
-        for finding in other.findings {
-            match self
-                .findings
-                .iter_mut()
-                .find(|known| known.names().any(|name| finding.names().any(|other| other == name)))
-            {
-                Some(known) => {
-                    finding.names().for_each(|name| known.add_name(name));
-                    known.also.extend(finding.also);
-                }
-                None => self.findings.push(finding),
-            }
-        }
+        merge_findings(&mut self.findings, other.findings);
         for (known, mut more) in [
             (&mut self.advice, other.advice),
             (&mut self.last_errors, other.last_errors),

@@ -5,7 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{IssueRef, Verdict};
+use super::{
+    IssueRef, Verdict,
+    search::{ShardFinding, merge_findings},
+};
 use crate::{humanize::count, time::Span};
 
 /// The scenarios that `recoup explore` ran, and the failures that it found.
@@ -133,19 +136,20 @@ impl ExplorationResult {
             .take()
             .or(other.error)
             .or(is_inconclusive.then(|| "one of the merged searches was inconclusive".to_owned()));
-        for finding in other.findings {
-            let is_same = |own: &&mut ExplorationFinding| {
-                own.cause == finding.cause && own.kubernetes == finding.kubernetes
-            };
-            let Some(own) = self.findings.iter_mut().find(is_same) else {
-                self.findings.push(finding);
-                continue;
-            };
-            own.scenarios = own.scenarios.saturating_add(finding.scenarios);
-            let rank = |one: &ExplorationFinding| (one.failed_runs < 2, one.steps.len() + one.canaries.len());
-            if rank(&finding) < rank(own) {
-                *own = ExplorationFinding { scenarios: own.scenarios, ..finding };
-            }
+        merge_findings(&mut self.findings, other.findings);
+    }
+}
+
+impl ShardFinding for ExplorationFinding {
+    fn is_same_bug(&self, other: &Self) -> bool {
+        self.cause == other.cause && self.kubernetes == other.kubernetes
+    }
+
+    fn absorb(&mut self, other: Self) {
+        self.scenarios = self.scenarios.saturating_add(other.scenarios);
+        let rank = |finding: &Self| (finding.failed_runs < 2, finding.steps.len() + finding.canaries.len());
+        if rank(&other) < rank(self) {
+            *self = ExplorationFinding { scenarios: self.scenarios, ..other };
         }
     }
 }

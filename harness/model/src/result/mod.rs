@@ -17,15 +17,14 @@ mod repetition;
 mod requests;
 mod retry;
 mod run;
+mod search;
 mod services;
 mod state;
 mod stream;
 mod verdict;
 
 pub use application::{APPLICATION_POD, AppVerdicts, ApplicationResult, PodResult};
-pub use check::{
-    BEFORE_ANY_FAULT, CheckResult, CheckTrial, Finding, NextStep, Severity, TrialOutcome, TrialSet, WritePair,
-};
+pub use check::{BEFORE_ANY_FAULT, CheckResult, Finding, NextStep, Severity, WritePair};
 pub use conditions::{AssertionResult, Change, MilestoneResult, SIDE_EFFECT, SideEffect};
 pub use debrief::{Debrief, Remark, RemarkKind};
 pub use diagnostics::{Diagnostics, Excerpt, FailingComponent};
@@ -38,6 +37,7 @@ pub use reason::{Party, Reason, ReasonCode, ReasonKind, Topic};
 pub use repetition::{Distribution, Drift, Length, Method, OtherInstance, Percentile, Repetition, Verdicts};
 pub use requests::{RequestOutcome, RequestRow, RequestSpan};
 pub use run::{Overhead, RunResult};
+pub use search::{CheckTrial, Reproduction, TrialOutcome, TrialSet};
 pub use services::{ProxyUse, ServiceGrowth, ServiceStage};
 pub use state::{
     CaseCounts, ExcusedCases, HistoryGap, IssueRef, StateResult, Transition, VIOLATING_OBJECT, Violation,
