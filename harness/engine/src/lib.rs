@@ -10,7 +10,6 @@ mod canaries;
 mod context;
 mod error;
 mod experiment;
-mod first_pass;
 mod go_panic;
 mod interception;
 mod pace;

@@ -22,7 +22,6 @@ use super::{
     checks::{check_afterwards, check_health, list_members, record_containers},
     gameday,
     leftovers::{self, Snapshots, take_snapshots},
-    requirements::unobserved_stream,
 };
 use crate::{
     canaries,
@@ -54,9 +53,6 @@ pub(super) async fn measure(
     has_snapshots: &mut bool,
 ) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, cancel, .. } = context;
-    if let Some(reason) = unobserved_stream(plan, &**cluster, &fixture) {
-        return Err(ExperimentError::Unmet(reason));
-    }
     for (finding, remedy) in fixture.preconditions {
         recorder.record(Event::Precondition { finding, remedy });
     }

@@ -4,6 +4,7 @@ pub(crate) mod audit;
 pub(crate) mod checks;
 pub(crate) mod diagnostics;
 mod failing_components;
+mod first_pass;
 pub(crate) mod gameday;
 pub(crate) mod hashes;
 pub(crate) mod leftovers;

@@ -46,14 +46,20 @@ pub(super) async fn prepare(
     shared: &SharedSetup,
 ) -> Prepared {
     let Context { cluster, .. } = context;
-    // Restart the kubelets first, so that they have settled by the time the canary pods are ready.
-    let backoffs = backoff::clear(cluster, context.changes.in_flight(), shared.take_restarted()).await;
     let mut prepared = Prepared {
-        backoffs,
+        backoffs: Vec::new(),
         configuration: cluster.configuration().clone(),
         unsafe_membership: None,
         ready: Ok((Fixture::default(), None)),
     };
+    if plan.first_pass.is_some() {
+        prepared.ready =
+            super::first_pass::prepare(context, plan, provider, shared).await.map(|fixture| (fixture, None));
+        return prepared;
+    }
+    context.recorder.progress(format!("{}: preparing the canary pods", plan.id));
+    // Restart the kubelets first, so that they have settled by the time the canary pods are ready.
+    prepared.backoffs = backoff::clear(cluster, context.changes.in_flight(), shared.take_restarted()).await;
     if let Err(error) = put_setup(context, plan, provider, shared, Reuse::Independent).await {
         prepared.ready = Err(error);
         return prepared;

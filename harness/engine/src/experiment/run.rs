@@ -18,9 +18,10 @@ use recoup_model::{
 use super::{
     audit,
     checks::record_last_snapshots,
-    diagnostics,
+    diagnostics, first_pass,
     measure::measure,
     prepare::{Prepared, prepare, record_settings},
+    requirements::unobserved_stream,
     setup_failures::is_plain,
 };
 use crate::{
@@ -47,13 +48,15 @@ pub async fn run(
     shared: &SharedSetup,
 ) -> Result<ExperimentResult, EngineError> {
     let Context { cluster, recorder, .. } = context;
-    recorder.progress(format!("{}: preparing the canary pods", plan.id));
+    let is_first_pass = plan.first_pass.is_some();
     let _deadlines = flags::extend_deadlines(context);
     let mut plan = plan.clone();
     let Prepared { backoffs, configuration, unsafe_membership, ready } =
         remove_if_cancelled(context, prepare(context, &mut plan, provider, shared)).await?;
     let ready = match ready {
-        Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. })) if is_plain(&plan) => {
+        Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. }))
+            if is_first_pass || is_plain(&plan) =>
+        {
             return Err(error.into());
         }
         ready => ready,
@@ -76,9 +79,11 @@ pub async fn run(
             Ok(())
         }
 
-        (None, Ok((fixture, snapshots))) => {
-            measure(context, &plan, &configuration, fixture, snapshots, &mut has_snapshots).await
-        }
+        (None, Ok((fixture, snapshots))) => match unobserved_stream(&plan, &**cluster, &fixture) {
+            Some(reason) => Err(ExperimentError::Unmet(reason)),
+            None if is_first_pass => Box::pin(first_pass::measure(context, &plan)).await,
+            None => measure(context, &plan, &configuration, fixture, snapshots, &mut has_snapshots).await,
+        },
         (None, Err(error)) => Err(error),
     };
     if let Err(ExperimentError::Unmet(reason)) = outcome {
@@ -95,7 +100,7 @@ pub async fn run(
 }
 
 /// Awaits `preparation`. If the run is cancelled first, removes the partial setup.
-pub(crate) async fn remove_if_cancelled<T>(
+async fn remove_if_cancelled<T>(
     context: &Context,
     preparation: impl Future<Output = T>,
 ) -> Result<T, EngineError> {
@@ -109,7 +114,7 @@ pub(crate) async fn remove_if_cancelled<T>(
 }
 
 /// Judges the experiment, and appends the result to the record.
-pub(crate) async fn conclude(
+async fn conclude(
     context: &Context,
     plan: &ResolvedPlan,
     shared: &SharedSetup,
@@ -153,10 +158,14 @@ fn resolve(
     resolve_state_checks(&mut plan, cluster);
     let control_planes = fingerprint.with_role(NodeRole::ControlPlane).count();
     let mut plan = ResolvedPlan::from(plan.for_control_planes(control_planes));
+    let declared = streams::streams(&plan.declared, &fingerprint.nodes, unrouted);
+    if plan.first_pass.is_some() {
+        return ResolvedPlan { streams: declared, ..plan };
+    }
     let processors = fingerprint.provider.shares_host().then_some(fingerprint.cpus);
     plan.resolve_probes(&fingerprint.nodes, unrouted, processors);
     plan.streams.retain(|stream| cluster.observes(&stream.observation));
-    plan.streams.extend(streams::streams(&plan.declared, &fingerprint.nodes, unrouted));
+    plan.streams.extend(declared);
     plan.predictions = predict(&plan, configuration);
     plan.grace = audit::grace(configuration);
     plan.lacks.clone_from(&configuration.lacks);
@@ -166,7 +175,7 @@ fn resolve(
 /// Adds the optional canaries and the built-in known issues, if the experiment records a history.
 fn resolve_state_checks(plan: &mut Plan, cluster: &dyn Cluster) {
     let state = &mut plan.state;
-    if cluster.watches().is_none() || plan.gameday.is_some() {
+    if cluster.watches().is_none() || plan.gameday.is_some() || plan.first_pass.is_some() {
         state.strict = false;
         return;
     }
@@ -177,7 +186,7 @@ fn resolve_state_checks(plan: &mut Plan, cluster: &dyn Cluster) {
     }
 }
 
-pub(crate) fn record_start(recorder: &Recorder, plan: &ResolvedPlan, configuration: &Configuration) {
+fn record_start(recorder: &Recorder, plan: &ResolvedPlan, configuration: &Configuration) {
     let mut recorded = Box::new(plan.clone());
     recorded.hide_values();
     recorder.record(Event::ExperimentStarted { plan: recorded });
@@ -207,7 +216,11 @@ async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Op
     let result = judge(plan, context.cluster.fingerprint(), &records);
     let mut kept = None;
     if is_aborted || result.verdict >= Verdict::Inconclusive {
-        kept = context.cancel.run_until_cancelled(diagnostics::keep(context, plan, &result)).await.flatten();
+        // If a first pass has injected a fault, the confirmation run saves the logs.
+        if plan.first_pass.is_none() || result.faults.is_empty() {
+            kept =
+                context.cancel.run_until_cancelled(diagnostics::keep(context, plan, &result)).await.flatten();
+        }
         if context.setup.cleanup().keeps_failed && result.suspect.is_none() && !context.cancel.is_cancelled()
         {
             setup::leave_in_place(context).await;
@@ -215,12 +228,15 @@ async fn examine(context: &Context, plan: &ResolvedPlan, is_aborted: bool) -> Op
             unblock_removal(context, plan, &result, is_aborted).await;
         }
     }
-    application.release_logs().await;
+    // First passes share their view of the application.
+    if plan.first_pass.is_none() {
+        application.release_logs().await;
+    }
     kept
 }
 
 /// Keeps finalizers from blocking the removal of the setup, if a fault may have broken their controller.
-pub(crate) async fn unblock_removal(
+async fn unblock_removal(
     context: &Context,
     plan: &ResolvedPlan,
     result: &ExperimentResult,

@@ -19,7 +19,6 @@ use crate::{
         leftovers::find_last_leftovers,
         requirements::{cluster_lacks, profile_lacks},
     },
-    first_pass,
     remote::RemoteControl,
     signals::unless_cancelled,
 };
@@ -187,12 +186,7 @@ impl Session {
             context.cancel = remote.abort.clone();
             context.proxy = remote.proxy.clone().unwrap_or_default();
         }
-        let is_first_pass = plan.first_pass.is_some();
-        let result = if is_first_pass {
-            Box::pin(first_pass::run(&context, plan, &*self.provider, &self.shared)).await
-        } else {
-            experiment::run(&context, plan, earlier, &risks, &*self.provider, &self.shared).await
-        };
+        let result = experiment::run(&context, plan, earlier, &risks, &*self.provider, &self.shared).await;
         if context.setup.is_left_in_place() {
             self.retained_setup = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
         }
@@ -206,7 +200,7 @@ impl Session {
         }
         self.undo_the_rest().await;
         if result.as_ref().is_ok_and(|result| result.verdict == Verdict::Inconclusive)
-            && !is_first_pass
+            && plan.first_pass.is_none()
             && let Some(known) = self.clusters.get_mut(&plan.profile)
         {
             known.reconnect = true;

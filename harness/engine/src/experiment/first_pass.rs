@@ -1,4 +1,4 @@
-//! Runs the first pass of a check's trial on the session's proxy, watches and installation.
+//! Prepares and measures the first pass of a check's trial, on the session's proxy, watches and installation.
 //!
 //! A first pass runs the steps of an experiment, but without probes, snapshots, canaries or cluster health
 //! checks.
@@ -6,27 +6,20 @@
 use std::time::Duration;
 
 use jiff::Timestamp;
-use recoup_clusters::{ClusterError, Fixture, Provider};
-use recoup_judge::judge;
+use recoup_clusters::{Fixture, Provider};
 use recoup_model::{
-    cluster::topology::NodeRole,
     faults::Step,
     plan::{Plan, ResolvedPlan},
-    record::event::{Event, Stage},
-    result::{ExperimentResult, Verdict},
-    streams::streams,
+    record::event::Stage,
 };
 
 use crate::{
     context::Context,
-    error::{EngineError, ExperimentError},
+    error::ExperimentError,
     experiment::{
         checks::check_health,
-        diagnostics,
         measure::{Subject, probe},
         prepare::put_setup,
-        requirements::unobserved_stream,
-        run::{conclude, record_start, remove_if_cancelled, unblock_removal},
     },
     interception,
     pace::Pace,
@@ -41,40 +34,7 @@ use crate::{
 /// During a fault of at least this duration, a client may exit by itself.
 const LONG_FAULT: Duration = Duration::from_secs(20);
 
-/// Runs and judges the first pass of a trial. Undoes every fault before returning.
-#[tracing::instrument(name = "first_pass", skip_all, fields(id = plan.id))]
-pub(crate) async fn run(
-    context: &Context,
-    plan: &Plan,
-    provider: &dyn Provider,
-    shared: &SharedSetup,
-) -> Result<ExperimentResult, EngineError> {
-    let Context { cluster, recorder, cancel, .. } = context;
-    let mut plan = plan.clone();
-    let fixture = remove_if_cancelled(context, prepare(context, &mut plan, provider, shared)).await?;
-    if let Err(ExperimentError::Cluster(error @ ClusterError::Blocked { .. })) = fixture {
-        return Err(error.into());
-    }
-    recorder.begin_experiment();
-    let plan = resolve(context, plan, fixture.as_ref().map_or(&[], |fixture| &fixture.unrouted));
-    record_start(recorder, &plan, cluster.configuration());
-    let mut outcome = async { measure(context, &plan, &fixture?).await }.await;
-    if let Err(ExperimentError::Unmet(reason)) = outcome {
-        recorder.record(Event::RequirementUnmet { reason });
-        outcome = Ok(());
-    }
-    let result = judge(&plan, cluster.fingerprint(), &recorder.experiment());
-    let mut logs = None;
-    // If a fault was injected, the confirmation run saves the logs.
-    if result.faults.is_empty() && (outcome.is_err() || result.verdict >= Verdict::Inconclusive) {
-        logs = cancel.run_until_cancelled(diagnostics::keep(context, &plan, &result)).await.flatten();
-    }
-    unblock_removal(context, &plan, &result, outcome.is_err()).await;
-    let outcome = outcome.and(setup::remove(context).await);
-    conclude(context, &plan, shared, outcome, logs).await
-}
-
-async fn prepare(
+pub(super) async fn prepare(
     context: &Context,
     plan: &mut Plan,
     provider: &dyn Provider,
@@ -92,21 +52,8 @@ async fn prepare(
     Ok(context.cluster.fixture(&plan.workload).await?)
 }
 
-fn resolve(context: &Context, mut plan: Plan, unrouted: &[String]) -> ResolvedPlan {
-    let cluster = context.cluster.fingerprint();
-    plan.unload_setup();
-    plan.state.strict = false;
-    let mut plan =
-        ResolvedPlan::from(plan.for_control_planes(cluster.with_role(NodeRole::ControlPlane).count()));
-    plan.streams.extend(streams(&plan.declared, &cluster.nodes, unrouted));
-    plan
-}
-
-async fn measure(context: &Context, plan: &ResolvedPlan, fixture: &Fixture) -> Result<(), ExperimentError> {
+pub(super) async fn measure(context: &Context, plan: &ResolvedPlan) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, cancel, .. } = context;
-    if let Some(reason) = unobserved_stream(plan, &**cluster, fixture) {
-        return Err(ExperimentError::Unmet(reason));
-    }
     if stops_component(plan) && !unless_cancelled(cancel, check_health(context, Stage::Before)).await? {
         return Ok(());
     }
