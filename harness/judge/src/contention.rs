@@ -73,6 +73,9 @@ pub(crate) struct Contention {
     pub(crate) description: String,
 }
 
+/// Slightly less than the 10 s after which a leader that cannot renew its Lease exits. See `RenewDeadline` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>.
+pub(crate) const RENEWING: Duration = Duration::from_secs(9);
 /// How far back contention counts as a possible cause of a side effect. This exceeds both a node's grace
 /// period and a Lease's duration.
 const LEAD: Duration = Duration::from_secs(60);
@@ -146,7 +149,7 @@ impl Contention {
 
     /// The duration of contention between `from` and `to`. Intervals that overlap partly count in full,
     /// because the readings do not show when in an interval the contention occurred.
-    fn during(&self, from: Offset, to: Offset) -> Duration {
+    pub(crate) fn during(&self, from: Offset, to: Offset) -> Duration {
         let inside = self.spans.iter().filter(|(began, ended)| *began < to && *ended > from);
         inside.map(|(began, ended)| ended.since(*began)).sum()
     }

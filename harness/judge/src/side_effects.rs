@@ -21,8 +21,8 @@ use crate::{
         },
         timeline::{BoundedTime, Timeline, responses},
     },
-    contention::Contention,
-    impacts::{Component, ImpactType, Impacts, Origin, STATUS_REPORT, Subject},
+    contention::{Contention, RENEWING},
+    impacts::{Component, ImpactType, Impacts, Origin, STATUS_REPORT, Subject, leaderless},
 };
 
 /// An observed change, before it is compared with the impacts.
@@ -55,6 +55,17 @@ pub(crate) fn side_effects(
 }
 
 impl<'t> ObservedChange<'t> {
+    /// Whether the change follows a time in which contention kept a leader from renewing its Lease.
+    fn is_starved_leader(&self, timeline: &Timeline, contention: &Contention) -> bool {
+        let leaders = [Process::KubeControllerManager, Process::KubeScheduler]
+            .into_iter()
+            .filter(|process| self.subject.includes(Component::Process(*process)));
+        leaders.flat_map(|process| leaderless(timeline, process)).any(|(from, to)| {
+            (from..to.plus(STATUS_REPORT)).contains(&self.time.at)
+                && contention.during(from, to.min(self.time.at)) >= RENEWING
+        })
+    }
+
     fn new(
         change: Change,
         who: &str,
@@ -105,7 +116,9 @@ impl<'t> ObservedChange<'t> {
             }
             Some(Origin::Observation) | None => None,
         };
-        let contention = contention.filter(|contention| contention.led_to(self.time.at));
+        let contention = contention.filter(|contention| {
+            contention.led_to(self.time.at) || self.is_starved_leader(timeline, contention)
+        });
         let (verdict, cause, why) = if timeline.plan.expects.is_none() {
             (Verdict::Skipped, None, "the record does not say whether the suite expected this change")
         } else if let Some(justification) = justification {

@@ -83,3 +83,10 @@ fn failed_requests_do_not_excuse_the_crash_of_their_client() {
     let kinds = Vec::from_iter(failures.iter().map(|topic| topic.kind));
     assert_eq!(kinds, [ReasonKind::LeaseMoves, ReasonKind::ContainerRestarts, ReasonKind::State]);
 }
+
+#[test]
+fn a_leader_that_loses_its_lease_during_brief_contention_is_no_failure() {
+    let result = load(&stored("starved-leader"))[0].judged();
+    let verdicts = Vec::from_iter(result.bystanders.iter().map(|effect| effect.verdict));
+    assert_eq!((result.verdict, verdicts), (Verdict::Inconclusive, vec![Verdict::Inconclusive; 2]));
+}
