@@ -30,5 +30,5 @@ pub use observe::{
     declared::{DeclaredStream, HttpStream, check_local_inputs},
     node_prober::NodeProber,
 };
-pub use watches::{HistorySink, Subscription, Watches};
+pub use watches::{HistorySink, ObjectSink, Subscription, Watches};
 pub use workload::{manifests::NAMESPACE as WORKLOAD_NAMESPACE, routes};

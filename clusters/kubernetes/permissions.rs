@@ -237,18 +237,42 @@ impl Permissions {
         if plan.state.canaries.is_empty() {
             return;
         }
-        for resource in Resource::ALL.iter().filter(|resource| **resource != Resource::Node) {
+        let selected = canaries::named(&plan.state.canaries);
+        let is_used = |resource: Resource| {
+            resource.has_history()
+                || selected
+                    .clone()
+                    .flat_map(canaries::Canary::manifests)
+                    .any(|manifest| manifest["kind"] == resource.names().1)
+                || plan.state.final_state.keys().any(|group| Resource::of_name(group) == Some(resource))
+        };
+        for resource in
+            Resource::ALL.iter().filter(|resource| **resource != Resource::Node && is_used(**resource))
+        {
             self.add(None, &name(resource), None, &[MANAGE, &["watch"]].concat());
         }
         self.add(None, "pods/eviction", None, &["create"]);
-        for canary in canaries::named(&plan.state.canaries) {
+        for canary in selected {
+            for operation in &canary.install {
+                if let canaries::Operation::PatchStatus(object, _) = operation
+                    && let Some(resource) = Resource::of_name(object)
+                {
+                    self.add(
+                        None,
+                        &format!("{}/status.{}", resource.names().2, resource.group()),
+                        None,
+                        &["patch"],
+                    );
+                }
+            }
             if !canary.node_labels.is_empty() {
                 self.add(None, "nodes", None, &["get", "patch"]);
             }
             for object in canary.cluster_objects.iter().map(|manifest| ObjectRef::of_manifest(manifest, None))
             {
                 let (kind, group) = object.kind.split_once('.').unwrap_or((&object.kind, ""));
-                let resource = format!("{}s.{group}", kind.to_lowercase());
+                let ending = if kind.ends_with('s') { "es" } else { "s" };
+                let resource = format!("{}{ending}.{group}", kind.to_lowercase());
                 self.add(None, &resource, None, &["create"]);
                 self.add(None, &resource, Some(&object.name), &["get", "delete"]);
             }

@@ -2,6 +2,7 @@
 //! them, and recoup acts as their scheduler, kubelet and volume provisioner. Their node has no Node object,
 //! so DaemonSets and probes are not affected.
 
+pub mod kubelets;
 mod pods;
 mod volumes;
 

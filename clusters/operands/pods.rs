@@ -59,13 +59,23 @@ fn address(pod: &Pod) -> Ipv4Addr {
 
 /// The status of a pod that is ready or, if it belongs to a Job, has succeeded.
 fn started(pod: &Pod) -> Value {
+    status(pod, pod.owner_references().iter().any(|owner| owner.kind == "Job").then_some(0))
+}
+
+/// The status of a pod that is ready, or whose containers have exited with `exit_code`.
+pub(super) fn status(pod: &Pod, exit_code: Option<u8>) -> Value {
     let now = format!("{:.0}", Timestamp::now());
-    let keeps_running = pod.owner_references().iter().all(|owner| owner.kind != "Job");
+    let keeps_running = exit_code.is_none();
+    let (phase, reason) = match exit_code {
+        None => ("Running", ""),
+        Some(0) => ("Succeeded", "Completed"),
+        Some(_) => ("Failed", "Error"),
+    };
     let condition = |kind: &str, is_true: bool| json!({ "type": kind, "status": if is_true { "True" } else { "False" }, "lastTransitionTime": now });
     let state = if keeps_running {
         json!({ "running": { "startedAt": now } })
     } else {
-        json!({ "terminated": { "exitCode": 0, "reason": "Completed", "startedAt": now, "finishedAt": now } })
+        json!({ "terminated": { "exitCode": exit_code, "reason": reason, "startedAt": now, "finishedAt": now } })
     };
     let status = |container: &Container| {
         json!({
@@ -80,7 +90,7 @@ fn started(pod: &Pod) -> Value {
     };
     let containers: Vec<Value> = pod.spec.iter().flat_map(|spec| &spec.containers).map(status).collect();
     json!({
-        "phase": if keeps_running { "Running" } else { "Succeeded" },
+        "phase": phase,
         "startTime": now,
         "podIP": address(pod),
         "podIPs": [{ "ip": address(pod) }],

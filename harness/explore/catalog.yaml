@@ -107,7 +107,7 @@ chainable:
 variables:
   $SHORT: [4s, 6s, 8s]
   $DELAY: [1s, 3s, 5s]
-  $STATUS: [409, 429, 500]
+  $STATUS: [503, 429, 500]
   $SIGNAL: [KILL, TERM]
   $CACHES:
     - [pods]

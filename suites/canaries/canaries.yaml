@@ -448,3 +448,254 @@ namespace:
         spec: {terminationGracePeriodSeconds: 8, containers: [{name: app, args: [--shutdown=5s]}]}
   changes:
     delete: [{delete: Namespace/recoup-canaries-2}]
+
+volumes:
+  description: Three PersistentVolumes. One is mounted by a pod, one has the reclaim policy Delete, and one is unbound.
+  clusterObjects:
+    - &pv
+      apiVersion: v1
+      kind: PersistentVolume
+      metadata: {name: recoup-canaries-mounted-1}
+      spec: {<<: *volume, claimRef: {namespace: recoup-canaries, name: mounted}}
+    - <<: *pv
+      metadata: {name: recoup-canaries-scratch-1}
+      spec:
+        <<: *volume
+        hostPath: {path: /tmp/recoup-canaries-scratch}
+        persistentVolumeReclaimPolicy: Delete
+        claimRef: {namespace: recoup-canaries, name: scratch}
+    - <<: *pv
+      metadata: {name: recoup-canaries-spare-1}
+      spec: {<<: *volume, claimRef: null, storageClassName: recoup-canaries}
+  install:
+    - create: &pvc
+        apiVersion: v1
+        kind: PersistentVolumeClaim
+        metadata: {name: mounted}
+        spec: &pvc-spec {storageClassName: "", accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Mi}}}
+    - create: {<<: *pvc, metadata: {name: scratch}}
+    - create: &reader
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: reader, labels: {app: reader}}
+        spec: {containers: [{name: app}], volumes: [{name: data, persistentVolumeClaim: {claimName: mounted}}]}
+  changes:
+    bind:
+      - create: {<<: *pvc, metadata: {name: spare}, spec: &spare {<<: *pvc-spec, storageClassName: recoup-canaries}}
+    release: [{delete: PersistentVolumeClaim/mounted}, {delete: Pod/reader}]
+    delete-mounted: [{delete: PersistentVolume/recoup-canaries-mounted-1}, {delete: PersistentVolumeClaim/mounted}]
+    reclaim: [{delete: PersistentVolumeClaim/scratch}]
+    use-ephemeral:
+      - recreate:
+          <<: *reader
+          spec: {containers: [{name: app}], volumes: [{name: data, ephemeral: {volumeClaimTemplate: {spec: *spare}}}]}
+
+pvc-retention:
+  description: A StatefulSet whose PVC is deleted when the StatefulSet is scaled down or deleted.
+  # A PVC that is created again needs the second volume.
+  clusterObjects:
+    - {<<: *pv, metadata: {name: recoup-canaries-cache-0}, spec: &cache {<<: *volume, claimRef: null, storageClassName: recoup-canaries-cache}}
+    - {<<: *pv, metadata: {name: recoup-canaries-cache-1}, spec: {<<: *cache, capacity: {storage: 2Mi}}}
+  install:
+    - create:
+        apiVersion: apps/v1
+        kind: StatefulSet
+        metadata: {name: cache}
+        spec:
+          serviceName: cache
+          selector: {matchLabels: {app: cache}}
+          persistentVolumeClaimRetentionPolicy: {whenScaled: Delete, whenDeleted: Delete}
+          template: {metadata: {labels: {app: cache}}, spec: &plain {containers: [{name: app}]}}
+          volumeClaimTemplates: [{metadata: {name: data}, spec: {<<: *pvc-spec, storageClassName: recoup-canaries-cache}}]
+  changes:
+    scale-down:
+      - patch: [StatefulSet/cache, {spec: {replicas: 0}}]
+    scale-back:
+      - patch: [StatefulSet/cache, {spec: {replicas: 1}}]
+    retain:
+      - patch: [StatefulSet/cache, {spec: {persistentVolumeClaimRetentionPolicy: {whenScaled: Retain, whenDeleted: Retain}}}]
+    delete: [{delete: StatefulSet/cache}]
+
+suspended-job:
+  description: A suspended Job. The changes also add indexed, failing and expiring Jobs.
+  install:
+    - create: {<<: *job, metadata: {name: queued}, spec: {suspend: true, template: *job-pod}}
+  changes:
+    resume:
+      - patch: [Job/queued, {spec: {suspend: false}}]
+    replace:
+      - recreate: {<<: *job, metadata: {name: queued}}
+    create-indexed:
+      - create: {<<: *job, metadata: {name: indexed}, spec: {completionMode: Indexed, completions: 2, template: *job-pod}}
+    create-failing:
+      - create:
+          <<: *job
+          metadata: {name: failing}
+          spec: {backoffLimit: 0, template: {spec: {restartPolicy: Never, containers: [{name: app, args: [--run-for=1s, --fail]}]}}}
+    create-expiring:
+      - create: {<<: *job, metadata: {name: expiring}, spec: {ttlSecondsAfterFinished: 2, template: *job-pod}}
+
+running-job:
+  description: A Job whose pod runs until it is stopped.
+  install:
+    - create: &running
+        <<: *job
+        metadata: {name: running}
+        spec: {template: {metadata: {labels: {app: running}}, spec: {restartPolicy: Never, containers: [{name: app, args: [--fail]}]}}}
+    - awaitPod: running
+  changes:
+    suspend:
+      - patch: [Job/running, {spec: {suspend: true}}]
+    resume:
+      - patch: [Job/running, {spec: {suspend: false}}]
+    exceed-deadline:
+      - patch: [Job/running, {spec: {activeDeadlineSeconds: 1}}]
+    recreate: [{recreate: *running}]
+    delete-foreground: [{deleteWith: [Job/running, Foreground]}]
+    delete-orphan: [{deleteWith: [Job/running, Orphan]}]
+
+missed-cronjob:
+  description: A suspended yearly CronJob that has missed its last run, and keeps no finished Jobs.
+  install:
+    - create:
+        apiVersion: batch/v1
+        kind: CronJob
+        metadata: {name: yearly}
+        spec: {schedule: "@yearly", suspend: true, successfulJobsHistoryLimit: 0, jobTemplate: {spec: {template: *job-pod}}}
+    - patchStatus: [CronJob/yearly, {status: {lastScheduleTime: "2024-01-01T00:00:00Z"}}]
+  changes:
+    resume:
+      - patch: [CronJob/yearly, {spec: {suspend: false}}]
+
+min-ready:
+  description: A Deployment with the Recreate strategy, a StatefulSet and a DaemonSet, each with `minReadySeconds` and no history.
+  install:
+    - create:
+        apiVersion: apps/v1
+        kind: Deployment
+        metadata: {name: slow}
+        spec:
+          minReadySeconds: 2
+          revisionHistoryLimit: 0
+          strategy: {type: Recreate}
+          selector: {matchLabels: {app: slow}}
+          template: {metadata: {labels: {app: slow}}, spec: *plain}
+    - create:
+        apiVersion: apps/v1
+        kind: StatefulSet
+        metadata: {name: slow-db}
+        spec:
+          minReadySeconds: 2
+          revisionHistoryLimit: 0
+          serviceName: slow-db
+          selector: {matchLabels: {app: slow-db}}
+          template: {metadata: {labels: {app: slow-db}}, spec: *plain}
+    - create:
+        apiVersion: apps/v1
+        kind: DaemonSet
+        metadata: {name: slow-daemon}
+        spec:
+          minReadySeconds: 2
+          revisionHistoryLimit: 0
+          selector: {matchLabels: {app: slow-daemon}}
+          template: {metadata: {labels: {app: slow-daemon}}, spec: *plain}
+  changes:
+    roll-out-deployment: [{patch: [Deployment/slow, *rollout]}]
+    roll-out-statefulset: [{patch: [StatefulSet/slow-db, *rollout]}]
+    roll-out-daemonset: [{patch: [DaemonSet/slow-daemon, *rollout]}]
+
+cascade:
+  description: A Deployment of one pod, for the other propagation policies of a deletion.
+  install:
+    - create:
+        apiVersion: apps/v1
+        kind: Deployment
+        metadata: {name: parent}
+        spec: {selector: {matchLabels: {app: parent}}, template: {metadata: {labels: {app: parent}}, spec: *plain}}
+  changes:
+    delete-foreground: [{deleteWith: [Deployment/parent, Foreground]}]
+    delete-orphan: [{deleteWith: [Deployment/parent, Orphan]}]
+
+preemption:
+  description: A pod of low priority. Other pods compete with it through anti-affinity.
+  clusterObjects:
+    - {apiVersion: scheduling.k8s.io/v1, kind: PriorityClass, metadata: {name: recoup-low}, value: -10}
+  install:
+    - create: &victim
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: victim, labels: {app: victim}}
+        spec: {priorityClassName: recoup-low, containers: [{name: app}]}
+  changes:
+    preempt:
+      - create:
+          <<: *victim
+          metadata: {name: urgent}
+          spec: &rival
+            containers: [{name: app}]
+            affinity:
+              podAntiAffinity:
+                requiredDuringSchedulingIgnoredDuringExecution:
+                  - {topologyKey: kubernetes.io/hostname, labelSelector: {matchLabels: {app: victim}}}
+    queue:
+      - create:
+          <<: *victim
+          metadata: {name: waiting, labels: {recoup.dev/may-stay-pending: "true"}}
+          spec: {<<: *rival, priorityClassName: recoup-low}
+    delete: [{delete: Pod/victim}]
+    replace:
+      - recreate: {<<: *victim, metadata: {name: victim}, spec: {nodeName: "${NODE}", containers: [{name: app}]}}
+
+service-account:
+  description: A ServiceAccount without permissions, and a Secret for its token.
+  install:
+    - create: &robot {apiVersion: v1, kind: ServiceAccount, metadata: {name: robot}}
+    - create: &token
+        apiVersion: v1
+        kind: Secret
+        type: kubernetes.io/service-account-token
+        metadata: {name: robot, annotations: &of-robot {kubernetes.io/service-account.name: robot}}
+    - wait: 1s
+  changes:
+    add-token:
+      - create: {<<: *token, metadata: {name: robot-2, annotations: *of-robot}}
+    delete: [{delete: ServiceAccount/robot}]
+    recreate: [{recreate: *robot}]
+    delete-defaults: [{delete: ServiceAccount/default}, {delete: ConfigMap/kube-root-ca.crt}]
+
+backend:
+  description: A pod that a Service selects, a PodDisruptionBudget protects, and a ResourceQuota counts.
+  install:
+    - create: &backend
+        apiVersion: v1
+        kind: Pod
+        metadata: {name: backend, labels: {app: backend}}
+        spec: {activeDeadlineSeconds: 86400, containers: [{name: app}]}
+    - create: &backend-service
+        apiVersion: v1
+        kind: Service
+        metadata: {name: backend}
+        spec: {selector: {app: backend}, ports: [{port: 80}]}
+    - create:
+        apiVersion: policy/v1
+        kind: PodDisruptionBudget
+        metadata: {name: backend}
+        spec: {minAvailable: 1, selector: {matchLabels: {app: backend}}}
+    - awaitPod: backend
+    # The scope excludes the pods of other canaries.
+    - create: &backend-quota
+        apiVersion: v1
+        kind: ResourceQuota
+        metadata: {name: backend}
+        spec: {scopes: [Terminating], hard: {pods: "5"}}
+  changes:
+    replace-pod:
+      - recreate: {<<: *backend, metadata: {name: backend, labels: {app: other}}, spec: *plain}
+    delete-service: [{delete: Service/backend}]
+    recreate-service: [{recreate: *backend-service}]
+    change-selector:
+      - patch: [Service/backend, {spec: {selector: {app: other}}}]
+    restore-selector:
+      - patch: [Service/backend, {spec: {selector: {app: backend}}}]
+    delete-endpoints: [{delete: Endpoints/backend}]
+    recreate-quota: [{recreate: *backend-quota}]

@@ -84,6 +84,9 @@ impl Objects for ObjectApi {
                 self.patch(object, *part, patch, *kind, false).await.map(|_| true)
             }
             ApiAction::Delete { object, uid } => self.delete(object, uid, false).await,
+            ApiAction::DeleteWith { object, uid, propagation } => {
+                self.delete_with(object, uid, *propagation).await
+            }
             ApiAction::DeletePods { pods, grace, own_grace } => {
                 self.delete_pods(pods, *grace, *own_grace).await
             }
@@ -96,6 +99,7 @@ impl Objects for ObjectApi {
             }
             ApiAction::Recreate { object, manifest } => self.recreate(object, manifest).await,
             ApiAction::RemoveLoad => removal::remove(self).await,
+            ApiAction::RemoveTrials => self.remove_trials().await,
             ApiAction::RemoveCanaries => self.remove_canaries().await,
             ApiAction::Note(note) => self.note(note).await,
             ApiAction::ClearNote { id } => self.clear_note(id).await,
@@ -200,7 +204,7 @@ impl ObjectApi {
         part: Part,
     ) -> Result<Option<Value>, Failure> {
         let response = match part {
-            Part::Whole => self.within(REQUEST_TIMEOUT, api.get(&object.name)).await,
+            Part::Whole | Part::Status => self.within(REQUEST_TIMEOUT, api.get(&object.name)).await,
             Part::Scale => self.within(REQUEST_TIMEOUT, api.get_subresource("scale", &object.name)).await,
         };
         Ok(unless_missing(response)?.map(|found| json!(found)))

@@ -1,6 +1,6 @@
 //! Empties the namespace of the canaries, which is faster than deleting the namespace.
 
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 
 use futures::future::try_join_all;
 use recoup_model::{
@@ -10,7 +10,7 @@ use recoup_model::{
         observation::{Failure, FailureCause},
     },
     history::Resource,
-    state::canaries::{self, NAMESPACES, Operation},
+    state::canaries::{self, Canary, NAMESPACES, TRIAL_PREFIX},
 };
 use serde_json::Value;
 
@@ -25,23 +25,32 @@ const PERIOD: Duration = Duration::from_millis(400);
 /// Some controllers keep a ConfigMap or a ResourceQuota in every namespace, for example `kube-root-ca.crt`. They would
 /// recreate it after every deletion.
 fn belongs_to_canary(object: &Value) -> bool {
-    let creates_it = |operation: &Operation| matches!(operation, Operation::Create(manifest) if manifest["metadata"]["name"] == object["metadata"]["name"]);
-    !["ConfigMap", "ResourceQuota"].contains(&text(&object["kind"]))
-        || canaries::all().values().flat_map(|canary| &canary.install).any(creates_it)
+    let mut manifests = canaries::all().values().flat_map(Canary::manifests);
+    !["ConfigMap", "ResourceQuota", "ServiceAccount", "Secret"].contains(&text(&object["kind"]))
+        || manifests.any(|manifest| manifest["metadata"]["name"] == object["metadata"]["name"])
 }
 
 impl ObjectApi {
-    /// Deletes objects until the namespace is empty, because a controller may replace a pod before it sees the deletion of
-    /// the owner. Returns whether the namespace contained any objects.
     pub(super) async fn remove_canaries(&self) -> Result<bool, Failure> {
         let namespace = self.read(&ObjectRef::global("Namespace", NAMESPACES[0])).await?.unwrap_or_default();
         if namespace["metadata"]["labels"][MANAGED_BY.0] != MANAGED_BY.1 {
             return Ok(false);
         }
+        self.empty(Some(NAMESPACES[0])).await
+    }
+
+    pub(super) async fn remove_trials(&self) -> Result<bool, Failure> {
+        self.empty(None).await
+    }
+
+    /// Deletes objects until the namespace is empty, because a controller may replace a pod before it sees the deletion of
+    /// the owner. Returns whether the namespace contained any objects.
+    /// `None` stands for the namespaces and PersistentVolumes of all trials.
+    async fn empty(&self, namespace: Option<&str>) -> Result<bool, Failure> {
         let poll = Poll::new(PERIOD, GONE_LIMIT);
         let mut has_deleted = false;
         loop {
-            let remaining = self.list_canaries().await?;
+            let remaining = self.list_canaries(namespace).await?;
             let Some((name, manifest)) = remaining.first() else { return Ok(has_deleted) };
             has_deleted = true;
             let is_dependent = |object: &Value| object["metadata"]["ownerReferences"].is_array();
@@ -56,8 +65,12 @@ impl ObjectApi {
                 try_join_all(deletions).await?;
             }
             // The canaries have no data, so nothing has to wait until the kubelet has stopped them.
-            let pods = PodSelector { namespace: NAMESPACES[0].to_owned(), ..PodSelector::default() };
-            self.delete_pods(&self.list_pods(Some(&pods)).await?, None, false).await?;
+            for namespace in
+                BTreeSet::from_iter(remaining.iter().filter_map(|(name, _)| name.namespace.clone()))
+            {
+                let pods = PodSelector { namespace, ..PodSelector::default() };
+                self.delete_pods(&self.list_pods(Some(&pods)).await?, None, false).await?;
+            }
             if !poll.again().await {
                 let failure =
                     rejection(423, format!("{name} was deleted, but {}", deletion_blocker(manifest)));
@@ -67,15 +80,20 @@ impl ObjectApi {
     }
 
     /// Custom resources are not listed, because they are deleted with their CRD.
-    async fn list_canaries(&self) -> Result<Vec<(ObjectRef, Value)>, Failure> {
+    async fn list_canaries(&self, namespace: Option<&str>) -> Result<Vec<(ObjectRef, Value)>, Failure> {
         let mut lists = Vec::new();
-        for resource in Resource::ALL.iter().filter(|one| one.is_namespaced() && **one != Resource::Canary) {
-            let kind = format!("{}.{}", resource.names().1, resource.group());
-            lists.push(async move { self.list_kind(&kind, Some(NAMESPACES[0])).await });
+        for resource in Resource::ALL.iter().copied().filter(|resource| *resource != Resource::Canary) {
+            if resource.is_namespaced() || (resource == Resource::PersistentVolume && namespace.is_none()) {
+                lists.push(async move { self.list_kind(&resource.qualified_kind(), namespace).await });
+            }
         }
-        let objects = try_join_all(lists).await?.into_iter().flatten();
-        let objects = objects.filter(belongs_to_canary);
-        Ok(objects.map(|object| (ObjectRef::of_manifest(&object, Some(NAMESPACES[0])), object)).collect())
+        let objects = try_join_all(lists).await?.into_iter().flatten().filter(belongs_to_canary);
+        let named = objects.map(|object| {
+            (ObjectRef::of_manifest(&object, object["metadata"]["namespace"].as_str()), object)
+        });
+        let is_of_trial =
+            |name: &ObjectRef| name.namespace.as_ref().unwrap_or(&name.name).starts_with(TRIAL_PREFIX);
+        Ok(named.filter(|(name, _)| namespace.is_some() || is_of_trial(name)).collect())
     }
 }
 

@@ -10,6 +10,7 @@ use recoup_model::{
     actions::{Change, Found, MARK, Part, PatchKind, merge_patch},
     cluster::{objects::ObjectRef, observation::Failure},
     faults::is_automatic,
+    state::canaries::Propagation,
 };
 use serde_json::Value;
 
@@ -105,6 +106,9 @@ impl ObjectApi {
         let send = async |media_type: &'static str| {
             let request = match part {
                 Part::Whole => collection.patch(&object.name, &settings, &Patch::Merge(patch)),
+                Part::Status => {
+                    collection.patch_subresource("status", &object.name, &settings, &Patch::Merge(patch))
+                }
                 Part::Scale => {
                     collection.patch_subresource("scale", &object.name, &settings, &Patch::Merge(patch))
                 }
@@ -184,9 +188,26 @@ impl ObjectApi {
         uid: &str,
         with_dependents: bool,
     ) -> Result<bool, Failure> {
+        self.delete_with(
+            object,
+            uid,
+            if with_dependents { Propagation::Foreground } else { Propagation::Background },
+        )
+        .await
+    }
+
+    pub(super) async fn delete_with(
+        &self,
+        object: &ObjectRef,
+        uid: &str,
+        propagation: Propagation,
+    ) -> Result<bool, Failure> {
         let api = self.of(object, None, REQUEST_TIMEOUT).await?;
-        let policy =
-            if with_dependents { PropagationPolicy::Foreground } else { PropagationPolicy::Background };
+        let policy = match propagation {
+            Propagation::Background => PropagationPolicy::Background,
+            Propagation::Foreground => PropagationPolicy::Foreground,
+            Propagation::Orphan => PropagationPolicy::Orphan,
+        };
         let settings = DeleteParams {
             propagation_policy: Some(policy),
             preconditions: Some(Preconditions { uid: Some(uid.to_owned()), resource_version: None }),

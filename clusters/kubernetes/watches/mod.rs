@@ -9,4 +9,4 @@ mod store;
 mod tests;
 
 pub use registry::{Subscription, Watches};
-pub use store::HistorySink;
+pub use store::{HistorySink, ObjectSink};

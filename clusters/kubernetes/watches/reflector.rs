@@ -109,8 +109,14 @@ impl Reflector {
         let mut listed: BTreeSet<Key> = BTreeSet::new();
         // The items of a list have no `apiVersion` and no `kind`.
         let types = DynamicObject::new("", &self.resource).types;
-        let to_json =
-            |object: DynamicObject| -> Value { json!(DynamicObject { types: types.clone(), ..object }) };
+        let has_object_sink = lock(&self.store).object_sink.is_some();
+        let to_json = |mut object: DynamicObject| -> Value {
+            // The field managers are half of an object's size.
+            if has_object_sink {
+                object.metadata.managed_fields = None;
+            }
+            json!(DynamicObject { types: types.clone(), ..object })
+        };
         while let Some(event) = events.next().await {
             match event.map_err(to_failure)? {
                 Event::Init => {}

@@ -22,7 +22,7 @@ use tokio::{
 use super::{
     connection::{self, ConnectionState},
     reflector::Reflector,
-    store::{HistorySink, Store},
+    store::{HistorySink, ObjectSink, Store},
 };
 use crate::{
     Poll,
@@ -152,6 +152,25 @@ impl Watches {
         let stores = self.start(targets).await;
         stores.iter().for_each(|store| lock(store).set_sink(Some(Arc::clone(&sink))));
         Subscription(stores)
+    }
+
+    /// Watches `resources` in all namespaces on a new connection, until the returned tasks are dropped.
+    pub fn follow(&self, resources: &[Resource], history: &HistorySink, objects: &ObjectSink) -> JoinSet<()> {
+        let mut tasks: JoinSet<()> = JoinSet::new();
+        let (sender, receiver) = watch::channel(None);
+        tasks.spawn(connection::maintain(self.server.clone(), None, sender));
+        for resource in resources {
+            let mut store = Store::new(Some(resource.in_cluster()));
+            store.set_sink(Some(Arc::clone(history)));
+            store.object_sink = Some(Arc::clone(objects));
+            let reflector = Reflector {
+                resource: api_resource(*resource),
+                namespace: None,
+                store: Arc::new(store.into()),
+            };
+            tasks.spawn(reflector.run(receiver.clone()));
+        }
+        tasks
     }
 
     /// Stops the watches of a namespace that is about to be deleted.

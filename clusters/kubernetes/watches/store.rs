@@ -23,6 +23,9 @@ const FRESH: Duration = Duration::from_millis(1500);
 /// Receives the entries of the history. It must not block.
 pub type HistorySink = Arc<dyn Fn(HistoryEntry) + Send + Sync>;
 
+/// Receives every new version of an object, complete and after its history entry. It must not block.
+pub type ObjectSink = Arc<dyn Fn(&ObjectState, &Value) + Send + Sync>;
+
 /// The namespace and the name of an object.
 pub(super) type Key = (String, String);
 
@@ -40,6 +43,7 @@ pub(super) struct Store {
     /// The connection while the store is in sync, or the reason why it is not. `None` until the first list has ended.
     pub status: Option<Result<Arc<Connection>, Failure>>,
     sink: Option<HistorySink>,
+    pub object_sink: Option<ObjectSink>,
 }
 
 impl Store {
@@ -92,6 +96,7 @@ impl Store {
         if previous != Some(&state) {
             self.emit(|| HistoryEntry::Changed(state.clone()));
         }
+        self.object_sink.iter().for_each(|sink| sink(&state, object));
         // The complete objects of a large cluster would take gigabytes.
         let keeps_json = self.target.as_ref().is_none_or(|target| target.namespace.is_some());
         self.objects

@@ -294,7 +294,12 @@ pub enum NodeAction {
     /// Creates the journal of the canary containers.
     CanariesPrepare,
     /// Writes the manifest of the static canary pod, or removes it.
-    CanaryStaticPod { manifest: Option<String> },
+    /// `copy` distinguishes the pods of trials that run at the same time.
+    CanaryStaticPod {
+        manifest: Option<String>,
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        copy: Option<u16>,
+    },
     /// Read-only: the processes and UDP flows of the canaries, and their journal without the first `skip`
     /// entries.
     CanariesInspect { skip: usize },

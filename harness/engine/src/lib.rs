@@ -6,6 +6,7 @@ pub mod runtime;
 pub mod signals;
 
 mod await_process;
+mod batches;
 mod canaries;
 mod context;
 mod error;

@@ -60,7 +60,21 @@ pub fn bug_report(investigation: &Investigation, context: &ReportContext<'_>) ->
     );
     if let Some(violation) = &failure.violation {
         if let Some(issue) = violation.known_issue.as_ref().or(violation.regression_of.as_ref()) {
-            out += &format!("The symptom matches [{}]({}) ({}).\n\n", issue.id, issue.link, issue.versions);
+            out += &format!(
+                "The symptom matches [{}]({}) ({}).\n\n",
+                issue
+                    .id
+                    .chars()
+                    .flat_map(|c| "\\[]<>`*_".contains(c).then_some('\\').into_iter().chain([c]))
+                    .collect::<String>(),
+                issue
+                    .link
+                    .replace('(', "%28")
+                    .replace(')', "%29")
+                    .replace('<', "%3C")
+                    .replace(char::is_whitespace, "%20"),
+                issue.versions
+            );
         }
         let lines = violation
             .transitions
@@ -177,8 +191,9 @@ fn manual_steps(
             }
         });
     }
+    let output = if scenario.final_state.is_empty() { "" } else { " --output yaml" };
     let description = "Compare the output of the watch and the final state with the history above.";
-    steps.extend(list.map(|list| (description.to_owned(), vec![format!("sleep 90\n{list}")])));
+    steps.extend(list.map(|list| (description.to_owned(), vec![format!("sleep 90\n{list}{output}")])));
     steps
 }
 
@@ -188,7 +203,7 @@ fn logs(failure: &Failure, logs: &[(String, String)]) -> String {
     let mut out = String::new();
     if let Some((_, name)) = failure.violation.as_ref().and_then(|one| one.object.split_once(' ')) {
         for (file, log) in logs {
-            let lines = log.lines().filter(|line| line.contains(name));
+            let lines = log.lines().filter(|line| line.contains(name.trim_end_matches('*')));
             let lines: Vec<String> = lines.map(|line| line.chars().take(LOG_WIDTH).collect()).collect();
             if !lines.is_empty() {
                 let last = lines[lines.len().saturating_sub(LOG_LINES)..].join("\n");

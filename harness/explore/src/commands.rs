@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use recoup_model::{
-    cluster::json::text,
-    faults::{Step, Target, WatchFault},
+    cluster::{json::text, request::AnyOf},
+    faults::{Answer, RequestsStep, Step, Target, WatchFault},
     state::{
-        canaries::{Canary, Operation},
+        canaries::{Canary, NAMESPACES, Operation},
         placement::Placement,
     },
     yaml,
@@ -34,6 +34,8 @@ impl Shell {
             other_node: format!("{CLUSTER}-worker2"),
             template: json!({"spec": {"containers": [container]}}),
             has_journal: false,
+            has_simulated_pods: false,
+            namespace: NAMESPACES[0].to_owned(),
             most_storage: 0,
         };
         Shell { placement }
@@ -102,6 +104,11 @@ impl Shell {
                 patch(&format!("$(kubectl get pods -l app={app} -o name | head -n 1)"), body)
             }
             Operation::Delete(object) => format!("kubectl delete {object} --wait=false"),
+            Operation::DeleteWith(object, propagation) => format!(
+                "kubectl delete {object} --wait=false --cascade={}",
+                format!("{propagation:?}").to_lowercase()
+            ),
+            Operation::PatchStatus(object, body) => patch(&format!("{object} --subresource status"), body),
             Operation::Evict(app) => format!(
                 "for pod in $(kubectl get pods -l app={app} -o jsonpath='{{.items[*].metadata.name}}'); do\n  \
                  printf '{{\"apiVersion\": \"policy/v1\", \"kind\": \"Eviction\", \"metadata\": {{\"name\": \"%s\"}}}}' $pod |\n    \
@@ -119,6 +126,46 @@ impl Shell {
             }
             Operation::Wait(span) => sleep(span.0),
         }
+    }
+
+    /// Rejects the writes of a rule with an admission policy. A policy cannot count requests or lose a response.
+    fn admission_policy(&self, rule: &RequestsStep) -> Option<String> {
+        let (Some(Answer::Status(500..)), None | Some(1), Some(_)) = (rule.answer, rule.nth, rule.duration)
+        else {
+            return None;
+        };
+        let words = |field: &Option<AnyOf>| field.as_ref().map(|any| any.words().to_vec());
+        let operation = |verb: &String| match verb.as_str() {
+            "create" => Some("CREATE"),
+            "update" | "patch" => Some("UPDATE"),
+            "delete" | "deletecollection" => Some("DELETE"),
+            _ => None,
+        };
+        let operations: Vec<&str> =
+            words(&rule.matching.verb)?.iter().map(operation).collect::<Option<_>>()?;
+        let subresource = words(&rule.matching.subresource).unwrap_or_default().concat();
+        let resources = Vec::from_iter(
+            words(&rule.matching.resource)?
+                .iter()
+                .map(|resource| format!("{resource}/{subresource}").trim_end_matches('/').to_owned()),
+        );
+        let users = match rule.of.to_string().as_str() {
+            "kubelet" => "^system:node:",
+            "kube-scheduler" => "^system:kube-scheduler",
+            _ => "^system:(serviceaccount:kube-system:|kube-controller-manager)",
+        };
+        let policy = json!({
+        "matchConstraints": {"resourceRules": [{"apiGroups": ["*"], "apiVersions": ["*"], "operations": operations, "resources": resources}]},
+        "validations": [{"expression": format!("!request.userInfo.username.matches('{users}')")}],
+        });
+        let binding = json!({"policyName": "fault", "validationActions": ["Deny"]});
+        let [policy, binding] = [("ValidatingAdmissionPolicy", policy), ("ValidatingAdmissionPolicyBinding", binding)].map(|(kind, spec)| {
+let manifest = json!({"apiVersion": "admissionregistration.k8s.io/v1", "kind": kind, "metadata": {"name": "fault"}, "spec": spec});
+self.with_input("kubectl create -f -", &manifest)
+});
+        Some(format!(
+            "# An admission policy stands in for any error of the API server.\n{policy}\n{binding}\nsleep 3\n(sleep 15; kubectl delete validatingadmissionpolicybinding,validatingadmissionpolicy fault) &"
+        ))
     }
 
     /// Returns the name of the node that a fault targets.
@@ -157,6 +204,7 @@ impl Shell {
                 );
                 [script, signal("CONT")]
             }
+            Step::Requests(ref rule) => return self.admission_policy(rule),
             _ => return None,
         };
         Some(match fault.step.duration() {

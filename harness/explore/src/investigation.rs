@@ -16,6 +16,8 @@ const RUNS_IF_FLAKY: u32 = 5;
 /// Why an investigation runs a scenario.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
+    /// To see whether a failed trial also fails alone, with real pods.
+    Confirm,
     /// To measure how often the failure occurs.
     Repeat,
     /// To see whether a smaller scenario fails too.
@@ -45,6 +47,8 @@ pub struct Investigation {
     spent: Duration,
     /// The duration of the latest run in which the failure occurred.
     run_time: Duration,
+    /// The cause of a confirmed trial. Its scenario has one fault and one canary, so it needs no further runs.
+    pub(crate) trial_cause: Option<String>,
 }
 
 impl Investigation {
@@ -63,6 +67,7 @@ impl Investigation {
             similar: Vec::new(),
             runs: vec![(scenario.clone(), Some(true))],
             spent: Duration::ZERO,
+            trial_cause: None,
             run_time,
         }
     }
@@ -105,6 +110,9 @@ impl Investigation {
 
     /// Returns the ways to shrink the smallest scenario further, with the largest reduction first.
     fn candidates(&self) -> Vec<Scenario> {
+        if self.trial_cause.is_some() {
+            return Vec::new();
+        }
         let current = &self.smallest;
         let mut all: Vec<Scenario> = Vec::new();
         all.extend(self.failure.canary().map(|canary| current.with_canaries(|name| name == canary)));
@@ -132,7 +140,7 @@ impl Investigation {
     }
 
     fn control(&self) -> Scenario {
-        self.smallest.with_steps(|_, step| !step.is_fault())
+        self.smallest.without_faults()
     }
 
     fn is_reproduced(&self) -> bool {
@@ -141,6 +149,9 @@ impl Investigation {
 
     /// The next scenario to run, or `None` if the investigation is complete or out of time.
     pub(crate) fn next_run(&self) -> Option<(Purpose, Scenario)> {
+        if self.trial_cause.is_some() {
+            return None;
+        }
         let has_time_for = |runs: u32| self.spent + self.run_time * runs <= TIME_LIMIT;
         let attempts = self.runs_of(&self.smallest).attempts;
         // The first candidate usually reproduces and shrinks at once. If it does not, the failure may be rare.
@@ -198,8 +209,9 @@ impl Investigation {
             self.smallest.components().into_iter().filter(|_| self.failure.known_issue().is_none());
         ExplorationFinding {
             name: self.name.clone(),
-            cause: components
-                .fold(self.failure.signature(), |cause, component| format!("{cause} {component}")),
+            cause: self.trial_cause.clone().unwrap_or_else(|| {
+                components.fold(self.failure.signature(), |cause, component| format!("{cause} {component}"))
+            }),
             message: self.failure.message.clone(),
             known_issue: self.failure.violation.as_ref().and_then(|one| one.known_issue.clone()),
             experiment: self.failure.experiment.clone(),

@@ -1,7 +1,8 @@
-//! The search of `recoup explore`: it generates scenarios, groups their failures by cause, and shrinks them.
+//! The search of `recoup explore`: it plans trials and random scenarios, groups their failures by cause, and
+//! shrinks them.
 //!
 //! This crate does no I/O. The caller gets a scenario from [`Search::next_task`], runs its suite file, and
-//! passes the result to [`Search::record`].
+//! passes the result to [`Search::record`]. The trials of the [`CompletePass`] run in batches instead.
 
 mod bug_report;
 mod catalog;
@@ -9,6 +10,7 @@ mod commands;
 mod failure;
 mod generator;
 mod investigation;
+mod pass;
 mod scenario;
 mod search;
 #[cfg(test)]
@@ -18,5 +20,6 @@ pub use bug_report::{ReportContext, bug_report};
 pub use catalog::component_names;
 pub use failure::Failure;
 pub use investigation::{Investigation, Purpose};
+pub use pass::{CompletePass, PassTask};
 pub use scenario::{Scenario, SuiteSettings};
-pub use search::{Search, SearchSettings, Task};
+pub use search::{Part, Search, SearchSettings, Task};

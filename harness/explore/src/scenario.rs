@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use recoup_model::{
     faults::{ChangeCanaries, Step, Wait},
     plan::{Plan, to_suite::suite_text},
+    state::FinalState,
     time::Span,
     yaml::entry,
 };
@@ -15,6 +16,8 @@ use serde_json::json;
 pub struct Scenario {
     pub(crate) canaries: Vec<String>,
     pub(crate) steps: Vec<ScenarioStep>,
+    /// What the same steps lead to without the faults. Only the scenario of a trial has it.
+    pub(crate) final_state: FinalState,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -89,7 +92,7 @@ impl Scenario {
             // A control run without changes only watches the canaries.
             None => steps.push(ScenarioStep::Wait(Span::seconds(10))),
         }
-        Scenario { canaries, steps }
+        Scenario { canaries, steps, final_state: FinalState::new() }
     }
 
     pub(crate) fn faults(&self) -> impl Iterator<Item = &InjectedFault> {
@@ -123,6 +126,11 @@ impl Scenario {
         Scenario::new(self.canaries.clone(), steps.map(|(_, step)| step.clone()).collect())
     }
 
+    /// The scenario of the control run.
+    pub(crate) fn without_faults(&self) -> Scenario {
+        Scenario { final_state: self.final_state.clone(), ..self.with_steps(|_, step| !step.is_fault()) }
+    }
+
     pub(crate) fn without_change(&self, change: &str) -> Scenario {
         let mut steps = self.steps.clone();
         for step in &mut steps {
@@ -140,8 +148,11 @@ impl Scenario {
 
     /// The faults in a few words, for example `kubelet restart, then containerd restart`.
     pub fn title(&self) -> String {
-        let faults: Vec<String> =
+        let mut faults: Vec<String> =
             self.faults().map(|fault| format!("{} {}", fault.component, fault.name)).collect();
+        // One fault of a trial may take several steps.
+        faults
+            .dedup_by(|later, earlier| later == earlier && later.ends_with(crate::pass::RESTART_WITHOUT_API));
         if faults.is_empty() { "no fault".to_owned() } else { faults.join(", then ") }
     }
 
@@ -158,6 +169,7 @@ impl Scenario {
             ..Plan::default()
         };
         plan.state.canaries.clone_from(&self.canaries);
+        plan.state.final_state.clone_from(&self.final_state);
         plan.probes.metrics.enabled = Some(false);
         plan.probes.new_connections.enabled = Some(false);
         plan.probes.workload.period = Some(Span(Duration::from_millis(60)));

@@ -1,4 +1,4 @@
-//! Divides the time between new scenarios and investigations, and groups failures by cause.
+//! Divides the time between the complete pass, new scenarios and investigations, and groups failures by cause.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,15 +8,25 @@ use std::{
 use recoup_model::{
     hash,
     plan::shard::Shard,
-    result::{ExperimentResult, ExplorationResult, Verdict},
+    result::{ExperimentResult, ExplorationResult, TrialOutcome, TrialSet, Verdict},
 };
 
 use crate::{
     failure::Failure,
     generator::Generator,
     investigation::{Investigation, Purpose, TIME_LIMIT},
+    pass::{CompletePass, PassTask},
     scenario::Scenario,
 };
+
+/// A part of a search.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// The trials of the complete pass.
+    Trials,
+    /// The random scenarios.
+    Scenarios,
+}
 
 /// The options of a search.
 #[derive(Clone, Debug, Default)]
@@ -31,6 +41,8 @@ pub struct SearchSettings {
     pub focus: Vec<String>,
     /// The part of the scenarios that this search runs.
     pub shard: Option<Shard>,
+    /// The only part to run.
+    pub only: Option<Part>,
 }
 
 /// A scenario to run.
@@ -44,10 +56,14 @@ pub struct Task {
     pub scenario: Scenario,
     /// The index of the investigation that needs the run, and why. `None` for a new scenario.
     pub investigation: Option<(usize, Purpose)>,
+    /// The name of the unconfirmed finding that needs the run, and why.
+    pub confirmation: Option<(String, Purpose)>,
 }
 
 /// A search in progress.
 pub struct Search {
+    /// The complete pass.
+    pub pass: CompletePass,
     settings: SearchSettings,
     scenarios: Box<dyn Iterator<Item = Scenario>>,
     possible_combinations: BTreeSet<String>,
@@ -56,6 +72,7 @@ pub struct Search {
     /// The indices of the investigations that have a task in progress.
     running: BTreeSet<usize>,
     started_scenarios: u32,
+    confirmation_time: Duration,
     totals: ExplorationResult,
 }
 
@@ -70,7 +87,13 @@ impl Search {
         for component in possible_combinations.iter().filter_map(|name| name.split(' ').next()) {
             *totals.possible.entry(component.to_owned()).or_default() += 1;
         }
+        let pass = if settings.only == Some(Part::Scenarios) {
+            CompletePass::default()
+        } else {
+            CompletePass::new(&settings.focus, Shard { number, of })
+        };
         Search {
+            pass,
             settings,
             scenarios: Box::new(scenarios),
             possible_combinations,
@@ -78,6 +101,7 @@ impl Search {
             investigations: Vec::new(),
             running: BTreeSet::new(),
             started_scenarios: 0,
+            confirmation_time: Duration::ZERO,
             totals,
         }
     }
@@ -88,8 +112,40 @@ impl Search {
     }
 
     /// The result so far, without the findings.
-    pub fn totals(&self) -> &ExplorationResult {
-        &self.totals
+    pub fn totals(&self) -> ExplorationResult {
+        let mut totals = ExplorationResult { trials: self.pass.entries(), ..self.totals.clone() };
+        let is_missing =
+            |outcome: TrialOutcome| totals.with(outcome).any(|trial| trial.set == TrialSet::Required);
+        if self.settings.only == Some(Part::Trials)
+            && (is_missing(TrialOutcome::NotTried) || is_missing(TrialOutcome::Unmeasured))
+        {
+            totals.error.get_or_insert_with(|| "some required trials have no result".to_owned());
+        }
+        totals
+    }
+
+    /// Whether new trials and scenarios may start.
+    pub fn has_time(&self, elapsed: Duration) -> bool {
+        elapsed < self.settings.time
+    }
+
+    /// The next component of the complete pass. Call this before [`Search::next_task`].
+    pub fn next_pass(&mut self, elapsed: Duration) -> Option<PassTask> {
+        if !self.has_time(elapsed) || self.pass.has_confirmation_run() {
+            return None;
+        }
+        self.pass.start()
+    }
+
+    /// Records the end of a component's trials. `problem` is the reason if they stopped early.
+    pub fn finish_pass(&mut self, task: &PassTask, took: Duration, problem: Option<String>) {
+        self.pass.finish(task);
+        self.totals.pass_time.entry(task.client.to_string()).or_default().0 += took;
+        self.totals.error = self
+            .totals
+            .error
+            .take()
+            .or(problem.map(|why| format!("the trials of {} stopped: {why}", task.client)));
     }
 
     /// The next scenario to run, or `None` if the search is over. Several tasks may be in progress at once.
@@ -100,9 +156,16 @@ impl Search {
         if Some(self.started_scenarios) == self.settings.max_scenarios {
             self.settings.time = self.settings.time.min(elapsed);
         }
-        let is_searching = elapsed < self.settings.time;
+        if elapsed < self.settings.time + TIME_LIMIT
+            && let Some((name, purpose, scenario)) = self.pass.next_confirmation()
+        {
+            return Some(Task { confirmation: Some((name, purpose)), ..self.task(scenario) });
+        }
+        let is_searching = self.has_time(elapsed) && self.settings.only != Some(Part::Trials);
         let may_investigate = match is_searching {
-            true => self.totals.investigation_time.0 * 2 <= self.totals.search_time.0,
+            true => {
+                (self.totals.investigation_time.0 - self.confirmation_time) * 2 <= self.totals.search_time.0
+            }
             false => elapsed < self.settings.time + TIME_LIMIT,
         };
         let open =
@@ -119,9 +182,13 @@ impl Search {
             Some((index, _)) => drop(self.running.insert(index)),
             None => self.started_scenarios += 1,
         }
+        Some(Task { investigation, ..self.task(scenario) })
+    }
+
+    fn task(&mut self, scenario: Scenario) -> Task {
         let id = scenario_id(&scenario.canaries, &scenario.step_lines());
         let trial = *self.trials.entry(id.clone()).and_modify(|trial| *trial += 1).or_insert(1);
-        Some(Task { id, trial, scenario, investigation })
+        Task { id, trial, scenario, investigation: None, confirmation: None }
     }
 
     /// Records the result of a task. Returns the indices of the investigations whose failures occurred.
@@ -129,6 +196,15 @@ impl Search {
         let failures = Failure::all_in(result);
         let is_conclusive = matches!(result.verdict, Verdict::Pass | Verdict::Fail);
         let totals = &mut self.totals;
+        if let Some((name, _)) = &task.confirmation {
+            totals.investigation_time.0 += took;
+            self.confirmation_time += took;
+            let mut confirmed = self.pass.confirm(name, &task.scenario, &failures, is_conclusive, took);
+            // Another job may have found the same known issue in a scenario.
+            confirmed.take_if(|new| self.investigations.iter().any(|known| known.name == new.name));
+            self.investigations.extend(confirmed);
+            return BTreeSet::new();
+        }
         if let Some((index, _)) = task.investigation {
             self.running.remove(&index);
             totals.investigation_time.0 += took;

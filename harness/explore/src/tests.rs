@@ -24,11 +24,16 @@ use crate::{
 const RUN_TIME: Duration = Duration::from_secs(30);
 
 fn settings() -> SearchSettings {
-    SearchSettings { time: Duration::from_hours(3), seed: 1, ..SearchSettings::default() }
+    SearchSettings {
+        time: Duration::from_hours(3),
+        seed: 1,
+        only: Some(crate::Part::Scenarios),
+        ..SearchSettings::default()
+    }
 }
 
 /// A result in which an object violates a rule, if `occurs` is set.
-fn violated(object: &str, occurs: bool) -> ExperimentResult {
+pub(crate) fn violated(object: &str, occurs: bool) -> ExperimentResult {
     let violation = Violation {
         rule: RuleName::PodProgress,
         level: Level::Expected,
@@ -61,7 +66,7 @@ fn explore(
         elapsed += RUN_TIME;
     }
     let findings = search.investigations().iter().map(|one| one.finding()).collect();
-    ExplorationResult { findings, ..search.totals().clone() }
+    ExplorationResult { findings, ..search.totals() }
 }
 
 fn only_finding(cluster: impl FnMut(&Task) -> ExperimentResult) -> ExplorationFinding {
@@ -240,7 +245,7 @@ fn a_failure_that_the_shrunk_scenario_does_not_explain_gets_its_own_finding() {
         assert!(search.investigations().len() < 2);
         let scenario = Generator::new(1, &[]).find(|one| one.title() == title).unwrap();
         search.record(
-            &Task { id: String::new(), trial: 1, scenario, investigation },
+            &Task { id: String::new(), trial: 1, scenario, investigation, confirmation: None },
             &violated("Node worker", true),
             RUN_TIME,
         );

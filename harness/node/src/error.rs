@@ -44,6 +44,8 @@ pub enum Error {
     InvalidAddress { what: &'static str, value: String, source: AddrParseError },
     /// An option of `canary` is unknown or has an invalid value.
     InvalidOption { option: String },
+    /// A canary has the option `--fail`.
+    RequestedFailure,
     /// The command line matches no command.
     Usage,
     /// Only the cluster provider can perform the action, for example pausing the node.
@@ -225,6 +227,7 @@ impl fmt::Display for Error {
             }
             Error::InvalidAddress { what, value, .. } => write!(f, "invalid {what} {value:?}"),
             Error::InvalidOption { option } => write!(f, "invalid option {option}"),
+            Error::RequestedFailure => write!(f, "the canary fails because of --fail"),
             Error::Usage => write!(f, "usage: recoup-node {COMMANDS} [SETTINGS]"),
             Error::UnsupportedAction { action } => write!(f, "the node agent does not support {action}"),
             Error::CallerDisconnected => write!(f, "the caller disconnected"),

@@ -46,7 +46,8 @@ pub struct Proxy(Arc<Mutex<State>>);
 struct Observer {
     clock: Box<dyn Fn(Instant) -> Offset + Send>,
     tell: Box<dyn Fn(Event) + Send>,
-    requests: u32,
+    /// The number of reported requests, or `None` if there is no limit.
+    requests: Option<u32>,
 }
 
 /// A request in flight.
@@ -96,7 +97,7 @@ impl Proxy {
         tell: impl Fn(Event) + Send + 'static,
     ) -> ObserverGuard {
         let mut state = self.state();
-        state.observer = Some(Observer { clock: Box::new(clock), tell: Box::new(tell), requests: 0 });
+        state.observer = Some(Observer { clock: Box::new(clock), tell: Box::new(tell), requests: Some(0) });
         let unaffected = state.watches.values().filter(|watch| watch.injections.is_some());
         let open: Vec<ProxiedRequest> = unaffected.map(|watch| watch.seen.clone()).collect();
         open.iter().for_each(|seen| state.answered(seen, Some(200), true));
@@ -261,8 +262,8 @@ impl State {
             self.remember(seen);
         }
         let Some(observer) = &mut self.observer else { return };
-        observer.requests = observer.requests.saturating_add(1);
-        if observer.requests <= MOST_REQUESTS {
+        observer.requests = observer.requests.map(|count| count.saturating_add(1));
+        if observer.requests <= Some(MOST_REQUESTS) {
             let exchange = Exchange {
                 id: seen.id,
                 by: seen.connection.peer.instance.clone(),
@@ -275,7 +276,7 @@ impl State {
                 applied,
             };
             (observer.tell)(Event::Requested(Box::new(exchange)));
-        } else if observer.requests == MOST_REQUESTS + 1 {
+        } else if observer.requests == Some(MOST_REQUESTS + 1) {
             (observer.tell)(Event::RequestsOverflowed);
         }
     }
@@ -370,6 +371,14 @@ impl State {
 /// hanging.
 pub struct ObserverGuard(Proxy);
 
+impl ObserverGuard {
+    /// Reports any number of requests, for an observer that does not keep them.
+    pub fn without_limit(self) -> ObserverGuard {
+        self.0.state().observer.iter_mut().for_each(|observer| observer.requests = None);
+        self
+    }
+}
+
 impl Drop for ObserverGuard {
     fn drop(&mut self) {
         let mut state = self.0.state();
@@ -387,6 +396,11 @@ pub struct RuleGuard {
 }
 
 impl RuleGuard {
+    /// The number of affected requests so far. The channel closes when the rule is removed.
+    pub fn matches(&self) -> watch::Receiver<u32> {
+        self.hits.clone()
+    }
+
     /// Removes the rule once it has finished or `early` is cancelled. Returns the number of requests or
     /// connections that it affected.
     pub async fn finish(mut self, early: &CancellationToken) -> u32 {

@@ -4,7 +4,7 @@ use maud::{Markup, html};
 use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
 use recoup_model::{
     humanize::count,
-    result::{ExperimentResult, ExplorationFinding, ExplorationResult, RunResult, Verdict},
+    result::{ExperimentResult, ExplorationFinding, ExplorationResult, RunResult, TrialOutcome, Verdict},
     trials::repetition::group,
 };
 
@@ -20,14 +20,19 @@ const LISTED: usize = 3;
 
 /// For example `2 findings in 80 scenarios (3 inconclusive); 310 of 1500 combinations covered`.
 pub(crate) fn counts(search: &ExplorationResult) -> String {
+    let findings = count(search.findings.len(), "finding");
+    let trials = match (search.trials.len(), search.scenarios) {
+        (0, _) => String::new(),
+        (_, 0) => return format!("{findings} in {}", search.required_trials()),
+        _ => format!("{} and ", search.required_trials()),
+    };
     let inconclusive = if search.inconclusive > 0 {
         format!(" ({} inconclusive)", search.inconclusive)
     } else {
         String::new()
     };
     format!(
-        "{} in {}{inconclusive}; {}",
-        count(search.findings.len(), "finding"),
+        "{findings} in {trials}{}{inconclusive}; {}",
         count(search.scenarios as usize, "scenario"),
         search.coverage()
     )
@@ -73,11 +78,40 @@ fn notes(run: &RunResult, search: &ExplorationResult) -> Vec<String> {
     notes.extend(
         (omitted > 0).then(|| format!("See results.json for {}.", count(omitted, "more inconclusive run"))),
     );
+    notes.extend(trial_notes(search));
     notes.extend(search.error.iter().map(|error| format!("The search is incomplete: {error}")));
-    if search.scenarios == 0 && search.error.is_none() && !run.incomplete {
+    if search.scenarios == 0 && search.trials.is_empty() && search.error.is_none() && !run.incomplete {
         notes.push("The time limit was reached before the first scenario. Use a longer --for.".to_owned());
     }
     notes.extend(run.incomplete.then(|| INCOMPLETE.to_owned()));
+    notes
+}
+
+/// The trials that showed a known issue, and those that have neither passed nor led to a finding.
+fn trial_notes(search: &ExplorationResult) -> Vec<String> {
+    let known = search.with(TrialOutcome::Passed).filter(|trial| !trial.detail.is_empty());
+    let known = group(known.map(|trial| (&trial.detail, ())));
+    let mut notes = Vec::from_iter(
+        known.iter().map(|(issue, trials)| format!("{issue} (in {})", count(trials.len(), "trial"))),
+    );
+    for (outcome, heading) in [
+        (TrialOutcome::Undecided, "UNCONFIRMED"),
+        (TrialOutcome::NotRepeated, "NOT REPRODUCED ALONE"),
+        (TrialOutcome::Unmeasured, "NO RESULT"),
+    ] {
+        let trials = Vec::from_iter(search.with(outcome));
+        notes.extend(
+            trials.iter().take(LISTED).map(|trial| format!("{heading} {}: {}", trial.fault, trial.detail)),
+        );
+        notes.extend(
+            (trials.len() > LISTED).then(|| {
+                format!("See results.json for {}.", count(trials.len() - LISTED, "more such trial"))
+            }),
+        );
+    }
+    if search.with(TrialOutcome::NotTried).any(|trial| trial.detail.is_empty()) {
+        notes.push("The complete pass did not finish, and may have more trials than it has learned so far. Use a longer --for, or --shard.".to_owned());
+    }
     notes
 }
 

@@ -13,6 +13,7 @@ use recoup_engine::{
 };
 use recoup_model::{
     acceptance::FAIL_FAST_PREFIX,
+    plan::batch::BatchSource,
     result::{RunResult, Verdict},
 };
 use recoup_report::{ReportError, write_all};
@@ -83,6 +84,15 @@ impl Run {
             None => self.session.run_or_skip(plan).await,
         };
         ran.inspect_err(|error| self.session.give_up(plan, error))
+    }
+
+    /// Runs batches of trials. See [`Session::run_batches`].
+    pub async fn batches(
+        &mut self,
+        plan: &Prepared,
+        source: &dyn BatchSource,
+    ) -> Result<Option<String>, EngineError> {
+        self.session.run_batches(plan, source).await
     }
 
     /// Returns one experiment for each node if the plan has `forEach`, and otherwise the plan itself.

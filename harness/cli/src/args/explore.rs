@@ -1,5 +1,6 @@
 //! The options of `recoup explore`.
 
+use recoup_explore::Part;
 use recoup_model::{plan::shard::Shard, time::Span};
 
 use super::options::{RunOptions, hidden};
@@ -12,25 +13,30 @@ use super::options::{RunOptions, hidden};
 pub struct Args {
     /// How long to search, including cluster creation.
     ///
-    /// Shrinking the findings may take 10 more minutes.
+    /// Confirming and shrinking the findings may take 10 more minutes.
     #[arg(long = "for", value_name = "DURATION", default_value = "1h")]
     pub time: Span,
+    /// Run only the trials of the complete pass, or only random scenarios.
+    ///
+    /// By default, scenarios follow the trials. With --scenarios or --app, only scenarios run.
+    #[arg(long, value_name = "trials|scenarios", value_parser = part)]
+    pub only: Option<Part>,
     /// Stop after N scenarios, even if there is time left.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub scenarios: Option<u32>,
-    /// Start every scenario with a fault in this component (repeatable).
+    /// Run the trials of this component, and start every scenario with a fault in it (repeatable).
     ///
     /// The components are kubelet, containerd, node, kube-proxy, kube-scheduler, kube-controller-manager,
     /// kube-apiserver and etcd. By default, recoup uses all of them.
     #[arg(long, value_name = "COMPONENT", value_delimiter = ',', value_parser = component)]
     pub focus: Vec<String>,
-    /// Run scenarios on N clusters in parallel.
+    /// Run trials and scenarios on N clusters in parallel.
     ///
     /// The default is one cluster for every two CPU cores, up to 4. It is 1 with --app, --name or
     /// --kind-config.
     #[arg(short, long, value_name = "N", value_parser = clap::value_parser!(u8).range(1..=16))]
     pub jobs: Option<u8>,
-    /// Run every Nth scenario, starting with scenario K. Use the same --seed for all shards.
+    /// Run part K of N of the trials and scenarios. Use the same --seed for all shards.
     #[arg(long, value_name = "K/N")]
     pub shard: Option<Shard>,
     #[command(flatten)]
@@ -48,4 +54,16 @@ fn component(text: &str) -> Result<String, UnknownComponent> {
         .find(|name| *name == text || name.strip_prefix("kube-") == Some(text))
         .map(str::to_owned)
         .ok_or(UnknownComponent)
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("the parts of a search are trials and scenarios")]
+struct UnknownPart;
+
+fn part(text: &str) -> Result<Part, UnknownPart> {
+    match text {
+        "trials" => Ok(Part::Trials),
+        "scenarios" => Ok(Part::Scenarios),
+        _ => Err(UnknownPart),
+    }
 }

@@ -12,7 +12,7 @@ use recoup_model::{
     history::{Node, Resource, WatchTarget},
     plan::ResolvedPlan,
     state::{
-        canaries::{self, Canary, NAMESPACES, Operation, REUSED},
+        canaries::{self, Canary, NAMESPACES, REUSED},
         placement::Placement,
     },
     time::Span,
@@ -69,7 +69,7 @@ pub(crate) async fn install(
     nodes.retain(|_| placement.has_journal);
     let canaries = context.setup.init_canaries(|| Canaries { placement, inspector: Inspector::new(&nodes) });
     try_join_all(nodes.iter().map(|node| prepare_node(context, plan, node))).await?;
-    let targets = create_cluster_objects(context, &selected, &canaries.placement.node).await?;
+    let targets = create_cluster_objects(context, &selected, &canaries.placement).await?;
     let mut recording = Recording {
         cluster: Arc::clone(&context.cluster),
         _subscription: history::record(&*context.cluster, &context.recorder, &targets).await,
@@ -93,7 +93,7 @@ pub(crate) async fn install(
 
 /// Chooses nodes for the canaries. Uses nodes that already run recoup's pods, because those nodes are known
 /// to accept them.
-async fn place(context: &Context, plan: &ResolvedPlan) -> Result<Placement, ExperimentError> {
+pub(crate) async fn place(context: &Context, plan: &ResolvedPlan) -> Result<Placement, ExperimentError> {
     let nodes = match context.targets(&Target::WorkloadNode, 2).await {
         Ok(nodes) => nodes,
         Err(_) => context.targets(&Target::WorkloadNode, 1).await?,
@@ -103,6 +103,8 @@ async fn place(context: &Context, plan: &ResolvedPlan) -> Result<Placement, Expe
     let [.., storage] =
         known.find(|node| node.meta.name == nodes[0]).map(|node| node.allocatable.0).unwrap_or_default();
     Ok(Placement {
+        namespace: NAMESPACES[0].to_owned(),
+        has_simulated_pods: false,
         node: nodes[0].clone(),
         other_node: nodes[nodes.len() - 1].clone(),
         template: context.cluster.pod_template(),
@@ -111,7 +113,11 @@ async fn place(context: &Context, plan: &ResolvedPlan) -> Result<Placement, Expe
     })
 }
 
-async fn prepare_node(context: &Context, plan: &ResolvedPlan, node: &str) -> Result<(), ExperimentError> {
+pub(crate) async fn prepare_node(
+    context: &Context,
+    plan: &ResolvedPlan,
+    node: &str,
+) -> Result<(), ExperimentError> {
     let steps = plan
         .steps
         .iter()
@@ -127,30 +133,17 @@ async fn prepare_node(context: &Context, plan: &ResolvedPlan, node: &str) -> Res
 async fn create_cluster_objects(
     context: &Context,
     selected: &[&Canary],
-    node: &str,
+    placement: &Placement,
 ) -> Result<Vec<WatchTarget>, ExperimentError> {
-    for canary in selected.iter().filter(|canary| !canary.node_labels.is_empty()) {
-        let patch = Patch {
-            object: ObjectRef::global("Node", node),
-            with: json!({"metadata": {"labels": canary.node_labels}}),
-            kind: PatchKind::Merge,
-            duration: None,
-            may_destroy_data: true,
-            effects: Vec::new(),
-        };
-        apply_change(context, &patch).await?;
+    for canary in selected {
+        label_node(context, canary, placement).await?;
     }
-    let manifests =
-        selected.iter().flat_map(|canary| &canary.install).filter_map(|operation| match operation {
-            Operation::Create(manifest) => Some(manifest),
-            _ => None,
-        });
-    let manifests: Vec<&Value> = manifests.collect();
+    let manifests: Vec<&Value> = selected.iter().flat_map(|canary| canary.manifests()).collect();
     let has_custom_resources =
         manifests.iter().any(|manifest| manifest["kind"] == Resource::Canary.names().1);
-    let resources = Resource::ALL
-        .iter()
-        .filter(|one| one.is_namespaced() && (**one != Resource::Canary || has_custom_resources));
+    let resources = Resource::ALL.iter().filter(|one| {
+        one.is_namespaced() && one.has_history() && (**one != Resource::Canary || has_custom_resources)
+    });
     let mut targets: Vec<WatchTarget> =
         resources.map(|resource| resource.in_namespace(NAMESPACES[0])).collect();
     targets.push(Resource::Pod.in_namespace("kube-system"));
@@ -172,6 +165,26 @@ async fn create_cluster_objects(
         context.register_undo(SETUP, "", ApiAction::RemoveCanaries, Duration::ZERO).await?;
     }
     Ok(targets)
+}
+
+/// Adds the canary's labels to its node, until the setup is removed.
+pub(crate) async fn label_node(
+    context: &Context,
+    canary: &Canary,
+    placement: &Placement,
+) -> Result<(), ExperimentError> {
+    if canary.node_labels.is_empty() {
+        return Ok(());
+    }
+    let patch = Patch {
+        object: ObjectRef::global("Node", &placement.node),
+        with: placement.substitute_in(&json!({"metadata": {"labels": canary.node_labels}})),
+        kind: PatchKind::Merge,
+        duration: None,
+        may_destroy_data: true,
+        effects: Vec::new(),
+    };
+    apply_change(context, &patch).await
 }
 
 /// If recoup created the cluster, creates a namespace that later experiments reuse, because deleting a
@@ -199,7 +212,7 @@ async fn provide_reusable_namespace(context: &Context) -> Result<bool, Experimen
     Ok(true)
 }
 
-fn namespace(name: &str) -> Value {
+pub(crate) fn namespace(name: &str) -> Value {
     // The namespace must be privileged, because the journal is a hostPath volume.
     let labels =
         json!({"app.kubernetes.io/managed-by": "recoup", "pod-security.kubernetes.io/enforce": "privileged"});
@@ -208,7 +221,7 @@ fn namespace(name: &str) -> Value {
 
 /// Creates a cluster-scoped object. If another object already has that name, the request fails and the undo
 /// does not delete the other object.
-async fn create_with_undo(context: &Context, mut manifest: Value) -> Result<(), ExperimentError> {
+pub(crate) async fn create_with_undo(context: &Context, mut manifest: Value) -> Result<(), ExperimentError> {
     let mark = context.changes.undo_log().mark(SETUP);
     let object = ObjectRef::of_manifest(&manifest, None);
     manifest["metadata"]["labels"][MARK] = json!(mark);

@@ -1,8 +1,10 @@
 //! Installs, changes and inspects the canaries of an experiment.
 
+pub(crate) mod conflicts;
+pub(crate) mod final_state;
 mod inspector;
-mod install;
-mod operations;
+pub(crate) mod install;
+pub(crate) mod operations;
 mod removal;
 
 use recoup_model::state::placement::Placement;

@@ -17,7 +17,7 @@ use recoup_model::{
     history::{ContainerRole, HistoryEntry, Pod, PodPhase, Resource},
     plan::ResolvedPlan,
     state::{
-        canaries::{self, NAMESPACES, Operation},
+        canaries::{self, Operation, Propagation, TRIAL_PREFIX},
         placement::Placement,
     },
     time::Span,
@@ -51,7 +51,7 @@ pub(crate) async fn change(
 }
 
 /// Runs the operations in order.
-pub(super) async fn run(
+pub(crate) async fn run(
     context: &Context,
     plan: &ResolvedPlan,
     operations: &[Operation],
@@ -91,19 +91,21 @@ impl Operator<'_> {
                     result => drop(result?),
                 }
             }
-            Operation::Patch(name, patch) => self.patch(name, patch).await?,
+            Operation::Patch(name, patch) => self.patch(name, Part::Whole, patch).await?,
+            Operation::PatchStatus(name, patch) => self.patch(name, Part::Status, patch).await?,
             Operation::PatchPod(app, patch) => {
                 let name = self
                     .pods(app)
                     .find(|pod| pod.meta.deletion.is_none())
                     .map(|pod| format!("Pod/{}", pod.meta.name));
                 let missing = || ExperimentError::Canaries(format!("{app} has no pod to patch"));
-                self.patch(&name.ok_or_else(missing)?, patch).await?;
+                self.patch(&name.ok_or_else(missing)?, Part::Whole, patch).await?;
             }
-            Operation::Delete(name) => self.delete(name).await?,
+            Operation::Delete(name) => self.delete(name, Propagation::Background).await?,
+            Operation::DeleteWith(name, propagation) => self.delete(name, *propagation).await?,
             Operation::Recreate(manifest) => {
                 let name = format!("{}/{}", text(&manifest["kind"]), text(&manifest["metadata"]["name"]));
-                self.delete(&name).await?;
+                self.delete(&name, Propagation::Background).await?;
                 let is_gone = |this: &mut Self| !this.exists(&name);
                 self.wait_until(&format!("{name} was not removed"), is_gone).await?;
                 self.request(self.creation(manifest).await?).await?;
@@ -116,7 +118,14 @@ impl Operator<'_> {
                     Some(manifest) => Some(self.complete(manifest).await?.to_string()),
                     None => None,
                 };
-                changes.apply_setup(&self.placement.node, NodeAction::CanaryStaticPod { manifest }).await?;
+                let copy = self
+                    .placement
+                    .namespace
+                    .strip_prefix(TRIAL_PREFIX)
+                    .and_then(|number| number.parse().ok());
+                changes
+                    .apply_setup(&self.placement.node, NodeAction::CanaryStaticPod { manifest, copy })
+                    .await?;
             }
             Operation::AwaitPod(app) => {
                 let is_up =
@@ -138,38 +147,27 @@ impl Operator<'_> {
         }
     }
 
-    async fn patch(&self, name: &str, patch: &Value) -> Result<(), ExperimentError> {
+    async fn patch(&self, name: &str, part: Part, patch: &Value) -> Result<(), ExperimentError> {
         let (object, patch) = (self.object(name), self.render(patch).await?);
-        self.request(ApiAction::Patch {
-            object,
-            part: Part::Whole,
-            patch,
-            kind: PatchKind::Merge,
-            dry_run: false,
-        })
-        .await?;
+        self.request(ApiAction::Patch { object, part, patch, kind: PatchKind::Merge, dry_run: false })
+            .await?;
         Ok(())
     }
 
-    async fn delete(&self, name: &str) -> Result<(), ClusterError> {
+    async fn delete(&self, name: &str, propagation: Propagation) -> Result<(), ClusterError> {
         if let Some(existing) = self.get(name).await? {
             let uid = text(&existing["metadata"]["uid"]).to_owned();
-            self.request(ApiAction::Delete { object: self.object(name), uid }).await?;
+            self.request(ApiAction::DeleteWith { object: self.object(name), uid, propagation }).await?;
         }
         Ok(())
     }
 
-    fn resource(name: &str) -> Resource {
-        let kind = name.split('/').next().unwrap_or_default();
-        Resource::ALL.iter().copied().find(|resource| resource.names().1 == kind).unwrap_or_default()
-    }
-
     /// Resolves `KIND/NAME`.
     fn object(&self, name: &str) -> ObjectRef {
-        let resource = Self::resource(name);
+        let resource = Resource::of_name(name).unwrap_or_default();
         ObjectRef {
-            namespace: resource.is_namespaced().then(|| NAMESPACES[0].to_owned()),
-            kind: format!("{}.{}", resource.names().1, resource.group()),
+            namespace: resource.is_namespaced().then(|| self.placement.namespace.clone()),
+            kind: resource.qualified_kind(),
             name: self.placement.substitute(name.rsplit('/').next().unwrap_or_default()),
         }
     }
@@ -204,7 +202,7 @@ impl Operator<'_> {
     async fn creation(&self, template: &Value) -> Result<ApiAction, ExperimentError> {
         let manifest = self.complete(template).await?;
         Ok(ApiAction::Create {
-            object: ObjectRef::of_manifest(&manifest, Some(NAMESPACES[0])),
+            object: ObjectRef::of_manifest(&manifest, Some(&self.placement.namespace)),
             manifest,
             within: Span(TIMEOUT),
         })
@@ -222,7 +220,7 @@ impl Operator<'_> {
             .following
             .judge()
             .history()
-            .all::<()>(Self::resource(name), self.context.recorder.clock().now());
+            .all::<()>(Resource::of_name(name).unwrap_or_default(), self.context.recorder.clock().now());
         all.any(|one| one.is_canary() && one.meta.name == object.name)
     }
 
@@ -247,7 +245,7 @@ impl Operator<'_> {
 
     async fn evict(&self, app: &str) -> Result<(), ClusterError> {
         let selector = PodSelector {
-            namespace: NAMESPACES[0].to_owned(),
+            namespace: self.placement.namespace.clone(),
             selector: Some(format!("app={app}")),
             ..PodSelector::default()
         };

@@ -17,7 +17,7 @@ pub(crate) async fn remove_early(context: &Context) {
     };
     let Context { cluster, changes, .. } = context;
     if cluster.fingerprint().provider.shares_host() {
-        let removal = NodeAction::CanaryStaticPod { manifest: None };
+        let removal = NodeAction::CanaryStaticPod { manifest: None, copy: None };
         let _ = changes.apply_setup(&canaries.placement.node, removal).await;
     }
     for object in NAMESPACES.map(|name| ObjectRef::global("Namespace", name)) {

@@ -66,6 +66,11 @@ impl Changes {
         }
     }
 
+    /// The same changes, with another destination for their events.
+    pub(super) fn with_recorder(&self, recorder: Recorder) -> Changes {
+        Changes { recorder, ..self.clone() }
+    }
+
     /// The session's undo log.
     pub fn undo_log(&self) -> &UndoLog {
         &self.undo_log

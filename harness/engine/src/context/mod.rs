@@ -25,9 +25,10 @@ pub use self::{
     targeting::{ChosenNode, Targeting},
 };
 use crate::{
+    canaries::Canaries,
     error::ExperimentError,
     interception::relays::Interception,
-    record::recorder::Recorder,
+    record::recorder::{Listener, Recorder},
     undo::undo_log::{Entry, SETUP},
 };
 
@@ -66,6 +67,20 @@ impl Context {
     /// Returns the context for the last of `steps`, which has its own random number generator.
     pub fn for_step(&self, steps: &[Step]) -> Context {
         Context { targeting: self.targeting.for_step(steps), ..self.clone() }
+    }
+
+    /// Returns a context with its own faults and canaries, whose events stay in memory.
+    pub(crate) fn detached(&self, canaries: Canaries, listener: Listener) -> Context {
+        let recorder = self.recorder.detached(listener);
+        let setup = SetupState::new(self.setup.stand_ins().clone(), self.setup.cleanup());
+        setup.init_canaries(|| canaries);
+        Context {
+            changes: self.changes.with_recorder(recorder.clone()),
+            recorder,
+            setup,
+            faults: ActiveFaults::default(),
+            ..self.clone()
+        }
     }
 
     /// Names of the nodes with a role, in the order of the fingerprint.

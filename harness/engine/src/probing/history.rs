@@ -71,7 +71,9 @@ pub(crate) async fn await_convergence(context: &Context, plan: &ResolvedPlan) {
     let mut awaited = || following.judge().awaited_state(context.recorder.clock().now());
     let mut next_report = PROGRESS_PERIOD;
     loop {
-        let mut reason = awaited();
+        let unread = crate::canaries::final_state::read(context, &plan.state.final_state).await.err();
+        let mut reason =
+            unread.map(|failure| format!("recoup cannot list the canaries: {failure}")).or_else(&mut awaited);
         if let (None, Some(canaries)) = (&reason, context.setup.canaries()) {
             canaries.inspector.inspect(context).await;
             reason = awaited();

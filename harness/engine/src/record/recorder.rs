@@ -60,6 +60,8 @@ pub struct Recorder {
     path: Arc<PathBuf>,
     inner: Arc<Mutex<Inner>>,
     writer: Arc<Writer>,
+    /// Whether the events are only kept in memory.
+    is_detached: bool,
 }
 
 #[derive(Default)]
@@ -131,7 +133,12 @@ impl Recorder {
             file.and_then(Writer::start).map_err(|error| EngineError::Record(path.to_owned(), error))?;
         let path = Arc::new(path.to_owned());
         let writer = Arc::new(writer);
-        Ok(Recorder { clock, listener, path, inner: Arc::default(), writer })
+        Ok(Recorder { clock, listener, path, inner: Arc::default(), writer, is_detached: false })
+    }
+
+    /// A recorder with the same clock, whose events do not enter the file.
+    pub(crate) fn detached(&self, listener: Listener) -> Recorder {
+        Recorder { listener, inner: Arc::default(), is_detached: true, ..self.clone() }
     }
 
     /// The run's directory.
@@ -175,9 +182,11 @@ impl Recorder {
         }
         let record = Record { at: self.clock.now(), event };
         let can_wait = is_frequent(&record.event);
-        match inner.lines.write(&record) {
-            Ok(line) => self.writer.write(&line, !can_wait),
-            Err(error) => tracing::error!(%error, "an event could not be serialised"),
+        if !self.is_detached {
+            match inner.lines.write(&record) {
+                Ok(line) => self.writer.write(&line, !can_wait),
+                Err(error) => tracing::error!(%error, "an event could not be serialised"),
+            }
         }
         inner.records.push(record.clone());
         drop(inner);

@@ -1,5 +1,6 @@
 //! A run: its settings, its clusters, the attempts of its experiments, and its teardown.
 
+mod batches;
 pub(crate) mod clusters;
 mod inspection;
 pub(crate) mod settings;

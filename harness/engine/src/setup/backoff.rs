@@ -49,7 +49,8 @@ pub(crate) async fn clear(
     .await
 }
 
-async fn restart(cluster: &Arc<dyn Cluster>, in_flight: &InFlight, node: &str) -> String {
+/// Restarts a kubelet, waits for it to recover, and describes the result.
+pub(crate) async fn restart(cluster: &Arc<dyn Cluster>, in_flight: &InFlight, node: &str) -> String {
     let restart = NodeAction::UnitRestart { unit: Unit::Kubelet };
     if let Err(error) = in_flight.act(cluster, SETUP, node, restart).await {
         return format!("restarting the kubelet failed: {error}");

@@ -277,7 +277,7 @@ async fn running(context: &Context, node: &str, pod: StaticPod) -> Result<Vec<Pr
 
 /// Waits for a healthy cluster. If a restarted etcd member is not back yet, the next restart would cost the
 /// quorum.
-async fn require_health(context: &Context) -> Result<(), ExperimentError> {
+pub(crate) async fn require_health(context: &Context) -> Result<(), ExperimentError> {
     let began = Instant::now();
     let problems = context.wait_until_healthy().await;
     if problems.is_empty() {

@@ -56,7 +56,7 @@ async fn create(context: &Context, objects: Vec<Value>) -> Result<(), Experiment
 }
 
 /// Creates an administrator client without retries. Fails unless recoup created the cluster.
-async fn client(
+pub(crate) async fn client(
     context: &Context,
     provider: &dyn Provider,
     step: &str,

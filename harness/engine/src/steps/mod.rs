@@ -21,3 +21,4 @@ mod wait_for;
 pub use begin::{Next, begin};
 pub use inject::{apply_change, read_ahead};
 pub use procedure::trust;
+pub(crate) use shortcuts::free_leases;

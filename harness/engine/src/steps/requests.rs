@@ -16,6 +16,7 @@ use recoup_proxy::Rule;
 
 use super::shortcuts::hasten_restart;
 use crate::{
+    canaries::conflicts::touch_objects,
     context::Context,
     error::ExperimentError,
     pace::Pace,
@@ -55,7 +56,8 @@ pub(super) async fn run(
     let began = context.recorder.clock().now();
     let armed = context.proxy.arm(rule.clone());
     context.faults.spawn(async move {
-        let hits = armed.finish(step.context.faults.early_end()).await;
+        let touching = touch_objects(&step.context, number, &rule.settings, armed.matches());
+        let (hits, ()) = tokio::join!(armed.finish(step.context.faults.early_end()), touching);
         let recorder = &step.context.recorder;
         let settings = &rule.settings;
         let records = recorder.experiment();

@@ -7,6 +7,7 @@ use recoup_clusters::{ClusterError, Poll};
 use recoup_model::{
     actions::{ApiAction, Part, PatchKind},
     cluster::{client::Client, objects::ObjectRef},
+    history::TOUCHED,
     record::request::Instance,
 };
 use serde_json::json;
@@ -22,7 +23,6 @@ const KILLED: Duration = Duration::from_millis(200);
 const PROBE_PERIOD: Duration = Duration::from_millis(400);
 /// How long to keep triggering readiness probes. After that, the kubelet's normal probe period applies.
 const START: Duration = Duration::from_secs(15);
-const TOUCHED: &str = "recoup.dev/touched";
 
 /// Releases the Leases of a killed instance. Also deletes its pod if the pod restarted before, because the
 /// kubelet restarts a container immediately only the first time:
@@ -49,7 +49,8 @@ pub(super) async fn hasten_restart(
     hasten_readiness(context, client, killed).await
 }
 
-async fn free_leases(context: &Context, killed: &Instance) -> Result<(), ClusterError> {
+/// Releases the Leases that a killed instance has written through the proxy.
+pub(crate) async fn free_leases(context: &Context, killed: &Instance) -> Result<(), ClusterError> {
     sleep(KILLED).await;
     for lease in context.proxy.leases_of(killed) {
         let free = ApiAction::Patch {

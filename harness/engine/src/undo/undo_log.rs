@@ -146,8 +146,8 @@ pub struct CreatedCluster {
 pub(crate) const DISK_LIMIT: Duration = Duration::from_secs(30);
 
 /// The format that this version writes. Format 1 has no format line, format 2 no undos through the API,
-/// format 3 no Helm releases and no relays, and format 4 no canaries.
-const FORMAT: u32 = 5;
+/// format 3 no Helm releases and no relays, format 4 no canaries, and format 5 no copies of canaries.
+const FORMAT: u32 = 6;
 
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]

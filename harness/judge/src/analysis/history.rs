@@ -7,7 +7,8 @@ use std::{
 
 use recoup_model::{
     canary::{ContainerEvent, ContainerRef, NodeInspection},
-    history::{HasFields, HistoryEntry, Node, ObjectState, Pod, Resource, WatchTarget},
+    history::{Fields, HasFields, HistoryEntry, Node, ObjectState, Pod, Resource, WatchTarget},
+    state::canaries::NAMESPACES,
     time::Offset,
 };
 
@@ -53,6 +54,8 @@ pub struct History {
     journals: HashMap<String, Vec<JournalEvent>>,
     /// When the last `change` step finished.
     pub(crate) last_change: Offset,
+    /// The groups of objects that `finalState` lists.
+    pub(crate) groups: BTreeMap<String, Track>,
 }
 
 impl History {
@@ -80,6 +83,18 @@ impl History {
                 self.inspections.entry(node.clone()).or_default().push((at, inspection));
             }
             HistoryEntry::Crashed { .. } => {}
+            HistoryEntry::GroupRead { group, fields } => {
+                let state = ObjectState {
+                    resource: Resource::of_name(group).unwrap_or_default(),
+                    namespace: NAMESPACES[0].to_owned(),
+                    name: group.rsplit('/').next().unwrap_or_default().to_owned(),
+                    fields: Fields::GroupFields(fields.clone().into()),
+                    ..ObjectState::default()
+                };
+                let track =
+                    self.groups.entry(group.clone()).or_insert(Track { versions: Vec::new(), removed: None });
+                track.versions.push(Version { at, state, is_live: false });
+            }
             HistoryEntry::CanariesChanged => self.last_change = at,
         }
     }

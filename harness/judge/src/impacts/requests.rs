@@ -21,13 +21,29 @@ use super::{
 };
 use crate::analysis::timeline::Timeline;
 
+/// A controller may wait even longer, but users would see that as a failure.
+const LONGEST_REQUEUE: Duration = Duration::from_secs(180);
+
 pub(super) fn declare<'t>(fault: &mut Declaration<'_, 't>, timeline: &'t Timeline, step: &'t Step) {
     let Step::Requests(rule) = step else { return };
     let Some(request_fault) = rule.harm() else { return };
     let is_sustained = fault.duration() >= RENEWAL;
     let affects_reads = rule.matching.allows("list") || rule.matching.allows("watch");
     // The back-off of a work queue doubles, so the last delay may be as long as the fault.
-    let retried = INFORMER_BACKOFF.max(fault.duration());
+    // Only an informer, a kubelet's periodic sync or an unknown client may wait longer.
+    let has_work_queue =
+        matches!(rule.of.process(), Some(Process::KubeControllerManager | Process::KubeScheduler));
+    let is_requeued = has_work_queue && !affects_reads && !may_match_lease(&rule.matching, rule.of.process());
+    let hits = timeline.requests.hits.iter().filter(|(_, hit)| Some(hit.step) == fault.origin.step());
+    let failures = hits.clone().count() as u32;
+    let backoff =
+        hits.clone().flat_map(|(_, hit)| &hit.request).map(|request| request.backoff_after(failures)).max();
+    let retried = if is_requeued {
+        (backoff.unwrap_or_default() * 2).clamp(STARTUP, LONGEST_REQUEUE)
+    } else {
+        INFORMER_BACKOFF
+    }
+    .max(fault.duration());
     // The client first has to notice a dead connection, a silent watch or a hanging request.
     let noticed = if rule.duration.is_none() { INFORMER_BACKOFF * 2 } else { retried };
     // The client's impacts, its recovery time, and whether the matched writes may fail for a renew deadline.
@@ -50,7 +66,6 @@ pub(super) fn declare<'t>(fault: &mut Declaration<'_, 't>, timeline: &'t Timelin
     };
     let is_killed = request_fault == RequestFault::Kill;
     let loses_lease = blocks_writes && may_match_lease(&rule.matching, rule.of.process());
-    let hits = timeline.requests.hits.iter().filter(|(_, hit)| Some(hit.step) == fault.origin.step());
     let clients: BTreeSet<&Instance> = hits.map(|(_, hit)| &hit.by).collect();
     for client in clients {
         let mut fault = fault.on(Nodes::only(&client.node));

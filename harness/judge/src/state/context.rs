@@ -5,6 +5,7 @@ use std::{ops::Deref, time::Duration};
 use recoup_model::{
     canary::DIRECTORY,
     history::{Container, HasFields, Pod, Resource},
+    state::FinalState,
     time::Offset,
 };
 
@@ -36,6 +37,7 @@ pub(super) struct Context<'h> {
     /// Whether this is `recoup observe`, which does not know what happens to the cluster.
     pub is_observation: bool,
     pub has_canaries: bool,
+    pub final_state: &'h FinalState,
     /// The node and the time of each known start of a kubelet.
     pub kubelet_starts: Vec<(&'h str, Offset)>,
     /// The intervals during which the controller-manager's cache is assumed to stand still.

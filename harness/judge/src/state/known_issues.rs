@@ -77,7 +77,7 @@ pub(super) fn find<'h>(
             && issue
                 .trigger
                 .iter()
-                .all(|trigger| periods(timeline, impacts, *trigger, case).iter().any(is_recent));
+                .all(|trigger| periods(timeline, impacts, trigger, case).iter().any(is_recent));
         if !is_in_limits {
             // An entry for certain objects takes precedence over later entries of the same issue.
             ruled_out.extend(issue.object.as_ref().map(|_| &issue.id));
@@ -94,10 +94,21 @@ pub(super) fn find<'h>(
 fn periods(
     timeline: &Timeline,
     impacts: &Impacts<'_>,
-    trigger: Trigger,
+    trigger: &Trigger,
     case: &Case<'_>,
 ) -> Vec<(Offset, Offset)> {
-    let (subject, impact_type) = match trigger {
+    let (subject, impact_type) = match *trigger {
+        Trigger::RequestFault(ref kind) => {
+            let matches = timeline
+                .requests
+                .hits
+                .iter()
+                .filter(|(_, hit)| hit.request.iter().any(|request| request.kind() == *kind));
+            // The state may have begun to differ before the component sent the request that should correct it.
+            return matches
+                .filter_map(|(at, hit)| Some((timeline.steps.get(&hit.step)?.started, *at)))
+                .collect();
+        }
         Trigger::Restart(process) => (Subject::processes(&[process], case.node), ImpactType::Restart),
         Trigger::StaleCache(process) => (Subject::processes(&[process], case.node), ImpactType::StaleCache),
         Trigger::NodeReboot => (Subject::new(Component::Node, case.node), ImpactType::Restart),
@@ -148,7 +159,7 @@ fn moved_pods(history: &History, impacts: &Impacts<'_>) -> Vec<(Offset, Offset)>
 fn version(timeline: &Timeline, issue: &KnownIssue, case: &Case<'_>) -> Option<Version> {
     let is_of_node = |trigger: &Trigger| match trigger {
         Trigger::NodeReboot | Trigger::ContainerRestart => true,
-        Trigger::PodMoved => false,
+        Trigger::PodMoved | Trigger::RequestFault(_) => false,
         Trigger::Restart(process) | Trigger::StaleCache(process) => runs_on_each_node(*process),
     };
     let node = timeline

@@ -5,6 +5,7 @@ use std::time::Duration;
 use recoup_model::{
     faults::{RequestFault, RequestsStep},
     history::Ownership,
+    result::Violation,
     time::Offset,
 };
 
@@ -37,6 +38,11 @@ impl LiveJudge {
         let difference =
             cases.find(|case| case.is_violated() && case.track.meta().ownership() == Ownership::Canary);
         unobserved(&self.timeline, now).or(difference.map(|case| case.describe()))
+    }
+
+    /// The violations if the current state is final. Time limits are ignored, so each needs a confirmation run.
+    pub fn final_violations(&self, now: Offset) -> Vec<Violation> {
+        super::verdict::final_violations(&self.timeline, now)
     }
 
     /// What the verdict on the state still waits for, or `None` if everything has converged or is overdue.

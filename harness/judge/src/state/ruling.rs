@@ -18,16 +18,12 @@ use super::{
 };
 use crate::{
     analysis::timeline::Timeline,
-    contention::Contention,
+    contention::{Contention, RENEWING},
     impacts::{
         Component, INFORMER_BACKOFF, Impact, ImpactType, Impacts, OPEN, STATUS_REPORT, Subject, leaderless,
         longest_without,
     },
 };
-
-/// Slightly less than the 10 s after which a leader that cannot renew its Lease exits. See `RenewDeadline` in
-/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/leaderelection.go>.
-const RENEWING: Duration = Duration::from_secs(9);
 
 /// What a case means for the experiment.
 pub(super) enum Ruling<'h> {
@@ -46,6 +42,8 @@ pub(super) struct StateJudge<'h> {
     pub timeline: &'h Timeline,
     pub impacts: &'h Impacts<'h>,
     contention: Option<&'h Contention>,
+    /// Whether every remaining difference counts as overdue.
+    pub is_final: bool,
 }
 
 impl<'h> StateJudge<'h> {
@@ -72,10 +70,11 @@ impl<'h> StateJudge<'h> {
             ended,
             is_observation: timeline.plan.steps.is_empty(),
             has_canaries: !timeline.plan.state.canaries.is_empty(),
+            final_state: &timeline.plan.state.final_state,
             kubelet_starts: kubelet_starts.collect(),
             stale_caches: Vec::new(),
         };
-        StateJudge { cx, timeline, impacts, contention }
+        StateJudge { cx, timeline, impacts, contention, is_final: false }
     }
 
     /// Whether the verdict depends on a case.
@@ -266,6 +265,9 @@ impl<'h> StateJudge<'h> {
     /// The time in which a difference must converge.
     fn time_limit(&self, case: &Case<'_>) -> Option<Duration> {
         let Deviation::Late(_, usual) = case.deviation else { return None };
+        if self.is_final {
+            return None;
+        }
         let mut limit = usual + case.extra_time;
         if self.contention.is_some_and(|contention| contention.touches(case.at, self.end(case))) {
             limit += usual;

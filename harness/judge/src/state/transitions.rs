@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use recoup_model::{
-    history::{Container, Fields, ObjectState, RunState},
+    history::{Container, Fields, GroupFields, ObjectState, RunState},
     result::{StateRow, StateSpan, Transition, VIOLATING_OBJECT},
     time::Offset,
 };
@@ -58,6 +58,11 @@ fn phrases(state: &ObjectState) -> Vec<String> {
             let counters = format!("{} succeeded, {} failed", job.succeeded, job.failed);
             vec![flag(job.is_complete, "Complete"), flag(job.is_failed, "Failed"), counters]
         }
+        Fields::GroupFields(group) => group
+            .0
+            .iter()
+            .map(|(path, value)| format!("{path} is {}", GroupFields::display(path, value)))
+            .collect(),
         Fields::Budget(budget) => vec![format!("{} disruptions allowed", budget.disruptions_allowed)],
         Fields::Quota(quota) => {
             quota.used.iter().map(|(of, used)| format!("{used} {} used", of.names().2)).collect()

@@ -107,6 +107,17 @@ pub(crate) fn judge(
     Judgement { result: Some(result), ..judgement }
 }
 
+/// The violations in a trial that has stopped waiting at the time `now`.
+pub(super) fn final_violations(timeline: &Timeline, now: Offset) -> Vec<Violation> {
+    let impacts = Impacts::of(timeline);
+    let mut judge = StateJudge::new(timeline, &impacts, None, now);
+    judge.is_final = true;
+    RULES
+        .iter()
+        .flat_map(|rule| Judgement::default().add_violations(&judge, rule, &judge.evaluate(rule, now)))
+        .collect()
+}
+
 /// Counts each object once, with its worst ruling.
 fn count(rule: &Rule, cases: &[(Case<'_>, Ruling<'_>)]) -> CaseCounts {
     let mut worst: BTreeMap<*const Track, usize> = BTreeMap::new();

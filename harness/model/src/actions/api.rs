@@ -11,6 +11,7 @@ use crate::{
         objects::{ObjectRef, PodSelector},
         observation::PodState,
     },
+    state::canaries::Propagation,
     time::Span,
 };
 
@@ -53,6 +54,8 @@ pub enum ApiAction {
     Patch { object: ObjectRef, part: Part, patch: Value, kind: PatchKind, dry_run: bool },
     /// Deletes an object.
     Delete { object: ObjectRef, uid: String },
+    /// Deletes an object with a propagation policy.
+    DeleteWith { object: ObjectRef, uid: String, propagation: Propagation },
     /// Deletes pods with the grace period `grace`, in whole seconds. With `own_grace`, each pod's
     /// `terminationGracePeriodSeconds` applies. With neither, there is no grace period.
     DeletePods {
@@ -79,6 +82,8 @@ pub enum ApiAction {
     RemoveLoad,
     /// Empties the namespace of the canaries if recoup created it, and waits until its objects are gone.
     RemoveCanaries,
+    /// Like `RemoveCanaries`, for the copies of the canaries that `recoup explore` runs.
+    RemoveTrials,
     /// Stores a note about a pending undo on the cluster.
     Note(Box<ApiNote>),
     /// Removes the note with this ID.
@@ -87,13 +92,14 @@ pub enum ApiAction {
     Notes,
 }
 
-/// An object, or its subresource `scale`.
+/// An object, or one of its subresources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(missing_docs, reason = "see the enum")]
 pub enum Part {
     Whole,
     Scale,
+    Status,
 }
 
 /// The patch type, like `kubectl patch --type`.
@@ -231,7 +237,9 @@ impl ApiAction {
             ApiAction::Uninstall { release, .. } => format!("uninstalling {release}"),
             ApiAction::Create { object, .. } => format!("creating {object}"),
             ApiAction::Patch { object, .. } => format!("patching {object}"),
-            ApiAction::Delete { object, .. } => format!("deleting {object}"),
+            ApiAction::Delete { object, .. } | ApiAction::DeleteWith { object, .. } => {
+                format!("deleting {object}")
+            }
             ApiAction::DeletePods { pods, .. } => format!("deleting {}", names(pods)),
             ApiAction::Evict { pods } => format!("evicting {}", names(pods)),
             ApiAction::ReuseAddress { pod, .. } => {
@@ -241,7 +249,7 @@ impl ApiAction {
             ApiAction::Restore { object, .. } => format!("restoring {object}"),
             ApiAction::Recreate { object, .. } => format!("recreating {object}"),
             ApiAction::RemoveLoad => "removing the load generator's objects".into(),
-            ApiAction::RemoveCanaries => "removing the canaries".into(),
+            ApiAction::RemoveCanaries | ApiAction::RemoveTrials => "removing the canaries".into(),
             ApiAction::Note(note) => format!("recording a pending undo ({})", note.undo.name()),
             ApiAction::ClearNote { id } => format!("clearing pending undo {id}"),
             ApiAction::Notes => "listing pending undos".into(),
@@ -271,7 +279,7 @@ impl ApiAction {
 
     /// Whether recoup uses this action as an undo. It runs no other action from an undo log or a note.
     pub fn is_undo(&self) -> bool {
-        use ApiAction::{Recreate, Remove, RemoveCanaries, RemoveLoad, Restore, Uninstall};
+        use ApiAction::{Recreate, Remove, RemoveCanaries, RemoveLoad, RemoveTrials, Restore, Uninstall};
         matches!(
             self,
             Remove { mark: Some(_), .. }
@@ -279,6 +287,7 @@ impl ApiAction {
                 | Recreate { .. }
                 | RemoveLoad
                 | RemoveCanaries
+                | RemoveTrials
                 | Uninstall { .. }
         )
     }

@@ -184,7 +184,8 @@ impl Digest {
     }
 }
 
-fn flatten(value: &Value, path: &str, all: &mut Vec<(String, Value)>) {
+/// Appends the path and the value of each field, without times and [`INCIDENTAL`] fields.
+pub(crate) fn flatten(value: &Value, path: &str, all: &mut Vec<(String, Value)>) {
     match value {
         Value::Null => {}
         Value::Object(fields) => {

@@ -1,6 +1,6 @@
 //! API requests, described by their RBAC attributes, and the matchers that select them.
 
-use std::fmt;
+use std::{fmt, time::Duration};
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -58,6 +58,15 @@ impl ApiRequest {
     /// Whether the request is for a Lease or an Event. Such requests do not count as the application's work.
     pub fn is_bookkeeping(&self) -> bool {
         ["events", "leases"].contains(&self.resource.as_str())
+    }
+
+    /// How long a built-in controller waits after this request has failed `failures` times. Every failure doubles the delay,
+    /// even if an event and not a retry caused the request. See `DefaultTypedControllerRateLimiter` in client-go, and
+    /// `defaultSyncBackOff` in
+    /// <https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/endpointslice/endpointslice_controller.go>.
+    pub fn backoff_after(&self, failures: u32) -> Duration {
+        let first = Duration::from_millis(if self.resource == "endpointslices" { 1000 } else { 5 });
+        first * (1 << failures.saturating_sub(1).min(20))
     }
 
     /// The verb and the resource, for example `patch pods/status`.

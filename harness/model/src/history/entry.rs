@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{ObjectState, WatchTarget};
+use super::{GroupFields, ObjectState, WatchTarget};
 use crate::{canary::NodeInspection, time::Span};
 
 /// An entry of the history. The enclosing record line has the timestamp.
@@ -25,6 +25,8 @@ pub enum HistoryEntry {
     Crashed { uid: String },
     /// A `change` step has finished.
     CanariesChanged,
+    /// The fields that `finalState` lists for a group of objects, such as `Pod/web-*`, were read.
+    GroupRead { group: String, fields: GroupFields },
 }
 
 /// Who controls an object. Some rules apply only to canaries, because recoup knows everything that is done to them.

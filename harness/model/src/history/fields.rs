@@ -147,6 +147,9 @@ pub struct Controller {
     pub is_ordered: bool,
     /// The first ordinal of a StatefulSet.
     pub first_ordinal: u32,
+    /// Whether the PVC retention policy of a StatefulSet is `Delete` in any case.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deletes_pvcs: bool,
 }
 
 impl Controller {
@@ -173,6 +176,9 @@ impl Controller {
             updated_replicas: either(&status["updatedReplicas"], "updatedNumberScheduled"),
             is_unobserved: status["observedGeneration"].as_u64() < object["metadata"]["generation"].as_u64(),
             has_replica_failure: has_condition(object, "ReplicaFailure"),
+            deletes_pvcs: ["whenDeleted", "whenScaled"]
+                .iter()
+                .any(|case| spec["persistentVolumeClaimRetentionPolicy"][case] == "Delete"),
             rollout_limits: rolling.is_object().then_some(limits),
             is_ordered: spec["podManagementPolicy"] == "OrderedReady"
                 && (unavailable.is_null() || *unavailable == 1),
@@ -191,6 +197,8 @@ pub struct Job {
     pub is_external: bool,
     /// Whether `kubectl create job --from` created the Job.
     pub is_manual: bool,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_suspended: bool,
     pub succeeded: u32,
     pub failed: u32,
     pub is_complete: bool,
@@ -202,6 +210,7 @@ impl Job {
         let spec = &job["spec"];
         Job {
             completions: spec.get("completions").map(number),
+            is_suspended: spec["suspend"] == true,
             is_indexed: spec["completionMode"] == "Indexed",
             is_external: !["", "kubernetes.io/job-controller"].contains(&text(&spec["managedBy"])),
             is_manual: job["metadata"]["annotations"]["cronjob.kubernetes.io/instantiate"] == "manual",

@@ -9,6 +9,7 @@ mod object;
 mod pod;
 mod quantity;
 mod resource;
+mod summary;
 
 pub use entry::{HistoryEntry, Ownership};
 pub use fields::{Budget, Controller, CronJob, Endpoints, Job, Node, Quota, Service};
@@ -16,3 +17,4 @@ pub use object::{Fields, HasFields, Labels, ObjectState, Owner};
 pub use pod::{Container, ContainerRole, Pod, PodPhase, RunState};
 pub use quantity::{Amounts, parse_quantity};
 pub use resource::{Resource, WatchTarget};
+pub use summary::{COUNT, GroupFields, Summary, SummaryMember, TOUCHED};

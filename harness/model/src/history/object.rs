@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::{
-    Budget, ContainerRole, Controller, CronJob, Endpoints, Job, Node, Ownership, Pod, Quota, Resource,
-    Service,
+    Budget, ContainerRole, Controller, CronJob, Endpoints, GroupFields, Job, Node, Ownership, Pod, Quota,
+    Resource, Service,
 };
 use crate::{
     cluster::{
@@ -101,7 +101,7 @@ macro_rules! fields {
     };
 }
 
-fields!(Pod, Node, Service, Endpoints, Controller, Job, CronJob, Budget, Quota);
+fields!(Pod, Node, Service, Endpoints, Controller, Job, CronJob, Budget, Quota, GroupFields);
 
 impl HasFields for () {
     fn of(_: &ObjectState) -> Option<&()> {
@@ -135,6 +135,10 @@ impl ObjectState {
             | Resource::PersistentVolumeClaim
             | Resource::ConfigMap
             | Resource::PodTemplate
+            | Resource::PersistentVolume
+            | Resource::ControllerRevision
+            | Resource::ServiceAccount
+            | Resource::Secret
             | Resource::Canary => Fields::None,
         };
         ObjectState {

@@ -47,6 +47,10 @@ resources! {
     ConfigMap: "v1" "configmaps",
     PodTemplate: "v1" "podtemplates",
     Canary: "canaries.recoup.dev/v1" "canaries",
+    PersistentVolume: "v1" "persistentvolumes",
+    ControllerRevision: "apps/v1" "controllerrevisions",
+    ServiceAccount: "v1" "serviceaccounts",
+    Secret: "v1" "secrets",
 }
 
 impl Resource {
@@ -70,6 +74,28 @@ impl Resource {
         Resource::ALL.iter().copied().find(|one| (one.names().0, one.names().1) == (api_version, kind))
     }
 
+    /// Finds the resource of `KIND/NAME`.
+    pub fn of_name(name: &str) -> Option<Resource> {
+        let (kind, _) = name.split_once('/')?;
+        Resource::ALL.iter().copied().find(|resource| resource.names().1 == kind)
+    }
+
+    /// Whether an experiment records the history of the resource. Of the others, it reads only the final state.
+    pub fn has_history(self) -> bool {
+        !matches!(
+            self,
+            Resource::PersistentVolume
+                | Resource::ControllerRevision
+                | Resource::ServiceAccount
+                | Resource::Secret
+        )
+    }
+
+    /// The kind with its API group, for example `Deployment.apps`.
+    pub fn qualified_kind(self) -> String {
+        format!("{}.{}", self.names().1, self.group())
+    }
+
     /// The API group, which is empty for the core group.
     pub fn group(self) -> &'static str {
         self.names().0.split_once('/').map_or("", |(group, _)| group)
@@ -77,7 +103,7 @@ impl Resource {
 
     /// Whether the objects belong to a namespace.
     pub fn is_namespaced(self) -> bool {
-        !matches!(self, Resource::Node | Resource::Namespace)
+        !matches!(self, Resource::Node | Resource::Namespace | Resource::PersistentVolume)
     }
 
     /// The objects in one namespace.

@@ -3,6 +3,7 @@
 
 mod application;
 mod availability;
+pub mod batch;
 mod bounds;
 pub mod builtin;
 pub mod check;

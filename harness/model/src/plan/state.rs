@@ -2,18 +2,21 @@
 
 use crate::{
     faults::Step,
+    history::{COUNT, Resource},
     similar::choices,
-    state::{StateChecks, canaries},
+    state::{RuleName, StateChecks, canaries},
     suite::{ExperimentSpec, Variant},
     yaml::ProblemCollector,
 };
 
 /// The state checks of a variant.
 pub(super) fn merged(spec: &ExperimentSpec, variant: &Variant) -> StateChecks {
+    let implied: &[RuleName] = if variant.final_state.is_empty() { &[] } else { &[RuleName::FinalState] };
     StateChecks {
         canaries: [&spec.canaries[..], &variant.canaries].concat(),
         optional_canaries: variant.optional_canaries.clone(),
-        rules: [&spec.rules[..], &variant.rules].concat(),
+        rules: [&spec.rules[..], &variant.rules, implied].concat(),
+        final_state: variant.final_state.clone(),
         ..StateChecks::default()
     }
 }
@@ -31,6 +34,25 @@ pub(super) fn check(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &
     check_names(&variant.canaries, &format!("{at}.canaries"), found);
     check_names(&variant.optional_canaries, &format!("{at}.optionalCanaries"), found);
     let installed = merged(spec, variant).canaries;
+    for (group, fields) in &variant.final_state {
+        let at = format!("{at}.finalState");
+        found.reject_if(installed.is_empty(), &at, "describes canaries: add one to `canaries`");
+        found.reject_if(
+            Resource::of_name(group).is_none(),
+            &at,
+            format!("{group:?} must be KIND/NAME of a canary's object, for example Deployment/web"),
+        );
+        let are_valid = fields.iter().all(|(path, value)| {
+            (path == COUNT || path.starts_with('.')) && !value.is_object() && !value.is_array()
+        });
+        found.reject_if(
+            fields.is_empty() || !are_valid,
+            &at,
+            format!(
+                "{group} needs `count` or paths with single values, for example {{.status.phase: Running}}"
+            ),
+        );
+    }
     for (number, step) in variant.steps.iter().enumerate() {
         let Step::Change(changes) = step else { continue };
         for (index, change) in

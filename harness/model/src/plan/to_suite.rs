@@ -35,7 +35,11 @@ pub fn suite_text(plan: &Plan) -> String {
         text += &format!("  {key}: {}\n", time.written());
     }
     text += &list("assertions", &json!(plan.assertions));
-    text += "  variants:\n    - name: default\n      steps:\n";
+    text += "  variants:\n    - name: default\n";
+    if !plan.state.final_state.is_empty() {
+        text += &format!("      finalState: {}\n", flow(&json!(plan.state.final_state)));
+    }
+    text += "      steps:\n";
     for step in &plan.steps {
         text += &match step {
             Step::Exercise(exercise) => format!(

@@ -6,8 +6,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
-    IssueRef, Verdict,
-    search::{ShardFinding, merge_findings},
+    CheckTrial, IssueRef, TrialOutcome, Verdict,
+    search::{ShardFinding, coverage, merge_findings},
 };
 use crate::{humanize::count, time::Span};
 
@@ -23,6 +23,12 @@ pub struct ExplorationResult {
     pub covered: BTreeSet<String>,
     /// The number of possible combinations, by component.
     pub possible: BTreeMap<String, u32>,
+    /// The trials of the complete pass, including those that did not run.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub trials: Vec<CheckTrial>,
+    /// The time spent on the complete pass without confirmations, by component.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub pass_time: BTreeMap<String, Span>,
     /// The time spent on generated scenarios.
     pub search_time: Span,
     /// The time spent on reproducing and shrinking findings.
@@ -55,7 +61,7 @@ pub struct ExplorationFinding {
     pub canaries: Vec<String>,
     /// The steps of the smallest scenario, as YAML.
     pub steps: Vec<String>,
-    /// The number of generated scenarios in which the failure occurred.
+    /// The number of generated scenarios and trials in which the failure occurred.
     pub scenarios: u32,
     /// The number of runs of the smallest scenario that had the failure or a verdict.
     pub runs: u32,
@@ -105,15 +111,32 @@ impl ExplorationFinding {
 }
 
 impl ExplorationResult {
-    /// A search fails if it has a finding. It passes if it was not stopped, and most of its scenarios have a verdict.
+    /// A search fails if it has a finding. It passes if it was not stopped, no failed trial lacks its confirmation, and
+    /// most of its trials and most of its scenarios have a verdict.
     pub fn verdict(&self) -> Verdict {
+        let measured = self.trials.iter().filter(|trial| trial.outcome.is_measured()).count();
+        let lacks_scenarios =
+            (self.scenarios > 0 || measured == 0) && self.inconclusive.saturating_mul(2) >= self.scenarios;
+        let lacks_trials = self.with(TrialOutcome::Unmeasured).count() > measured
+            || self.with(TrialOutcome::Undecided).next().is_some();
         if !self.findings.is_empty() {
             Verdict::Fail
-        } else if self.error.is_some() || self.inconclusive.saturating_mul(2) >= self.scenarios {
+        } else if self.error.is_some() || lacks_scenarios || lacks_trials {
             Verdict::Inconclusive
         } else {
             Verdict::Pass
         }
+    }
+
+    /// The trials with this outcome.
+    pub fn with(&self, outcome: TrialOutcome) -> impl Iterator<Item = &CheckTrial> {
+        self.trials.iter().filter(move |trial| trial.outcome == outcome)
+    }
+
+    /// The progress of the complete pass, for example `120 of 900 required trials`.
+    pub fn required_trials(&self) -> String {
+        let (measured, required) = coverage(&self.trials);
+        format!("{measured} of {required} required trials")
     }
 
     /// The coverage, for example `120 of 1500 combinations covered`.
@@ -128,6 +151,11 @@ impl ExplorationResult {
         self.scenarios = self.scenarios.saturating_add(other.scenarios);
         self.inconclusive = self.inconclusive.saturating_add(other.inconclusive);
         self.covered.extend(other.covered);
+        self.trials.extend(other.trials);
+        for (component, time) in other.pass_time {
+            let sum = self.pass_time.entry(component).or_default();
+            sum.0 = sum.0.saturating_add(time.0);
+        }
         self.possible.extend(other.possible);
         self.search_time.0 = self.search_time.0.saturating_add(other.search_time.0);
         self.investigation_time.0 = self.investigation_time.0.saturating_add(other.investigation_time.0);

@@ -4,13 +4,15 @@
 
 use std::{collections::BTreeMap, sync::LazyLock};
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use crate::{time::Span, yaml};
 
 /// The namespace of the canaries, and a second one that a change may delete.
 pub const NAMESPACES: [&str; 2] = ["recoup-canaries", "recoup-canaries-2"];
+/// The start of the namespaces in which `recoup explore` runs copies of the canaries. Three digits follow.
+pub const TRIAL_PREFIX: &str = "recoup-trial-";
 /// The namespace of recoup's probers and of its `workload` Deployment.
 pub const WORKLOAD_NAMESPACE: &str = "recoup";
 /// The label of a canary namespace that is reused across experiments. Its value is `true`.
@@ -52,6 +54,10 @@ pub enum Operation {
     Patch(String, Value),
     /// Deletes an object, and does not wait until it is gone.
     Delete(String),
+    /// Like `Delete`, with another propagation policy than `Background`.
+    DeleteWith(String, Propagation),
+    /// Applies a JSON merge patch to the status of an object.
+    PatchStatus(String, Value),
     /// Deletes an object, waits until it is gone, and creates this manifest under the same name.
     Recreate(Value),
     /// Applies a JSON merge patch to one running pod.
@@ -68,6 +74,27 @@ pub enum Operation {
     AwaitPod(String),
     /// Pauses.
     Wait(Span),
+}
+
+/// What the deletion of an owner does to its dependents.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "named after the Kubernetes API")]
+pub enum Propagation {
+    Background,
+    Foreground,
+    Orphan,
+}
+
+impl Canary {
+    /// The manifests that the installation and the changes create.
+    pub fn manifests(&self) -> impl Iterator<Item = &Value> {
+        self.install.iter().chain(self.changes.values().flatten()).filter_map(|operation| match operation {
+            Operation::Create(manifest) | Operation::TryCreate(manifest) | Operation::Recreate(manifest) => {
+                Some(manifest)
+            }
+            _ => None,
+        })
+    }
 }
 
 impl Operation {

@@ -61,7 +61,7 @@ impl KnownIssue {
 }
 
 /// An event that triggers a bug. A fault of a node, kubelet or container runtime must be on the node of the violation.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Trigger {
     /// The component was killed or stopped, alone or with its node.
@@ -74,6 +74,8 @@ pub enum Trigger {
     ContainerRestart,
     /// Any pod was recreated under the same name on another node.
     PodMoved,
+    /// A `requests` step affected a request of this type, for example `update replicasets` or `patch pods/status`.
+    RequestFault(String),
 }
 
 #[derive(Deserialize)]

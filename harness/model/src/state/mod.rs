@@ -8,9 +8,14 @@ pub mod version;
 
 pub use rule::{Level, RuleName};
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use known_issues::KnownIssue;
+
+/// The expected fields of the canaries after the last step, by group and path.
+pub type FinalState = BTreeMap<String, crate::cluster::digest::Fields>;
 
 /// How an experiment checks the state of the cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +27,9 @@ pub struct StateChecks {
     pub optional_canaries: Vec<String>,
     /// The rules that are enforced on every object.
     pub rules: Vec<RuleName>,
+    /// What the rule `final-state` expects.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub final_state: FinalState,
     /// Whether every violation fails the experiment, even a known issue.
     pub strict: bool,
     /// The known issues. They are part of the record, so that a later release reaches the same verdict.

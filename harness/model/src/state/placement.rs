@@ -6,7 +6,10 @@ use super::canaries::NAMESPACES;
 use crate::{canary::DIRECTORY, cluster::json::items};
 
 /// Where and how the canary pods run.
+#[derive(Clone)]
 pub struct Placement {
+    /// The namespace. The names of cluster-scoped objects start with it too.
+    pub namespace: String,
     /// The node of most canary pods, which the target `worker` selects.
     pub node: String,
     /// A second worker, or the same one if there is only one.
@@ -16,6 +19,8 @@ pub struct Placement {
     pub template: Value,
     /// Whether the nodes have the directory of the journal.
     pub has_journal: bool,
+    /// Whether recoup reports the status of the pods in place of the kubelets.
+    pub has_simulated_pods: bool,
     /// More than half of the node's allocatable ephemeral storage, in bytes.
     pub most_storage: u64,
 }
@@ -23,14 +28,26 @@ pub struct Placement {
 impl Placement {
     /// Replaces the variables that do not depend on other objects.
     pub fn substitute(&self, text: &str) -> String {
-        text.replace("${NODE}", &self.node)
+        let label = self.namespace.replace("recoup-", "recoup.dev/");
+        text.replace(NAMESPACES[0], &self.namespace)
+            .replace("recoup.dev/canaries", &label)
+            .replace("${NODE}", &self.node)
             .replace("${OTHER_NODE}", &self.other_node)
             .replace("${MOST_STORAGE}", &self.most_storage.to_string())
     }
 
+    /// Applies [`Placement::substitute`] to all strings of a value.
+    pub fn substitute_in(&self, value: &Value) -> Value {
+        serde_json::from_str(&self.substitute(&value.to_string())).unwrap_or_default()
+    }
+
     /// Adds the namespace, and completes the pod or the pod template if there is one.
     pub fn complete(&self, manifest: &mut Value) {
-        set_default(&mut manifest["metadata"]["namespace"], json!(NAMESPACES[0]));
+        set_default(&mut manifest["metadata"]["namespace"], json!(self.namespace));
+        // kube-proxy ignores such a Service, which saves it the work for endpoints that do not exist.
+        if self.has_simulated_pods && manifest["kind"] == "Service" {
+            manifest["metadata"]["labels"]["service.kubernetes.io/service-proxy-name"] = json!("none");
+        }
         for path in ["", "/template", "/spec/template", "/spec/jobTemplate/spec/template"] {
             if let Some(pod) = manifest.pointer_mut(path).filter(|pod| pod["spec"]["containers"].is_array()) {
                 self.complete_pod(pod);

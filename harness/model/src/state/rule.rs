@@ -46,6 +46,7 @@ pub enum RuleName {
     NodeContainers,
     PodProgress,
     ComponentsKeepRunning,
+    FinalState,
 }
 
 impl fmt::Display for RuleName {

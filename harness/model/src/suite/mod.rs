@@ -238,6 +238,14 @@ pub struct Variant {
     /// More rules for this variant.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub rules: Vec<RuleName>,
+    /// The fields that the canaries must have after the last step, for example
+    /// `{Deployment/web: {.status.updatedReplicas: 2}, "Pod/web-*": {count: 2}}`.
+    #[serde(
+        default,
+        skip_serializing_if = "BTreeMap::is_empty",
+        deserialize_with = "crate::defaults::if_empty"
+    )]
+    pub final_state: crate::state::FinalState,
     /// Static pod flags for this variant. They take precedence over `spec.flags`.
     #[serde(
         default,

@@ -26,22 +26,28 @@ pub fn prepare(node: &Node) -> Result<ActionReport> {
 }
 
 /// Writes the manifest of the static canary pod, or removes it.
-pub fn set_static_pod(node: &Node, manifest: Option<&str>) -> Result<ActionReport> {
-    let path = node.path(STATIC_POD);
+pub fn set_static_pod(node: &Node, manifest: Option<&str>, copy: Option<u16>) -> Result<ActionReport> {
+    let extension = copy.map_or("json".to_owned(), |copy| format!("{copy}.json"));
+    let path = node.path(STATIC_POD).with_extension(&extension);
     let Some(manifest) = manifest else {
         return Ok(ActionReport { changed: remove_file(&path)?, ..ActionReport::default() });
     };
     // The kubelet ignores files whose names start with a dot. See
     // <https://kubernetes.io/docs/tasks/configure-pod-container/static-pod/>.
-    let temporary = path.with_file_name(".recoup-canary");
+    let temporary = path.with_file_name(format!(".recoup-canary.{extension}"));
     write(&temporary, manifest)?;
     fs::rename(&temporary, &path).map_err(with_path(&path))?;
     Ok(ActionReport { changed: true, ..ActionReport::default() })
 }
 
-/// Removes the static pod and the journal.
+/// Removes the static pods and the journal.
 pub fn remove(node: &Node) -> Result<ActionReport> {
-    let mut report = set_static_pod(node, None)?;
+    let mut report = ActionReport::default();
+    for entry in fs::read_dir(node.path(STATIC_POD).with_file_name("")).into_iter().flatten().flatten() {
+        if entry.file_name().to_string_lossy().starts_with("recoup-canary.") {
+            report.changed |= remove_file(&entry.path())?;
+        }
+    }
     let directory = node.path(DIRECTORY);
     if directory.exists() {
         fs::remove_dir_all(&directory).map_err(with_path(&directory))?;
@@ -113,9 +119,11 @@ mod tests {
     fn the_undo_removes_every_file_and_is_idempotent() {
         let fake = FakeNode::new();
         prepare(&fake.node).unwrap();
-        set_static_pod(&fake.node, Some("{}")).unwrap();
+        set_static_pod(&fake.node, Some("{}"), None).unwrap();
+        set_static_pod(&fake.node, Some("[]"), Some(7)).unwrap();
         assert_eq!(fake.node.text(STATIC_POD).unwrap(), "{}");
         assert_eq!([(); 2].map(|()| remove(&fake.node).unwrap().changed), [true, false]);
         assert!(!fake.node.path(DIRECTORY).exists() && !fake.node.path(STATIC_POD).exists());
+        assert!(!fake.node.path(STATIC_POD).with_extension("7.json").exists());
     }
 }

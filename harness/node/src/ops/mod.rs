@@ -87,7 +87,9 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         NodeAction::RelayStart(settings) => relay::start(node, settings),
         NodeAction::RelayStop => relay::stop(node),
         NodeAction::CanariesPrepare => canaries::prepare(node),
-        NodeAction::CanaryStaticPod { manifest } => canaries::set_static_pod(node, manifest.as_deref()),
+        NodeAction::CanaryStaticPod { manifest, copy } => {
+            canaries::set_static_pod(node, manifest.as_deref(), *copy)
+        }
         NodeAction::CanariesInspect { skip } => canaries::inspect(node, *skip),
         NodeAction::CanariesRemove => canaries::remove(node),
         NodeAction::ReadProxyStatus => proxy_work::read(node, proxy_work::PORT),

@@ -39,12 +39,13 @@ const FLOW_PERIOD: Duration = Duration::from_millis(500);
 const LOST_PACKETS: u32 = 4;
 
 /// Runs until SIGTERM. The options are `--run-for=DURATION`, `--shutdown=DURATION`, `--http=PORT`,
-/// `--udp-server` and `--udp-client=ADDRESS`.
+/// `--fail`, `--udp-server` and `--udp-client=ADDRESS`.
 pub fn run(options: &[&str]) -> Result<()> {
     sys::catch_termination();
     let started = Instant::now();
     log(ContainerEvent::Started);
     let mut lifetime = Duration::MAX;
+    let mut result: Result<()> = Ok(());
     let mut shutdown = SHUTDOWN_TIME;
     let mut tasks: Vec<thread::JoinHandle<Result<()>>> = Vec::new();
     for option in options {
@@ -58,6 +59,7 @@ pub fn run(options: &[&str]) -> Result<()> {
                 let respond = move |path: &str| probes.respond(path, started.elapsed());
                 tasks.push(thread::spawn(move || listen(&all_addresses(port), respond)));
             }
+            ("--fail", _) => result = Err(Error::RequestedFailure),
             ("--udp-server", _) => tasks.push(thread::spawn(serve_udp)),
             ("--udp-client", value) => {
                 let service: IpAddr = value.parse().map_err(|_| invalid())?;
@@ -77,7 +79,7 @@ pub fn run(options: &[&str]) -> Result<()> {
         thread::sleep(shutdown);
     }
     log(ContainerEvent::Exited);
-    Ok(())
+    result
 }
 
 /// Writes to stdout and, if it is mounted, to the node's journal, which outlives the pod and its logs.

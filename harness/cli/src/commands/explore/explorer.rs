@@ -1,12 +1,15 @@
 //! Runs the scenarios of a search on one or several clusters, and replaces the clusters that they break.
 
-use std::{cell::RefCell, time::Instant};
+use std::{
+    cell::RefCell,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context as _, Result};
 use futures::future::join_all;
 use recoup_clusters::{Cluster, ClusterError};
 use recoup_engine::{EngineError, Execution, recorder::Recorder};
-use recoup_explore::{Search, Task};
+use recoup_explore::{PassTask, Search, Task};
 use recoup_model::{
     faults::Step,
     plan::from_suite,
@@ -25,6 +28,12 @@ use crate::{
 /// A job stops after this number of consecutive scenarios fail to start. By then, it has replaced its cluster
 /// once.
 const FAILED_STARTS: u32 = 3;
+
+/// What a job does next.
+enum Work {
+    Pass(PassTask),
+    Scenario(Task),
+}
 
 /// The state that the jobs of a search share.
 pub(super) struct Explorer {
@@ -81,28 +90,51 @@ impl Explorer {
     }
 
     /// Records the result so far, so that the findings survive a crash of this process.
-    fn record(&self, error: Option<String>) {
+    pub fn record(&self, error: Option<String>) {
         let search = self.search.borrow();
         let findings = search.investigations().iter().map(|one| self.files.finding(one)).collect();
-        let exploration = Box::new(ExplorationResult { findings, error, ..search.totals().clone() });
+        let totals = search.totals();
+        let exploration =
+            Box::new(ExplorationResult { findings, error: error.or(totals.error.clone()), ..totals });
         self.recorder.record(Event::Explored { exploration });
     }
 
-    fn next_task(&self) -> Option<Task> {
+    fn take_work(&self) -> Option<Work> {
         let mut search = self.search.borrow_mut();
+        if let Some(task) = search.next_pass(self.progress.elapsed()) {
+            return Some(Work::Pass(task));
+        }
         let task = search.next_task(self.progress.elapsed())?;
         self.progress.show_task(&task, &search);
-        Some(task)
+        Some(Work::Scenario(task))
+    }
+
+    /// Waits for work while the trials of another job may still need confirmation runs.
+    async fn next_work(&self) -> Option<Work> {
+        loop {
+            let work = self.take_work();
+            if work.is_some() || !self.search.borrow().pass.is_running() {
+                return work;
+            }
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
     }
 
     async fn run_job(&self, run: &mut Run) -> Result<()> {
         self.provide_cluster(run, None).await?;
         let mut failed_starts: u32 = 0;
         let mut damage: Option<String> = None;
-        while let Some(task) = self.next_task() {
+        while let Some(work) = self.next_work().await {
             if let Some(reason) = damage.take() {
                 self.provide_cluster(run, Some(&reason)).await?;
             }
+            let task = match work {
+                Work::Scenario(task) => task,
+                Work::Pass(task) => {
+                    damage = self.run_pass(run, &task).await?;
+                    continue;
+                }
+            };
             let plan = self.prepare(&task).await?;
             let result = match self.run_task(run, &task, &plan).await {
                 Err(error) if error.downcast_ref().is_some_and(is_broken_cluster) => {

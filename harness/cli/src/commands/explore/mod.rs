@@ -1,14 +1,15 @@
-//! `recoup explore`: searches for bugs in Kubernetes with generated scenarios.
+//! `recoup explore`: searches for bugs in Kubernetes with trials and generated scenarios.
 
 mod explorer;
 mod files;
+mod pass;
 mod progress;
 
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use recoup_engine::profile_of_file;
-use recoup_explore::{Search, SearchSettings, SuiteSettings};
+use recoup_explore::{Part, Search, SearchSettings, SuiteSettings};
 use recoup_model::{cluster::topology::NodeRole, plan::Plan, record::event::Event, remedy::Remedy};
 use recoup_runner::{Options, Run, Runner};
 
@@ -51,7 +52,16 @@ pub fn explore(args: &Args) -> Result<Exit> {
         seed,
         focus: args.focus.clone(),
         shard: args.shard,
+        only: args.only.or((args.scenarios.is_some() || suite.has_app).then_some(Part::Scenarios)),
     });
+    if args.only == Some(Part::Trials) && search.totals().trials.is_empty() {
+        return Err(CliError::new(
+            Exit::Usage,
+            "--only trials selects no trial",
+            "use fewer shards, or focus on kube-controller-manager, kube-scheduler, kubelet or kube-proxy",
+        )
+        .into());
+    }
     let ended = runner.block_on(say, async |signals| {
         let began = Instant::now();
         let progress = Progress::start(began, args.time.0, seed);
@@ -103,6 +113,12 @@ fn validate(args: &Args) -> Result<(), CliError> {
         return usage(
             "explore does not support --keep-failed or --fail-fast",
             "use them when you replay a finding",
+        );
+    }
+    if args.only == Some(Part::Trials) && (args.scenarios.is_some() || options.app.is_some()) {
+        return usage(
+            "--only trials cannot be combined with --scenarios or --app",
+            "remove --only trials, because both options apply only to scenarios",
         );
     }
     if args.time.0.is_zero() || args.time.0 > LONGEST {

@@ -36,17 +36,30 @@ impl Progress {
     }
 
     /// Updates the progress bar, which counts minutes.
-    pub fn show_task(self, task: &Task, search: &Search) {
+    fn show(self, text: &str) {
         let minutes = self.time.as_secs().div_ceil(60) as usize;
-        let done = minutes.min(self.elapsed().as_secs() as usize / 60);
+        self.output.show(
+            minutes.min(self.elapsed().as_secs() as usize / 60),
+            minutes,
+            format!("min, {text}"),
+        );
+    }
+
+    pub fn show_trials(self, search: &Search) {
+        let text = search.totals().required_trials();
+        self.say(&text);
+        self.show(&text);
+    }
+
+    pub fn show_task(self, task: &Task, search: &Search) {
         let text = format!(
-            "min, {}, {}, {}; running: {}",
+            "{}, {}, {}; running: {}",
             count(search.totals().scenarios as usize, "scenario"),
             search.totals().coverage(),
             count(search.investigations().len(), "finding"),
             task.scenario.title()
         );
-        self.output.show(done, minutes, text);
+        self.show(&text);
     }
 
     /// `occurred` has the indices of the investigations whose failures occurred.
@@ -68,11 +81,13 @@ impl Progress {
                 result.reasons.first().map_or(verdict.to_string(), |reason| format!("{verdict}: {reason}"))
             }
         };
-        let activity = match task.investigation {
+        let subject = task.investigation.map(|(index, purpose)| (name(&index).to_owned(), purpose));
+        let activity = match subject.or(task.confirmation.clone()) {
             None => format!("scenario {}", search.totals().scenarios),
-            Some((index, Purpose::Repeat)) => format!("repeating {}", name(&index)),
-            Some((index, Purpose::Shrink)) => format!("shrinking {}", name(&index)),
-            Some((index, Purpose::Control)) => format!("control run of {}", name(&index)),
+            Some((name, Purpose::Confirm)) => format!("confirmation run of {name}"),
+            Some((name, Purpose::Repeat)) => format!("repeating {name}"),
+            Some((name, Purpose::Shrink)) => format!("shrinking {name}"),
+            Some((name, Purpose::Control)) => format!("control run of {name}"),
         };
         self.say(&format!("{activity} ({}): {outcome}", task.scenario.title()));
     }

@@ -7,7 +7,7 @@ pub(super) const RULE: Rule = Rule {
     statement: "A Job with enough succeeded pods becomes Complete. The conditions Complete and Failed are \
         final and exclusive.",
     case: "a finished Job",
-    exceptions: "Jobs that another controller manages.",
+    exceptions: "Suspended Jobs, and Jobs that another controller manages.",
     symptoms: &["changed", "not-complete"],
     reads: &[Resource::Job],
     requires: Requires::Nothing,
@@ -43,11 +43,11 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
     let mut cases: Vec<Case<'h>> = Vec::new();
     for job in cx
         .all::<Job>(Resource::Job, now)
-        .filter(|job| !job.is_finished() && !job.is_external && !job.is_deleting())
+        .filter(|job| !job.is_finished() && !job.is_external && !job.is_deleting() && !job.is_suspended)
     {
         let has_enough =
             job.completions.is_some_and(|completions| completions > 0 && job.succeeded >= completions);
-        // Nothing suspends a canary Job or rejects its pods, so it must always have a pod or be finished.
+        // Nothing rejects the pods of a canary Job, so it must always have a pod or be finished.
         if (has_enough || job.is_canary()) && cx.dependents::<Pod>(job.meta, now).all(|pod| pod.is_terminal())
         {
             cases.push(
@@ -66,5 +66,6 @@ fn control(cluster: &mut Control, symptom: &str) {
     let condition = |name: &str| json!({"status": {"conditions": [{"type": name, "status": "True"}]}});
     cluster.add(0, Resource::Job, "job", json!({"spec": {"completions": 1}, "status": {"succeeded": 1}}));
     cluster.patch(if symptom == "not-complete" { 100 } else { 10 }, "job", condition("Complete"));
+    cluster.add(0, Resource::Job, "queued", json!({"spec": {"suspend": true}}));
     cluster.patch(110, "job", condition(if symptom == "changed" { "Failed" } else { "Complete" }));
 }

@@ -6,6 +6,7 @@ mod containers_keep_running;
 mod cronjob_concurrency;
 mod disruption_budget;
 mod endpoints;
+mod final_state;
 mod garbage_collection;
 mod init_order;
 mod job_conditions;
@@ -80,6 +81,7 @@ pub const RULES: &[Rule] = &[
     node_containers::RULE,
     pod_progress::RULE,
     components_keep_running::RULE,
+    final_state::RULE,
 ];
 
 /// The symptoms of a rule.

@@ -45,7 +45,14 @@ fn unscheduled<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
     let waiting = cx
         .pods(now)
         .filter(|pod| pod.node.is_empty() && pod.is_canary() && !pod.is_deleting() && !may_wait(pod));
-    waiting.map(|pod| pod.violated("not-scheduled", "the pod is not scheduled")).collect()
+    let message = |pod: &Pod| {
+        if pod.reason.is_empty() {
+            "the pod is neither scheduled nor marked as Unschedulable"
+        } else {
+            "the pod is not scheduled"
+        }
+    };
+    waiting.map(|pod| pod.violated("not-scheduled", message(&pod))).collect()
 }
 
 fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {

@@ -67,7 +67,10 @@ fn deletions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
         }
     }
     for pvc in cx.removals::<()>(Resource::PersistentVolumeClaim).filter(Object::is_canary) {
-        let pods = cx.tracks_of(Resource::StatefulSet).flat_map(|set| cx.dependent_tracks(set.meta()));
+        let retaining = cx
+            .tracks_of(Resource::StatefulSet)
+            .filter(|set| set.all::<Controller>().all(|version| !version.deletes_pvcs));
+        let pods = retaining.flat_map(|set| cx.dependent_tracks(set.meta()));
         if pods.flat_map(|pod| pod.all::<Pod>()).any(|pod| pod.pvcs.contains(&pvc.meta.name)) {
             cases.push(
                 pvc.violated("pvc-deleted", "the PVC was deleted, although its StatefulSet retains PVCs"),

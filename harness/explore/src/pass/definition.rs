@@ -1,0 +1,97 @@
+//! What the complete pass tests. pass.yaml defines it.
+
+use std::{collections::BTreeMap, sync::LazyLock};
+
+use recoup_model::{faults::Step, state::canaries, yaml};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::catalog::catalog;
+
+pub(super) const SOURCE: &str = include_str!("../../pass.yaml");
+
+#[derive(Default, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Definition {
+    /// The components, in the order in which they are tested.
+    pub components: Vec<Component>,
+    /// For a change, the changes of the same canary that a user may make while a write is delayed.
+    pub second_changes: BTreeMap<String, Vec<String>>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub(super) struct Component {
+    pub name: String,
+    /// Whether the engine simulates the pods.
+    #[serde(default)]
+    pub simulates_pods: bool,
+    /// Single changes, or canaries with all their changes.
+    changes: Vec<String>,
+    /// The step that keeps the component down, without `for`.
+    down: Value,
+}
+
+/// A fault that affects all objects of a component, so that many trials share one occurrence.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum SharedFault {
+    BrokenWatches,
+    Down,
+    RestartWithoutApi,
+}
+
+impl Component {
+    /// Each change as `CANARY/CHANGE`.
+    pub fn changes(&self) -> Vec<String> {
+        let expand = |name: &String| match canaries::all().get(name) {
+            Some(canary) => canary.changes.keys().map(|change| format!("{name}/{change}")).collect(),
+            None => vec![name.clone()],
+        };
+        self.changes.iter().flat_map(expand).collect()
+    }
+
+    /// The step that kills the component.
+    pub fn kill(&self) -> Vec<Step> {
+        steps(
+            json!([{"signal": {"process": self.name, "on": catalog().components[&self.name].target, "signal": "KILL"}}]),
+        )
+    }
+
+    /// The steps of a fault that lasts for `duration`.
+    pub fn steps(&self, fault: SharedFault, duration: &str) -> Vec<Step> {
+        let mut rule = json!({"of": self.name, "for": duration});
+        if !self.simulates_pods {
+            rule["on"] = json!("worker");
+        }
+        match fault {
+            SharedFault::BrokenWatches => {
+                rule["watches"] = json!("expired");
+                steps(json!([{"requests": rule}]))
+            }
+            SharedFault::Down => {
+                let mut step = self.down.clone();
+                step.as_object_mut()
+                    .into_iter()
+                    .flat_map(|fields| fields.values_mut())
+                    .for_each(|settings| settings["for"] = json!(duration));
+                steps(json!([step]))
+            }
+            SharedFault::RestartWithoutApi => {
+                rule["answer"] = json!(503);
+                [steps(json!([{"requests": rule}])), self.kill()].concat()
+            }
+        }
+    }
+}
+
+/// Parses generated steps. A test validates them.
+fn steps(list: Value) -> Vec<Step> {
+    serde_json::from_value(list).unwrap_or_default()
+}
+
+/// The definition. A test validates the file.
+pub(super) fn definition() -> &'static Definition {
+    static DEFINITION: LazyLock<Definition> =
+        LazyLock::new(|| yaml::parse("pass.yaml", SOURCE).unwrap_or_default());
+    &DEFINITION
+}
