@@ -1,4 +1,4 @@
-# Runs every experiment and `recoup explore` on each Kubernetes version in clusters/versions.yaml, tests the kind
+# Runs every experiment on each Kubernetes version in clusters/versions.yaml, tests the kind
 # provider, and builds the library with the newest dependencies.
 name: nightly
 on:
@@ -20,14 +20,6 @@ jobs:
       arguments: --all
       shards: 8
       minutes: 75
-
-  explore:
-    uses: ./.github/workflows/clusters.yml
-    with:
-      explore: true
-      arguments: --for 50m --seed ${{ github.run_id }}
-      shards: 2
-      minutes: 80
 
   # The tests in clusters/tests that need kind. `cargo test` ignores them.
   providers:

@@ -33,6 +33,9 @@ components:
     simulatesPods: true
     down: {staticPod: {pod: kube-scheduler, on: controlPlanes}}
     changes: [preemption, pod/recreate, pod/move, job/create-parallel, volumes/use-ephemeral]
+  - name: kube-proxy
+    down: {containerDown: {process: kube-proxy, on: worker}}
+    changes: [udp]
   - name: kubelet
     down: {unit: {unit: kubelet, on: worker}}
     changes:
@@ -46,9 +49,6 @@ components:
       - pod/recreate
       - pod/move
       - job/create
-  - name: kube-proxy
-    down: {containerDown: {process: kube-proxy, on: worker}}
-    changes: [udp]
 
 # The second change reverts the first one, repeats it, or replaces its object. The final state must not depend on whether
 # the component has finished the first change. For example, a quota may reject an object until it has counted a deletion.

@@ -229,3 +229,101 @@ issues:
     symptom: owner-recreated
     trigger: [{staleCache: kube-controller-manager}]
     reproducedBy: [state/controller-manager/recreated-owner]
+
+  - id: kubernetes#131917
+    title: A Job that is recreated while its controller creates a pod gets no pods.
+    link: https://github.com/kubernetes/kubernetes/issues/131917
+    rule: job-conditions
+    symptom: not-complete
+    trigger: [recreated]
+    within: 10s
+  # The fix retries for only 0.3 s.
+  - id: kubernetes#109796
+    title: A pod is not marked as Unschedulable if the scheduler's status update fails.
+    link: https://github.com/kubernetes/kubernetes/issues/109796
+    rule: pod-progress
+    symptom: not-scheduled
+    object: Pod recoup-canaries/waiting
+    trigger: [{requestFault: patch pods/status}]
+  # These two pull requests were closed without being merged.
+  - id: kubernetes#117417
+    title: A PodDisruptionBudget keeps counting a pod whose labels have stopped matching.
+    link: https://github.com/kubernetes/kubernetes/pull/117417
+    rule: final-state
+    symptom: field-differs
+    object: PodDisruptionBudget recoup-canaries/backend
+    trigger: [{staleCache: kube-controller-manager}]
+  - id: kubernetes#80964
+    title: A CronJob does not retry the deletion of an old Job until its next run.
+    link: https://github.com/kubernetes/kubernetes/pull/80964
+    rule: final-state
+    symptom: surplus
+    object: Job recoup-canaries/yearly-*
+    trigger: [{requestFault: delete jobs}]
+
+  # No public report is known for the remaining bugs, so each links to its source file. docs/internals/track-record.md
+  # explains the causes.
+  - id: rollout-stall
+    title: A rollout stalls after a failed update of its old ReplicaSet.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/deployment/rolling.go
+    rule: replicas
+    symptom: count-differs
+    object: Deployment *
+    trigger: [{requestFault: update replicasets}]
+    within: 15s
+    reproducedBy: [state/controller-manager/failed-write]
+  - &namespace-order
+    id: namespace-order-after-error
+    title: After a failed request for its pods, a terminating namespace loses its other objects first.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/namespace/deletion/namespaced_resources_deleter.go
+    rule: namespace-order
+    symptom: pods-last
+    trigger: [{requestFault: deletecollection pods}]
+  - {<<: *namespace-order, trigger: [{requestFault: list pods}]}
+  - id: recreated-quota
+    title: A ResourceQuota that is recreated while the controller's watch is down has no status until the next resync.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/resourcequota/resource_quota_controller.go
+    rule: final-state
+    symptom: field-differs
+    object: ResourceQuota *
+    trigger: [{staleCache: kube-controller-manager}, recreated]
+  - id: recreated-ephemeral-volume
+    title: A pod that is recreated while the controller's watch is down gets no PVC for its ephemeral volume.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/volume/ephemeral/controller.go
+    rule: pod-progress
+    symptom: not-scheduled
+    object: Pod recoup-canaries/reader
+    trigger: [{staleCache: kube-controller-manager}, recreated]
+  - id: preempted-replacement
+    title: A delayed preemption deletes the pod that has replaced its victim.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/scheduler/util/utils.go
+    rule: final-state
+    symptom: missing
+    object: Pod recoup-canaries/victim
+    trigger: [recreated]
+  - id: finished-job-suspended
+    title: A resumed Job keeps the condition Suspended if its pods finish before the controller has updated its status.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/job/job_controller.go
+    rule: final-state
+    symptom: field-differs
+    object: Job recoup-canaries/queued
+  - id: recreated-daemonset
+    title: A DaemonSet that is recreated during a sync inherits the old one's expectations, and gets no pods.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/daemon/daemon_controller.go
+    rule: replicas
+    symptom: count-differs
+    object: DaemonSet *
+    trigger: [recreated, {requestFault: create controllerrevisions}]
+  # Anything that delays the garbage collector can trigger these two races.
+  - id: lost-revision
+    title: A recreated StatefulSet or DaemonSet relies on a ControllerRevision that is then garbage collected.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/history/controller_history.go
+    rule: final-state
+    symptom: missing
+    object: ControllerRevision recoup-canaries/d*
+  - id: stale-pvc-stall
+    title: A StatefulSet that is scaled up while its old PVC awaits deletion does not create the pod.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/statefulset/stateful_set_control.go
+    rule: replicas
+    symptom: count-differs
+    object: StatefulSet recoup-canaries/cache

@@ -3,8 +3,8 @@ kind: Experiment
 metadata: {name: state/controller-manager}
 spec:
   hypothesis: >-
-    When the controller-manager restarts or has a stale cache, every controller converges to the desired state, and
-    none does its work twice.
+    When the controller-manager restarts, has a stale cache or fails to write, every controller converges to the
+    desired state, and none does its work twice.
   profile: ha
   baseline: 4s
   probes:
@@ -66,3 +66,13 @@ spec:
       steps:
         - requests: {of: kube-controller-manager, watches: expired, for: 6s}
         - change: [owners/recreate, daemonset/recreate]
+    # No later event follows the failed writes, so only a retry can finish the rollout.
+    - name: failed-write
+      canaries: [deployment]
+      steps:
+        - requests:
+            of: kube-controller-manager
+            match: {verb: update, resource: replicasets, subresource: "", namespace: recoup-canaries}
+            answer: 500
+            for: 8s
+        - change: [deployment/roll-out]

@@ -10,7 +10,7 @@ use recoup_model::{
         observation::{Failure, FailureCause},
     },
     history::Resource,
-    state::canaries::{self, Canary, NAMESPACES, TRIAL_PREFIX},
+    state::canaries::{self, Canary, NAMESPACES},
 };
 use serde_json::Value;
 
@@ -91,8 +91,9 @@ impl ObjectApi {
         let named = objects.map(|object| {
             (ObjectRef::of_manifest(&object, object["metadata"]["namespace"].as_str()), object)
         });
-        let is_of_trial =
-            |name: &ObjectRef| name.namespace.as_ref().unwrap_or(&name.name).starts_with(TRIAL_PREFIX);
+        let is_of_trial = |name: &ObjectRef| {
+            canaries::split_trial_name(name.namespace.as_ref().unwrap_or(&name.name)).is_some()
+        };
         Ok(named.filter(|(name, _)| namespace.is_some() || is_of_trial(name)).collect())
     }
 }

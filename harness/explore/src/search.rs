@@ -114,6 +114,11 @@ impl Search {
     /// The result so far, without the findings.
     pub fn totals(&self) -> ExplorationResult {
         let mut totals = ExplorationResult { trials: self.pass.entries(), ..self.totals.clone() };
+        // A few requests depend on races. If many are missing, the component may have bypassed the proxy.
+        let missed = totals.trials.iter().filter(|trial| trial.set == TrialSet::Inapplicable).count();
+        if missed > totals.with(TrialOutcome::Passed).filter(|trial| !trial.request.is_empty()).count() {
+            totals.error.get_or_insert_with(|| "most request faults matched no request".to_owned());
+        }
         let is_missing =
             |outcome: TrialOutcome| totals.with(outcome).any(|trial| trial.set == TrialSet::Required);
         if self.settings.only == Some(Part::Trials)
@@ -193,17 +198,19 @@ impl Search {
 
     /// Records the result of a task. Returns the indices of the investigations whose failures occurred.
     pub fn record(&mut self, task: &Task, result: &ExperimentResult, took: Duration) -> BTreeSet<usize> {
-        let failures = Failure::all_in(result);
+        let mut failures = Failure::all_in(result);
         let is_conclusive = matches!(result.verdict, Verdict::Pass | Verdict::Fail);
         let totals = &mut self.totals;
         if let Some((name, _)) = &task.confirmation {
             totals.investigation_time.0 += took;
             self.confirmation_time += took;
-            let mut confirmed = self.pass.confirm(name, &task.scenario, &failures, is_conclusive, took);
+            let mut confirmed = self.pass.confirm(name, &task.scenario, &mut failures, is_conclusive, took);
             // Another job may have found the same known issue in a scenario.
             confirmed.take_if(|new| self.investigations.iter().any(|known| known.name == new.name));
             self.investigations.extend(confirmed);
-            return BTreeSet::new();
+            // Any other failure is investigated like that of a random scenario.
+            let task = Task { scenario: task.scenario.with_steps(|_, _| true), ..task.clone() };
+            return failures.into_iter().map(|failure| self.assign(failure, &task, took)).collect();
         }
         if let Some((index, _)) = task.investigation {
             self.running.remove(&index);

@@ -299,3 +299,27 @@ fn the_commands_of_every_canary_are_valid_shell_and_yaml() {
         assert!(syntax.status.success(), "{name}: {syntax:?}");
     }
 }
+
+#[test]
+fn an_admission_policy_stands_in_only_for_failed_writes() {
+    let command = |verb: &str, answer: serde_json::Value, nth: u32| {
+        let matching = json!({"verb": verb, "resource": "pods", "subresource": "status"});
+        let rule =
+            json!({"of": "kube-scheduler", "match": matching, "answer": answer, "nth": nth, "for": "3s"});
+        let step = serde_json::from_value(json!({"requests": rule})).unwrap();
+        Shell::new(&json!({})).fault(&crate::scenario::InjectedFault {
+            component: "kube-scheduler",
+            name: "",
+            step,
+        })
+    };
+    let policy = command("patch", json!(500), 1).unwrap();
+    assert!(
+        ["[UPDATE]", "[pods/status]", "^system:kube-scheduler"].iter().all(|part| policy.contains(part)),
+        "{policy}"
+    );
+    assert_eq!(
+        [command("get", json!(500), 1), command("patch", json!("lost"), 1), command("patch", json!(500), 2)],
+        [None, None, None]
+    );
+}

@@ -57,10 +57,10 @@ pub enum Command {
     /// installation, and writes a suite file that reproduces it with `recoup run`.
     #[command(after_help = include_str!("check-help.txt"))]
     Check(Box<check::Args>),
-    /// Search for bugs in Kubernetes with generated scenarios.
+    /// Search for bugs in Kubernetes itself.
     ///
-    /// Each scenario mixes user operations with faults on a kind cluster. recoup shrinks every failure to a small suite file,
-    /// and writes a bug report for it.
+    /// recoup learns the requests of each component on a kind cluster, and injects faults into each request. Random scenarios
+    /// follow. Every finding gets a small suite file and a bug report.
     #[command(after_help = include_str!("explore-help.txt"))]
     Explore(Box<super::explore::Args>),
     /// Measure a cluster's availability without injecting faults.

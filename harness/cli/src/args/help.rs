@@ -25,7 +25,7 @@ const COMMON_OPTIONS: &[(&str, &[&str])] = &[
     ("run", &["all", "rerun-failed", "kubernetes", "app", "repeat", "fail-fast", "cluster"]),
     ("plan", &["output", "smoke", "app", "cluster"]),
     ("check", &["load-image", "use-image", "namespace", "values", "for", "only", "list", "dry-run"]),
-    ("explore", &["for", "focus", "kubernetes", "jobs", "scenarios"]),
+    ("explore", &["for", "focus", "only", "kubernetes", "jobs", "scenarios"]),
     ("observe", &["for", "max-outage", "url", "context", "kubeconfig", "read-only"]),
     ("watch", &["for", "interval", "objective", "listen", "disrupt"]),
     ("accept", &["out", "kubernetes", "disrupt", "allow-driver"]),

@@ -9,6 +9,8 @@ fn a_search_needs_its_own_real_cluster_and_valid_options() {
         ("--adopt", "theirs", 2, "only on clusters that recoup creates"),
         ("--disrupt", "theirs", 2, "only on clusters that recoup creates"),
         ("--focus", "kublet", 2, "kubelet"),
+        ("--only", "all", 2, "trials and scenarios"),
+        ("--only=trials", "--scenarios=1", 2, "remove --only trials"),
         ("--for", "0s", 2, "--for 1h"),
         ("--profile", "single", 2, "needs two worker nodes"),
         ("--cluster", "sim", 4, "needs a real cluster"),

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures::{
-    TryStreamExt as _,
-    future::{try_join, try_join_all},
+    FutureExt as _, TryStreamExt as _,
+    future::{join_all, try_join, try_join_all},
     stream::FuturesUnordered,
 };
 use recoup_clusters::{Poll, Provider};
@@ -94,7 +94,7 @@ async fn run_separately(
         if source.has_time() {
             source.record(
                 index,
-                Box::pin(async { Trial::install(copy, spec, &[]).await.finish(None).await }).await?,
+                Box::pin(async { Trial::install(copy, spec, &[]).await.finish(None).await }).await,
             );
         } else {
             copy.with_slot(|slot| slot.is_taken = false);
@@ -130,7 +130,7 @@ async fn run_together(
     let [killed, recovered] = [(); 2].map(|()| CancellationToken::new());
     let shared = SharedFaults { pending, killed: killed.clone(), recovered: recovered.clone() };
     let finishing =
-        try_join_all(trials.into_iter().map(move |trial| Box::pin(trial.finish(Some(shared.clone())))));
+        join_all(trials.into_iter().map(move |trial| Box::pin(trial.finish(Some(shared.clone())))));
     let ending = async {
         all_pending.recv().await;
         sleep(AFTER_CHANGES).await;
@@ -145,8 +145,8 @@ async fn run_together(
         recovered.cancel();
         Ok(())
     };
-    let (mut outcomes, ()) = try_join(finishing, ending).await?;
-    attribute_common_violations(&mut outcomes, restarts);
+    let (mut outcomes, ()) = try_join(finishing.map(Ok::<_, ExperimentError>), ending).await?;
+    attribute_common_violations(&mut outcomes, restarts.then(|| testbed.client.to_string()).as_deref());
     let ineffective = context.recorder.experiment().into_iter().find_map(|record| match record.event {
         Event::Evidence { effective: false, check, seen, .. } => {
             Some(format!("the fault had no effect: expected that {check}, but saw {seen}"))
@@ -206,23 +206,24 @@ pub(super) fn is_about_canary(violation: &Violation) -> bool {
     violation.object.contains(NAMESPACES[0])
 }
 
-/// Leaves a common violation only to the trials in which a known issue explains it, if there are any. If the batch
-/// `restarts` its component, an exit means nothing.
-fn attribute_common_violations(outcomes: &mut [BatchOutcome], restarts: bool) {
+/// Leaves a common violation only to the trials in which a known issue explains it, if there are any. The batch
+/// itself causes the exit of the `restarted` component.
+fn attribute_common_violations(outcomes: &mut [BatchOutcome], restarted: Option<&str>) {
     let mut lists = Vec::from_iter(outcomes.iter_mut().filter_map(|outcome| match outcome {
         BatchOutcome::Judged { violations, .. } => Some(violations),
         _ => None,
     }));
     let known = lists.iter().flat_map(|list| list.iter()).filter(|violation| violation.known_issue.is_some());
-    let explained: Vec<RuleName> = known
-        .map(|violation| violation.rule)
-        .chain(restarts.then_some(RuleName::ComponentsKeepRunning))
-        .collect();
+    let explained: Vec<(RuleName, String)> =
+        known.map(|violation| (violation.rule, violation.object.clone())).collect();
+    let is_explained = |violation: &Violation| {
+        explained.contains(&(violation.rule, violation.object.clone()))
+            || (violation.rule == RuleName::ComponentsKeepRunning
+                && restarted.is_some_and(|name| violation.object.contains(name)))
+    };
     for list in &mut lists {
         list.retain(|violation| {
-            is_about_canary(violation)
-                || violation.known_issue.is_some()
-                || !explained.contains(&violation.rule)
+            is_about_canary(violation) || violation.known_issue.is_some() || !is_explained(violation)
         });
     }
 }

@@ -33,8 +33,6 @@ use crate::{
 
 pub(super) const PERIOD: Duration = Duration::from_millis(250);
 const TIMEOUT: Duration = Duration::from_secs(40);
-/// A copy whose objects have not changed for this long lets another copy become active.
-const INACTIVE: Duration = Duration::from_secs(3);
 
 pub(super) struct CanaryCopy<'t> {
     pub testbed: &'t Testbed,
@@ -75,13 +73,9 @@ impl<'t> CanaryCopy<'t> {
         self.with_slot(|slot| Summary::of(slot.objects.values().map(|(_, member)| member)))
     }
 
-    /// For how long no object has changed, counted from `since` at the earliest. An idle copy becomes inactive.
+    /// For how long no object has changed, counted from `since` at the earliest.
     pub fn idle_time(&self, since: Instant) -> Duration {
-        let idle = self.with_slot(|slot| slot.changed).unwrap_or(since).max(since).elapsed();
-        if idle > INACTIVE {
-            self.deactivate();
-        }
-        idle
+        self.with_slot(|slot| slot.changed).unwrap_or(since).max(since).elapsed()
     }
 
     /// Waits until the copy may use CPU time.
@@ -93,6 +87,7 @@ impl<'t> CanaryCopy<'t> {
         self.activity.set(permit);
     }
 
+    /// Lets another copy become active. Idle objects alone are no reason for this, because the cluster may be overloaded.
     pub fn deactivate(&self) {
         self.activity.set(None);
     }
@@ -123,24 +118,24 @@ impl<'t> CanaryCopy<'t> {
         operations::run(context, &testbed.plan, &canary.install).await
     }
 
-    /// Empties the namespace for another trial, which takes far fewer requests than deleting the namespace. Deletes the
-    /// namespace if the trial may have damaged it.
+    /// Empties the namespace for another trial, which takes far fewer requests than deleting the namespace. A damaged
+    /// namespace is not reused, because a controller may remember its objects by name.
     pub async fn remove(self, canary: &Canary, is_damaged: bool) -> Result<(), ExperimentError> {
         self.with_slot(|slot| slot.recorder = None);
         if canary.install.iter().any(Operation::needs_node_access) {
             operations::run(&self.context, &self.testbed.plan, &[Operation::StaticPod(None)]).await?;
         }
         let stays = |object: &ObjectState| match object.resource {
-            Resource::Namespace => object.name == self.placement.namespace && !is_damaged,
+            Resource::Namespace => object.name == self.placement.namespace,
             Resource::ServiceAccount => object.name == "default",
             _ => object.name == "kube-root-ca.crt",
         };
-        let (poll, began) = (Poll::new(PERIOD * 2, TIMEOUT), Instant::now());
+        let poll = Poll::new(PERIOD * 2, TIMEOUT);
         loop {
             let mut remaining = self.objects();
             remaining.retain(|object| !stays(object));
             if remaining.is_empty() {
-                self.with_slot(|slot| slot.is_taken = false);
+                self.with_slot(|slot| slot.is_taken = is_damaged);
                 return Ok(());
             }
             let has_owner = |object: &ObjectState| {
@@ -157,8 +152,8 @@ impl<'t> CanaryCopy<'t> {
                 )
                 .await?;
             }
-            self.idle_time(began);
-            if is_damaged || !poll.again().await {
+
+            if !poll.again().await {
                 return Ok(());
             }
         }

@@ -9,7 +9,7 @@ use recoup_model::{
     cluster::request::ApiRequest,
     history::{HistoryEntry, ObjectState, Resource, SummaryMember, WatchTarget},
     record::event::Event,
-    state::canaries::{NAMESPACES, TRIAL_PREFIX},
+    state::canaries::{NAMESPACES, TRIAL_PREFIX, split_trial_name},
 };
 use serde_json::Value;
 use tokio::time::Instant;
@@ -49,19 +49,13 @@ pub(super) fn namespace_of(slot: u16) -> String {
     format!("{TRIAL_PREFIX}{slot:03}")
 }
 
-/// Splits a name such as `recoup-trial-007-2` into its slot and the rest.
-fn split(name: &str) -> Option<(u16, &str)> {
-    let (number, rest) = name.strip_prefix(TRIAL_PREFIX)?.split_at_checked(3)?;
-    Some((number.parse().ok()?, rest))
-}
-
 fn slot_of(namespace: &str, name: &str) -> Option<u16> {
-    Some(split(if namespace.is_empty() { name } else { namespace })?.0)
+    Some(split_trial_name(if namespace.is_empty() { name } else { namespace })?.0)
 }
 
 /// The name that an object or a namespace has in a suite.
 fn in_suite(name: &str) -> String {
-    split(name).map_or_else(|| name.to_owned(), |(_, rest)| format!("{}{rest}", NAMESPACES[0]))
+    split_trial_name(name).map_or_else(|| name.to_owned(), |(_, rest)| format!("{}{rest}", NAMESPACES[0]))
 }
 
 impl Router {
@@ -69,10 +63,13 @@ impl Router {
         self.slots.entry(number).or_default()
     }
 
-    /// Takes the first slot that is neither in use nor terminating.
+    /// Takes the first slot that is new, or has only its Namespace, default ServiceAccount and CA certificate.
     pub fn take_slot(&mut self) -> Option<u16> {
-        let is_free =
-            |slot: &Slot| !slot.is_taken && slot.objects.values().all(|(state, _)| state.deletion.is_none());
+        let is_free = |slot: &Slot| {
+            !slot.is_taken
+                && matches!(slot.objects.len(), 0 | 3)
+                && slot.objects.values().all(|(state, _)| state.deletion.is_none())
+        };
         let number = (0..1000).find(|number| self.slots.get(number).is_none_or(is_free))?;
         self.slot(number).is_taken = true;
         Some(number)

@@ -24,6 +24,7 @@ use recoup_model::{
         known_issues,
         placement::Placement,
     },
+    time::Span,
 };
 use recoup_proxy::ObserverGuard;
 use tokio::{sync::Semaphore, task::JoinSet};
@@ -84,6 +85,8 @@ impl Testbed {
         backoff::clear(cluster, context.changes.in_flight(), Vec::new()).await;
         put_setup(context, &mut plan, provider, shared, Reuse::Independent).await?;
         plan.unload_setup();
+        // The nodes keep the journal for at least this long.
+        plan.observe = Span::seconds(4 * 3600);
         cluster.fixture(&plan.workload).await?;
         require_health(context).await?;
         drop(interception::observe(context, &plan).await?);
@@ -131,7 +134,7 @@ impl Testbed {
         let inspected = context.clone();
         tasks.spawn(async move { Inspector::new(&nodes).run(&inspected).await });
 
-        let (copies, active_per_core) = if is_simulated { (SIMULATED_COPIES, 10) } else { (REAL_COPIES, 3) };
+        let (copies, active_per_core) = if is_simulated { (SIMULATED_COPIES, 12) } else { (REAL_COPIES, 4) };
         // More cores do not help, because each controller sends at most 20 requests per second.
         let activity = Semaphore::new(active_per_core * (cluster.fingerprint().cpus as usize).clamp(1, 4));
         Ok(Testbed {

@@ -42,6 +42,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(18);
 const STALLED: Duration = Duration::from_secs(45);
 /// The errors of a trial stop when the back-off exceeds this time.
 const LONGEST_BACKOFF: Duration = Duration::from_secs(6);
+/// A correct copy that has been idle for this long lets another copy become active.
+const INACTIVE: Duration = Duration::from_secs(3);
 /// Objects that keep changing are judged after this time.
 const RESTLESS: Duration = Duration::from_secs(180);
 /// A change that takes longer is assumed to wait for the component, so the shared faults may end.
@@ -93,7 +95,7 @@ impl<'t> Trial<'t> {
     }
 
     /// Runs and judges the trial, and removes its copy.
-    pub async fn finish(mut self, shared: Option<SharedFaults>) -> Result<BatchOutcome, ExperimentError> {
+    pub async fn finish(mut self, shared: Option<SharedFaults>) -> BatchOutcome {
         let outcome = match self.installed.clone() {
             Ok(installed) => self.run(installed, shared).await,
             Err(why) => {
@@ -102,13 +104,14 @@ impl<'t> Trial<'t> {
             }
         };
         let is_damaged = match &outcome {
-            BatchOutcome::Judged { violations, .. } => violations
-                .iter()
-                .any(|violation| violation.known_issue.is_none() || !violation.object.starts_with("Pod ")),
+            BatchOutcome::Judged { violations, .. } => !violations.is_empty(),
             BatchOutcome::Missed => false,
             BatchOutcome::Unmeasured(_) => true,
         };
-        self.copy.remove(self.canary, is_damaged).await.map(|()| outcome)
+        if let Err(error) = self.copy.remove(self.canary, is_damaged).await {
+            tracing::debug!(%error, "a copy stays until the end of the pass");
+        }
+        outcome
     }
 
     fn expected(&self) -> Option<&'t [Summary]> {
@@ -145,9 +148,7 @@ impl<'t> Trial<'t> {
                 (if let Ok(changed) = early { changed } else { changing.await }, true)
             }
         };
-        if !has_matched && changed.is_ok() {
-            return BatchOutcome::Missed;
-        }
+
         if let Some(recovered) = recovered {
             self.copy.deactivate();
             recovered.cancelled().await;
@@ -159,9 +160,14 @@ impl<'t> Trial<'t> {
         let summary = self.copy.summary();
         let (violations, final_state) = self.judge(&summary, changed.is_ok());
         if let Some(why) = problem
-            && violations.is_empty()
+            && violations.iter().all(|violation| {
+                !violation.fails && (changed.is_err() || !super::batch::is_about_canary(violation))
+            })
         {
             return BatchOutcome::Unmeasured(why);
+        }
+        if !has_matched && violations.iter().all(|violation| !violation.fails) {
+            return BatchOutcome::Missed;
         }
         let requests = vec![self.copy.with_slot(|slot| std::mem::take(&mut slot.requests))];
         let learned = if self.expected().is_some() {
@@ -177,7 +183,12 @@ impl<'t> Trial<'t> {
             match matches.clone() {
                 _ if index == 0 => {}
                 Some(mut matches) => drop(matches.wait_for(|count| *count > 0).await),
-                None => sleep(self.spec.pause).await,
+                None => {
+                    let began = Instant::now();
+                    while self.copy.idle_time(began) < self.spec.pause && began.elapsed() < RESTLESS {
+                        sleep(PERIOD).await;
+                    }
+                }
             }
             change(
                 &self.copy.context,
@@ -204,13 +215,23 @@ impl<'t> Trial<'t> {
             drop(pending);
             killed.cancelled().await;
         }
-        let duration = if rule.delay.is_some() { DELAY } else { rule.duration.unwrap_or_default().0 };
+        if rule.duration.is_none() {
+            sleep(if rule.delay.is_some() { DELAY } else { Duration::ZERO }).await;
+            return true;
+        }
         let resource = rule.matching.resource.iter().map(|names| names.words().concat()).collect();
         let request = ApiRequest { resource, ..ApiRequest::default() };
-        // After further errors, the controller's back-off would look like a stall.
-        timeout(duration, matches.wait_for(|count| request.backoff_after(*count) > LONGEST_BACKOFF))
-            .await
-            .ok();
+        // The errors must outlast the last event, which would cause another attempt. However, after too many errors, the
+        // controller's back-off would look like a stall.
+        let began = Instant::now();
+        while self.copy.idle_time(began) < INACTIVE && began.elapsed() < LONGEST_PAUSE {
+            if timeout(PERIOD, matches.wait_for(|count| request.backoff_after(*count) > LONGEST_BACKOFF))
+                .await
+                .is_ok()
+            {
+                break;
+            }
+        }
         true
     }
 
@@ -228,7 +249,7 @@ impl<'t> Trial<'t> {
         loop {
             sleep(PERIOD).await;
             let (idle, is_overdue) = (self.copy.idle_time(began), began.elapsed() > RESTLESS);
-            if idle < quiet && !is_overdue {
+            if idle < quiet.min(INACTIVE) && !is_overdue {
                 continue;
             }
             let summary = self.copy.summary();
@@ -238,11 +259,14 @@ impl<'t> Trial<'t> {
             });
             let problem =
                 difference.or_else(|| following.judge().canary_problem(context.recorder.clock().now()));
-            if idle < quiet {
+            if idle >= if problem.is_none() { quiet } else { STALLED } {
+                return problem;
+            }
+            if is_overdue {
                 return problem.or(Some("the objects keep changing".to_owned()));
             }
-            if problem.is_none() || idle >= STALLED || is_overdue {
-                return problem;
+            if problem.is_none() {
+                self.copy.deactivate();
             }
             sleep(PERIOD * 4).await;
         }

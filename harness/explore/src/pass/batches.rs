@@ -14,7 +14,7 @@ use super::{
 
 /// The runs without a fault that make a reference. The second run shows which fields vary.
 pub(super) const REFERENCE_RUNS: usize = 2;
-/// After a relist, informers report their changes in any order. A canary without pods is cheap enough to try that race
+/// After a relist, a controller's workers race with its informers. A canary without pods is cheap enough to try that race
 /// several times.
 const RACING_COPIES: usize = 3;
 
@@ -77,7 +77,7 @@ impl Queue {
         let copies = if self.component.simulates_pods { SIMULATED_COPIES } else { REAL_COPIES };
         let (faults, room) = match first {
             Stage::Separate => (Vec::new(), usize::MAX),
-            Stage::Shared(fault) => (self.component.steps(fault, "5m"), copies),
+            Stage::Shared(fault) => (self.component.steps(fault, "5m", &self.component.changes()), copies),
             Stage::Crash => (self.component.kill(), copies),
         };
         let mut batch = Batch { faults, trials: Vec::new() };

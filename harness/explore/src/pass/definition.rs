@@ -1,8 +1,16 @@
 //! What the complete pass tests. pass.yaml defines it.
 
-use std::{collections::BTreeMap, sync::LazyLock};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::LazyLock,
+};
 
-use recoup_model::{faults::Step, state::canaries, yaml};
+use recoup_model::{
+    faults::Step,
+    history::Resource,
+    state::canaries::{self, Operation},
+    yaml,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -36,6 +44,8 @@ pub(super) struct Component {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum SharedFault {
     BrokenWatches,
+    /// Only the watches of recreated objects break, because the relist of another resource may repair the damage.
+    MissedRecreation,
     Down,
     RestartWithoutApi,
 }
@@ -57,8 +67,8 @@ impl Component {
         )
     }
 
-    /// The steps of a fault that lasts for `duration`.
-    pub fn steps(&self, fault: SharedFault, duration: &str) -> Vec<Step> {
+    /// The steps of a fault that lasts for `duration`, during which the `changes` are made.
+    pub fn steps(&self, fault: SharedFault, duration: &str, changes: &[String]) -> Vec<Step> {
         let mut rule = json!({"of": self.name, "for": duration});
         if !self.simulates_pods {
             rule["on"] = json!("worker");
@@ -66,6 +76,11 @@ impl Component {
         match fault {
             SharedFault::BrokenWatches => {
                 rule["watches"] = json!("expired");
+                steps(json!([{"requests": rule}]))
+            }
+            SharedFault::MissedRecreation => {
+                rule["watches"] = json!("expired");
+                rule["match"] = json!({"resource": recreated_resources(changes)});
                 steps(json!([{"requests": rule}]))
             }
             SharedFault::Down => {
@@ -82,6 +97,22 @@ impl Component {
             }
         }
     }
+}
+
+/// The plural names of the resources whose objects the changes delete and create again.
+pub(super) fn recreated_resources(changes: &[String]) -> BTreeSet<&'static str> {
+    let operations = Vec::from_iter(changes.iter().filter_map(|name| canaries::change(name)).flatten());
+    let is_recreated = |kind: &str| {
+        operations
+            .iter()
+            .any(|operation| matches!(operation, Operation::Recreate(manifest) if manifest["kind"] == kind))
+    };
+    Resource::ALL
+        .iter()
+        .map(|resource| resource.names())
+        .filter(|(_, kind, _)| is_recreated(kind))
+        .map(|(.., plural)| plural)
+        .collect()
 }
 
 /// Parses generated steps. A test validates them.

@@ -8,7 +8,7 @@ use std::{
 use recoup_model::{cluster::request::ApiRequest, history::Resource, plan::batch::Reference};
 
 use super::{
-    definition::{Component, SharedFault},
+    definition::{Component, SharedFault, recreated_resources},
     trial::{
         LearnedRequest,
         RequestFaultType::{self, Conflict, Crash, Delay, Errors, LostResponse},
@@ -72,6 +72,10 @@ pub(super) fn trials(
         let mut add = |fault: TrialFault| all.push(Trial { component, changes: changes.clone(), fault });
         let is_pair = changes.len() > 1;
         if !is_pair {
+            // The other components have too few informers for one to hide the damage of another.
+            if component.name == "kube-controller-manager" && !recreated_resources(changes).is_empty() {
+                add(TrialFault::Shared(SharedFault::MissedRecreation));
+            }
             [SharedFault::BrokenWatches, SharedFault::Down, SharedFault::RestartWithoutApi]
                 .into_iter()
                 .map(TrialFault::Shared)

@@ -221,13 +221,21 @@ impl CompletePass {
         let (trial, entry) = (&self.trials[index], &mut self.entries[index]);
         (entry.outcome, entry.detail) = (TrialOutcome::Undecided, violation.describe());
         let kind = violation.object.split(' ').next().unwrap_or_default();
-        let name = slug(&match &violation.known_issue {
-            Some(issue) => issue.id.clone(),
-            None => format!("{kind} {} after {}", violation.symptom, trial.cause()),
-        });
-        let known = self.confirmations.iter().position(|confirmation| confirmation.name == name);
+        let (component, rule): (&'static str, _) = (&trial.component.name, violation.rule);
+        let cause = violation.known_issue.as_ref().map_or_else(
+            || format!("{kind} {} after {}", violation.symptom, trial.cause()),
+            |issue| issue.id.clone(),
+        );
+        let mut open = self.confirmations.iter().filter(|other| other.outcome != TrialOutcome::NotRepeated);
+        let is_taken = open
+            .any(|other| other.name == slug(&cause) && (other.component, other.rule) != (component, rule));
+        let name = slug(&if is_taken { format!("{cause} {component} {rule}") } else { cause });
+        let known = self
+            .confirmations
+            .iter()
+            .position(|other| other.name == name && other.outcome != TrialOutcome::NotRepeated);
         let position = known.unwrap_or(self.confirmations.len());
-        self.confirmations.extend(known.is_none().then(|| Confirmation::new(name)));
+        self.confirmations.extend(known.is_none().then(|| Confirmation::new(name, component, rule)));
         let members = &mut self.confirmations[position].members;
         members.push((index, scenario));
         members.sort_by_key(|(index, _)| (self.trials[*index].rule().map(|rule| rule.nth), *index));
@@ -252,19 +260,24 @@ impl CompletePass {
         self.confirmations.iter().any(|confirmation| confirmation.next_run().is_some())
     }
 
-    /// Records a confirmation run. Returns the investigation of a new finding.
+    /// Records a confirmation run. See [`Confirmation::record`].
     pub(crate) fn confirm(
         &mut self,
         name: &str,
         scenario: &Scenario,
-        failures: &[Failure],
+        failures: &mut Vec<Failure>,
         is_conclusive: bool,
         took: Duration,
     ) -> Option<Investigation> {
-        let confirmation = self.confirmations.iter_mut().find(|confirmation| confirmation.name == name)?;
-        let mut investigation = confirmation.record(scenario, failures, is_conclusive, took)?;
-        investigation.scenarios = confirmation.members.len() as u32;
-        Some(investigation)
+        let confirmation = self
+            .confirmations
+            .iter_mut()
+            .find(|confirmation| confirmation.name == name && confirmation.is_running)?;
+        let mut investigation = confirmation.record(scenario, failures, is_conclusive, took);
+        investigation.iter_mut().for_each(|new| new.scenarios = confirmation.members.len() as u32);
+        let untested = confirmation.split_off_untested();
+        self.confirmations.extend(untested);
+        investigation
     }
 
     /// The results of all trials that are known so far.

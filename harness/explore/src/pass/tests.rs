@@ -11,14 +11,24 @@ use recoup_model::{
         from_suite,
         shard::Shard,
     },
-    result::{ControlRun, ExplorationResult, TrialOutcome, Verdict},
-    state::canaries,
+    result::{ControlRun, ExperimentResult, ExplorationResult, ReasonKind, TrialOutcome, Verdict},
+    state::{RuleName, canaries},
     yaml,
 };
 use serde_json::json;
 
 use super::definition::{Definition, SOURCE};
 use crate::{Part, Purpose, Search, SearchSettings, SuiteSettings, tests::violated};
+
+fn differs(fails: bool) -> ExperimentResult {
+    let mut result = violated("Pod recoup-canaries/a", fails);
+    result
+        .state
+        .iter_mut()
+        .flat_map(|state| &mut state.violations)
+        .for_each(|violation| violation.rule = RuleName::FinalState);
+    result
+}
 
 fn outcome(fails: bool) -> BatchOutcome {
     let request = |verb: &str, resource: &str| ApiRequest {
@@ -29,8 +39,9 @@ fn outcome(fails: bool) -> BatchOutcome {
     };
     let requests = vec![vec![request("update", "pods"), request("create", "events")]];
     BatchOutcome::Judged {
-        violations: violated("Pod recoup-canaries/a", fails).violations().to_vec(),
-        final_state: serde_json::from_value(json!({"Pod/a-*": {"count": 1, ".a[].b": "True"}})).unwrap(),
+        violations: differs(fails).violations().to_vec(),
+        final_state: serde_json::from_value(json!({"Pod/a-*": {"count": 1, ".status.a[].b": "True"}}))
+            .unwrap(),
         learned: Reference {
             installed: vec![Summary::default()],
             changed: vec![Summary::default()],
@@ -72,7 +83,7 @@ fn run(
                 task.scenario.final_state
             );
             let fails = alone(task.confirmation.as_ref().unwrap().1);
-            let mut result = violated("Pod recoup-canaries/a", fails == Some(true));
+            let mut result = differs(fails == Some(true));
             result.verdict = fails.map_or(Verdict::Inconclusive, |_| result.verdict);
             search.record(&task, &result, Duration::ZERO);
         } else {
@@ -103,8 +114,8 @@ fn every_fault_of_every_component_is_a_valid_suite() {
             from_suite::load("s.yaml", &text).unwrap_or_else(|error| panic!("{error}\n{text}"));
         }
     }
-    // kube-proxy has no second changes, and therefore no delays.
-    assert_eq!(titles.len(), 4 * 8, "{titles:?}");
+    // kube-proxy has no second changes, and therefore no delays. Only the controller-manager misses recreations.
+    assert_eq!(titles.len(), 4 * 8 + 1, "{titles:?}");
 }
 
 #[test]
@@ -165,4 +176,35 @@ fn a_change_that_could_not_be_learned_prevents_a_pass() {
         run(settings(), |trial| outcome(trial.changes == ["pod/move"]), |_| Some(false)).0.verdict(),
         Verdict::Inconclusive
     );
+}
+
+#[test]
+fn a_pass_whose_rules_match_nothing_is_inconclusive() {
+    let in_batch =
+        |trial: &BatchTrial| if trial.rule.is_some() { BatchOutcome::Missed } else { outcome(false) };
+    assert_eq!(run(settings(), in_batch, |_| None).0.verdict(), Verdict::Inconclusive);
+}
+
+#[test]
+fn passing_confirmations_clear_only_their_own_canaries_and_hide_no_other_failure() {
+    let mut search = Search::new(settings());
+    let task = search.next_pass(Duration::ZERO).unwrap();
+    while let Some((batch, _)) = search.pass.next_batch(&task) {
+        batch
+            .trials
+            .iter()
+            .enumerate()
+            .for_each(|(copy, trial)| drop(search.pass.record(&task, copy, fails_on_lost_response(trial))));
+    }
+    let mut tested = BTreeSet::new();
+    while let Some(run) = search.next_task(Duration::ZERO).filter(|run| run.confirmation.is_some()) {
+        search.record(
+            &run,
+            &ExperimentResult::because(ReasonKind::Gap.of("api").failed("down")),
+            Duration::ZERO,
+        );
+        tested.extend(run.scenario.canaries);
+    }
+    assert_eq!(Vec::from_iter(tested), task.canaries);
+    assert_eq!(Vec::from_iter(search.investigations().iter().map(|other| &other.name)), ["gap-api"]);
 }

@@ -72,6 +72,7 @@ impl Trial {
             TrialFault::Request(RequestFaultType::Delay, _) => "delay",
             TrialFault::Request(RequestFaultType::Crash, _) => "crash-after-write",
             TrialFault::Shared(SharedFault::BrokenWatches) => "expired-watches",
+            TrialFault::Shared(SharedFault::MissedRecreation) => "missed-recreation",
             TrialFault::Shared(SharedFault::Down) => "outage",
             TrialFault::Shared(SharedFault::RestartWithoutApi) => RESTART_WITHOUT_API,
         }
@@ -82,13 +83,18 @@ impl Trial {
         match &self.fault {
             TrialFault::Request(RequestFaultType::Crash, _)
             | TrialFault::Shared(SharedFault::Down | SharedFault::RestartWithoutApi) => "restart".to_owned(),
-            TrialFault::Request(RequestFaultType::Delay, learned) => {
-                format!("delay of {} {}", learned.request.resource, learned.request.subresource)
+            // Many delays open the same race between two changes.
+            _ if self.changes.len() > 1 => {
+                Vec::from_iter(self.changes.iter().filter_map(|change| change.rsplit('/').next()))
+                    .join(" and ")
             }
             TrialFault::Request(_, learned) => {
                 format!("error on {} {}", learned.request.resource, learned.request.subresource)
             }
-            TrialFault::None | TrialFault::Shared(_) => self.fault_name().to_owned(),
+            TrialFault::Shared(SharedFault::BrokenWatches | SharedFault::MissedRecreation) => {
+                "relist".to_owned()
+            }
+            TrialFault::None => self.fault_name().to_owned(),
         }
     }
 
@@ -97,7 +103,7 @@ impl Trial {
         let TrialFault::Request(fault_type, learned) = &self.fault else { return None };
         let LearnedRequest { request, names, nth } = &**learned;
         let mut rule: Value = match fault_type {
-            RequestFaultType::Errors => json!({"answer": 500, "for": "3s"}),
+            RequestFaultType::Errors => json!({"answer": 500, "for": "8s"}),
             RequestFaultType::Conflict => json!({"answer": 409}),
             RequestFaultType::LostResponse => json!({"answer": "lost"}),
             RequestFaultType::Delay => json!({"delay": Span(BETWEEN_CHANGES.0 * 3)}),
@@ -119,7 +125,7 @@ impl Trial {
     /// The trial as a scenario, which runs alone and with real pods.
     pub fn scenario(&self) -> Scenario {
         let faults = match self.fault {
-            TrialFault::Shared(fault) => self.component.steps(fault, "10s"),
+            TrialFault::Shared(fault) => self.component.steps(fault, "10s", &self.changes),
             _ => Vec::from_iter(self.rule().map(Step::Requests)),
         };
         let faults = faults.into_iter().map(|step| {

@@ -113,6 +113,7 @@ fn periods(
         Trigger::StaleCache(process) => (Subject::processes(&[process], case.node), ImpactType::StaleCache),
         Trigger::NodeReboot => (Subject::new(Component::Node, case.node), ImpactType::Restart),
         Trigger::ContainerRestart => return container_restarts(&timeline.history, case),
+        Trigger::Recreated => return recreations(&timeline.history, case),
         Trigger::PodMoved => return moved_pods(&timeline.history, impacts),
     };
     let mut causes = impacts.on(&subject, &[impact_type]);
@@ -124,6 +125,12 @@ fn periods(
         causes.retain(|cause| !restarts.iter().any(|(at, _)| (cause.ended..case.at).contains(at)));
     }
     causes.iter().map(|impact| (impact.from, impact.ended)).collect()
+}
+
+fn recreations(history: &History, case: &Case<'_>) -> Vec<(Offset, Offset)> {
+    let object = case.track.meta();
+    let namesakes = history.tracks_of(object.resource).filter(|track| track.meta().title() == object.title());
+    namesakes.skip(1).map(|track| (track.versions[0].at, track.versions[0].at)).collect()
 }
 
 fn container_restarts(history: &History, case: &Case<'_>) -> Vec<(Offset, Offset)> {
@@ -159,7 +166,7 @@ fn moved_pods(history: &History, impacts: &Impacts<'_>) -> Vec<(Offset, Offset)>
 fn version(timeline: &Timeline, issue: &KnownIssue, case: &Case<'_>) -> Option<Version> {
     let is_of_node = |trigger: &Trigger| match trigger {
         Trigger::NodeReboot | Trigger::ContainerRestart => true,
-        Trigger::PodMoved | Trigger::RequestFault(_) => false,
+        Trigger::PodMoved | Trigger::Recreated | Trigger::RequestFault(_) => false,
         Trigger::Restart(process) | Trigger::StaleCache(process) => runs_on_each_node(*process),
     };
     let node = timeline

@@ -45,6 +45,38 @@ impl GroupFields {
         if ["0", "false", "null"].contains(&text.as_str()) { String::new() } else { text }
     }
 
+    /// Why a summary can never have this value at this path, if that is so.
+    pub fn mistake_in(path: &str, value: &Value) -> Option<String> {
+        let keys: Vec<&str> = path.split(['.', '[']).collect();
+        let is_collected = match keys[..] {
+            [COUNT] => true,
+            ["", "spec", key, ..] => WRITTEN_SPEC.contains(&key),
+            ["", "metadata", key, ..] => {
+                ["finalizers", "labels", "annotations", "ownerReferences", "deletionTimestamp"].contains(&key)
+            }
+            ["", key, ..] => ["status", "subsets", "secrets", "revision", "endpoints", "data"].contains(&key),
+            _ => false,
+        };
+        let is_incidental = INCIDENTAL.iter().any(|part| path.contains(part))
+            || [".reason", ".message", "Time"].iter().any(|end| path.ends_with(end));
+        if !is_collected || is_incidental {
+            return Some(format!(
+                "recoup does not compare {path}: use `count`, or a path such as .status.phase"
+            ));
+        }
+        let expected = GroupFields::text_of(value);
+        let possible = expected
+            .split(", ")
+            .map(|member| comparable(path, &json!(member)))
+            .filter(|member| !member.is_empty());
+        let possible = Vec::from_iter(possible).join(", ");
+        if value.is_object() || value.is_array() {
+            return Some(format!("{path} needs a single value"));
+        }
+        (possible != expected)
+            .then(|| format!("recoup reads {expected:?} at {path} as {possible:?}: write that instead"))
+    }
+
     /// A value as a message shows it.
     pub fn display<'v>(path: &str, value: &'v str) -> &'v str {
         match (path, value) {

@@ -35,7 +35,7 @@ pub struct BatchTrial {
     pub rule: Option<RequestsStep>,
     /// One or two changes. The second follows as soon as the rule has matched, or else after `pause`.
     pub changes: Vec<String>,
-    /// The time between the changes of a trial without a rule.
+    /// For how long the objects must be idle between the changes of a trial without a rule.
     pub pause: Duration,
     /// The objects of the same changes without a fault. `None` if this run is to learn them.
     pub reference: Option<Arc<Reference>>,

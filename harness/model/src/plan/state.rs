@@ -2,7 +2,7 @@
 
 use crate::{
     faults::Step,
-    history::{COUNT, Resource},
+    history::{GroupFields, Resource},
     similar::choices,
     state::{RuleName, StateChecks, canaries},
     suite::{ExperimentSpec, Variant},
@@ -42,16 +42,10 @@ pub(super) fn check(spec: &ExperimentSpec, variant: &Variant, at: &str, found: &
             &at,
             format!("{group:?} must be KIND/NAME of a canary's object, for example Deployment/web"),
         );
-        let are_valid = fields.iter().all(|(path, value)| {
-            (path == COUNT || path.starts_with('.')) && !value.is_object() && !value.is_array()
-        });
-        found.reject_if(
-            fields.is_empty() || !are_valid,
-            &at,
-            format!(
-                "{group} needs `count` or paths with single values, for example {{.status.phase: Running}}"
-            ),
-        );
+        found.reject_if(fields.is_empty(), &at, format!("{group} needs a field, for example {{count: 1}}"));
+        for mistake in fields.iter().filter_map(|(path, value)| GroupFields::mistake_in(path, value)) {
+            found.add(&at, mistake);
+        }
     }
     for (number, step) in variant.steps.iter().enumerate() {
         let Step::Change(changes) = step else { continue };
@@ -80,6 +74,9 @@ mod tests {
         assert_eq!(load("s.yaml", suite).unwrap()[0].state.canaries, ["sidecar"]);
         for (right, wrong, line, fix) in [
             ("[sidecar]", "[sidecar, jobs]", 7, "job"),
+            ("name: v,", "name: v, finalState: {web: {count: 1}},", 10, "KIND/NAME"),
+            ("name: v,", "name: v, finalState: {Pod/a: {status: 1}},", 10, "does not compare"),
+            ("name: v,", "name: v, finalState: {Pod/a: {.status.podIP: 10.0.0.1}},", 10, "as \"set\""),
             ("quota", "qouta", 8, "quota"),
             ("/crash", "/crsh", 10, "sidecar/crash"),
             ("sidecar/crash", "job/create", 10, "add it to `canaries`"),

@@ -54,12 +54,6 @@ impl Histogram {
         self.0.iter().map(|(_, count)| *count).fold(0, u64::saturating_add)
     }
 
-    /// The number of recorded times that exceed `time`, to the precision of the buckets.
-    pub fn longer_than(&self, time: Duration) -> u64 {
-        let last = bucket(u64::try_from(time.as_micros()).unwrap_or(u64::MAX));
-        self.0.iter().filter(|(bucket, _)| *bucket > last).map(|(_, count)| count).sum()
-    }
-
     /// A percentile in thousandths (1000 is the longest time). It is never less than the true one, and at most 3.1 % more.
     pub fn permille(&self, permille: u64) -> Option<Span> {
         let rank = (self.count() * permille).div_ceil(1000).max(1);

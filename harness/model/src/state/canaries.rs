@@ -104,6 +104,12 @@ impl Operation {
     }
 }
 
+/// Splits a name such as `recoup-trial-007-2` into its number and the rest.
+pub fn split_trial_name(name: &str) -> Option<(u16, &str)> {
+    let (number, rest) = name.strip_prefix(TRIAL_PREFIX)?.split_at_checked(3)?;
+    (rest.is_empty() || rest.starts_with('-')).then_some((number.parse().ok()?, rest))
+}
+
 /// All canaries by name. A test validates the file.
 pub fn all() -> &'static BTreeMap<String, Canary> {
     static ALL: LazyLock<BTreeMap<String, Canary>> =

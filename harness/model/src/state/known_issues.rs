@@ -74,6 +74,8 @@ pub enum Trigger {
     ContainerRestart,
     /// Any pod was recreated under the same name on another node.
     PodMoved,
+    /// The violating object has replaced an object with the same name.
+    Recreated,
     /// A `requests` step affected a request of this type, for example `update replicasets` or `patch pods/status`.
     RequestFault(String),
 }

@@ -125,16 +125,16 @@ impl Explorer {
         let mut failed_starts: u32 = 0;
         let mut damage: Option<String> = None;
         while let Some(work) = self.next_work().await {
-            if let Some(reason) = damage.take() {
-                self.provide_cluster(run, Some(&reason)).await?;
-            }
             let task = match work {
                 Work::Scenario(task) => task,
                 Work::Pass(task) => {
-                    damage = self.run_pass(run, &task).await?;
+                    damage = self.run_pass(run, &task, damage.as_deref()).await?;
                     continue;
                 }
             };
+            if let Some(reason) = damage.take() {
+                self.provide_cluster(run, Some(&reason)).await?;
+            }
             let plan = self.prepare(&task).await?;
             let result = match self.run_task(run, &task, &plan).await {
                 Err(error) if error.downcast_ref().is_some_and(is_broken_cluster) => {
@@ -161,7 +161,7 @@ impl Explorer {
     }
 
     /// Connects to the job's cluster, or creates it. With `damage`, the current cluster is deleted first.
-    async fn provide_cluster(&self, run: &mut Run, damage: Option<&str>) -> Result<(), EngineError> {
+    pub async fn provide_cluster(&self, run: &mut Run, damage: Option<&str>) -> Result<(), EngineError> {
         let _addresses = self.addresses.lock().await;
         if let Some(reason) = damage {
             self.progress.say(&format!("replacing a broken cluster: {reason}"));

@@ -25,8 +25,13 @@ struct ComponentBatches<'a> {
 }
 
 impl Explorer {
-    /// Runs the trials of one component. Returns the reason if they stopped early.
-    pub async fn run_pass(&self, run: &mut Run, task: &PassTask) -> Result<Option<String>> {
+    /// Runs the trials of one component, on a new cluster after `damage`. Returns the reason if they stopped early.
+    pub async fn run_pass(
+        &self,
+        run: &mut Run,
+        task: &PassTask,
+        damage: Option<&str>,
+    ) -> Result<Option<String>> {
         let began = Instant::now();
         let mut plan = Plan {
             id: "explore/trials".to_owned(),
@@ -36,9 +41,13 @@ impl Explorer {
         };
         plan.state.canaries.clone_from(&task.canaries);
         let source = ComponentBatches { explorer: self, task, last_progress: began.into() };
-        let outcome: Result<Option<String>> =
-            async { Ok(run.batches(&prepare_generated(self.options.clone(), plan).await?, &source).await?) }
-                .await;
+        let outcome: Result<Option<String>> = async {
+            if damage.is_some() {
+                self.provide_cluster(run, damage).await?;
+            }
+            Ok(run.batches(&prepare_generated(self.options.clone(), plan).await?, &source).await?)
+        }
+        .await;
         self.search.borrow_mut().finish_pass(task, began.elapsed(), outcome.as_ref().ok().cloned().flatten());
         source.show_progress();
         outcome
