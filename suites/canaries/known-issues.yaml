@@ -245,6 +245,14 @@ issues:
     symptom: not-scheduled
     object: Pod recoup-canaries/waiting
     trigger: [{requestFault: patch pods/status}]
+  # The run without a fault has the wrong count, and a fault may correct it.
+  - id: kubernetes#125185
+    title: A Job that has exceeded its deadline keeps counting its deleted pods.
+    link: https://github.com/kubernetes/kubernetes/issues/125185
+    rule: final-state
+    symptom: field-differs
+    object: Job recoup-canaries/running
+    versions: {fixedIn: ["1.31"]}
   # These two pull requests were closed without being merged.
   - id: kubernetes#117417
     title: A PodDisruptionBudget keeps counting a pod whose labels have stopped matching.
@@ -294,6 +302,13 @@ issues:
     symptom: not-scheduled
     object: Pod recoup-canaries/reader
     trigger: [{staleCache: kube-controller-manager}, recreated]
+  - id: recreated-service-account
+    title: A ServiceAccount that is recreated while the controller's watch is down keeps the old one's token Secret.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/serviceaccount/tokens_controller.go
+    rule: final-state
+    symptom: surplus
+    object: Secret recoup-canaries/robot
+    trigger: [{staleCache: kube-controller-manager}]
   - id: preempted-replacement
     title: A delayed preemption deletes the pod that has replaced its victim.
     link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/scheduler/util/utils.go

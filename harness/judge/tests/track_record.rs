@@ -1,8 +1,11 @@
 //! Replays a real record of each bug in docs/internals/track-record.md.
 
-use std::sync::LazyLock;
+use std::{collections::BTreeSet, sync::LazyLock};
 
-use recoup_model::result::{ReasonKind, Verdict};
+use recoup_model::{
+    result::{ReasonKind, Verdict},
+    state::known_issues,
+};
 
 use crate::real::{Experiment, load, stored};
 
@@ -89,4 +92,23 @@ fn a_leader_that_loses_its_lease_during_brief_contention_is_no_failure() {
     let result = load(&stored("starved-leader"))[0].judged();
     let verdicts = Vec::from_iter(result.bystanders.iter().map(|effect| effect.verdict));
     assert_eq!((result.verdict, verdicts), (Verdict::Inconclusive, vec![Verdict::Inconclusive; 2]));
+}
+
+#[test]
+fn every_bug_of_the_complete_pass_has_a_record_that_fails_without_its_known_issue() {
+    let mut replayed = BTreeSet::new();
+    for mut experiment in (1..=4).flat_map(|number| load(&stored(&format!("pass-{number}")))) {
+        experiment.plan.state.known_issues.clear();
+        assert_eq!(experiment.judged().verdict, Verdict::Fail, "{}", experiment.plan.id);
+        experiment.plan.state.known_issues = known_issues::builtin().to_vec();
+        let result = experiment.judged();
+        assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+        replayed
+            .extend(result.violations().iter().map(|violation| violation.known_issue.clone().unwrap().id));
+    }
+    let page = include_str!("../../../docs/internals/track-record.md");
+    let section =
+        page.split("\n## ").find(|section| section.starts_with("Found by the complete pass")).unwrap();
+    let listed = section.lines().filter_map(|line| line.strip_suffix("` |")?.rsplit('`').next());
+    assert_eq!(BTreeSet::from_iter(listed.map(str::to_owned)), replayed);
 }

@@ -257,6 +257,11 @@ impl<'t> Trial<'t> {
             let difference = difference.map(|(group, fields)| {
                 format!("{group} differs in {}", Vec::from_iter(fields.into_keys()).join(", "))
             });
+            let mut objects = self.copy.objects().into_iter();
+            let terminating =
+                objects.find(|object| object.resource == Resource::Namespace && object.deletion.is_some());
+            let difference =
+                difference.or(terminating.map(|_| "a namespace is still terminating".to_owned()));
             let problem =
                 difference.or_else(|| following.judge().canary_problem(context.recorder.clock().now()));
             if idle >= if problem.is_none() { quiet } else { STALLED } {

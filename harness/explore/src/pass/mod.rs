@@ -136,7 +136,13 @@ impl CompletePass {
     pub fn next_batch(&mut self, task: &PassTask) -> Option<(Batch, String)> {
         let mut queue = self.running.remove(&task.client)?;
         if queue.waiting.is_empty() && !std::mem::replace(&mut queue.has_learned, true) {
-            queue.references.retain(|_, reference| reference.changed.len() >= REFERENCE_RUNS);
+            queue.references.retain(|_, reference| reference.requests.len() >= REFERENCE_RUNS);
+            // Without enough correct final states, only the rules judge the trials.
+            for reference in
+                queue.references.values_mut().filter(|reference| reference.changed.len() < REFERENCE_RUNS)
+            {
+                Arc::make_mut(reference).changed.clear();
+            }
             self.note_unlearned(&queue);
             queue.waiting = self.add(derivation::trials(queue.component, &queue.references));
         }
@@ -182,9 +188,11 @@ impl CompletePass {
             let Reference { installed, changed, requests } =
                 Arc::make_mut(queue.references.entry(trial.changes.clone()).or_default());
             installed.extend(learned.installed);
-            changed.extend(learned.changed);
+            if violations.is_empty() {
+                changed.extend(learned.changed);
+            }
             requests.extend(learned.requests);
-            is_complete = changed.len() >= REFERENCE_RUNS;
+            is_complete = requests.len() >= REFERENCE_RUNS;
         }
         if trial.fault == TrialFault::None
             && violations.iter().any(|violation| violation.known_issue.is_none())

@@ -24,8 +24,15 @@ pub const TOUCHED: &str = "recoup.dev/touched";
 /// The fields of a spec that Kubernetes itself writes.
 const WRITTEN_SPEC: [&str; 4] = ["replicas", "nodeName", "volumeName", "claimRef"];
 /// Parts of the paths whose values depend on the way to the final state.
-const INCIDENTAL: [&str; 5] =
-    [TOUCHED, ".namespace", ".collisionCount", ".lastState", "last-change-trigger-time"];
+const INCIDENTAL: [&str; 7] = [
+    TOUCHED,
+    ".namespace",
+    ".collisionCount",
+    ".lastState",
+    ".resources",
+    ".allocatedResources",
+    "last-change-trigger-time",
+];
 /// A few fields are enough to recognize a wrong state.
 const MOST_DIFFERENCES: usize = 3;
 
@@ -121,7 +128,8 @@ fn comparable(path: &str, value: &Value) -> String {
     let is_words = !masked.contains(|c: char| c.is_ascii_digit())
         && !path.ends_with("odeName")
         && !path.starts_with(".data");
-    if is_number || is_words { masked } else { "set".to_owned() }
+    // A hexadecimal hash looks generated only if it has no vowel.
+    if is_number || (is_words && masked != "*") { masked } else { "set".to_owned() }
 }
 
 impl SummaryMember {
@@ -245,6 +253,11 @@ mod tests {
             SummaryMember::of(Resource::Pod, name, &pod)
         });
         Summary::of(Vec::from_iter(members).iter())
+    }
+
+    #[test]
+    fn every_hash_counts_as_set() {
+        assert_eq!(["0a1e2f", "0b1c2f"].map(|hash| comparable(".a", &json!(hash))), ["set"; 2]);
     }
 
     #[test]
