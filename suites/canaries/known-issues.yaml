@@ -253,6 +253,14 @@ issues:
     symptom: field-differs
     object: Job recoup-canaries/running
     versions: {fixedIn: ["1.31"]}
+  - &victim-status
+    id: kubernetes#126643
+    title: The scheduler overwrites the status of a preempted pod with that of the preemptor.
+    link: https://github.com/kubernetes/kubernetes/issues/126643
+    rule: containers-keep-running
+    object: Pod recoup-canaries/victim
+    versions: {fixedIn: ["1.29.9", "1.30.5", "1.31.1"]}
+  - {<<: *victim-status, rule: pods-stay-ready}
   # These two pull requests were closed without being merged.
   - id: kubernetes#117417
     title: A PodDisruptionBudget keeps counting a pod whose labels have stopped matching.

@@ -10,7 +10,7 @@ use recoup_model::{
         observation::{Failure, FailureCause},
     },
     history::Resource,
-    state::canaries::{self, Canary, NAMESPACES},
+    state::canaries::{self, NAMESPACES},
 };
 use serde_json::Value;
 
@@ -22,12 +22,8 @@ use crate::{Poll, kubernetes::workload::manifests::MANAGED_BY};
 
 const PERIOD: Duration = Duration::from_millis(400);
 
-/// Some controllers keep a ConfigMap or a ResourceQuota in every namespace, for example `kube-root-ca.crt`. They would
-/// recreate it after every deletion.
 fn belongs_to_canary(object: &Value) -> bool {
-    let mut manifests = canaries::all().values().flat_map(Canary::manifests);
-    !["ConfigMap", "ResourceQuota", "ServiceAccount", "Secret"].contains(&text(&object["kind"]))
-        || manifests.any(|manifest| manifest["metadata"]["name"] == object["metadata"]["name"])
+    !canaries::is_namespace_default(text(&object["kind"]), text(&object["metadata"]["name"]))
 }
 
 impl ObjectApi {

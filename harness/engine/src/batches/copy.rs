@@ -16,7 +16,7 @@ use recoup_model::{
 use tokio::{sync::SemaphorePermit, time::Instant};
 
 use super::{
-    router::{Slot, namespace_of},
+    router::{Slot, namespace_of, outlives_trials},
     testbed::{Testbed, is_per_copy},
 };
 use crate::{
@@ -125,15 +125,10 @@ impl<'t> CanaryCopy<'t> {
         if canary.install.iter().any(Operation::needs_node_access) {
             operations::run(&self.context, &self.testbed.plan, &[Operation::StaticPod(None)]).await?;
         }
-        let stays = |object: &ObjectState| match object.resource {
-            Resource::Namespace => object.name == self.placement.namespace,
-            Resource::ServiceAccount => object.name == "default",
-            _ => object.name == "kube-root-ca.crt",
-        };
         let poll = Poll::new(PERIOD * 2, TIMEOUT);
         loop {
             let mut remaining = self.objects();
-            remaining.retain(|object| !stays(object));
+            remaining.retain(|object| !outlives_trials(object));
             if remaining.is_empty() {
                 self.with_slot(|slot| slot.is_taken = is_damaged);
                 return Ok(());

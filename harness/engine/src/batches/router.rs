@@ -9,7 +9,7 @@ use recoup_model::{
     cluster::request::ApiRequest,
     history::{HistoryEntry, ObjectState, Resource, SummaryMember, WatchTarget},
     record::event::Event,
-    state::canaries::{NAMESPACES, TRIAL_PREFIX, split_trial_name},
+    state::canaries::{NAMESPACES, TRIAL_PREFIX, is_namespace_default, split_trial_name},
 };
 use serde_json::Value;
 use tokio::time::Instant;
@@ -58,17 +58,26 @@ fn in_suite(name: &str) -> String {
     split_trial_name(name).map_or_else(|| name.to_owned(), |(_, rest)| format!("{}{rest}", NAMESPACES[0]))
 }
 
+/// Whether an object is the namespace of a slot, or one of its default objects.
+pub(super) fn outlives_trials(state: &ObjectState) -> bool {
+    in_suite(&state.name) == NAMESPACES[0] || is_namespace_default(state.resource.names().1, &state.name)
+}
+
 impl Router {
     pub fn slot(&mut self, number: u16) -> &mut Slot {
         self.slots.entry(number).or_default()
     }
 
-    /// Takes the first slot that is new, or has only its Namespace, default ServiceAccount and CA certificate.
+    /// Takes the first slot that is new, or has only its default objects.
     pub fn take_slot(&mut self) -> Option<u16> {
         let is_free = |slot: &Slot| {
+            let states = || slot.objects.values().map(|(state, _)| state);
+            let has_defaults = || {
+                ["default", "kube-root-ca.crt"].iter().all(|name| states().any(|state| state.name == *name))
+            };
             !slot.is_taken
-                && matches!(slot.objects.len(), 0 | 3)
-                && slot.objects.values().all(|(state, _)| state.deletion.is_none())
+                && (slot.objects.is_empty() || has_defaults())
+                && states().all(|state| outlives_trials(state) && state.deletion.is_none())
         };
         let number = (0..1000).find(|number| self.slots.get(number).is_none_or(is_free))?;
         self.slot(number).is_taken = true;
@@ -172,6 +181,24 @@ impl Router {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_namespace_is_reused_with_any_default_objects_but_not_with_leftovers() {
+        let mut router = Router::default();
+        for (slot, extra) in [(0, "owner"), (1, "vendor-ca.crt")] {
+            for name in ["default", "kube-root-ca.crt", extra] {
+                let state = ObjectState {
+                    resource: Resource::ConfigMap,
+                    namespace: namespace_of(slot),
+                    name: name.into(),
+                    uid: name.into(),
+                    ..ObjectState::default()
+                };
+                router.on_object(&state, &Value::Null);
+            }
+        }
+        assert_eq!([router.take_slot(), router.take_slot()], [Some(1), Some(2)]);
+    }
 
     #[test]
     fn only_the_names_of_trials_are_translated() {

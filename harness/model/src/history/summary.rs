@@ -168,6 +168,10 @@ impl SummaryMember {
             all.push((".status.observedGeneration".to_owned(), json!(state)));
         }
         all.retain(|(path, _)| !INCIDENTAL.iter().any(|part| path.contains(part)));
+        // A pod may finish before the kubelet has reported its address.
+        if ["Succeeded", "Failed"].contains(&text(&object["status"]["phase"])) {
+            all.retain(|(path, _)| !path.starts_with(".status.podIP"));
+        }
         // A list item may be keyed by a generated name, as in `.status.active[job-1234567]`.
         let masked_path = |path: &str| Vec::from_iter(without_positions(path).split(']').map(mask)).join("]");
         let fields = all.iter().map(|(path, value)| (masked_path(path), comparable(path, value)));

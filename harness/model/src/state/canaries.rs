@@ -117,6 +117,13 @@ pub fn all() -> &'static BTreeMap<String, Canary> {
     &ALL
 }
 
+/// Whether a controller keeps this object in every namespace, like the ConfigMap `kube-root-ca.crt`. It would recreate the
+/// object after every deletion.
+pub fn is_namespace_default(kind: &str, name: &str) -> bool {
+    ["ConfigMap", "ResourceQuota", "ServiceAccount", "Secret"].contains(&kind)
+        && all().values().flat_map(Canary::manifests).all(|manifest| manifest["metadata"]["name"] != name)
+}
+
 /// The canaries with these names.
 pub fn named(names: &[String]) -> impl Iterator<Item = &'static Canary> + Clone {
     all().iter().filter(|(name, _)| names.contains(name)).map(|(_, canary)| canary)
