@@ -58,7 +58,8 @@ pub(crate) struct Generator {
     faults: BTreeMap<(&'static str, &'static str), u32>,
 }
 
-fn changes_of(canary: &str) -> Vec<String> {
+/// The changes of a canary, each as `CANARY/CHANGE`.
+pub(crate) fn changes_of(canary: &str) -> Vec<String> {
     canaries::all()[canary].changes.keys().map(|change| format!("{canary}/{change}")).collect()
 }
 

@@ -5,8 +5,11 @@ use std::{net::IpAddr, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use recoup_model::{
     actions::{Change, Part},
-    cluster::observation::{Conn, Failure, Observed},
-    streams::{Reconcile, as_text as text},
+    cluster::{
+        json::as_text as text,
+        observation::{Conn, Failure, Observed},
+    },
+    streams::Reconcile,
 };
 use serde_json::{Value, json};
 

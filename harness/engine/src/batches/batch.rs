@@ -19,7 +19,7 @@ use recoup_model::{
     },
     record::{event::Event, request::Instance},
     result::Violation,
-    state::{RuleName, canaries::NAMESPACES},
+    state::RuleName,
 };
 use tokio::{
     sync::mpsc,
@@ -30,7 +30,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     copy::{CanaryCopy, PERIOD},
     testbed::Testbed,
-    trial::{SharedFaults, Trial},
+    trial::{SharedFaults, Trial, is_about_canary},
 };
 use crate::{
     context::{ActiveFaults, Context},
@@ -199,11 +199,6 @@ async fn await_watches(testbed: &Testbed, since: Instant) -> Result<(), Experime
         }
     }
     Err(ExperimentError::Unmet(format!("{} did not open its watches again after a fault", testbed.client)))
-}
-
-/// False for the violation of a node or a component, which all trials of a batch see.
-pub(super) fn is_about_canary(violation: &Violation) -> bool {
-    violation.object.contains(NAMESPACES[0])
 }
 
 /// Leaves a common violation only to the trials in which a known issue explains it, if there are any. The batch

@@ -14,7 +14,7 @@ use recoup_model::{
     result::Violation,
     state::{
         FinalState,
-        canaries::{self, Canary},
+        canaries::{self, Canary, NAMESPACES},
     },
 };
 use recoup_proxy::RuleGuard;
@@ -160,9 +160,9 @@ impl<'t> Trial<'t> {
         let summary = self.copy.summary();
         let (violations, final_state) = self.judge(&summary, changed.is_ok());
         if let Some(why) = problem
-            && violations.iter().all(|violation| {
-                !violation.fails && (changed.is_err() || !super::batch::is_about_canary(violation))
-            })
+            && violations
+                .iter()
+                .all(|violation| !violation.fails && (changed.is_err() || !is_about_canary(violation)))
         {
             return BatchOutcome::Unmeasured(why);
         }
@@ -285,7 +285,7 @@ impl<'t> Trial<'t> {
         };
         let of_rules = violations(&self.plan);
         let differences = summary.differences(self.expected().unwrap_or_default());
-        if differences.is_empty() || !compares || of_rules.iter().any(super::batch::is_about_canary) {
+        if differences.is_empty() || !compares || of_rules.iter().any(is_about_canary) {
             return (of_rules, FinalState::new());
         }
         tracing::debug!(changes = ?self.spec.changes, ?differences, "the final state differs");
@@ -302,4 +302,9 @@ impl<'t> Trial<'t> {
         self.plan.state.final_state.clone_from(&expected);
         (violations(&self.plan), expected)
     }
+}
+
+/// False for the violation of a node or a component, which all trials of a batch see.
+pub(super) fn is_about_canary(violation: &Violation) -> bool {
+    violation.object.contains(NAMESPACES[0])
 }

@@ -14,7 +14,7 @@ use recoup_model::{
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-use crate::catalog::catalog;
+use crate::{catalog::catalog, generator::changes_of};
 
 pub(super) const SOURCE: &str = include_str!("../../pass.yaml");
 
@@ -53,9 +53,8 @@ pub(super) enum SharedFault {
 impl Component {
     /// Each change as `CANARY/CHANGE`.
     pub fn changes(&self) -> Vec<String> {
-        let expand = |name: &String| match canaries::all().get(name) {
-            Some(canary) => canary.changes.keys().map(|change| format!("{name}/{change}")).collect(),
-            None => vec![name.clone()],
+        let expand = |name: &String| {
+            if canaries::all().contains_key(name) { changes_of(name) } else { vec![name.clone()] }
         };
         self.changes.iter().flat_map(expand).collect()
     }

@@ -200,11 +200,6 @@ impl CompletePass {
         {
             queue.waiting.push(index);
         }
-        let mut scenario = trial.scenario();
-        // The second copy of a reference does not pause between its changes.
-        if trial.fault == TrialFault::None && queue.current[..copy].last() == Some(&index) {
-            scenario = scenario.with_steps(|_, step| !matches!(step, ScenarioStep::Wait(_)));
-        }
         let failure = violations
             .iter()
             .filter(|violation| violation.fails)
@@ -212,7 +207,14 @@ impl CompletePass {
         match failure {
             // Another copy has failed already.
             _ if entry.outcome == TrialOutcome::Undecided => None,
-            Some(violation) => self.add_failure(index, violation, Scenario { final_state, ..scenario }),
+            Some(violation) => {
+                let mut scenario = trial.scenario();
+                // The second copy of a reference does not pause between its changes.
+                if trial.fault == TrialFault::None && queue.current[..copy].last() == Some(&index) {
+                    scenario = scenario.with_steps(|_, step| !matches!(step, ScenarioStep::Wait(_)));
+                }
+                self.add_failure(index, violation, Scenario { final_state, ..scenario })
+            }
             None if !is_complete || (entry.outcome == TrialOutcome::Passed && violations.is_empty()) => None,
             None => {
                 let known = violations.iter().find_map(|violation| violation.known_issue.as_ref());

@@ -18,7 +18,7 @@ use recoup_model::{
 use serde_json::json;
 
 use super::definition::{Definition, SOURCE};
-use crate::{Part, Purpose, Search, SearchSettings, SuiteSettings, tests::violated};
+use crate::{Part, PassTask, Purpose, Search, SearchSettings, SuiteSettings, tests::violated};
 
 fn differs(fails: bool) -> ExperimentResult {
     let mut result = violated("Pod recoup-canaries/a", fails);
@@ -59,6 +59,14 @@ fn settings() -> SearchSettings {
     }
 }
 
+fn run_batches(search: &mut Search, task: &PassTask, in_batch: impl Fn(&BatchTrial) -> BatchOutcome) {
+    while let Some((batch, _)) = search.pass.next_batch(task) {
+        for (copy, trial) in batch.trials.iter().enumerate() {
+            search.pass.record(task, copy, in_batch(trial));
+        }
+    }
+}
+
 /// `alone` says whether a confirmation run or a control run fails, or is inconclusive.
 fn run(
     settings: SearchSettings,
@@ -68,13 +76,7 @@ fn run(
     let mut search = Search::new(settings);
     loop {
         if let Some(task) = search.next_pass(Duration::ZERO) {
-            while let Some((batch, _)) = search.pass.next_batch(&task) {
-                batch
-                    .trials
-                    .iter()
-                    .enumerate()
-                    .for_each(|(copy, trial)| drop(search.pass.record(&task, copy, in_batch(trial))));
-            }
+            run_batches(&mut search, &task, &in_batch);
             search.finish_pass(&task, Duration::ZERO, None);
         } else if let Some(task) = search.next_task(Duration::ZERO) {
             let text = task.scenario.suite("a/b", &SuiteSettings { profile: "small".into(), has_app: false });
@@ -189,13 +191,7 @@ fn a_pass_whose_rules_match_nothing_is_inconclusive() {
 fn passing_confirmations_clear_only_their_own_canaries_and_hide_no_other_failure() {
     let mut search = Search::new(settings());
     let task = search.next_pass(Duration::ZERO).unwrap();
-    while let Some((batch, _)) = search.pass.next_batch(&task) {
-        batch
-            .trials
-            .iter()
-            .enumerate()
-            .for_each(|(copy, trial)| drop(search.pass.record(&task, copy, fails_on_lost_response(trial))));
-    }
+    run_batches(&mut search, &task, fails_on_lost_response);
     let mut tested = BTreeSet::new();
     while let Some(run) = search.next_task(Duration::ZERO).filter(|run| run.confirmation.is_some()) {
         search.record(

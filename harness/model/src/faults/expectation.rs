@@ -6,13 +6,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::{
-    cluster::{
-        digest::{Collection, Digest, Fields, Listing},
-        objects::ObjectRef,
-        redaction::is_hidden,
-    },
-    streams::as_text,
+use crate::cluster::{
+    digest::{Collection, Digest, Fields, Listing},
+    json::as_text,
+    objects::ObjectRef,
+    redaction::is_hidden,
 };
 
 /// The label of a Deployment's pods.

@@ -12,7 +12,7 @@ use super::Resource;
 use crate::{
     cluster::{
         digest::flatten,
-        json::{items, text},
+        json::{as_text, items, text},
     },
     state::FinalState,
 };
@@ -46,12 +46,6 @@ impl GroupFields {
         self.0.get(path).map_or("", String::as_str)
     }
 
-    /// Converts a value of an object or of a suite into the form that [`GroupFields::get`] returns.
-    pub fn text_of(value: &Value) -> String {
-        let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-        if ["0", "false", "null"].contains(&text.as_str()) { String::new() } else { text }
-    }
-
     /// Why a summary can never have this value at this path, if that is so.
     pub fn mistake_in(path: &str, value: &Value) -> Option<String> {
         let keys: Vec<&str> = path.split(['.', '[']).collect();
@@ -71,7 +65,7 @@ impl GroupFields {
                 "recoup does not compare {path}: use `count`, or a path such as .status.phase"
             ));
         }
-        let expected = GroupFields::text_of(value);
+        let expected = as_text(Some(value));
         let possible = expected
             .split(", ")
             .map(|member| comparable(path, &json!(member)))
@@ -123,7 +117,7 @@ fn without_positions(path: &str) -> String {
 }
 
 fn comparable(path: &str, value: &Value) -> String {
-    let masked = mask(&GroupFields::text_of(value));
+    let masked = mask(&as_text(Some(value)));
     let is_number = masked.bytes().all(|byte| byte.is_ascii_digit() || b",-".contains(&byte));
     let is_words = !masked.contains(|c: char| c.is_ascii_digit())
         && !path.ends_with("odeName")

@@ -4,7 +4,6 @@ use std::fmt;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
 
 use super::ParseReferenceError;
 
@@ -23,13 +22,6 @@ impl Field {
     pub fn pointer(&self) -> &str {
         &self.pointer
     }
-}
-
-/// Converts a field's value to a string, so that `"2"` equals `2`. Zero values equal a missing field, because
-/// Kubernetes omits them.
-pub fn as_text(value: Option<&Value>) -> String {
-    let text = value.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
-    text.filter(|text| !["0", "false", "null"].contains(&text.as_str())).unwrap_or_default()
 }
 
 /// The first key of a path, and the rest.

@@ -31,7 +31,7 @@ pub use destination::Destination;
 pub use dns::Dns;
 pub use error::ParseReferenceError;
 pub use exec::{Exec, ExpectedEnd, allow_commands};
-pub use field::{Field, as_text};
+pub use field::Field;
 pub use file::load;
 pub use grpc::Grpc;
 pub use http::{Connection, Expect, HeaderValue, Http, Origin, Port, Secret, Statuses, Tls};

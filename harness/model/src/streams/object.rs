@@ -4,8 +4,11 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::{Number, Value};
 
-use super::{Field, RejectIf, StreamType, field::as_text};
-use crate::{cluster::objects::ObjectRef, probes::Rate};
+use super::{Field, RejectIf, StreamType};
+use crate::{
+    cluster::{json::as_text, objects::ObjectRef},
+    probes::Rate,
+};
 
 /// The settings of an `object` stream. It needs either `field` or `condition`. All comparisons that are given must hold.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

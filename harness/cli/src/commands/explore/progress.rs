@@ -52,10 +52,11 @@ impl Progress {
     }
 
     pub fn show_task(self, task: &Task, search: &Search) {
+        let totals = search.totals();
         let text = format!(
             "{}, {}, {}; running: {}",
-            count(search.totals().scenarios as usize, "scenario"),
-            search.totals().coverage(),
+            count(totals.scenarios as usize, "scenario"),
+            totals.coverage(),
             count(search.investigations().len(), "finding"),
             task.scenario.title()
         );

@@ -1,3 +1,5 @@
+use recoup_model::cluster::json::as_text;
+
 use super::prelude::*;
 
 pub(super) const RULE: Rule = Rule {
@@ -27,7 +29,7 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
         };
         cases.push(group.held());
         for (path, expected) in fields {
-            let expected = GroupFields::text_of(expected);
+            let expected = as_text(Some(expected));
             let [actual, expected] =
                 [group.get(path), &expected].map(|value| GroupFields::display(path, value));
             let (symptom, subject) = match path.as_str() {
