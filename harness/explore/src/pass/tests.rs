@@ -204,3 +204,15 @@ fn passing_confirmations_clear_only_their_own_canaries_and_hide_no_other_failure
     assert_eq!(Vec::from_iter(tested), task.canaries);
     assert_eq!(Vec::from_iter(search.investigations().iter().map(|other| &other.name)), ["gap-api"]);
 }
+
+#[test]
+fn a_search_that_has_only_learned_does_not_pass() {
+    let mut search = Search::new(SearchSettings { only: None, ..settings() });
+    let task = search.next_pass(Duration::ZERO).unwrap();
+    for verdict in [Verdict::Inconclusive, Verdict::Pass] {
+        for copy in 0..search.pass.next_batch(&task).unwrap().0.trials.len() {
+            search.pass.record(&task, copy, outcome(false));
+        }
+        assert_eq!(search.totals().verdict(), verdict);
+    }
+}

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use recoup_model::{
     cluster::request::ApiRequest,
     faults::{RequestsStep, Step},
-    result::{CheckTrial, TrialOutcome, TrialSet},
+    result::{CheckTrial, ExplorationResult, TrialOutcome, TrialSet},
     state::canaries::NAMESPACES,
     time::Span,
     yaml::slug,
@@ -65,7 +65,7 @@ impl Trial {
 
     pub fn fault_name(&self) -> &'static str {
         match self.fault {
-            TrialFault::None => "no-fault",
+            TrialFault::None => ExplorationResult::NO_FAULT,
             TrialFault::Request(RequestFaultType::Errors, _) => "errors",
             TrialFault::Request(RequestFaultType::Conflict, _) => "conflict",
             TrialFault::Request(RequestFaultType::LostResponse, _) => "lost-response",

@@ -111,10 +111,17 @@ impl ExplorationFinding {
 }
 
 impl ExplorationResult {
+    /// The `group` of the trials that only learn. They alone do not let a search pass.
+    pub const NO_FAULT: &str = "no-fault";
+
     /// A search fails if it has a finding. It passes if it was not stopped, no failed trial lacks its confirmation, and
     /// most of its trials and most of its scenarios have a verdict.
     pub fn verdict(&self) -> Verdict {
-        let measured = self.trials.iter().filter(|trial| trial.outcome.is_measured()).count();
+        let measured = self
+            .trials
+            .iter()
+            .filter(|trial| trial.outcome.is_measured() && trial.group != Self::NO_FAULT)
+            .count();
         let lacks_scenarios =
             (self.scenarios > 0 || measured == 0) && self.inconclusive.saturating_mul(2) >= self.scenarios;
         let lacks_trials = self.with(TrialOutcome::Unmeasured).count() > measured
