@@ -12,6 +12,7 @@ use recoup_model::{
         function::ClusterFunction,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
+        quorum::Voters,
         risk::Inspection,
         topology::Fingerprint,
     },
@@ -32,6 +33,10 @@ use crate::{
 pub use k8s_openapi;
 pub use kube;
 pub(crate) use recoup_node::LOAD_NAMESPACE;
+pub use recoup_node::collection::{CollectedAttempt, Cursor};
+
+/// The attempts that a prober has made by itself.
+pub type CollectedAttempts = recoup_node::collection::Collected<Result<Observed, Failure>>;
 
 /// One attempt at an observation.
 #[derive(Clone, Copy, Debug)]
@@ -90,6 +95,23 @@ pub trait Observer: Send + Sync {
     /// Returns the failure of the attempt. Its class is `Observer` if the cause lies with recoup, not the
     /// cluster.
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure>;
+
+    /// The node whose prober must repeat this observation by itself, because recoup cannot reach the prober
+    /// during an API outage.
+    fn measuring_node(&self, _observation: &Observation) -> Option<String> {
+        None
+    }
+
+    /// Makes the prober on a [measuring node](Self::measuring_node) repeat `streams`, and returns the attempts
+    /// after `cursor`. Without streams, the prober stops.
+    async fn collect(
+        &self,
+        _node: &str,
+        _streams: &[Stream],
+        _cursor: Cursor,
+    ) -> Result<CollectedAttempts, Failure> {
+        Err(recoup_transport::failure::observer("this cluster has no measuring nodes"))
+    }
 }
 
 /// A connected cluster. Each supertrait covers one capability.
@@ -103,6 +125,12 @@ pub trait Cluster:
 {
     /// Returns the capabilities of the cluster, which determine the faults that recoup can inject.
     fn capabilities(&self) -> &[Capability];
+
+    /// Whether recoup reaches its pods on the nodes only through the API server. Without node agents, this is
+    /// known after [`Fixtures::fixture`].
+    fn has_private_nodes(&self) -> bool {
+        false
+    }
 
     /// Whether the cluster supports an observation. Call this after [`Fixtures::fixture`].
     fn observes(&self, _observation: &Observation) -> bool {
@@ -220,6 +248,11 @@ pub trait ClusterHealth: Send + Sync {
     /// if a container of a static pod, kube-proxy or a canary pod exited within the last ten minutes, and the
     /// kubelet has not restarted since.
     async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure>;
+
+    /// Finds etcd's voting members. Without access to etcd, only members on the nodes are found.
+    async fn voters(&self) -> Voters {
+        Voters::default()
+    }
 
     /// Reads etcd's member list from the first member that responds.
     ///

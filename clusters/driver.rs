@@ -97,21 +97,41 @@ impl Drivers {
         Ok(String::from_utf8_lossy(&words).split_whitespace().map(str::to_owned).collect())
     }
 
+    /// Returns an allowed driver that supports the operation.
+    pub(crate) async fn supporting(&self, operation: &str) -> Option<String> {
+        for driver in self.allowed() {
+            if self.operations(&driver).await.is_ok_and(|known| known.contains(operation)) {
+                return Some(driver);
+            }
+        }
+        None
+    }
+
     /// Runs a driver's `inject`, `evidence` or `undo` command.
     ///
     /// # Errors
     /// Fails like [`Drivers::operations`], but with the action's own time limit.
     pub async fn operate(&self, operation: &DriverAction) -> Result<ActionReport, ClusterError> {
+        self.operate_on(operation, None).await
+    }
+
+    /// Like [`Drivers::operate`], with a node's name as a further argument.
+    pub(crate) async fn operate_on(
+        &self,
+        operation: &DriverAction,
+        node: Option<&str>,
+    ) -> Result<ActionReport, ClusterError> {
         let DriverAction { driver, name, command, within } = operation;
-        let evidence = ["evidence", name.as_str()];
+        let [inject, evidence, undo]: [Vec<&str>; 3] =
+            ["inject", "evidence", "undo"].map(|verb| [verb, name].into_iter().chain(node).collect());
         let changed = match command {
-            DriverCommand::Inject => self.succeed(driver, &["inject", name], within.0).await.map(|_| true)?,
+            DriverCommand::Inject => self.succeed(driver, &inject, within.0).await.map(|_| true)?,
             DriverCommand::Evidence => self.run(driver, &evidence, ANSWER_LIMIT).await?.status.success(),
             DriverCommand::Undo => {
                 // Undo the operation even if `evidence` fails.
                 let response = self.run(driver, &evidence, ANSWER_LIMIT).await;
                 let in_effect = response.is_ok_and(|ended| ended.status.success());
-                self.succeed(driver, &["undo", name], within.0).await?;
+                self.succeed(driver, &undo, within.0).await?;
                 in_effect
             }
         };

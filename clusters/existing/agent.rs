@@ -1,10 +1,11 @@
 //! Access to the nodes of any cluster, through a privileged DaemonSet that runs recoup's node agent
 //! (harness/node).
 
-use std::{net::SocketAddr, time::Duration};
+use std::{net::IpAddr, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::{join_all, try_join_all};
+use hyper::body::Bytes;
 use k8s_openapi::api::core::v1::Secret;
 use recoup_model::{
     action::{ActionReport, Capability, NodeAction},
@@ -20,14 +21,14 @@ use serde::de::DeserializeOwned;
 use tokio::time::Instant;
 
 use crate::{
-    ClusterError, Nodes, NotedUndo,
+    ClusterError, Nodes, NotedUndo, Poll,
     agent::{self, hash},
     error::while_doing,
     kubernetes::{
         client::{
             api::{REQUEST_TIMEOUT, Server},
-            http::{Http1Client, parse},
-            tls::trust,
+            http::parse,
+            node_pods::NodePods,
         },
         etcd::Member,
         host::{API_SERVER_MANIFEST, Hosts},
@@ -42,6 +43,8 @@ use crate::{
 };
 
 const COMMAND_LIMIT: Duration = Duration::from_secs(60);
+/// How long a command waits for an API server that reaches the agent.
+const API_OUTAGE_LIMIT: Duration = Duration::from_secs(25);
 /// Long enough for a node to pull the image.
 const START_LIMIT: Duration = Duration::from_secs(90);
 
@@ -51,7 +54,7 @@ const NOTES: &str = r#"for note in "$1"/*.json; do
 done"#;
 
 pub struct AgentHosts {
-    client: Http1Client,
+    client: NodePods,
     key: hmac::Key,
     /// The cluster's nodes as of the last wait for the agents.
     pub nodes: Vec<Node>,
@@ -61,11 +64,15 @@ pub struct AgentHosts {
 impl AgentHosts {
     /// Finds the agents that a killed run left on the nodes. Returns `None` if their key is missing.
     pub async fn find(lb: &Server, nodes: Vec<Node>, minor: u32) -> Result<Option<AgentHosts>, ClusterError> {
-        read_key(lb).await?.map(|key| AgentHosts::new(&key, nodes, minor)).transpose()
+        let Some(key) = read_key(lb).await? else { return Ok(None) };
+        let agents = AgentHosts::new(&key, nodes, minor)?;
+        // A node may be down. The commands for that node then report the error.
+        agents.client.choose_route(lb, &agents.nodes, "/nonce").await.ok();
+        Ok(Some(agents))
     }
 
     pub fn new(key: &str, nodes: Vec<Node>, minor: u32) -> Result<AgentHosts, ClusterError> {
-        let client = Http1Client::persistent(trust(Vec::new())?, Some(Duration::from_secs(1)));
+        let client = NodePods::new(manifests::AGENT, AGENT_PORT)?;
         Ok(AgentHosts { client, key: hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), nodes, minor })
     }
 
@@ -117,12 +124,28 @@ impl AgentHosts {
 
     /// Waits until all agents respond.
     async fn wait(self, lb: &Server, deadline: Instant) -> Result<AgentHosts, ClusterError> {
-        let ask = || {
+        let ask = || async {
+            self.client
+                .choose_route(lb, &self.nodes, "/nonce")
+                .await
+                .map_err(while_doing("reach the node agents"))?;
             try_join_all(self.nodes.iter().map(|node| self.run(&node.name, &["true"])).collect::<Vec<_>>())
+                .await
         };
         let responses = wait_for("recoup's node agents to respond", deadline, ask);
         Diagnosis::new(lb, &[], &self.nodes).during(responses).await??;
         Ok(self)
+    }
+
+    /// Requests a nonce. Through the API server, this also waits for a route on which to send the command.
+    async fn nonce(&self, address: IpAddr) -> Result<Bytes, Failure> {
+        if !self.client.is_proxied() {
+            return self.client.get(address, "/nonce", COMMAND_LIMIT).await;
+        }
+        let once = || self.client.get(address, "/nonce", Duration::from_secs(1));
+        Poll::new(Duration::from_millis(200), API_OUTAGE_LIMIT)
+            .retry(once, |failure| failure.status == Some(403))
+            .await
     }
 
     async fn run(&self, node: &str, argv: &[&str]) -> Result<String, ClusterError> {
@@ -130,8 +153,8 @@ impl AgentHosts {
         let found = found.ok_or_else(|| ClusterError::NoSuchNode(node.to_owned()))?;
         let doing = || format!("run `{}` through the node agent on {node}", argv.join(" "));
         let failed = || while_doing(doing());
-        let address = SocketAddr::new(found.address, AGENT_PORT);
-        let nonce = self.client.get(address, "/nonce", COMMAND_LIMIT).await.map_err(failed())?;
+        let address = found.address;
+        let nonce = self.nonce(address).await.map_err(failed())?;
         let nonce = String::from_utf8_lossy(&nonce).into_owned();
         let command = to_hex(serde_json::to_string(argv).unwrap_or_default().as_bytes());
         let mac = hmac::sign(&self.key, format!("{nonce}{command}").as_bytes());
@@ -172,9 +195,9 @@ impl AgentHosts {
         let planes = self.nodes.iter().filter(|node| node.role == NodeRole::ControlPlane);
         let manifests = planes.map(|node| self.run(&node.name, &["ls", API_SERVER_MANIFEST]));
         let manifests = join_all(manifests).await;
-        if manifests.is_empty() || manifests.iter().any(Result::is_err) {
-            let of_planes = [Capability::StaticPods, Capability::EtcdAccess, Capability::Certificates];
-            common.retain(|one| !of_planes.contains(one));
+        // Faults of static pods need direct connections to the components, and an undo without the API.
+        if self.needs_api() || manifests.is_empty() || manifests.iter().any(Result::is_err) {
+            common.retain(|capability| !super::KUBEADM_CAPABILITIES.contains(capability));
         }
         Ok(common)
     }
@@ -182,6 +205,9 @@ impl AgentHosts {
     /// Opens a client for the etcd member on each control plane node. Returns an empty list if any of them
     /// fails.
     pub async fn members(&self) -> Vec<Member> {
+        if self.needs_api() {
+            return Vec::new();
+        }
         let planes = self.nodes.iter().filter(|node| node.role == NodeRole::ControlPlane);
         let opened = planes.map(|node| async move {
             let read = |path: String| async move {
@@ -227,6 +253,10 @@ impl Nodes for AgentHosts {
 impl Hosts for AgentHosts {
     async fn shell(&self, node: &str, script: &str) -> Result<String, ClusterError> {
         self.run(node, &["sh", "-c", script]).await
+    }
+
+    fn needs_api(&self) -> bool {
+        self.client.is_proxied()
     }
 
     fn needs_objects(&self) -> bool {

@@ -9,10 +9,12 @@ mod identity;
 mod kubeconfig;
 mod lock;
 mod observation;
+mod preview;
 mod provider;
 mod recovery;
 
 pub use access::read_certificates;
 pub use kubeconfig::KubeconfigOptions;
 pub use observation::{ObservationOptions, Observed, observe};
+pub use preview::{AGENT_CAPABILITIES, KUBEADM_CAPABILITIES, possible_agent_capabilities};
 pub use provider::ExistingProvider;

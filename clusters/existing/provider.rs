@@ -32,6 +32,7 @@ use crate::{
             diagnosis::check_alarms,
             states::{parse_minor, restrict_dual_stack},
         },
+        power::DriverPower,
         settings::certificates,
         state::KubernetesCluster,
         workload::{
@@ -225,6 +226,8 @@ impl Provider for ExistingProvider {
         let mut cluster = self.connect(progress).await?;
         let objects = ObjectApi::new(&cluster.api.lb).with_kubeconfig(self.kubeconfig.clone());
         cluster.drivers = self.drivers();
+        cluster.power = DriverPower::find(&self.drivers, &cluster.api.lb).await;
+        cluster.capabilities.extend(cluster.power.is_some().then_some(Capability::StopNode));
         cluster.objects = objects.patching_as(requested.field_manager).into();
         check_alarms(&cluster.members).await?;
         let (ingress, unused) =

@@ -1,13 +1,14 @@
 //! Locks and reaches an existing cluster by name, and undoes what a killed run left in it.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use async_trait::async_trait;
 use recoup_model::{
     action::{ActionReport, NodeAction},
-    cluster::topology::Node,
+    cluster::{observation::Endpoint, topology::Node},
     remedy::Remedy,
 };
+use tokio::sync::Mutex;
 
 use super::{
     access::ConnectedCluster,
@@ -18,10 +19,13 @@ use super::{
 };
 use crate::{
     ClusterAccess, ClusterError, ClusterLock, ClusterRecovery, Discarded, Holder, Nodes, NotedUndo, Objects,
-    Progress,
+    Poll, Progress, Provider,
+    error::while_doing,
     kubernetes::{
-        objects::{api::ObjectApi, states::parse_minor},
+        client::api::{REQUEST_TIMEOUT, Server},
+        objects::{api::ObjectApi, states::parse_minor, waiting::PERIOD},
         observe::writes::remove_guest_objects,
+        power,
         workload::manifests::NAMESPACE,
     },
 };
@@ -51,7 +55,11 @@ impl ClusterAccess for ExistingProvider {
     }
 
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {
-        Ok(Arc::new(ReachableNodes { provider: self.clone(), cluster: cluster.to_owned() }))
+        Ok(Arc::new(ReachableNodes {
+            provider: self.clone(),
+            cluster: cluster.to_owned(),
+            powered_on: Mutex::default(),
+        }))
     }
 }
 
@@ -71,8 +79,13 @@ impl ClusterRecovery for ExistingProvider {
         Ok(Vec::new())
     }
 
-    /// Pending undos exist only on nodes that have had an agent.
     async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
+        self.check_name(cluster)?;
+        // The agents cannot all respond while a node is off. Their faults end at the nodes' deadlines.
+        let powered_off = power::noted_undos(&self.server().await?).await?;
+        if !powered_off.is_empty() {
+            return Ok(powered_off);
+        }
         // Nodes may have joined or left since this process started its agents.
         let are_started = self.agents.lock().await.is_some();
         if are_started {
@@ -101,6 +114,12 @@ impl ClusterRecovery for ExistingProvider {
 }
 
 impl ExistingProvider {
+    /// A client for the kubeconfig's server, which need not be up.
+    async fn server(&self) -> Result<Server, ClusterError> {
+        let requests = Arc::new(ApiClient::for_target(&self.kubeconfig.read().await?).await?);
+        Ok(Server { endpoint: Endpoint::Lb, requests, period: PERIOD })
+    }
+
     /// Returns the agents that this process started, or else those that a killed run left behind. The old
     /// agents matter because no new agent can start on a node whose kubelet the killed run stopped.
     async fn agents_for_undos(&self, cluster: &str) -> Result<Option<Arc<AgentHosts>>, ClusterError> {
@@ -176,11 +195,30 @@ fn without_kubeconfig(cluster: &str) -> ClusterError {
 struct ReachableNodes {
     provider: ExistingProvider,
     cluster: String,
+    /// The nodes whose last undo restored their power. The notes of those undos are in the API.
+    powered_on: Mutex<BTreeSet<String>>,
 }
 
 #[async_trait]
 impl Nodes for ReachableNodes {
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
+        let was_powered_on = self.powered_on.lock().await.remove(node);
+        match action {
+            NodeAction::StartNode => {
+                // Another cluster's driver may know a node with the same name.
+                self.provider.check_name(&self.cluster).map_err(|_| without_kubeconfig(&self.cluster))?;
+                self.powered_on.lock().await.insert(node.to_owned());
+                return power::power_on(&self.provider.drivers(), node).await;
+            }
+            NodeAction::DeadlineClear { id } if was_powered_on => {
+                let lb = self.provider.server().await?;
+                let cleared = Poll::retry_times(20, REQUEST_TIMEOUT / 2, || power::clear_note(&lb, id)).await;
+                return cleared
+                    .map(|()| ActionReport::default())
+                    .map_err(while_doing("delete the note of an undo"));
+            }
+            _ => {}
+        }
         match self.provider.agents_for_undos(&self.cluster).await {
             Ok(Some(agents)) => agents.act(node, action).await,
             Ok(None) => Err(ClusterError::Missing {

@@ -324,6 +324,7 @@ pub async fn connect(
         tls: Some(tls),
         members,
         meters,
+        power: None,
         prober: if owned { prober } else { NodeProber::new()? },
         observer: Default::default(),
         image: Some(Image { name, pulled: false }),

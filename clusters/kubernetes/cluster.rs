@@ -12,6 +12,7 @@ use recoup_model::{
         function::ClusterFunction,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
+        quorum::Voters,
         risk::Inspection,
         topology::{Fingerprint, NodeRole},
     },
@@ -43,11 +44,17 @@ use crate::{
     Attempt, AuditedWrite, Cluster, ClusterError, ClusterHealth, Fixture, Fixtures, LoadGenerator,
     LoadSettings, LoadTarget, Nodes, Objects, Observer, ReadBack, WatchCallback, WriteHistory,
     application::{Application, Component},
+    cluster::{CollectedAttempts, Cursor},
 };
 
 #[async_trait]
 impl Nodes for KubernetesCluster {
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
+        if let Some(power) = &self.power
+            && let Some(report) = power.act(node, action).await
+        {
+            return report;
+        }
         match &self.hosts {
             Some(hosts) => hosts.act(node, action).await,
             // Without access to the node, recoup cannot have left anything there.
@@ -96,12 +103,29 @@ impl Observer for KubernetesCluster {
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
         measured(self.attempt(observation, attempt)).await
     }
+
+    fn measuring_node(&self, observation: &Observation) -> Option<String> {
+        self.find_measuring_node(observation)
+    }
+
+    async fn collect(
+        &self,
+        node: &str,
+        streams: &[Stream],
+        cursor: Cursor,
+    ) -> Result<CollectedAttempts, Failure> {
+        measured(self.collect_attempts(node, streams, cursor)).await
+    }
 }
 
 #[async_trait]
 impl Cluster for KubernetesCluster {
     fn capabilities(&self) -> &[Capability] {
         &self.capabilities
+    }
+
+    fn has_private_nodes(&self) -> bool {
+        self.prober.client.is_proxied() || self.hosts.as_ref().is_some_and(|hosts| hosts.needs_api())
     }
 
     fn observes(&self, observation: &Observation) -> bool {
@@ -115,6 +139,8 @@ impl Cluster for KubernetesCluster {
             // Only a fault on a node stops the renewals of its Lease.
             Observation::NodeLease { .. } => !self.members.is_empty() || self.hosts.is_some(),
             Observation::Metrics { component, node } => self.meters.has(*component, node),
+            // These streams need a tunnel to the prober.
+            Observation::Declared { from: Some(_), .. } if self.prober.client.is_proxied() => false,
             Observation::Workload { .. }
             | Observation::Mesh { .. }
             | Observation::PodMesh { .. }
@@ -232,6 +258,10 @@ impl ClusterHealth for KubernetesCluster {
 
     async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure> {
         self.delayed_restarts().await
+    }
+
+    async fn voters(&self) -> Voters {
+        self.find_voters().await
     }
 
     async fn etcd_members(&self) -> Result<Vec<ListedMember>, Failure> {

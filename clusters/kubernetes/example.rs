@@ -59,6 +59,7 @@ pub fn cluster(api: &str, own: bool) -> KubernetesCluster {
         members: Vec::new(),
         meters: MetricsClients::default(),
         tls: None,
+        power: None,
         prober: NodeProber::new().unwrap(),
         observer: Default::default(),
         image: Some(Image { name: "image".into(), pulled: false }),

@@ -49,6 +49,11 @@ pub trait Hosts: Nodes + Sync {
         false
     }
 
+    /// Whether requests to the hosts go through the API server.
+    fn needs_api(&self) -> bool {
+        false
+    }
+
     /// Reads the configuration of the API servers' load balancer, if recoup has access to it.
     async fn balancer_file(&self) -> Option<BalancerFile> {
         None

@@ -15,6 +15,7 @@ pub(crate) mod load;
 pub(crate) mod objects;
 pub(crate) mod observe;
 pub mod permissions;
+pub(crate) mod power;
 pub(crate) mod settings;
 pub(crate) mod state;
 mod watches;

@@ -116,7 +116,10 @@ impl Permissions {
         for rules in
             created.into_iter().filter_map(|name| permissions.0.remove(&Some(name))).collect::<Vec<_>>()
         {
-            for (subject, verbs) in rules.into_iter().filter(|((_, resource, _), _)| resource != "pods/log") {
+            for (subject, verbs) in rules
+                .into_iter()
+                .filter(|((_, resource, _), _)| !["pods/log", "pods/proxy"].contains(&resource.as_str()))
+            {
                 permissions.0.entry(None).or_default().entry(subject).or_default().extend(verbs);
             }
         }
@@ -167,6 +170,7 @@ impl Permissions {
             permissions.add(OWN, "deployments/scale.apps", None, &["get", "patch"]);
             permissions.add(OWN, "endpointslices.discovery.k8s.io", None, MANAGE);
             permissions.add(OWN, "pods/log", None, &["get"]);
+            permissions.add(OWN, "pods/proxy", None, &["get"]);
         }
         if pods == OwnPods::Agents {
             permissions.add(OWN, "secrets", None, &["patch"]);

@@ -57,6 +57,8 @@ pub struct KubernetesCluster {
     pub own: bool,
     /// The drivers of the cluster's provider.
     pub drivers: Drivers,
+    /// Set if a driver can power the nodes off.
+    pub power: Option<super::power::DriverPower>,
     /// The capabilities that recoup detected by testing the cluster.
     pub capabilities: Vec<Capability>,
     pub fingerprint: Fingerprint,
@@ -106,6 +108,7 @@ impl KubernetesCluster {
             skipped_nodes,
             api: Arc::new(api),
             tls: None,
+            power: None,
             members: Vec::new(),
             meters: MetricsClients::default(),
             prober: NodeProber::new()?,

@@ -51,6 +51,12 @@ spec:
     - question: Are pods replaced when the kubelet of their node stops?
       level: should
       experiments: [kubelet/down]
+    - question: Does the cluster do its job without a worker, and does that worker come back?
+      level: should
+      experiments: [failover/worker]
+    - question: Does the cluster survive the loss of the workers in one zone?
+      level: should
+      experiments: [node/zone-loss]
     - question: Do running applications keep serving when a node's container runtime or kube-proxy stops?
       level: should
       experiments: [runtime/containerd-down, kube-proxy/down]

@@ -15,7 +15,8 @@ spec:
     # Another controller-manager takes over within 25 s. It needs 55 s more to declare the node NotReady, and until
     # then, a DNS pod on that node keeps its share of the lookups. The rest allows for client-go's back-off.
     - available: {of: [controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names], within: 2m}
-    # Running pods and their routes do not depend on the control plane.
+    # Running pods and their routes do not depend on the control plane. On a cluster without workers, recoup uses the
+    # budget of `dns`, because the lost node runs some of the pods.
     - available: {of: [applications], within: 5s}
     # An API server that starts before its etcd member exits after 20 s, and restarts after a back-off.
     - recovers:

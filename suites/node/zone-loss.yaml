@@ -15,13 +15,13 @@ spec:
   untilReached: true
   milestones:
     # If the raft leader was in the zone, there is an election, and requests hang until then.
-    - {name: writes through the other zones, when: {stable: api/write/@others/reused}, within: 15s}
+    - {name: writes through the other zones, when: {stable: api/write/@others/reused}, within: 15s, optional: true}
     # The load balancer removes the lost API server after two or three failed health checks (2 s apart, timeout 3 s).
     - {name: new connections through the load balancer, when: {stable: api/read/lb/new}, within: 20s}
     - {name: node not ready, when: notReady}
     - {name: pod replaced, when: replaced, beforeUndo: true}
     - {name: zone ready, when: ready, since: undo, within: 60s}
-    - {name: member caught up, when: caughtUp, since: undo, within: 30s}
+    - {name: member caught up, when: caughtUp, since: undo, within: 30s, optional: true}
   assertions:
     # See node/loss.
     - gap: {of: workload/service/@others, max: 5s}

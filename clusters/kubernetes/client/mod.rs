@@ -4,6 +4,7 @@ pub mod api;
 pub mod application;
 pub mod kube;
 pub mod lists;
+pub mod node_pods;
 pub mod remote_command;
 pub mod retry_after;
 #[cfg(test)]

@@ -14,7 +14,7 @@ use crate::{
     },
 };
 
-/// Prints the name and state of each unit that is down. If all units run, it prints the static pods without a
+/// Prints the name and state of each unit that is down. If all units run, it prints the control plane components without a
 /// process. Process names have at most 15 characters.
 const SCRIPT: &str = r#"
 for unit in containerd kubelet; do
@@ -22,7 +22,7 @@ for unit in containerd kubelet; do
   echo "$unit is not running (systemd: $(systemctl is-active $unit), $(systemctl is-enabled $unit))"; exit 0
 done
 for pod in etcd kube-apiserver kube-controller-manager kube-scheduler; do
-  [ -e /etc/kubernetes/manifests/$pod.yaml ] || continue
+  [ -e /etc/kubernetes/manifests/$pod.yaml ] || [ "$(systemctl show -p LoadState --value $pod)" = loaded ] || continue
   grep -qsx "$(echo $pod | cut -c1-15)" /proc/[0-9]*/comm || echo "$pod is not running"
 done"#;
 

@@ -4,4 +4,5 @@ mod down;
 pub mod problems;
 pub mod restarts;
 pub mod stopping;
+mod voters;
 pub mod warnings;

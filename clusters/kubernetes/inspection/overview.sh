@@ -8,7 +8,8 @@ for name in etcd kube-apiserver kube-controller-manager kube-scheduler kubelet c
   ps -o etimes= -p "$pid"
   tr '\0' '\n' <"/proc/$pid/cmdline"
 done
-for name in kubelet containerd; do
+for name in kubelet containerd etcd kube-apiserver kube-controller-manager kube-scheduler; do
+  [ -e /etc/kubernetes/manifests/$name.yaml ] && continue
   section unit $name
   systemctl show $name.service -p LoadState,UnitFileState,Restart,BindsTo,WantedBy,RequiredBy,UpheldBy \
     -p FragmentPath,DropInPaths,EnvironmentFiles,ExecStart

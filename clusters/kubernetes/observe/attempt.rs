@@ -47,11 +47,11 @@ impl KubernetesCluster {
             }
             Observation::Converge => self.converge(attempt).await,
             Observation::Schedule => self.schedule(attempt).await,
-            Observation::Workload { from, to } => self.request_workload(from, *to, timeout).await,
-            Observation::Ingress { from, conn } => self.request_ingress(from, *conn, timeout).await,
-            Observation::Mesh { from, to } => self.request_node(from, to, timeout).await,
+            Observation::Workload { .. }
+            | Observation::Ingress { .. }
+            | Observation::Mesh { .. }
+            | Observation::Health { .. } => self.ask_prober(observation, timeout).await,
             Observation::PodMesh { from, to } => self.request_pod(from, to, attempt).await,
-            Observation::Health { node, component } => self.request_health(node, *component, timeout).await,
             Observation::Metrics { component, node } => self.meters.read(*component, node, timeout).await,
             Observation::Url { .. } => {
                 self.observer.declared.get(&observation.stream())?.attempt(None, attempt).await

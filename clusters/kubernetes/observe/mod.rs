@@ -2,6 +2,7 @@
 
 mod addresses;
 mod attempt;
+mod collection;
 pub mod declared;
 mod delivery;
 pub mod functions;

@@ -10,7 +10,11 @@ use recoup_model::{
     cluster::observation::{Conn, Failure, FailureClass},
     time::Span,
 };
-use recoup_node::{FetchResult, PROBER_PORT, hash_token, to_hex};
+use recoup_node::{
+    FetchResult, PROBER_PORT,
+    collection::{CollectRequest, Collected},
+    hash_token, to_hex,
+};
 use serde::Deserialize;
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
@@ -20,10 +24,13 @@ use tokio::{
 
 use crate::{
     ClusterError,
-    kubernetes::client::{
-        failure::{from_status, from_transport, observer, timed_out},
-        http::{Http1Client, parse},
-        tls::trust,
+    kubernetes::{
+        client::{
+            failure::{from_status, from_transport, observer, timed_out},
+            http::parse,
+            node_pods::NodePods,
+        },
+        workload::manifests::PROBER,
     },
 };
 
@@ -56,7 +63,7 @@ pub struct Identity {
 /// A client for the probers on all nodes.
 #[derive(Clone)]
 pub struct NodeProber {
-    client: Http1Client,
+    pub(crate) client: NodePods,
     /// The token without which probers and canary pods do not relay requests.
     token: Arc<str>,
 }
@@ -64,7 +71,7 @@ pub struct NodeProber {
 impl NodeProber {
     /// Creates a client that uses keep-alive connections to the probers.
     pub fn new() -> Result<NodeProber, ClusterError> {
-        let client = Http1Client::persistent(trust(Vec::new())?, Some(Duration::from_secs(1)));
+        let client = NodePods::new(PROBER, PROBER_PORT)?;
         Ok(NodeProber { client, token: TOKEN.as_str().into() })
     }
 
@@ -83,7 +90,7 @@ impl NodeProber {
     }
 
     /// Appends the token and the prober's timeout to the query of a request.
-    fn with_limit(&self, query: &str, limit: Duration) -> String {
+    pub(super) fn with_limit(&self, query: &str, limit: Duration) -> String {
         format!("{query}&timeoutMs={}&token={}", (limit * 9 / 10).as_millis(), self.token)
     }
 
@@ -114,12 +121,29 @@ impl NodeProber {
         self.ask(from, &format!("/fetch?addr={target}&path={path}&host={host}"), limit).await
     }
 
-    async fn ask(&self, from: IpAddr, query: &str, limit: Duration) -> Result<FetchResult, Failure> {
-        let server = SocketAddr::new(from, PROBER_PORT);
+    pub(super) async fn ask(
+        &self,
+        from: IpAddr,
+        query: &str,
+        limit: Duration,
+    ) -> Result<FetchResult, Failure> {
         let request = self.with_limit(query, limit);
         let asked = Instant::now();
-        let response = self.client.get(server, &request, limit + LATE).await;
+        let response = self.client.get(from, &request, limit + LATE).await;
+        // The delay of the API server says nothing about the node.
+        let asked = if self.client.is_proxied() { Instant::now() } else { asked };
         read_report(from, response.and_then(|body| parse(&body)), asked)
+    }
+
+    /// Starts or continues a measurement that the prober makes by itself, and returns the new attempts.
+    pub(super) async fn collect(&self, from: IpAddr, request: &CollectRequest) -> Result<Collected, Failure> {
+        let request = to_hex(&serde_json::to_vec(request).map_err(observer)?);
+        let path = format!("/collect?request={request}&token={}", self.token);
+        self.client
+            .get(from, &path, Duration::from_secs(1))
+            .await
+            .and_then(|body| parse(&body))
+            .map_err(by_prober(from))
     }
 
     /// Looks up a name at a DNS server, from the node at `from`.
@@ -189,11 +213,7 @@ impl NodeProber {
     /// # Errors
     /// Returns an observer failure if the prober does not respond.
     pub async fn check_alive(&self, from: IpAddr) -> Result<(), Failure> {
-        self.client
-            .get(SocketAddr::new(from, PROBER_PORT), "/", LATE)
-            .await
-            .map(drop)
-            .map_err(by_prober(from))
+        self.client.get(from, "/", LATE).await.map(drop).map_err(by_prober(from))
     }
 
     /// Sends GET `/` to `target` from the canary pod at `pod`, which runs on the node at `from`.
@@ -239,19 +259,6 @@ impl NodeProber {
         let query = format!("/fetch?addr={target}&path=/&host={host}{keep_alive}");
         parse(self.ask(from, &query, limit).await?.body.as_bytes())
     }
-
-    /// Sends a ping on the prober's long-lived WebSocket to a pod behind an ingress controller.
-    pub async fn ping_host(
-        &self,
-        from: IpAddr,
-        target: SocketAddr,
-        host: &str,
-        limit: Duration,
-    ) -> Result<(), Failure> {
-        self.ask(from, &format!("/fetch?addr={target}&path=/&host={host}&kept=websocket"), limit)
-            .await
-            .map(drop)
-    }
 }
 
 /// For `map_err`: turns a failure into an observer failure of the prober at `from`.
@@ -272,7 +279,7 @@ fn read_report(
 }
 
 /// Classifies the result of a request; `took` includes the round trip to the prober.
-fn judge(fetched: FetchResult, took: Duration) -> Result<FetchResult, Failure> {
+pub(super) fn judge(fetched: FetchResult, took: Duration) -> Result<FetchResult, Failure> {
     if !fetched.ok {
         let class = match fetched.class.as_str() {
             "refused" => FailureClass::Refused,

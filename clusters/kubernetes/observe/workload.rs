@@ -1,10 +1,13 @@
 //! Requests that the probers on the nodes send to the canary pods, to each other, and to health endpoints.
 
-use std::{net::SocketAddr, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use recoup_model::{
     cluster::{
-        observation::{Conn, Failure, FailureClass, HealthPort, IngressConn, Observed, Route},
+        observation::{Failure, FailureClass, IngressConn, Observation, Observed, Route},
         topology::next_worker,
     },
     time::Span,
@@ -15,7 +18,7 @@ use super::node_prober::Identity;
 use crate::{
     Attempt,
     kubernetes::{
-        client::failure::observer,
+        client::{failure::observer, http::parse},
         state::{DeployedWorkload, KubernetesCluster},
         workload::{ingress::HOST, manifests::WORKLOAD},
     },
@@ -39,21 +42,86 @@ fn served(identity: Identity, target: SocketAddr, requested: Option<&String>) ->
     Err(Failure::new(FailureClass::Misrouted, message))
 }
 
+/// A request that a prober sends, and the meaning of its response.
+pub(super) struct ProberRequest {
+    /// The address of the prober.
+    pub from: IpAddr,
+    /// The path and query for the prober, without the timeout and the token.
+    pub query: String,
+    pub expected: ExpectedResponse,
+}
+
+/// What the response to a [`ProberRequest`] must show.
+pub(super) enum ExpectedResponse {
+    Any,
+    /// The time to connect is recorded.
+    Connection,
+    /// A canary pod at this address: any pod, or the one with this name.
+    CanaryPod(SocketAddr, Option<String>),
+}
+
+impl ProberRequest {
+    /// Interprets a successful response.
+    pub fn interpret(&self, fetched: FetchResult) -> Result<Observed, Failure> {
+        match &self.expected {
+            ExpectedResponse::Any => Ok(Observed::Answered),
+            ExpectedResponse::Connection => connected(fetched),
+            ExpectedResponse::CanaryPod(target, pod) => {
+                served(parse(fetched.body.as_bytes())?, *target, pod.as_ref())
+            }
+        }
+    }
+}
+
 impl KubernetesCluster {
-    pub(super) async fn request_workload(
+    /// Makes one attempt of an observation that has a [`Self::prober_request`].
+    pub(super) async fn ask_prober(
         &self,
-        from: &str,
-        to: Route,
+        observation: &Observation,
         timeout: Duration,
     ) -> Result<Observed, Failure> {
-        let placed = self.placed().ok_or_else(|| observer("the canary pods are not deployed"))?;
-        let prober = self.prober_of(from)?;
-        let (target, requested) = match (to, placed.pods.get(from)) {
-            (Route::Service, _) => (self.service_address(&placed, from)?, None),
-            (Route::Pod, Some((pod, address))) => (*address, Some(pod)),
-            (Route::Pod, None) => return Err(observer(format!("no canary pod ran on {from}"))),
+        let request = self.prober_request(observation)?;
+        request.interpret(self.prober.ask(request.from, &request.query, timeout).await?)
+    }
+
+    /// The request of an observation whose attempts are all the same single request of a prober.
+    pub(super) fn prober_request(&self, observation: &Observation) -> Result<ProberRequest, Failure> {
+        let placed = || self.placed().ok_or_else(|| observer("the canary pods are not deployed"));
+        let (node, query, expected) = match observation {
+            Observation::Workload { from, to } => {
+                let placed = placed()?;
+                let (target, pod) = match (to, placed.pods.get(from)) {
+                    (Route::Service, _) => (self.service_address(&placed, from)?, None),
+                    (Route::Pod, Some((pod, address))) => (*address, Some(pod.clone())),
+                    (Route::Pod, None) => return Err(observer(format!("no canary pod ran on {from}"))),
+                };
+                (from, format!("/fetch?addr={target}&path=/"), ExpectedResponse::CanaryPod(target, pod))
+            }
+            Observation::Ingress { from, conn } => {
+                let target =
+                    *placed()?.ingress.get().ok_or_else(|| observer("the canary pods have no Ingress"))?;
+                let (option, expected) = match conn {
+                    IngressConn::New => ("", ExpectedResponse::CanaryPod(target, None)),
+                    IngressConn::KeepAlive => ("&kept=http", ExpectedResponse::CanaryPod(target, None)),
+                    IngressConn::WebSocket => ("&kept=websocket", ExpectedResponse::Any),
+                };
+                (from, format!("/fetch?addr={target}&path=/&host={HOST}{option}"), expected)
+            }
+            Observation::Mesh { from, to } => {
+                let target = SocketAddr::new(self.node(to)?.address, PROBER_PORT);
+                (from, format!("/fetch?addr={target}&path=/"), ExpectedResponse::Connection)
+            }
+            Observation::Health { node, component } => (
+                node,
+                format!("/fetch?addr=127.0.0.1:{}&path=/healthz", component.port()),
+                ExpectedResponse::Any,
+            ),
+            Observation::Function { function, node: Some(node) } => {
+                (node, self.function_query(*function)?, ExpectedResponse::Any)
+            }
+            _ => return Err(observer("a prober cannot make this observation by itself")),
         };
-        served(self.prober.identify(prober, target, timeout).await?, target, requested)
+        Ok(ProberRequest { from: self.prober_of(node)?, query, expected })
     }
 
     /// The address at which the node `from` reaches the Service of the canary pods.
@@ -62,37 +130,6 @@ impl KubernetesCluster {
         let next = next_worker(&self.fingerprint.nodes, from);
         let next = next.ok_or_else(|| observer(format!("{from} is not a worker")))?;
         Ok(SocketAddr::new(next.address, port))
-    }
-
-    pub(super) async fn request_ingress(
-        &self,
-        from: &str,
-        conn: IngressConn,
-        timeout: Duration,
-    ) -> Result<Observed, Failure> {
-        let placed = self.placed();
-        let address = placed.as_ref().and_then(|placed| placed.ingress.get());
-        let address = *address.ok_or_else(|| observer("the canary pods have no Ingress"))?;
-        let from = self.node(from)?.address;
-        let conn = match conn {
-            IngressConn::New => Conn::New,
-            IngressConn::KeepAlive => Conn::Reused,
-            IngressConn::WebSocket => {
-                self.prober.ping_host(from, address, HOST, timeout).await?;
-                return Ok(Observed::Answered);
-            }
-        };
-        served(self.prober.identify_host(from, address, HOST, conn, timeout).await?, address, None)
-    }
-
-    pub(super) async fn request_node(
-        &self,
-        from: &str,
-        to: &str,
-        timeout: Duration,
-    ) -> Result<Observed, Failure> {
-        let target = SocketAddr::new(self.node(to)?.address, PROBER_PORT);
-        connected(self.prober.fetch(self.node(from)?.address, target, "/", timeout).await?)
     }
 
     pub(super) async fn request_pod(
@@ -104,19 +141,6 @@ impl KubernetesCluster {
         let pod = self.pod_on(from, attempt.number)?;
         let target = self.pod_on(to, attempt.number)?;
         connected(self.prober.fetch_from_pod(self.node(from)?.address, pod, target, attempt.timeout).await?)
-    }
-
-    pub(super) async fn request_health(
-        &self,
-        node: &str,
-        component: HealthPort,
-        timeout: Duration,
-    ) -> Result<Observed, Failure> {
-        let target = SocketAddr::from(([127, 0, 0, 1], component.port()));
-        self.prober
-            .fetch(self.node(node)?.address, target, "/healthz", timeout)
-            .await
-            .map(|_| Observed::Answered)
     }
 }
 

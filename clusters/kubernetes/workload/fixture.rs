@@ -15,7 +15,7 @@ use k8s_openapi::api::{
 use recoup_model::{
     cluster::{
         observation::{Conn, Failure, PodState},
-        topology::{Node, NodeRole},
+        topology::{Node, NodeRole, pod_role},
     },
     suite::WorkloadSpec,
 };
@@ -172,18 +172,26 @@ impl KubernetesCluster {
             return Ok(unobserved(finding, "requests to the canary pods are not measured"));
         }
         let placed = Arc::new(self.locate(pods).await?);
-        if self.hosts.is_none()
+        if self.fingerprint.provider.needs_context()
             && let Err(unreachable) = self.reach_probers(&placed).await
         {
             let finding = format!("recoup's prober pods are unreachable from this host: {unreachable}");
             return Ok(unobserved(
                 finding,
-                "requests to the canary pods are not measured; to measure them, start recoup in the nodes' \
-                 network",
+                "requests to the canary pods are not measured; to measure them, open port 10900 of the nodes to \
+                 the API server or to this host",
             ));
         }
         *self.placed.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&placed));
         let mut fixture = self.check_routes(&placed, workload.routing, deadline).await?;
+        if self.prober.client.is_proxied() {
+            fixture.preconditions.push((
+                "direct connections to the nodes: this host cannot open them".to_owned(),
+                "recoup collects the probers' results through the API server, and they test in-cluster API \
+                 access only with a TLS handshake"
+                    .to_owned(),
+            ));
+        }
         if let Some(mode) = workload.ingress {
             let (address, who) = self.place_ingress(mode, deadline).await?;
             placed.ingress.get_or_init(|| address);
@@ -207,6 +215,10 @@ impl KubernetesCluster {
     /// Waits until every node's prober responds.
     async fn reach_probers(&self, placed: &DeployedWorkload) -> Result<(), ClusterError> {
         let deadline = Instant::now() + REACH_LIMIT;
+        wait_for("the probers", deadline, || {
+            self.prober.client.choose_route(&self.api.lb, &self.fingerprint.nodes, "/")
+        })
+        .await?;
         let Some((_, target)) = placed.pods.values().next() else { return Ok(()) };
         for node in &self.fingerprint.nodes {
             let what = format!("the prober on {}", node.name);
@@ -281,7 +293,7 @@ impl KubernetesCluster {
     fn find_crowded_pod(&self, pods: &[PodState]) -> Option<String> {
         let on_node = |node: &Node| pods.iter().filter(|pod| pod.node.as_ref() == Some(&node.name)).collect();
         let mut workers: Vec<Vec<&PodState>> =
-            self.fingerprint.with_role(NodeRole::Worker).map(on_node).collect();
+            self.fingerprint.with_role(pod_role(&self.fingerprint.nodes)).map(on_node).collect();
         workers.sort_by_key(Vec::len);
         let least = workers.first()?;
         let most = workers.last()?;

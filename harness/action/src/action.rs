@@ -214,6 +214,8 @@ pub enum NodeAction {
     StartNode,
     /// Drops packets.
     DropAdd { rule: DropRule },
+    /// Drops all packets to and from other hosts, except those of the node agent. `DropRemove` undoes it.
+    Isolate { tag: String },
     /// Drops the packets between a component and the API server. `DropRemove` with the same tag undoes it.
     Disconnect { process: Process, tag: String },
     /// Removes every packet filter rule with that tag.
@@ -336,6 +338,7 @@ impl NodeAction {
             NodeAction::StopNode => "cutting the power".into(),
             NodeAction::StartNode => "restoring the power".into(),
             NodeAction::DropAdd { rule } => format!("adding packet filter {}", rule.tag),
+            NodeAction::Isolate { .. } => "cutting the node off the network".into(),
             NodeAction::Disconnect { process, .. } => format!("disconnecting {process} from the API server"),
             NodeAction::DropRemove { tag } => format!("removing packet filter {tag}"),
             NodeAction::SignalPod { pod, signal } => format!("{signal} to pod {pod}"),
@@ -382,6 +385,8 @@ impl NodeAction {
             NodeAction::EtcdFill | NodeAction::EtcdFree | NodeAction::Maintain { .. } => {
                 Some(Duration::from_secs(120))
             }
+            // A driver waits for its cloud provider.
+            NodeAction::StopNode | NodeAction::StartNode => Some(Duration::from_secs(180)),
             _ => None,
         }
     }

@@ -56,6 +56,9 @@ pub enum ExperimentError {
     /// The cluster does not meet a requirement, so the experiment is skipped.
     #[error("{0}")]
     Unmet(String),
+    /// The cluster is known not to survive the fault. Unlike the other errors, this fails the experiment.
+    #[error("{0}")]
+    WouldLoseQuorum(String),
     /// No node or pod matches the step's target.
     #[error("no target: {0}")]
     NoTarget(String),

@@ -247,7 +247,7 @@ impl LiveJudge {
                 simulated: self.simulated,
                 started: timeline.started(),
                 ended: timeline.ended(),
-                ..ExperimentResult::because(ReasonKind::Unmet.of("").reason(Verdict::Skipped, None, reason))
+                ..ExperimentResult::because(reason.clone())
             };
         }
         let (machine, contention) = host_use(timeline);

@@ -4,6 +4,7 @@
 //! command, and its second argument contains the settings as JSON. It writes a JSON response to stdout, or an
 //! error message to stderr.
 
+pub mod collection;
 pub mod pod_command;
 pub mod relay_protocol;
 

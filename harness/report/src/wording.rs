@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use recoup_model::{
     cluster::topology::Fingerprint,
     humanize,
+    plan::node_loss::UNTESTED_PREFIX,
     remedy::Remedy,
     result::{
         ExperimentResult, FaultWindow, Measure, MilestoneResult, Outage, Reason, ReasonKind, RunResult,
@@ -548,6 +549,7 @@ pub(crate) fn warnings(experiment: &ExperimentResult) -> Vec<String> {
         .filter(unjudged)
         .map(warn)
         .chain(crate::availability::untested(experiment))
+        .chain(experiment.notes.iter().filter(|note| note.starts_with(UNTESTED_PREFIX)).cloned())
         .chain(cures(experiment))
         .chain(application(experiment))
         .collect()

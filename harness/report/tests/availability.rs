@@ -90,3 +90,14 @@ fn the_control_plane_alone_confirms_nothing() {
     run.experiments.pop();
     expect(&run, &["there is no complete result for a worker."]);
 }
+
+#[test]
+fn isolated_nodes_and_a_protected_quorum_are_in_the_conclusion() {
+    let mut run = failover(&[]);
+    run.experiments[0].faults[0].key = "isolate".into();
+    expect(&run, &["Highly available:", "Reboots were not tested."]);
+    run.experiments = vec![bare("failover/control-plane/1", "h", Verdict::Pass, 0.0, 9.0)];
+    run.experiments[0]
+        .add(ReasonKind::Quorum.of("").failed("etcd would lose its quorum; that is the result"));
+    expect(&run, &["Not highly available: etcd would lose its quorum."]);
+}

@@ -19,6 +19,8 @@ pub struct Consent {
     pub programs: bool,
     /// The kind configurations of suites may access this host, for example through mounts.
     pub host_access: bool,
+    /// Every experiment may take nodes of an existing cluster away.
+    pub node_loss: bool,
     /// The allowed drivers. Filled from the fields above while plans are prepared.
     pub drivers: Drivers,
 }
@@ -73,7 +75,7 @@ impl Consent {
     }
 
     /// Why a plan cannot run, if one of its operations has no driver.
-    pub(crate) fn missing_driver(&self, plan: &Plan) -> Option<String> {
+    pub fn missing_driver(&self, plan: &Plan) -> Option<String> {
         plan.steps.iter().find_map(|step| match step {
             Step::Operation(operation) if operation.driver.is_none() => Some(match self.driver {
                 Some(_) => format!("the vendor's driver has no operation {}", operation.name),

@@ -65,6 +65,7 @@ impl Options {
                 None => check_nodes(plan)?,
             }
             plan.state.strict = self.strict;
+            plan.allows_node_loss |= self.consent.node_loss;
             plan.state.known_issues.clone_from(&self.known_issues);
             plan.setup.splice(..0, given[0].setup.clone());
             app.iter()
@@ -148,6 +149,10 @@ impl Options {
     /// need consent are not validated, instead of being rejected.
     pub fn dry_run(&self, mut plans: Vec<Plan>) -> Result<Vec<Plan>, RunnerError> {
         self.adapt(&mut plans)?;
+        match self.consent.assign_drivers(&mut plans) {
+            Err(RunnerError::Driver { .. }) => {}
+            assigned => assigned?,
+        }
         if let Some(release) = &self.upgrade_to
             && !release.is_empty()
         {

@@ -28,7 +28,8 @@ pub struct FunctionProbes {
     measurable: Vec<ClusterFunction>,
     api: Arc<AnyServer>,
     dns: Option<ClusterDns>,
-    in_cluster_api: Option<HttpStream>,
+    /// The address of the Service `kubernetes`, and a client for it.
+    in_cluster_api: Option<(String, HttpStream)>,
     nodes: NodeChecks,
 }
 
@@ -49,6 +50,11 @@ impl KubernetesCluster {
         self.function_probes().is_some_and(|probes| probes.measurable.contains(&function))
     }
 
+    /// The query with which a prober tests a function by itself.
+    pub(super) fn function_query(&self, function: ClusterFunction) -> Result<String, Failure> {
+        self.function_probes().ok_or_else(|| observer("the functions' probes are not open"))?.query(function)
+    }
+
     /// Makes one attempt to use a function. `node` is empty if the function does not depend on a node.
     pub(super) async fn test_function(
         &self,
@@ -62,6 +68,16 @@ impl KubernetesCluster {
 }
 
 impl FunctionProbes {
+    fn query(&self, function: ClusterFunction) -> Result<String, Failure> {
+        match (function, &self.dns, &self.in_cluster_api) {
+            (ClusterFunction::Dns, Some(ClusterDns { server, domain }), _) => {
+                Ok(format!("/dns?addr={server}&name=kubernetes.default.svc.{domain}"))
+            }
+            (ClusterFunction::InClusterApi, _, Some((address, _))) => Ok(format!("/tls?addr={address}")),
+            _ => Err(observer(format!("a prober cannot test {function} by itself"))),
+        }
+    }
+
     async fn test(
         &self,
         cluster: &KubernetesCluster,
@@ -76,8 +92,13 @@ impl FunctionProbes {
                 .read(&Endpoint::Lb, Conn::New, Freshness::Linearizable, attempt.timeout)
                 .await
                 .map(drop),
+            ClusterFunction::InClusterApi if cluster.prober.client.is_proxied() => cluster
+                .prober
+                .ask(cluster.prober_of(node)?, &self.query(function)?, attempt.timeout)
+                .await
+                .map(drop),
             ClusterFunction::InClusterApi => {
-                let stream = self
+                let (_, stream) = self
                     .in_cluster_api
                     .as_ref()
                     .ok_or_else(|| observer("the Service kubernetes is unknown"))?;
@@ -97,7 +118,7 @@ impl FunctionProbes {
             ClusterFunction::ServiceRouting => new_objects::route_service(cluster, api, node).await,
             ClusterFunction::NewNames => new_objects::resolve_service(cluster, api, node, dns()?).await,
             ClusterFunction::Heartbeats => self.nodes.check_heartbeat(api, node).await,
-            ClusterFunction::Rejoin => self.nodes.check_share(api, cluster.node(node)?).await,
+            ClusterFunction::Rejoin => self.nodes.check_share(cluster, api, cluster.node(node)?).await,
             ClusterFunction::Applications => Err(observer("the probe `workload` tests this function")),
         }
     }

@@ -18,9 +18,13 @@ use tokio::time::Instant;
 
 use super::any_server::{AttemptApi, pending};
 use crate::kubernetes::{
+    client::failure::observer,
     objects::json::{is_ready, items, text},
+    state::KubernetesCluster,
     workload::manifests::pods_in,
 };
+
+const NOT_READY: &str = "the node is not ready";
 
 /// What earlier attempts saw, by node.
 #[derive(Default)]
@@ -53,8 +57,25 @@ impl NodeChecks {
     }
 
     /// Fails if the node has a problem that it did not have in the first attempt.
-    pub async fn check_share(&self, api: &AttemptApi, node: &Node) -> Result<(), Failure> {
-        let problems = api.retry(|| find_problems(api, node)).await?;
+    pub async fn check_share(
+        &self,
+        cluster: &KubernetesCluster,
+        api: &AttemptApi,
+        node: &Node,
+    ) -> Result<(), Failure> {
+        let mut problems = api.retry(|| find_problems(api, node)).await?;
+        // A member that runs as a systemd unit has no pod, and the API server may work without it.
+        if node.role == NodeRole::ControlPlane
+            && cluster.members.is_empty()
+            && cluster.placed().is_some()
+            && !problems.contains(NOT_READY)
+        {
+            match cluster.runs_etcd(node).await {
+                Some(true) => {}
+                Some(false) => drop(problems.insert("etcd is not running".to_owned())),
+                None => return Err(observer("the node's prober did not report whether etcd is running")),
+            }
+        }
         let mut known = self.known_problems.lock().unwrap_or_else(PoisonError::into_inner);
         let known = known.entry(node.name.clone()).or_insert_with(|| problems.clone());
         known.retain(|problem| problems.contains(problem));
@@ -69,7 +90,7 @@ async fn find_problems(
     let mut problems = BTreeSet::new();
     if !is_ready(&api.read(&format!("/api/v1/nodes?fieldSelector=metadata.name%3D{name}")).await?["items"][0])
     {
-        problems.insert("the node is not ready".to_owned());
+        problems.insert(NOT_READY.to_owned());
     }
     let pods = api.read(&format!("{}?fieldSelector=spec.nodeName%3D{name}", pods_in("kube-system"))).await?;
     let should_run = |pod: &&Value| {

@@ -115,7 +115,7 @@ impl KubernetesCluster {
 
     /// Requests for `/readyz` at the cluster IP of the Service `kubernetes`. They carry no credentials, so the
     /// certificate need not be verified, and a server that rejects anonymous requests counts as working.
-    async fn in_cluster_api(&self) -> Result<HttpStream, Failure> {
+    async fn in_cluster_api(&self) -> Result<(String, HttpStream), Failure> {
         let service: Value =
             self.api.lb.read("/api/v1/namespaces/default/services/kubernetes", REQUEST_TIMEOUT).await?;
         let address = authority(text(&service["spec"]["clusterIP"]), &service["spec"]["ports"][0]["port"]);
@@ -125,7 +125,7 @@ impl KubernetesCluster {
             expect: Expect { status: Some(Statuses::Any(vec![200, 401, 403])), body: None },
             ..Http::default()
         };
-        HttpStream::of_url(&settings, self.prober.clone())
+        Ok((address, HttpStream::of_url(&settings, self.prober.clone())?))
     }
 
     /// Deletes the Services that an earlier experiment could not delete. The fixture deletes such pods.

@@ -65,6 +65,7 @@ const OPTION_GROUPS: &[(&str, &[&str])] = &[
             "namespace",
             "workload-image",
             "node-agent",
+            "allow-node-loss",
             "driver",
             "manifests",
         ],

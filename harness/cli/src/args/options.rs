@@ -161,7 +161,12 @@ pub struct RunOptions {
     /// Run a privileged pod on every node, to inject kubelet, runtime and network faults.
     #[arg(long, requires = "workload_image")]
     pub node_agent: bool,
-    /// Run this vendor executable on this host to perform control plane operations.
+    /// With --disrupt, let any experiment power off or isolate nodes.
+    ///
+    /// Without this flag, only experiments that you name in `recoup run` do that.
+    #[arg(long, requires = "disrupt")]
+    pub allow_node_loss: bool,
+    /// Run this vendor executable on this host for operations and to power nodes off.
     #[arg(long, value_name = "FILE")]
     pub driver: Option<PathBuf>,
     /// The random seed, to repeat the choices of an earlier run [default: a new seed].

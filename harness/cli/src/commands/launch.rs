@@ -35,6 +35,7 @@ pub fn options(args: &args::RunOptions) -> Result<Options> {
         driver: args.driver.clone(),
         programs: args.allow_programs,
         host_access: args.allow_host_access,
+        node_loss: args.allow_node_loss,
         ..Consent::default()
     };
     let drivers = consent.drivers.clone();

@@ -20,6 +20,7 @@ impl Flags {
             .values("--kubeconfig", &options.kubeconfig)
             .values("--workload-image", &options.workload_image)
             .switch("--node-agent", options.node_agent)
+            .switch("--allow-node-loss", options.allow_node_loss)
             .values("--kind-config", &options.kind_config.file)
             .values("--image", &options.creation.image)
             .values("--upgrade-to", &options.upgrade_to)

@@ -117,6 +117,7 @@ pub fn options(
     };
     let consent = Consent {
         driver: driver(),
+        node_loss: switch("RECOUP_ALLOW_NODE_LOSS")? == Some(true),
         programs: switch("RECOUP_ALLOW_PROGRAMS")? == Some(true),
         host_access: switch("RECOUP_ALLOW_HOST_ACCESS")? == Some(true),
         ..Consent::default()

@@ -145,7 +145,7 @@ mod tests {
         for known in builtin().unwrap().iter().filter(|known| known.steps.iter().any(faults::Step::is_fault))
         {
             let experiment = known.steps.iter().fold(Experiment::new(), |experiment, step| match step {
-                faults::Step::Change(_) | faults::Step::PowerCut(_) => {
+                faults::Step::Change(_) | faults::Step::PowerCut(_) | faults::Step::Isolate(_) => {
                     experiment.step(&json!(step).to_string())
                 }
                 _ => experiment.step_value(&serde_json::from_value(json!(step)).unwrap()),

@@ -8,6 +8,7 @@ mod bundles;
 mod check_input;
 mod command;
 mod consent;
+mod existing_plan;
 mod exit_zero;
 mod explore;
 mod fallback;

@@ -4,7 +4,7 @@ use recoup_clusters::application::Component;
 use recoup_model::{
     cluster::{
         function::ClusterFunction,
-        topology::{Node, NodeRole},
+        topology::{Node, NodeRole, pod_role},
     },
     humanize,
     result::{ExperimentResult, FailingComponent, ReasonKind},
@@ -42,7 +42,7 @@ pub(super) fn owners(result: &ExperimentResult, nodes: &[Node]) -> Vec<FunctionO
                     node.role == NodeRole::ControlPlane
                 }
                 ClusterFunction::Heartbeats | ClusterFunction::Dns | ClusterFunction::NewNames => true,
-                _ => node.role == NodeRole::Worker,
+                _ => node.role == pod_role(nodes),
             };
             // Healthy components also log errors while they fail over, so ignore the first half.
             let from = from.plus(to.since(from) / 2);

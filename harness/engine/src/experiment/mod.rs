@@ -3,6 +3,7 @@
 pub(crate) mod audit;
 pub(crate) mod checks;
 pub(crate) mod diagnostics;
+mod existing;
 mod failing_components;
 mod first_pass;
 pub(crate) mod gameday;

@@ -8,12 +8,11 @@ use recoup_model::{
     streams::StreamSpec,
 };
 
+use super::existing;
+
 /// recoup adds no nodes for an experiment that needs more than this many of one role, because all nodes run
 /// on one host.
 const MOST_NODES: usize = 9;
-
-/// The capabilities that the node agent provides on every node of an existing cluster.
-const AGENT: [Capability; 3] = [Capability::Signal, Capability::Systemd, Capability::PacketFilter];
 
 /// Adds the nodes that `plans` need to a user's kind configuration. Returns a built-in profile unchanged.
 pub fn with_needed_nodes<'a>(profile: &Profile, plans: impl IntoIterator<Item = &'a Plan>) -> Profile {
@@ -44,8 +43,34 @@ fn lacking_nodes(plan: &Plan, profile: &Profile) -> Vec<String> {
     requirements(plan).lacking(&nodes)
 }
 
+/// Returns the reason if the experiment needs an option that the run does not have.
+pub fn missing_release(plan: &Plan) -> Option<String> {
+    plan.lacks_release().then(|| {
+        "the experiment needs a release to upgrade to; set --upgrade-to or RECOUP_UPGRADE_TO".to_owned()
+    })
+}
+
 /// Returns a message for each requirement of the experiment that this cluster does not meet.
 pub fn cluster_lacks(plan: &Plan, cluster: &dyn Cluster) -> Vec<String> {
+    decide(plan, cluster, cluster.capabilities()).1
+}
+
+/// Returns the plan as it runs on a cluster with these capabilities, and the reasons why it cannot run.
+pub fn decide(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -> (Plan, Vec<String>) {
+    let mut plan = plan.clone();
+    let fingerprint = cluster.fingerprint();
+    plan.allow_for_shared_nodes(&fingerprint.nodes);
+    if fingerprint.provider.needs_context() {
+        existing::adapt(&mut plan, cluster, capabilities);
+    }
+    let mut lacks = unmet(&plan, cluster, capabilities);
+    if lacks.is_empty() && fingerprint.provider.needs_context() {
+        lacks.extend(existing::skip_reason(&plan, cluster));
+    }
+    (plan, lacks)
+}
+
+fn unmet(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -> Vec<String> {
     // Two is the smallest etcd cluster that can lose its quorum while a member is still running.
     let members = cluster.configuration().control_planes.max(2);
     let needs = requirements(&plan.for_control_planes(members as usize));
@@ -74,27 +99,18 @@ pub fn cluster_lacks(plan: &Plan, cluster: &dyn Cluster) -> Vec<String> {
     {
         lacks.push(format!("the experiment needs a real cluster: the simulation does not have {what}"));
     }
-    let missing = needs.capabilities.iter().filter(|needed| !cluster.capabilities().contains(needed));
-    lacks.extend(missing.map(|needed| {
-        match cluster.fingerprint().provider {
-            ProviderKind::Sim => format!("the experiment needs {needed}, which the simulation does not have"),
-            ProviderKind::Kind => format!("the experiment needs {needed}, which this cluster does not have"),
-            ProviderKind::Existing
-                if AGENT.contains(needed) && !cluster.capabilities().contains(&Capability::Signal) =>
-            {
-                "the experiment needs recoup's privileged pods on the nodes; allow them with --node-agent"
-                    .to_owned()
-            }
-            ProviderKind::Existing => {
-                format!("the experiment needs {needed}, which recoup does not have on this cluster")
-            }
-        }
+    let missing = needs.capabilities.iter().filter(|needed| !capabilities.contains(needed));
+    lacks.extend(missing.map(|needed| match cluster.fingerprint().provider {
+        ProviderKind::Sim => format!("the experiment needs {needed}, which the simulation does not have"),
+        ProviderKind::Kind => format!("the experiment needs {needed}, which this cluster does not have"),
+        ProviderKind::Existing => existing::describe_missing(*needed, plan, cluster, capabilities),
     }));
-    lacks.dedup();
+    let mut seen = std::collections::BTreeSet::new();
+    lacks.retain(|lack| seen.insert(lack.clone()));
     lacks
 }
 
-/// Returns the reason if a declared stream cannot be sent from the workers. Call this once the fixture is
+/// Returns the reason if a stream that the verdict needs cannot be measured. Call this once the fixture is
 /// ready.
 pub(crate) fn unobserved_stream(
     plan: &ResolvedPlan,
@@ -107,33 +123,14 @@ pub(crate) fn unobserved_stream(
                 && cluster.observes(&stream.observation)
         })
     };
-    let name = plan.declared.keys().find(|name| !is_observed(name))?;
+
     let found = fixture.preconditions.iter().map(|(finding, _)| format!("; {finding}"));
-    Some(format!("the stream {name} needs recoup's pods on the workers{}", found.collect::<String>()))
-}
-
-#[cfg(test)]
-mod tests {
-    use recoup_model::plan::builtin::builtin;
-
-    use super::*;
-
-    #[test]
-    fn added_nodes_carry_every_experiment_whose_skip_names_the_option() {
-        let dir = tempfile::tempdir().unwrap();
-        let file = dir.path().join("kind.yaml");
-        std::fs::write(&file, "kind: Cluster\napiVersion: kind.x-k8s.io/v1alpha4").unwrap();
-        let small = Profile::load(file.to_str().unwrap()).unwrap();
-        let mut plans = builtin().unwrap();
-        let names_it =
-            |plan: &Plan, profile: &Profile| profile_lacks(plan, profile).concat().contains("--add-nodes");
-        plans.retain(|plan| names_it(plan, &small));
-        assert!(plans.iter().any(|plan| plan.id == "etcd/leader-loss/kill"));
-        let large = with_needed_nodes(&small, &plans);
-        let built_in = Profile::load("single").unwrap();
-        assert_eq!(large.nodes.len(), 5);
-        assert!(
-            plans.iter().all(|plan| profile_lacks(plan, &large).is_empty() && !names_it(plan, &built_in))
-        );
-    }
+    let missing = match plan.declared.keys().find(|name| !is_observed(name)) {
+        Some(name) if cluster.has_private_nodes() => {
+            format!("the stream {name} needs a direct connection to recoup's pods on the workers")
+        }
+        Some(name) => format!("the stream {name} needs recoup's pods on the workers"),
+        None => existing::unmatched_pattern(plan, cluster)?,
+    };
+    Some(missing + &found.collect::<String>())
 }

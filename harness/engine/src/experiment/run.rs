@@ -7,6 +7,7 @@ use recoup_model::{
     faults::Rebuild,
     plan::{
         EarlierAttempt, Plan, ResolvedPlan,
+        node_loss::UNTESTED_PREFIX,
         predict::{predict, unpredicted},
     },
     record::event::{Event, Phase},
@@ -88,6 +89,10 @@ pub async fn run(
     };
     if let Err(ExperimentError::Unmet(reason)) = outcome {
         recorder.record(Event::RequirementUnmet { reason });
+        outcome = Ok(());
+    }
+    if let Err(ExperimentError::WouldLoseQuorum(reason)) = outcome {
+        recorder.record(Event::QuorumProtected { reason });
         outcome = Ok(());
     }
     let diagnostics = examine(context, &plan, outcome.is_err()).await;
@@ -190,6 +195,9 @@ fn record_start(recorder: &Recorder, plan: &ResolvedPlan, configuration: &Config
     let mut recorded = Box::new(plan.clone());
     recorded.hide_values();
     recorder.record(Event::ExperimentStarted { plan: recorded });
+    for what in &plan.untested {
+        recorder.note(format!("{UNTESTED_PREFIX}{what}"));
+    }
     for warning in &configuration.warnings {
         recorder.note(warning.clone());
     }

@@ -1,10 +1,11 @@
 //! Runs every stream's probes on its schedule and records their responses.
 
+mod collector;
 mod schedule;
 mod stalls;
 
 use std::{
-    collections::HashMap,
+    collections::{BTreeMap, HashMap},
     sync::{
         Arc, Mutex,
         atomic::{AtomicBool, Ordering::Relaxed},
@@ -72,6 +73,7 @@ pub fn start(
     if !observer.fingerprint().provider.simulated() {
         tasks.spawn(Arc::clone(&stalls).run(recorder.clone()));
     }
+    let mut by_node: BTreeMap<String, Vec<Arc<Probe>>> = BTreeMap::new();
     for ((index, stream), schedule) in (0_u32..).zip(streams).zip(Schedule::of_all(streams)) {
         let probe = Arc::new(Probe {
             index,
@@ -83,7 +85,13 @@ pub fn start(
             stalls: Arc::clone(&stalls),
             is_blind: AtomicBool::new(false),
         });
-        tasks.spawn(probe.run(schedule));
+        match observer.measuring_node(&stream.observation) {
+            Some(node) => by_node.entry(node).or_default().push(probe),
+            None => drop(tasks.spawn(probe.run(schedule))),
+        }
+    }
+    for (node, probes) in by_node {
+        tasks.spawn(collector::Collector::new(node, probes).run());
     }
     tasks
 }
@@ -144,6 +152,10 @@ impl Probe {
         {
             self.alarm.raise();
         }
+        self.record(due, sent, done, response);
+    }
+
+    fn record(&self, due: Offset, sent: Offset, done: Offset, response: Result<Observed, Failure>) {
         let record = |observed, failure| {
             let sample = Sample { stream: self.index, due, sent, done, observed, failure };
             self.recorder.record(Event::Sample(sample));
@@ -185,6 +197,7 @@ impl Drop for OverdueGuard<'_> {
 
 #[cfg(test)]
 mod tests {
+    use recoup_clusters::cluster::{CollectedAttempt, CollectedAttempts, Cursor};
     use recoup_model::{
         cluster::{observation::Observation, topology::Fingerprint},
         probes::Rate,
@@ -211,19 +224,107 @@ mod tests {
         }
     }
 
+    /// A prober whose target fails from second 10 to 13, while the API is down from second 8 to 20.
+    struct Private {
+        cluster: Fingerprint,
+        began: Instant,
+        reboots: bool,
+    }
+
+    #[async_trait::async_trait]
+    impl Observer for Private {
+        fn fingerprint(&self) -> &Fingerprint {
+            &self.cluster
+        }
+
+        async fn observe(&self, _: &Observation, _: Attempt) -> Result<Observed, Failure> {
+            unreachable!()
+        }
+
+        fn measuring_node(&self, _: &Observation) -> Option<String> {
+            Some("a".into())
+        }
+
+        async fn collect(&self, _: &str, _: &[Stream], cursor: Cursor) -> Result<CollectedAttempts, Failure> {
+            let second = self.began.elapsed().as_secs();
+            if (8..20).contains(&second) {
+                return Err(Failure::new(FailureClass::Observer, "no API"));
+            }
+            let start = if self.reboots && second >= 20 { 20 } else { 0 };
+            let now = self.began.elapsed() - Duration::from_secs(start);
+            let first = if cursor.instance == start { cursor.attempts as u64 } else { 0 };
+            let attempt = |number| {
+                let at = Duration::from_secs(number);
+                let fails = (10..13).contains(&(start + number));
+                let result =
+                    if fails { Err(Failure::new(FailureClass::Refused, "")) } else { Ok(Observed::Answered) };
+                CollectedAttempt { stream: 0, due: at, sent: at, done: at, result }
+            };
+            if second == 20 && !self.reboots {
+                // A late response must not shift the attempts.
+                sleep(Duration::from_secs(2)).await;
+            }
+            let cursor = Cursor { instance: start, attempts: now.as_secs() as usize + 1, ..cursor };
+            Ok(CollectedAttempts {
+                cursor,
+                now,
+                has_more: false,
+                attempts: (first..=now.as_secs()).map(attempt).collect(),
+            })
+        }
+    }
+
+    /// The second and the class of each failed attempt.
+    async fn collect_for(seconds: u64, reboots: bool) -> Vec<(u64, FailureClass)> {
+        let dir = tempfile::tempdir().unwrap();
+        let recorder =
+            Recorder::create(&dir.path().join("events"), Clock::start(), Arc::new(|_| {})).unwrap();
+        let observer: Arc<dyn Observer> =
+            Arc::new(Private { cluster: cluster(), began: Instant::now(), reboots });
+        let stream = Stream::new(
+            Observation::Pods,
+            Rate { period: Span::seconds(1), timeout: Span::seconds(1), slow: None },
+        );
+        let mut probes = start(&[stream], &observer, &recorder, LastResponses::default());
+        sleep(Duration::from_secs(seconds)).await;
+        probes.shutdown().await;
+        let failures = recorder.experiment().into_iter().filter_map(|record| match record.event {
+            Event::Sample(sample) => {
+                Some((sample.sent.since(Offset::default()).as_secs(), sample.failure?.class))
+            }
+            _ => None,
+        });
+        failures.collect()
+    }
+
     #[tokio::test(start_paused = true)]
-    async fn a_prober_that_hangs_when_observation_ends_is_no_outage_of_its_target() {
+    async fn an_outage_during_an_api_outage_is_recorded_at_its_own_time() {
+        assert_eq!(collect_for(25, false).await, [10, 11, 12].map(|second| (second, FailureClass::Refused)));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn attempts_that_cannot_be_collected_are_lost() {
+        let lost = |until| Vec::from_iter((7..until).map(|second| (second, FailureClass::Observer)));
+        assert_eq!(collect_for(15, false).await, lost(15));
+        assert_eq!(collect_for(25, true).await, lost(20));
+    }
+
+    fn cluster() -> Fingerprint {
         let cluster = json!({
             "provider": "sim", "cluster": "", "instance": "", "profile": "", "kubernetes": "", "etcd": "", "runtime": "",
             "kind": "", "loadBalancer": "", "image": "", "kernel": "", "cpus": 2, "nodes": [],
         });
+        serde_json::from_value(cluster).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_prober_that_hangs_when_observation_ends_is_no_outage_of_its_target() {
         let rate = Rate { period: Span::seconds(1), timeout: Span::seconds(3), slow: Some(Span::seconds(1)) };
         for class in [FailureClass::Observer, FailureClass::Timeout] {
             let dir = tempfile::tempdir().unwrap();
             let recorder =
                 Recorder::create(&dir.path().join("events"), Clock::start(), Arc::new(|_| {})).unwrap();
-            let observer: Arc<dyn Observer> =
-                Arc::new(Hanging(serde_json::from_value(cluster.clone()).unwrap(), class));
+            let observer: Arc<dyn Observer> = Arc::new(Hanging(cluster(), class));
             let mut probes = start(
                 &[Stream::new(Observation::Pods, rate)],
                 &observer,

@@ -17,7 +17,7 @@ use crate::{
     experiment::{
         self,
         leftovers::find_last_leftovers,
-        requirements::{cluster_lacks, profile_lacks},
+        requirements::{cluster_lacks, decide, missing_release, profile_lacks},
     },
     remote::RemoteControl,
     signals::unless_cancelled,
@@ -88,12 +88,7 @@ impl Session {
             lacks = profile_lacks(plan, &profile);
             lacks.extend(self.provider.lacks(&profile));
         }
-        if plan.lacks_release() {
-            lacks.push(
-                "the experiment needs a release to upgrade to; set --upgrade-to or RECOUP_UPGRADE_TO"
-                    .to_owned(),
-            );
-        }
+        lacks.extend(missing_release(plan));
         if lacks.is_empty() {
             lacks = cluster_lacks(plan, self.cluster(&plan.profile).await?.as_ref());
         }
@@ -170,6 +165,7 @@ impl Session {
         earlier: &[EarlierAttempt],
     ) -> Result<ExperimentResult, EngineError> {
         let cluster = self.cluster(&plan.profile).await?;
+        let (plan, _) = &decide(plan, &*cluster, cluster.capabilities());
         self.check_pod_network(plan, &*cluster).await?;
         // The lock is lost if a node restarts or its connection breaks.
         let cancel = self.settings.cancel.clone();

@@ -55,12 +55,17 @@ pub async fn begin(
         Step::SlowRequests(settings) => slow_requests::run(context, number, *settings).await?,
         Step::Wait(wait) => sleep(wait.0.0).await,
         Step::WaitFor(wait) => return Ok(wait_for::wait(context, plan, number, wait).await),
-        _ => return begin_fault(context, number, step).await,
+        _ => return begin_fault(context, plan, number, step).await,
     }
     Ok(Next::Step)
 }
 
-async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<Next, ExperimentError> {
+async fn begin_fault(
+    context: &Context,
+    plan: &ResolvedPlan,
+    number: u32,
+    step: &Step,
+) -> Result<Next, ExperimentError> {
     let fault = step.fault();
     let mut nodes = Vec::new();
     if let Some(target) = fault.on() {
@@ -68,6 +73,7 @@ async fn begin_fault(context: &Context, number: u32, step: &Step) -> Result<Next
         if matches!(step, Step::PowerCut(_)) {
             nodes.extend(context.nodes(NodeRole::Worker));
         }
+        super::quorum::protect(context, plan, step, &nodes).await?;
         let why =
             context.targeting.chosen(target).map_or_else(|| target.to_string(), |chosen| chosen.why.clone());
         context.begin_step(

@@ -10,6 +10,7 @@ mod exercise;
 mod inject;
 mod load;
 mod procedure;
+mod quorum;
 mod requests;
 mod services;
 mod shortcuts;

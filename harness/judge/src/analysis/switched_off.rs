@@ -28,6 +28,8 @@ pub(crate) struct Stop<'t> {
     pub(super) node: &'t str,
     pub(super) started: Offset,
     pub(super) undone: Option<Offset>,
+    /// Whether the node kept running. Its prober may then deliver attempts from this period afterwards.
+    pub(super) is_isolated: bool,
 }
 
 /// Returns the sample marked as lost if its worker node was down, or had not yet received a response since it
@@ -37,10 +39,12 @@ pub(super) fn as_lost<'t>(
     stops: impl Iterator<Item = Stop<'t>>,
     sample: &Sample,
 ) -> Option<Sample> {
-    let (_, node) = sender(series)?;
+    let node = super::observer_stall::prober_node(&series.stream.observation)?;
+    let stops = stops.filter(|stop| stop.is_isolated || sender(series).is_some());
     let is_off = stops.filter(|stop| stop.node == node && sample.done >= stop.started).any(|stop| {
         stop.undone.is_none_or(|undone| {
-            let is_starting = sample.failure.is_some()
+            let is_starting = sender(series).is_some()
+                && sample.failure.is_some()
                 && sample.sent <= undone.plus(STARTING)
                 && !series
                     .attempts

@@ -21,7 +21,7 @@ use recoup_model::{
         processors::Processors,
         request::RuleMatch,
     },
-    result::RemarkKind,
+    result::{Reason, ReasonKind, RemarkKind, Verdict},
     suite::Pattern,
     time::{Offset, Span},
 };
@@ -212,7 +212,7 @@ pub struct Timeline {
     /// The `waitFor` step that reached its time limit. The plan has no steps after it.
     pub(crate) expired_wait: Option<u32>,
     /// The requirement of the experiment that the cluster does not meet.
-    pub(crate) unmet: Option<String>,
+    pub(crate) unmet: Option<Reason>,
     /// The number of attempts whose request was resent, by stream name.
     pub(crate) resent: BTreeMap<String, u64>,
     /// Why recoup aborted the experiment.
@@ -268,7 +268,16 @@ impl Timeline {
                     trace.crashed.push((at, pod.meta.name.clone()));
                 }
             }
-            Event::RequirementUnmet { reason } => self.unmet = Some(reason.clone()),
+            Event::RequirementUnmet { reason } => {
+                self.unmet = Some(ReasonKind::Unmet.of("").reason(Verdict::Skipped, None, reason));
+            }
+            Event::QuorumProtected { reason } => {
+                self.unmet = Some(
+                    ReasonKind::Quorum
+                        .of("")
+                        .failed(format!("{reason}; that is the result, so recoup did not inject the fault")),
+                );
+            }
             Event::PhaseStarted { phase } => {
                 let started = self.phases.entry(*phase).or_insert(at);
                 // recoup restarts a baseline that shows no steady state. Only the last baseline counts.
@@ -473,11 +482,20 @@ impl Timeline {
     /// The periods in which a fault froze or powered off a node.
     pub(crate) fn stops(&self) -> impl Iterator<Item = Stop<'_>> {
         let stops = |effect: &Effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops);
-        let traces = self.faults().filter_map(move |(_, step, trace)| trace.filter(|_| step.has(stops)));
-        traces.flat_map(|trace| {
+        let traces = self
+            .faults()
+            .filter(move |(_, step, _)| step.has(stops))
+            .filter_map(|(_, step, trace)| Some((step, trace?)));
+        traces.flat_map(|(step, trace)| {
+            let is_isolated = matches!(step, Step::Isolate(_));
             trace.targets.iter().map(move |node| {
                 let undone = trace.undone.iter().filter(|(other, ..)| other == node);
-                Stop { node, started: trace.started, undone: undone.map(|(.., ended)| *ended).max() }
+                Stop {
+                    node,
+                    is_isolated,
+                    started: trace.started,
+                    undone: undone.map(|(.., ended)| *ended).max(),
+                }
             })
         })
     }

@@ -34,7 +34,7 @@ pub struct ListedMember {
 
 impl ListedMember {
     /// The node that the member runs on, found by name or address.
-    fn node<'a>(&self, nodes: &[&'a Node]) -> Option<&'a Node> {
+    pub fn node<'a>(&self, nodes: &[&'a Node]) -> Option<&'a Node> {
         let named = nodes.iter().find(|node| node.name == self.name);
         named.or_else(|| nodes.iter().find(|node| self.has_address(node))).copied()
     }

@@ -16,6 +16,7 @@ mod name;
 pub mod objects;
 pub mod observation;
 pub mod ports;
+pub mod quorum;
 pub mod redaction;
 pub mod request;
 pub mod risk;

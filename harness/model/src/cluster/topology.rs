@@ -84,6 +84,15 @@ impl Node {
     }
 }
 
+/// The role of the nodes that run ordinary pods: workers, or control plane nodes if there is no worker.
+pub fn pod_role(nodes: &[Node]) -> NodeRole {
+    if nodes.iter().any(|node| node.role == NodeRole::Worker) {
+        NodeRole::Worker
+    } else {
+        NodeRole::ControlPlane
+    }
+}
+
 /// The worker after `worker`, wrapping around at the end. With `routing: external`, each worker sends its
 /// requests to the next worker's NodePort.
 pub fn next_worker<'a>(nodes: &'a [Node], worker: &str) -> Option<&'a Node> {

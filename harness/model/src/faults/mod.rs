@@ -38,6 +38,7 @@ mod expectation;
 mod expire_certificate;
 mod fill_etcd;
 mod injection;
+mod isolate;
 mod kill_container;
 mod kill_pods;
 mod limit;
@@ -91,6 +92,7 @@ pub use injection::{
     Compare, DEADLINE_GRACE, Deletion, EvidenceCheck, Hazard, Injection, LONGEST_GRACE, Reading, Site,
 };
 use injection::{Evaluation, IMMEDIATE_TIMEOUT, all, shown};
+pub use isolate::Isolate;
 pub use kill_container::KillContainer;
 pub use kill_pods::KillPods;
 pub use limit::LimitFault;
@@ -274,6 +276,8 @@ steps! {
     change: Change(ChangeCanaries),
     /// Powers all nodes off at once.
     powerCut: PowerCut(PowerCut),
+    /// Cuts a node off the network.
+    isolate: Isolate(Isolate),
 }
 
 /// The common interface of all steps.

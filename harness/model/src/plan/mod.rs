@@ -12,9 +12,11 @@ mod conversion;
 mod from_application;
 pub mod from_suite;
 mod images;
+mod layout;
 pub mod load_schedule;
 pub mod majority;
 mod milestones;
+pub mod node_loss;
 pub mod predict;
 pub mod regression;
 pub mod requirements;
@@ -107,6 +109,12 @@ pub struct Plan {
     /// The expected side effects. `None` in older records, where side effects do not affect the verdict.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expects: Option<Vec<Expected>>,
+    /// Whether the user has allowed this experiment to take nodes of an existing cluster away.
+    #[serde(skip)]
+    pub allows_node_loss: bool,
+    /// What the experiment omits on this cluster. The record has a note for each entry.
+    #[serde(skip)]
+    pub untested: Vec<String>,
 }
 
 impl Plan {

@@ -19,6 +19,8 @@ pub struct Requirements {
     pub control_planes: usize,
     /// The minimum number of workers.
     pub workers: usize,
+    /// Whether the control plane nodes can do the work of the workers, on a cluster that has none.
+    pub shares_nodes: bool,
     /// Zones in which there must be a node.
     pub zones: Vec<String>,
     /// The minimum Kubernetes minor version.
@@ -33,9 +35,11 @@ impl Requirements {
     /// Describes each node or zone requirement that `nodes`, given as roles and zones, do not meet.
     pub fn lacking(&self, nodes: &[(NodeRole, Option<&String>)]) -> Vec<String> {
         let count = |role| nodes.iter().filter(|(other, _)| *other == role).count();
+        let planes = count(NodeRole::ControlPlane);
+        let is_shared = self.shares_nodes && count(NodeRole::Worker) == 0 && planes >= self.workers.max(2);
         let roles = [
             (self.control_planes, "control plane node", count(NodeRole::ControlPlane)),
-            (self.workers, "worker", count(NodeRole::Worker)),
+            (if is_shared { 0 } else { self.workers }, "worker", count(NodeRole::Worker)),
         ];
         let lacking = roles.into_iter().filter(|(expected, _, have)| have < expected);
         let lacking = lacking.map(|(expected, name, have)| {
@@ -193,9 +197,20 @@ pub fn requirements(plan: &Plan) -> Requirements {
             needs.capabilities.push(Capability::Metrics);
         }
     }
+    needs.shares_nodes = can_share_nodes(plan);
     needs.capabilities.sort();
     needs.capabilities.dedup();
     needs
+}
+
+/// Most budgets assume that a fault on a node disrupts either the control plane or the canary pods, but not both.
+fn can_share_nodes(plan: &Plan) -> bool {
+    let affects_pods = |effect: &Effect| {
+        effect.takes_node() || matches!(effect, Effect::Unreachable { .. } | Effect::Impaired { .. })
+    };
+    !targets_workers(plan)
+        && matches!(plan.workload.routing, Routing::Even | Routing::SessionAffinity)
+        && (plan.tests_rejoin() || !plan.steps.iter().any(|step| step.has(affects_pods)))
 }
 
 fn targets_workers(plan: &Plan) -> bool {

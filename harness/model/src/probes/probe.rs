@@ -9,7 +9,7 @@ use crate::{
     action::StaticPod,
     cluster::{
         observation::{Endpoint, Observation},
-        topology::{Node, NodeRole},
+        topology::{Node, NodeRole, pod_role},
     },
     time::Span,
 };
@@ -56,7 +56,7 @@ impl Layout<'_> {
     }
 
     pub fn workers(&self) -> impl Iterator<Item = String> {
-        self.with_role(NodeRole::Worker)
+        self.with_role(pod_role(self.nodes))
     }
 
     /// The load balancer and each API server.

@@ -102,6 +102,8 @@ pub enum Event {
     /// The cluster does not meet a requirement, which recoup discovered only after deploying the canary pods.
     /// No fault is injected, and the verdict is Skipped.
     RequirementUnmet { reason: String },
+    /// recoup did not take a node away, because the control plane would not survive that. The verdict is Fail.
+    QuorumProtected { reason: String },
     /// A phase of the experiment begins.
     PhaseStarted { phase: Phase },
     /// An attempt of a probe.

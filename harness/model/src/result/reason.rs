@@ -104,6 +104,8 @@ pub enum ReasonKind {
     Available,
     /// A function of the cluster works after the undo. The subject is the function.
     Recovers,
+    /// The control plane would not survive the fault, so recoup did not inject it.
+    Quorum,
 }
 
 impl ReasonKind {

@@ -89,6 +89,10 @@ pub struct Milestone {
     /// failover, because a recovery after the undo does not show one.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub before_undo: bool,
+    /// If `true`, the milestone is omitted on a cluster whose etcd members or individual API servers recoup
+    /// cannot reach, and the result says so (default false).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub optional: bool,
 }
 
 impl Milestone {

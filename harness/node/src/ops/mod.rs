@@ -11,6 +11,7 @@ pub mod deadline;
 mod disconnect;
 mod drop_packets;
 mod etcd_quota;
+mod isolate;
 mod limit;
 pub mod lock;
 mod maintenance;
@@ -68,6 +69,7 @@ pub fn act(node: &Node, action: &NodeAction) -> Result<ActionReport> {
         NodeAction::UnitOverrideRemove { unit } => unit::remove_override(node, *unit),
         NodeAction::DropAdd { rule } => drop_packets::add(node, rule),
         NodeAction::Disconnect { process, tag } => disconnect::cut(node, *process, tag),
+        NodeAction::Isolate { tag } => isolate::cut_off(node, tag),
         NodeAction::DropRemove { tag } => drop_packets::remove(node, tag),
         NodeAction::DropCount { tag } => drop_packets::count(node, tag),
         NodeAction::SlowAdd { rule, life, seed, by } => slow_network::add(node, rule, *life, *seed, *by),

@@ -113,7 +113,7 @@ fn run_on_node(arguments: &[String]) -> std::io::Result<Output> {
     output
 }
 
-fn from_hex(text: &str) -> Result<Vec<u8>> {
+pub fn from_hex(text: &str) -> Result<Vec<u8>> {
     let digits = text.as_bytes().chunks(2);
     let bytes = digits.map(|pair| u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok());
     bytes.collect::<Option<_>>().ok_or(Error::CommandNotHex)

@@ -13,7 +13,9 @@ mod dns;
 mod fetch;
 mod http;
 mod keep_alive;
+mod measurement;
 mod server;
+mod tls_hello;
 mod tunnel;
 mod websocket;
 mod websocket_server;
@@ -26,6 +28,7 @@ use std::{
     time::Duration,
 };
 
+use self::measurement::Measurements;
 use recoup_node::{AGENT_PORT, PROBER_PORT, SlowCount, TOKEN_HASH, WORKLOAD_PORT, hash_token};
 use serde_json::json;
 
@@ -60,7 +63,28 @@ pub fn serve_prober() -> Result<()> {
     if hash.is_empty() {
         return Err(Error::MissingTokenHash);
     }
-    listen(&[on_node(PROBER_PORT)?], move |target| respond_as_prober(&hash, target))
+    let own_hash = hash.clone();
+    let measurements = Measurements::new(move |query| {
+        let (_, body) = respond_as_prober(&own_hash, query);
+        serde_json::from_str(&body).unwrap_or_else(|_| measurement::unmeasured(body))
+    });
+    listen(&[on_node(PROBER_PORT)?], move |target| match target.strip_prefix("/collect?") {
+        Some(query) => collect(&measurements, &hash, query),
+        None => respond_as_prober(&hash, target),
+    })
+}
+
+/// Handles `/collect?request=HEX&token=T`. The request is a hex-encoded `CollectRequest`.
+fn collect(measurements: &Measurements, hash: &str, query: &str) -> Response {
+    if token(hash, query).is_none() {
+        return message(403, NO_TOKEN);
+    }
+    let request =
+        parameter(query, "request").and_then(|hex| serde_json::from_slice(&agent::from_hex(hex).ok()?).ok());
+    match request.and_then(|request| measurements.collect(request)) {
+        Some(collected) => (200, serde_json::to_string(&collected).unwrap_or_default()),
+        None => message(400, "the request is invalid, or its measurement was stopped"),
+    }
 }
 
 pub fn serve_agent() -> Result<()> {
@@ -123,12 +147,16 @@ fn respond_as_prober(hash: &str, target: &str) -> Response {
     match target.split_once('?') {
         None if target == "/" => (200, json!({ "node": variable("NODE_NAME") }).to_string()),
         Some(("/fetch", query)) => fetch_for(hash, query),
-        Some((path @ ("/tunnel" | "/dns"), query)) => match (token(hash, query), destination(query)) {
+        Some((path @ ("/tunnel" | "/dns" | "/tls"), query)) => match (token(hash, query), destination(query))
+        {
             (None, _) => message(403, NO_TOKEN),
             (_, None) => message(400, "addr=IP:PORT or timeoutMs=N is missing"),
             (_, Some((server, timeout))) if path == "/dns" => {
                 let found = dns::look_up(server, parameter(query, "name").unwrap_or_default(), timeout);
                 (200, serde_json::to_string(&found).unwrap_or_default())
+            }
+            (_, Some((server, timeout))) if path == "/tls" => {
+                (200, json!(tls_hello::greet(server, timeout)).to_string())
             }
             _ => message(200, "the tunnel may be opened"),
         },

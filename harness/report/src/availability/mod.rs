@@ -95,7 +95,12 @@ fn cells(table: &Table<'_>) -> Vec<Vec<String>> {
 }
 
 fn legend(table: &Table<'_>) -> String {
-    let mut text = "Times are outages, including partial ones. For `rejoin` and the power cut, they count from power-on.".to_owned();
+    let start = if table.has_isolated() {
+        "For `rejoin`, they count from the reconnection."
+    } else {
+        "For `rejoin` and the power cut, they count from power-on."
+    };
+    let mut text = format!("Times are outages, including partial ones. {start}");
     for (sign, meaning) in [("?", "inconclusive"), ("-", "not tested")] {
         if cells(table).iter().flatten().any(|cell| cell == sign) {
             text += &format!(" `{sign}` means {meaning}.");
@@ -136,6 +141,9 @@ pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
         let column_width =
             |column: usize| lines.iter().map(|cells| cells[column].chars().count()).max().unwrap_or_default();
         out += &(wrap_at(&conclusion(table, tables.len()), "", width) + "\n");
+        if table.rows.is_empty() {
+            continue;
+        }
         for cells in &lines {
             let padded: Vec<String> = cells
                 .iter()
@@ -154,6 +162,9 @@ pub(crate) fn markdown(run: &RunResult) -> String {
     let mut out = String::new();
     for table in &tables {
         out += &format!("**{}**\n\n", escape(&conclusion(table, tables.len())));
+        if table.rows.is_empty() {
+            continue;
+        }
         out += &head(&Vec::from_iter(headings().iter().map(String::as_str)));
         for row in cells(table) {
             out += &format!("| {} |\n", Vec::from_iter(row.iter().map(|cell| escape(cell))).join(" | "));

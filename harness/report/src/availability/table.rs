@@ -17,6 +17,8 @@ pub(super) struct Table<'r> {
     /// The failover experiments that took no node away.
     pub not_run: Vec<&'r str>,
     risks: usize,
+    /// Why recoup did not take some nodes away: the cluster would not have survived.
+    quorum_losses: Vec<&'r str>,
 }
 
 /// The experiments that took the same nodes away.
@@ -36,8 +38,10 @@ pub(super) struct Cell<'r> {
 /// The nodes that an experiment took away, if it also tested their return.
 pub(super) fn lost_nodes(result: &ExperimentResult) -> Option<&[String]> {
     let rejoin = ReasonKind::Recovers.of(ClusterFunction::Rejoin.key());
-    let fault =
-        result.faults.iter().find(|fault| ["stopNode", "pause", "powerCut"].contains(&&*fault.key))?;
+    let fault = result
+        .faults
+        .iter()
+        .find(|fault| ["stopNode", "pause", "isolate", "powerCut"].contains(&&*fault.key))?;
     result.assertions.iter().any(|assertion| assertion.topic() == rejoin).then_some(&fault.targets)
 }
 
@@ -161,6 +165,12 @@ impl<'r> Table<'r> {
         )
         .len();
         let mut tables = Vec::new();
+        let protected = run
+            .experiments
+            .iter()
+            .filter(|result| result.grounds.iter().any(|ground| ground.topic.kind == ReasonKind::Quorum));
+        let quorum_losses: Vec<&str> =
+            protected.clone().filter_map(|result| result.reasons.first()?.split("; ").next()).collect();
         for (_, results) in group(tested) {
             let cluster = results[0].0;
             let rows = group(results.into_iter().map(|(_, nodes, result)| (nodes, result))).into_iter().map(
@@ -173,15 +183,36 @@ impl<'r> Table<'r> {
                     if row.is_power_cut() { Row { label: "all (power cut)".to_owned(), ..row } } else { row }
                 },
             );
-            tables.push(Table { cluster, rows: rows.collect(), not_run: not_run.clone(), risks });
+            tables.push(Table {
+                cluster,
+                rows: rows.collect(),
+                not_run: not_run.clone(),
+                risks,
+                quorum_losses: quorum_losses.clone(),
+            });
+        }
+        if tables.is_empty()
+            && let Some(cluster) = protected.filter_map(|result| run.cluster_of(result)).next()
+        {
+            tables.push(Table { cluster, rows: Vec::new(), not_run, risks, quorum_losses });
         }
         tables
+    }
+
+    /// Whether nodes were cut off the network instead of powered off.
+    pub fn has_isolated(&self) -> bool {
+        self.rows
+            .iter()
+            .flat_map(|row| &row.results)
+            .flat_map(|result| &result.faults)
+            .any(|fault| fault.key == "isolate")
     }
 
     /// Says whether the cluster is highly available. That requires a passed row for every control plane node,
     /// and for one worker.
     pub fn conclusion(&self) -> String {
-        let failures: Vec<String> = self.rows.iter().flat_map(Row::failures).collect();
+        let losses = self.quorum_losses.iter().map(ToString::to_string);
+        let failures: Vec<String> = losses.chain(self.rows.iter().flat_map(Row::failures)).collect();
         if !failures.is_empty() {
             return format!("Not highly available: {}.", failures.join("; "));
         }
@@ -212,12 +243,13 @@ impl<'r> Table<'r> {
                 humanize::list(open)
             );
         }
+        let reboots = if self.has_isolated() { " Reboots were not tested." } else { "" };
         let risks = match self.risks {
             0 => String::new(),
             count => format!(" However, the inspection found {}.", humanize::count(count, "risk")),
         };
         format!(
-            "Highly available: no function depends on a single tested node, and every node came back.{risks}"
+            "Highly available: no function depends on a single tested node, and every node came back.{reboots}{risks}"
         )
     }
 }

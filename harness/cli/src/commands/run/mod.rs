@@ -113,6 +113,9 @@ fn listener(earlier: Vec<Fingerprint>) -> Listener {
 pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<String>)> {
     let args::Selection { suites, smoke } = &args.selection;
     let mut plans = args.options.kind_config.apply(select(suites, *smoke)?);
+    for plan in &mut plans {
+        plan.allows_node_loss = is_named(suites, &plan.id);
+    }
     let narrows = narrows && suites.is_empty();
     if narrows && args.options.upgrade_to.is_none() {
         plans.retain(|plan| !plan.lacks_release());
@@ -142,6 +145,17 @@ pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<Stri
         plans = shard::take(part, plans)?;
     }
     Ok((plans, quick_set))
+}
+
+/// Whether the arguments ask for this experiment in particular: by its name, or by its suite file. An area such as
+/// `node` does not count, except for `failover`, all of whose experiments take nodes away.
+fn is_named(arguments: &[String], id: &str) -> bool {
+    let prefixes: Vec<&str> =
+        arguments.iter().filter(|name| selects(name, id)).map(|name| name.trim_end_matches('/')).collect();
+    if prefixes.is_empty() {
+        return !arguments.is_empty();
+    }
+    prefixes.iter().any(|name| name.contains('/') || *name == "failover")
 }
 
 /// Runs experiments and shows their results. Returns the run directory and the results. `on_start` is

@@ -104,6 +104,7 @@ fn arguments(args: &Args) -> Vec<String> {
         ("--random", args.random),
         ("--strict", options.state.strict),
         ("--node-agent", options.node_agent),
+        ("--allow-node-loss", options.allow_node_loss),
         ("--allow-programs", options.allow_programs),
     ];
     fixed

@@ -1,21 +1,22 @@
 //! `recoup plan`: shows what experiments would do, and predicts their times. It changes nothing: if a cluster is named,
 //! it only reads that cluster's settings.
 
+mod outlook;
+
 use std::{collections::BTreeMap, sync::Arc};
 
+use self::outlook::Outlook;
 use anyhow::Result;
 use recoup_clusters::{
     Cluster, ClusterCreation, ClusterError, ClusterRequest, Profile, Provider,
-    existing::{ExistingProvider, KubeconfigOptions},
+    driver::Drivers,
+    existing::{ExistingProvider, KubeconfigOptions, possible_agent_capabilities},
     select::{ClusterOption, provider},
 };
-use recoup_engine::{
-    describe_flags,
-    requirements::{cluster_lacks, profile_lacks},
-    runtime,
-};
+use recoup_engine::{describe_flags, runtime};
 use recoup_judge::state::RULES;
 use recoup_model::{
+    action::Capability,
     cluster::{
         configuration::Configuration,
         topology::{NodeRole, ProviderKind},
@@ -24,7 +25,7 @@ use recoup_model::{
     plan::{
         ResolvedPlan,
         predict::{DEFAULT_MINOR, Prediction, unpredicted},
-        requirements::{Requirements, requirements},
+        requirements::requirements,
     },
     remedy::Remedy,
     streams::StreamType,
@@ -58,7 +59,8 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
         None => (run.options.clone(), choose(run, run.shard.is_some())?.0),
     };
     let args = &args;
-    let options = launch::options(args)?;
+    let mut options = launch::options(args)?;
+    options.consent.named_drivers = run.allow_driver;
     let plans = options.dry_run(plans)?;
     launch::warn_of_unknown_experiments(&options, plans.iter().map(|plan| &*plan.id))?;
     let of_run = options.settings_for(&plans);
@@ -70,7 +72,12 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
     let mut sources: BTreeMap<&str, Source> = BTreeMap::new();
     let mut text = String::new();
     if let Some(context) = &args.disrupt {
-        let source = runtime.block_on(read_by_kubeconfig(args, context, &plans[0].profile))?;
+        let source = runtime.block_on(read_by_kubeconfig(
+            args,
+            &options.consent.drivers,
+            context,
+            &plans[0].profile,
+        ))?;
         text += &describe_source("settings", &source);
         sources = plans.iter().map(|plan| (&*plan.profile, source.clone())).collect();
     }
@@ -93,21 +100,22 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
         sources.insert(&plan.profile, source);
     }
     text.push('\n');
-    let predicted = plans.iter().map(|plan| {
+    let mut runnable: Vec<ResolvedPlan> = Vec::new();
+    let mut blocks: Vec<Block> = Vec::new();
+    let mut json: Vec<serde_json::Value> = Vec::new();
+    for plan in &plans {
         let source = &sources[&*plan.profile];
+        let profile = of_run.load_profile(&plan.profile)?;
         let settings = with_flags(&source.settings, &plan.flags);
-        let plan = plan.for_control_planes(settings.control_planes as usize);
-        (ResolvedPlan::predicted(plan, &settings), settings, source.cluster.as_deref())
-    });
-    if *output == args::Format::Json {
-        let plans: Vec<_> = predicted.map(|(plan, ..)| plan).collect();
-        return print(&format!("{:#}\n", serde_json::to_value(plans)?));
+        let (plan, outlook) = Outlook::of(plan, &profile, source, &options.consent);
+        let plan =
+            ResolvedPlan::predicted(plan.for_control_planes(settings.control_planes as usize), &settings);
+        json.push(outlook.json(&plan)?);
+        blocks.push(describe_plan(&plan, &outlook, profile, &settings, source.cluster.as_deref())?);
+        runnable.extend(outlook.skipped.is_empty().then_some(plan));
     }
-    let mut described = Vec::new();
-    let mut blocks = Vec::new();
-    for (plan, settings, cluster) in predicted {
-        blocks.push(describe_plan(&plan, of_run.load_profile(&plan.profile)?, &settings, cluster)?);
-        described.push(plan);
+    if *output == args::Format::Json {
+        return print(&format!("{:#}\n", serde_json::Value::Array(json)));
     }
     let is_variant = |one: &Block, next: &Block| {
         !is_verbose() && one.experiment() == next.experiment() && one.rows.first() == next.rows.first()
@@ -119,17 +127,30 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
     for inspection in clusters.values().filter_map(|cluster| runtime.block_on(cluster.inspect())) {
         text += &(recoup_report::inspection_lines(&inspection).join("\n") + "\n\n");
     }
-    let experiments = count(plans.len(), "experiment");
-    let durations = describe::durations(&described);
     let end = if is_named { "Settings were read, nothing was changed" } else { "No cluster was used" };
-    if args.disrupt.is_some() {
+    if args.node_agent {
+        text +=
+            "No node agent was deployed. A run also skips what its agents find unsupported on the nodes.\n";
+    } else if args.disrupt.is_some() {
         text += "With --node-agent, a run can also include experiments that need access to the nodes.\n";
     }
-    text += &format!("{experiments}, {durations} without setup and health checks. {end}.\n");
-    if !is_verbose() && described.iter().any(|plan| !plan.predictions.is_empty()) {
+    text += &format!("{} {end}.\n", summarize(&runnable, plans.len()));
+    if !is_verbose() && runnable.iter().any(|plan| !plan.predictions.is_empty()) {
         text += "--verbose shows which budgets are predicted, and how they are calculated.\n";
     }
     advise(&text)
+}
+
+fn summarize(runnable: &[ResolvedPlan], selected: usize) -> String {
+    let experiments = count(selected, "experiment");
+    let durations = format!("{} without setup and health checks", describe::durations(runnable));
+    match runnable.len() {
+        0 => format!("0 of {experiments} can run; the SKIPPED lines say why."),
+        all if all == selected => format!("{experiments}, {durations}."),
+        some => format!(
+            "{some} of {experiments} can run, in {durations}; the SKIPPED lines say why the others cannot."
+        ),
+    }
 }
 
 fn describe_source(heading: &str, source: &Source) -> String {
@@ -145,6 +166,8 @@ pub struct Source {
     pub settings: Configuration,
     /// The cluster that the settings were read from, if any.
     cluster: Option<Arc<dyn Cluster>>,
+    /// The capabilities that the run's node agents may add.
+    assumed: Vec<Capability>,
 }
 
 /// True if an argument names or describes a cluster.
@@ -162,18 +185,28 @@ fn use_defaults(profile: &Profile) -> Source {
         profile.name,
         Remedy::PlanOfKind
     );
-    Source { origin, settings: profile.configuration(minor), cluster: None }
+    Source { assumed: Vec::new(), origin, settings: profile.configuration(minor), cluster: None }
 }
 
 /// Reads the accessible settings of the cluster of a kubeconfig context.
-async fn read_by_kubeconfig(args: &args::RunOptions, context: &str, profile: &str) -> Result<Source> {
+async fn read_by_kubeconfig(
+    args: &args::RunOptions,
+    drivers: &Drivers,
+    context: &str,
+    profile: &str,
+) -> Result<Source> {
     let kubeconfig = KubeconfigOptions { file: args.kubeconfig.clone(), context: Some(context.to_owned()) };
     // Without node agents, because they would have to be deployed first.
-    let provider = ExistingProvider::new(kubeconfig, args.workload_image.clone(), false);
-    let requested = args.creation.cluster_request(profile)?;
+    let provider =
+        ExistingProvider::new(kubeconfig, args.workload_image.clone(), false).with_drivers(drivers.clone());
+    let requested = ClusterRequest {
+        ingress_class: args.ingress_class.clone(),
+        ..args.creation.cluster_request(profile)?
+    };
     let (cluster, _) = provider.obtain(&requested, &|message| tell(&message)).await?;
     let origin = format!("read from context {context}, Kubernetes {}", cluster.fingerprint().kubernetes);
-    Ok(Source { origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
+    let assumed = if args.node_agent { possible_agent_capabilities(&*cluster).await } else { Vec::new() };
+    Ok(Source { assumed, origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
 }
 
 /// Reads the settings of the cluster that a run with these arguments would use.
@@ -208,7 +241,12 @@ pub async fn read_cluster(
     let found = cluster.fingerprint();
     let sort = if kind.simulated() { "SIMULATED" } else { "kind" };
     let origin = format!("read from {sort} cluster {}, Kubernetes {}", found.cluster, found.kubernetes);
-    Ok(Source { origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
+    Ok(Source {
+        assumed: Vec::new(),
+        origin,
+        settings: cluster.configuration().clone(),
+        cluster: Some(cluster),
+    })
 }
 
 fn no_such_cluster(requested: &ClusterRequest) -> CliError {
@@ -262,20 +300,9 @@ fn with_budget(milestone: &Milestone, Prediction { low, high, .. }: &Prediction)
     Milestone { at_least, within: Some(Within::Span(*high)), ..milestone.clone() }
 }
 
-/// Describes the requirements that the settings or the node image of a kind configuration rule out.
-fn kind_config_lacks(needs: &Requirements, profile: &Profile) -> Vec<String> {
-    let capabilities = needs.capabilities.iter().filter_map(|needed| {
-        let setting = profile.kind_config.as_ref()?.rules_out(*needed)?;
-        Some(format!("it needs {needed}, which `{setting}` in {} rules out", profile.name))
-    });
-    let too_old = profile.minor().filter(|minor| *minor < needs.minor).map(|minor| {
-        format!("it needs Kubernetes 1.{} or later, and the node image has 1.{minor}", needs.minor)
-    });
-    capabilities.chain(too_old).collect()
-}
-
 fn describe_plan(
     plan: &ResolvedPlan,
+    outlook: &Outlook,
     profile: Profile,
     settings: &Configuration,
     cluster: Option<&dyn Cluster>,
@@ -301,11 +328,8 @@ fn describe_plan(
     if !needed.is_empty() {
         line("needs", needed.join(", "));
     }
-    let lacks = match cluster {
-        Some(found) => cluster_lacks(plan, found),
-        None => [profile_lacks(plan, &profile), kind_config_lacks(&needs, &profile)].concat(),
-    };
-    for lack in lacks {
+    plan.untested.iter().for_each(|what| line("not tested", what.clone()));
+    for lack in &outlook.skipped {
         line("SKIPPED", format!("it would be skipped: {lack}"));
     }
     let tolerations =

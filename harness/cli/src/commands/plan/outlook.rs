@@ -1,0 +1,61 @@
+//! Says whether a run with the same options would run an experiment.
+
+use anyhow::Result;
+use recoup_clusters::Profile;
+use recoup_engine::requirements::{decide, missing_release, profile_lacks};
+use recoup_model::plan::{
+    Plan, ResolvedPlan,
+    requirements::{Requirements, requirements},
+};
+use recoup_runner::Consent;
+use serde_json::{Value, json};
+
+use super::Source;
+
+/// What a run would do with an experiment.
+pub(super) struct Outlook {
+    /// The reasons why the experiment would be skipped.
+    pub skipped: Vec<String>,
+    /// The requirements that only a deployed node agent can verify.
+    pub assumed: Vec<String>,
+}
+
+impl Outlook {
+    /// Also returns the plan as it would run.
+    pub fn of(plan: &Plan, profile: &Profile, source: &Source, consent: &Consent) -> (Plan, Outlook) {
+        let (plan, mut skipped) = match source.cluster.as_deref() {
+            Some(cluster) => decide(plan, cluster, &[cluster.capabilities(), &source.assumed].concat()),
+            None => (
+                plan.clone(),
+                [profile_lacks(plan, profile), kind_config_lacks(&requirements(plan), profile)].concat(),
+            ),
+        };
+        skipped.extend(consent.missing_driver(&plan).or_else(|| missing_release(&plan)));
+        let needs = if skipped.is_empty() { requirements(&plan).capabilities } else { Vec::new() };
+        let assumed =
+            needs.iter().filter(|needed| source.assumed.contains(needed)).map(ToString::to_string).collect();
+        (plan, Outlook { skipped, assumed })
+    }
+
+    /// The plan's JSON, with the keys of this outlook.
+    pub fn json(&self, plan: &ResolvedPlan) -> Result<Value> {
+        let mut value = serde_json::to_value(plan)?;
+        value["willRun"] = json!(self.skipped.is_empty());
+        value["skipped"] = json!(self.skipped);
+        value["assumed"] = json!(self.assumed);
+        value["untested"] = json!(plan.untested);
+        Ok(value)
+    }
+}
+
+/// Describes the requirements that the settings or the node image of a kind configuration rule out.
+fn kind_config_lacks(needs: &Requirements, profile: &Profile) -> Vec<String> {
+    let capabilities = needs.capabilities.iter().filter_map(|needed| {
+        let setting = profile.kind_config.as_ref()?.rules_out(*needed)?;
+        Some(format!("it needs {needed}, which `{setting}` in {} rules out", profile.name))
+    });
+    let too_old = profile.minor().filter(|minor| *minor < needs.minor).map(|minor| {
+        format!("it needs Kubernetes 1.{} or later, and the node image has 1.{minor}", needs.minor)
+    });
+    capabilities.chain(too_old).collect()
+}

@@ -1,0 +1,87 @@
+//! What `recoup plan` says will run on existing clusters of several shapes. A run uses the same decision.
+
+use serde_json::{Value, json};
+
+use crate::{api_server, run_recoup, write_script};
+
+const MANAGED: &[&str] = &["worker", "worker", "worker"];
+const SERVERS: &[&str] = &["control-plane", "control-plane", "control-plane"];
+
+/// The JSON of the experiment `id`, on a cluster with one node for each role.
+fn planned(roles: &[&str], args: &str, id: &str) -> Value {
+    let nodes = (0..).zip(roles).map(|(number, role)| {
+        let labels = json!({format!("node-role.kubernetes.io/{role}"): "", "topology.kubernetes.io/zone": format!("eu-{}", number % 3)});
+        json!({"metadata": {"name": format!("n{number}"), "labels": labels}, "status": {"addresses": [{"type": "InternalIP", "address": "127.0.0.1"}]}})
+    });
+    let nodes: &str = json!({"items": Vec::from_iter(nodes)}).to_string().leak();
+    let kubeconfig = api_server(move |request| match request {
+        _ if request.contains("/version") => ("200 OK", r#"{"gitVersion": "v1.34.3"}"#),
+        _ if request.contains("/api/v1/nodes") => ("200 OK", nodes),
+        _ => ("403 Forbidden", "{}"),
+    });
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("config"), kubeconfig).unwrap();
+    write_script(dir.path(), "power", "echo power-off-node");
+    write_script(dir.path(), "older", "echo restart-api-server");
+    let line = format!("plan --output json --kubeconfig config --disrupt theirs --workload-image i {args}");
+    let (code, out, err) = run_recoup(dir.path(), &Vec::from_iter(line.split_whitespace()));
+    assert_eq!(code, 0, "{err}");
+    serde_json::from_str::<Vec<Value>>(&out).unwrap().into_iter().find(|plan| plan["id"] == id).unwrap()
+}
+
+/// The key of the first step, or the reasons for skipping the experiment.
+fn decision(roles: &[&str], args: &str, id: &str) -> String {
+    let plan = planned(roles, args, id);
+    if plan["willRun"] == true {
+        plan["steps"][0].as_object().unwrap().keys().next().unwrap().clone()
+    } else {
+        plan["skipped"].to_string()
+    }
+}
+
+#[test]
+fn the_preview_includes_the_faults_of_the_node_agent() {
+    assert_eq!(decision(MANAGED, "runtime --node-agent", "runtime/containerd-crash"), "signal");
+    assert!(decision(MANAGED, "runtime", "runtime/containerd-crash").contains("--node-agent"));
+}
+
+#[test]
+fn a_node_is_taken_away_only_on_request() {
+    for selection in ["", "--all", "node", "node/ failover"] {
+        let skipped =
+            decision(MANAGED, &format!("{selection} --driver power --node-agent"), "node/loss/stopped");
+        assert!(skipped.contains("--allow-node-loss"), "{selection}: {skipped}");
+    }
+    for selection in ["node/loss", "node --allow-node-loss"] {
+        assert_eq!(
+            decision(MANAGED, &format!("{selection} --driver power"), "node/loss/stopped"),
+            "stopNode"
+        );
+    }
+}
+
+#[test]
+fn isolation_replaces_a_power_off_unless_the_reboot_is_the_subject() {
+    let isolated = planned(MANAGED, "failover --driver older --node-agent", "failover/worker");
+    assert!(
+        isolated["steps"][0]["isolate"].is_object() && isolated["untested"].to_string().contains("reboots")
+    );
+    assert!(decision(MANAGED, "state/node --node-agent", "state/node/restart").contains("power-off-node"));
+    assert_eq!(decision(MANAGED, "node/zone-loss --driver power", "node/zone-loss"), "stopNode");
+}
+
+#[test]
+fn failover_runs_without_workers_and_allows_for_the_pods_of_the_lost_node() {
+    let plan = planned(SERVERS, "failover --driver power", "failover/control-plane");
+    let budget = json!({"available": {"of": ["applications"], "within": "2m"}});
+    assert!(plan["willRun"] == true && plan["assertions"].as_array().unwrap().contains(&budget), "{plan}");
+    assert!(decision(SERVERS, "node/loss --driver power", "node/loss/stopped").contains("workers"));
+}
+
+#[test]
+fn zones_have_their_own_names_and_unreachable_servers_are_known_before_the_fault() {
+    let both = [SERVERS, MANAGED].concat();
+    let plan = planned(&both, "node/zone-partition --node-agent", "node/zone-partition/short");
+    assert_eq!(plan["steps"][0]["drop"]["between"], json!(["eu-0", "eu-1"]));
+    assert!(decision(&both, "etcd --node-agent", "etcd/leader-loss/kill").contains("each API server"));
+}
