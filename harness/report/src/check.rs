@@ -36,6 +36,14 @@ pub(crate) enum Detail {
 pub(crate) fn counts(check: &CheckResult) -> String {
     let accepted = check.findings.iter().filter(|finding| finding.accepted).count();
     let findings = match check.findings.len() - accepted {
+        0 if check
+            .with(TrialOutcome::Undecided)
+            .chain(check.with(TrialOutcome::NotRepeated))
+            .next()
+            .is_some() =>
+        {
+            "no confirmed findings".to_owned()
+        }
         0 => "no findings".to_owned(),
         number => count(number, "finding"),
     };

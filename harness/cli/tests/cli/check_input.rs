@@ -42,7 +42,11 @@ fn check(files: &[(&str, &str)], args: &[&str]) -> (i32, String) {
         fs::create_dir_all(path.parent().unwrap()).unwrap();
         fs::write(path, text).unwrap();
     }
-    write_script(dir.path(), "kubectl", "cat operator.yaml");
+    write_script(
+        dir.path(),
+        "kubectl",
+        "case $3 in *samples) echo \"accumulating resources from 'gone.yaml': no such file\" >&2; exit 1; esac; cat operator.yaml",
+    );
     let path = format!("{}:/usr/bin:/bin", dir.path().display());
     let (code, out, err) =
         read(&recoup(dir.path(), &[&["check"], args].concat()).env("PATH", path).output().unwrap());
@@ -90,4 +94,42 @@ fn input_that_cannot_be_installed_is_rejected_with_its_cause() {
     }
     let (code, out) = check(&[], &["."]);
     assert!(code == 2 && out.contains("to test the published image instead of your build"), "{out}");
+}
+
+#[test]
+fn the_valid_files_of_a_broken_kustomization_are_the_samples() {
+    let files =
+        [("config/samples/a.yaml", &*shop("v2", "size: 1")), ("config/samples/kustomization.yaml", "")];
+    let (code, out) = check(&files, &[".", "--dry-run"]);
+    assert!(code == 0 && out.contains("gone.yaml") && out.contains("Shop: sample"), "{out}");
+}
+
+#[test]
+fn a_repository_without_manifests_at_its_root_gets_candidates() {
+    let files =
+        [("r/pipeline.yaml", "stages: []"), ("r/charts/a/Chart.yaml", ""), ("r/deploy/all.yaml", OPERATOR)];
+    let (code, out) = check(&files, &["r", "--dry-run"]);
+    assert!(code == 2 && out.contains("r/charts/a, r/deploy") && !out.contains("pipeline"), "{out}");
+}
+
+#[test]
+fn a_dry_run_names_the_application_and_a_missing_namespace() {
+    let sample = shop("v2", "").replace("name: sample", "name: sample, namespace: office");
+    let files = [("lamps/yaml/standalone/a.yaml", OPERATOR), ("b.yaml", &sample)];
+    let (_, out) = check(&files, &["lamps/yaml/standalone", "b.yaml", "--dry-run"]);
+    assert!(
+        out.contains("A check of lamps") && out.contains("no manifest creates the namespace office"),
+        "{out}"
+    );
+}
+
+#[test]
+fn only_a_make_target_that_exists_is_suggested() {
+    let operator = OPERATOR.replace("name: main", "name: manager");
+    for (makefile, suggests_make) in
+        [("docker-build: test\n\tdocker build -t ${IMG} .", true), ("container:", false)]
+    {
+        let (_, out) = check(&[("operator.yaml", &operator), ("Makefile", makefile)], &[".", "--dry-run"]);
+        assert_eq!(out.contains("make docker-build"), suggests_make, "{out}");
+    }
 }

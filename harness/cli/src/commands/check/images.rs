@@ -143,6 +143,7 @@ impl Images {
     /// its Makefile tags.
     pub fn require_own_build(
         &mut self,
+        build_advice: &str,
         built: Option<String>,
         is_in_docker: impl Fn(&str) -> bool,
     ) -> Result<(), CliError> {
@@ -170,8 +171,7 @@ impl Images {
         if let Some(built) = built.filter(|built| is_in_docker(built)) {
             return self.replace(&built);
         }
-        let mut help =
-            "run `make docker-build IMG=operator:dev`, and add --use-image operator:dev".to_owned();
+        let mut help = format!("{build_advice}, and add --use-image operator:dev");
         if is_reference(image) && repository(image) != PLACEHOLDER {
             help += &format!("; to test the published image instead of your build, add --use-image {image}");
         }
@@ -280,16 +280,16 @@ mod tests {
             serde_json::from_value(json!([{"apply": {"objects": [deployment]}}])).unwrap();
         let built = || Some("controller:latest".to_owned());
         let mut images = Images::of(&setup);
-        assert!(images.require_own_build(built(), |_| false).is_err());
+        assert!(images.require_own_build("", built(), |_| false).is_err());
         let is_in_docker = |image: &str| image == "controller:latest";
-        images.require_own_build(built(), is_in_docker).unwrap();
+        images.require_own_build("", built(), is_in_docker).unwrap();
         let lines = images.describe(&images.steps(Source::Project, is_in_docker));
         assert!(lines.contains(
             "image under test: controller:latest, loaded from the local Docker, in place of shop:v1"
         ));
         let mut published = Images::of(&setup);
         published.replace("shop:v1").unwrap();
-        published.require_own_build(built(), |_| false).unwrap();
+        published.require_own_build("", built(), |_| false).unwrap();
     }
 
     #[test]

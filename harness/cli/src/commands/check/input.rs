@@ -60,6 +60,8 @@ pub(super) fn read(args: &Args) -> Result<Input> {
             paths.extend(project.samples);
         }
         notes.push(describe_project(&name, &paths));
+    } else if paths.len() == 1 {
+        super::project::reject_repository(&paths[0])?;
     }
     notes.extend(unread_subfolders(&paths));
     let mut setup: Vec<Value> = args.load_image.iter().map(|image| json!({ "loadImage": image })).collect();
@@ -245,7 +247,11 @@ fn release_name(chart: &Path) -> String {
 }
 
 fn application_name(path: &Path) -> String {
-    first_name(path, |name| name != "bases" && !matches!(name.split('-').next(), Some("crd" | "crds")))
+    const LAYOUTS: [&str; 9] =
+        ["bases", "standalone", "yaml", "yamls", "install", "dist", "overlays", "kustomize", "charts"];
+    first_name(path, |name| {
+        !LAYOUTS.contains(&name) && !matches!(name.split('-').next(), Some("crd" | "crds"))
+    })
 }
 
 #[cfg(test)]

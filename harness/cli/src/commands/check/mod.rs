@@ -125,11 +125,20 @@ fn first_plan(file: &ApplicationFile) -> Plan {
 /// Loads the application with its manifests and images. All trials share the result, because a chart may
 /// render differently each time.
 fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
-    let Input { mut file, source, has_own_samples, names_programs, notes } = input::read(args)?;
+    let Input { mut file, source, mut has_own_samples, names_programs, notes } = input::read(args)?;
     notes.iter().for_each(|note| tell(note));
     options.consent.programs |= names_programs;
-    options.app = Some(file.clone());
-    file.spec.setup = options.prepare(vec![first_plan(&file)])?[0].shared_setup().to_vec();
+    file.spec.setup = match load_setup(&file, options) {
+        // If the setup loads without the samples, `samples::select` reads their files one by one.
+        Err(error) if has_own_samples && !options.settings.adopt => {
+            file.spec.setup.pop();
+            has_own_samples = false;
+            let setup = load_setup(&file, options)?;
+            tell(&samples::describe_unloadable(&error.to_string()));
+            setup
+        }
+        loaded => loaded?,
+    };
     require_charts(&mut file, options)?;
     let root = input::root_path(&args.paths[0]);
     let setup = &mut file.spec.setup;
@@ -146,6 +155,7 @@ fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
             setup.extend(step);
         }
         samples::require_valid(setup)?;
+        prerequisites::missing_namespaces(setup).iter().for_each(|warning| tell(warning));
     }
     prerequisites::reject_second_controller(&file.spec.setup)?;
     let mut images = Images::of(&file.spec.setup);
@@ -158,7 +168,11 @@ fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
         }
     }
     if source == Source::Project && args.command.is_empty() && !settings.adopt {
-        match images.require_own_build(project::built_image(&root), container::has_image) {
+        match images.require_own_build(
+            project::build_advice(&root),
+            project::built_image(&root),
+            container::has_image,
+        ) {
             // A dry run must work without Docker.
             Err(error) if args.dry_run => {
                 tell(&format!("warning: a check would stop with this {}", explain(&error.into())))
@@ -177,6 +191,11 @@ fn application(args: &Args, options: &mut Options) -> Result<ApplicationFile> {
     images.describe(&steps).iter().for_each(|line| tell(line));
     file.spec.setup.splice(..0, steps);
     Ok(file)
+}
+
+fn load_setup(file: &ApplicationFile, options: &mut Options) -> Result<Vec<SetupStep>, RunnerError> {
+    options.app = Some(file.clone());
+    Ok(options.prepare(vec![first_plan(file)])?[0].shared_setup().to_vec())
 }
 
 /// Fails if Helm cannot render a chart. A check finds the application's pods in the manifests, so rendering

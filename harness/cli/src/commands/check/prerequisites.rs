@@ -68,6 +68,27 @@ pub(super) fn require(setup: &[SetupStep]) -> Result<(), CliError> {
     Ok(())
 }
 
+/// Warns of each namespace that the manifests use but do not create. A pod or a kept cluster may still provide it.
+pub(super) fn missing_namespaces(setup: &[SetupStep]) -> Vec<String> {
+    let applies = || setup.iter().filter_map(SetupStep::applied);
+    let manifests = || applies().flat_map(|apply| apply.manifests());
+    let mut known: BTreeSet<&str> = ["", "default", "kube-system", "kube-public", "kube-node-lease"].into();
+    known.extend(applies().filter(|apply| apply.helm.is_some()).map(|apply| apply.namespace()));
+    known.extend(
+        manifests()
+            .filter(|manifest| manifest["kind"] == "Namespace")
+            .map(|manifest| text(&manifest["metadata"]["name"])),
+    );
+    let mut warnings: Vec<String> = Vec::new();
+    for manifest in manifests() {
+        let [namespace, name] = ["namespace", "name"].map(|field| text(&manifest["metadata"][field]));
+        if known.insert(namespace) {
+            warnings.push(format!("warning: no manifest creates the namespace {namespace} of the {} {name}; add a Namespace manifest", text(&manifest["kind"])));
+        }
+    }
+    warnings
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};

@@ -90,6 +90,19 @@ fn read_files(path: &Path, depth: u32) -> Vec<SampleFile> {
     Vec::from_iter(is_candidate.then(|| Some((path.to_owned(), read_file(path).ok()?))).flatten())
 }
 
+/// A warning about the error with which `config/samples` failed to load.
+pub(super) fn describe_unloadable(error: &str) -> String {
+    let listed =
+        error.split_once("accumulating resources from '").and_then(|(_, rest)| rest.split('\'').next());
+    let cause = match listed {
+        Some(file) if error.contains("no such file") => {
+            format!("its kustomization lists {file}, which is missing")
+        }
+        _ => error.lines().next().unwrap_or_default().to_owned(),
+    };
+    format!("warning: {SAMPLES} does not load, so recoup uses its valid files: {cause}")
+}
+
 /// Replaces the project's samples if it has none, or if some are invalid. `own` is the step that applies `config/samples`.
 /// Returns the step to use, and messages for the user.
 pub(super) fn select(
@@ -110,7 +123,7 @@ pub(super) fn select(
         all.iter().filter_map(|one| schemas.version(one)).any(|version| version["storage"] != true)
     };
     let mut samples = read_files(&project.join(SAMPLES), 1);
-    samples.retain(|(_, manifests)| manifests.iter().any(is_listed));
+    samples.retain(|(_, manifests)| own.is_none() || manifests.iter().any(is_listed));
     samples.sort_by_key(needs_conversion);
     let mut messages: Vec<String> = Vec::new();
     let mut chosen: Vec<SampleFile> = Vec::new();
