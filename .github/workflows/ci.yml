@@ -51,7 +51,8 @@ jobs:
 
   test:
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 45
+    # The runners of private repositories have two cores.
+    timeout-minutes: 90
     strategy:
       fail-fast: false
       matrix:

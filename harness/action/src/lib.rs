@@ -14,4 +14,5 @@ pub mod quantity;
 pub mod random;
 pub mod relay;
 pub mod snapshot;
+mod string_error;
 pub mod time;

@@ -7,46 +7,32 @@ use std::{fmt, str::FromStr};
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de::Error};
 
-/// A string could not be parsed as a quantity or a duration.
+/// A string could not be parsed as a quantity or a duration. Each variant holds the message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ParseQuantityError {
     /// The number or its unit is missing, malformed or out of range.
-    Invalid {
-        /// The input.
-        text: String,
-        /// The expected type of quantity, for example `a duration`.
-        expected: &'static str,
-        /// Examples of valid input.
-        examples: &'static str,
-    },
+    Invalid(String),
     /// A bandwidth has a unit such as `Mbps`, which can mean either bits or bytes.
-    AmbiguousUnit {
-        /// The input.
-        text: String,
-    },
+    AmbiguousUnit(String),
 }
 
-// Implemented by hand, because the node agent is compiled without thiserror.
-impl fmt::Display for ParseQuantityError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            ParseQuantityError::Invalid { text, expected, examples } => {
-                write!(f, "{text:?} is not {expected}: write a number with its unit, for example {examples}")
-            }
-            ParseQuantityError::AmbiguousUnit { text } => write!(
-                f,
-                "{text:?} means bytes for tc, but bits for most other tools: use bits, for example 10Mbit"
-            ),
-        }
+impl std::ops::Deref for ParseQuantityError {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        let (Self::Invalid(message) | Self::AmbiguousUnit(message)) = self;
+        message
     }
 }
 
-impl std::error::Error for ParseQuantityError {}
+crate::string_like_error!(ParseQuantityError);
 
-/// Lets library users apply `?` to a parsed quantity in a function whose error type is `String`.
-impl From<ParseQuantityError> for String {
-    fn from(error: ParseQuantityError) -> String {
-        error.to_string()
+impl ParseQuantityError {
+    /// `expected` is the type of quantity, for example `a duration`.
+    pub(crate) fn invalid(text: &str, expected: &str, examples: &str) -> ParseQuantityError {
+        Self::Invalid(format!(
+            "{text:?} is not {expected}: write a number with its unit, for example {examples}"
+        ))
     }
 }
 
@@ -69,11 +55,7 @@ macro_rules! quantity {
                     read => read,
                 };)?
                 let read = read.and_then(|number| <$number>::try_from(number).ok());
-                read.map($name).ok_or_else(|| ParseQuantityError::Invalid {
-                    text: text.to_owned(),
-                    expected: $what,
-                    examples: $example,
-                })
+                read.map($name).ok_or_else(|| ParseQuantityError::invalid(text, $what, $example))
             }
         }
 
@@ -160,7 +142,9 @@ fn parse_tc_rate(text: &str) -> Result<Option<u64>, ParseQuantityError> {
     let (number, unit) = split(text);
     let lower = unit.to_ascii_lowercase();
     if lower.ends_with("bps") {
-        return Err(ParseQuantityError::AmbiguousUnit { text: text.to_owned() });
+        return Err(ParseQuantityError::AmbiguousUnit(format!(
+            "{text:?} means bytes for tc, but bits for most other tools: use bits, for example 10Mbit"
+        )));
     }
     let size = match lower.strip_suffix("/s").unwrap_or(&lower).strip_suffix("bit") {
         Some(letters) => prefix(&letters.to_ascii_uppercase().replace('I', "i")),

@@ -80,11 +80,9 @@ impl FromStr for Span {
     type Err = ParseQuantityError;
 
     fn from_str(text: &str) -> Result<Span, ParseQuantityError> {
-        read(text).map(Span).ok_or_else(|| ParseQuantityError::Invalid {
-            text: text.to_owned(),
-            expected: "a duration",
-            examples: "100ms, 30s or 1m30s",
-        })
+        read(text)
+            .map(Span)
+            .ok_or_else(|| ParseQuantityError::invalid(text, "a duration", "100ms, 30s or 1m30s"))
     }
 }
 

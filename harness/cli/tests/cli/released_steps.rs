@@ -102,3 +102,13 @@ const _: fn(Step) = |step| match step {
     | Step::Wait(_)
     | Step::WaitFor(_) => (),
 };
+
+#[test]
+fn a_parse_error_works_as_a_string_and_as_an_error() {
+    let wait = |text: &str| text.parse().map(faults::Wait);
+    let error = wait("soon").unwrap_err();
+    assert!(error.contains("not a duration"));
+    assert_eq!(error, error.as_str());
+    let boxed: Box<dyn std::error::Error> = Box::new(error.clone());
+    assert_eq!(String::from(error), boxed.to_string());
+}

@@ -43,23 +43,25 @@ impl Collection {
     }
 }
 
-/// Why a string is not a valid [`Collection`]. Each variant holds the entire string.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+/// Why a string is not a valid [`Collection`]. Each variant holds the message.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ParseCollectionError {
     /// The namespace is empty or contains an invalid character.
-    #[error("{0:?} has an invalid namespace: {hint}", hint = COLLECTION_HINT)]
     InvalidNamespace(String),
     /// The kind is empty or contains an invalid character.
-    #[error("{0:?} has an invalid kind: {hint}", hint = COLLECTION_HINT)]
     InvalidKind(String),
 }
 
-/// Lets library users apply `?` to a parsed collection in a function whose error type is `String`.
-impl From<ParseCollectionError> for String {
-    fn from(error: ParseCollectionError) -> String {
-        error.to_string()
+impl std::ops::Deref for ParseCollectionError {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        let (Self::InvalidNamespace(message) | Self::InvalidKind(message)) = self;
+        message
     }
 }
+
+recoup_action::string_like_error!(ParseCollectionError);
 
 const COLLECTION_HINT: &str =
     "write NAMESPACE/KIND, for example shop/configmaps, or only KIND for a cluster-scoped kind";
@@ -70,10 +72,14 @@ impl TryFrom<String> for Collection {
     fn try_from(text: String) -> Result<Collection, ParseCollectionError> {
         let (namespace, kind) = text.split_once('/').map_or((None, &*text), |(one, kind)| (Some(one), kind));
         if !namespace.is_none_or(is_name) {
-            return Err(ParseCollectionError::InvalidNamespace(text));
+            return Err(ParseCollectionError::InvalidNamespace(format!(
+                "{text:?} has an invalid namespace: {COLLECTION_HINT}"
+            )));
         }
         if !is_name(kind) {
-            return Err(ParseCollectionError::InvalidKind(text));
+            return Err(ParseCollectionError::InvalidKind(format!(
+                "{text:?} has an invalid kind: {COLLECTION_HINT}"
+            )));
         }
         Ok(Collection { namespace: namespace.map(str::to_owned), kind: kind.to_owned() })
     }

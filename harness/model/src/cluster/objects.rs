@@ -51,23 +51,25 @@ impl ObjectRef {
     }
 }
 
-/// Why a string is not a valid [`ObjectRef`]. Each variant holds the entire string.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+/// Why a string is not a valid [`ObjectRef`]. Each variant holds the message.
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ParseObjectRefError {
     /// The string does not have two or three segments.
-    #[error("{0:?} is not an object reference: {hint}", hint = OBJECT_REF_HINT)]
     SegmentCount(String),
     /// A segment is empty, or cannot be used in a URL path.
-    #[error("{0:?} contains an empty or invalid name: {hint}", hint = OBJECT_REF_HINT)]
     InvalidName(String),
 }
 
-/// Lets library users apply `?` to a parsed reference in a function whose error type is `String`.
-impl From<ParseObjectRefError> for String {
-    fn from(error: ParseObjectRefError) -> String {
-        error.to_string()
+impl std::ops::Deref for ParseObjectRefError {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        let (Self::SegmentCount(message) | Self::InvalidName(message)) = self;
+        message
     }
 }
+
+recoup_action::string_like_error!(ParseObjectRefError);
 
 const OBJECT_REF_HINT: &str =
     "write NAMESPACE/KIND/NAME, for example shop/deployment/web, or KIND/NAME for a cluster-scoped object";
@@ -82,8 +84,12 @@ impl FromStr for ObjectRef {
                 Ok(ObjectRef::namespaced(namespace, kind, name))
             }
             [kind, name] if is_name(kind) && is_name(name) => Ok(ObjectRef::global(kind, name)),
-            [_, _] | [_, _, _] => Err(ParseObjectRefError::InvalidName(text.to_owned())),
-            _ => Err(ParseObjectRefError::SegmentCount(text.to_owned())),
+            [_, _] | [_, _, _] => Err(ParseObjectRefError::InvalidName(format!(
+                "{text:?} contains an empty or invalid name: {OBJECT_REF_HINT}"
+            ))),
+            _ => Err(ParseObjectRefError::SegmentCount(format!(
+                "{text:?} is not an object reference: {OBJECT_REF_HINT}"
+            ))),
         }
     }
 }
