@@ -190,6 +190,14 @@ issues:
     symptom: stale-without-endpoints
     versions: {from: "1.32", fixedIn: ["1.37"]}
     reproducedBy: [state/kube-proxy/second-fault]
+  - id: kubernetes#126130
+    title: kube-proxy keeps the conntrack entries of a UDP Service that lost its last endpoint while kube-proxy was down.
+    link: https://github.com/kubernetes/kubernetes/issues/126130
+    rule: conntrack
+    symptom: stale-without-endpoints
+    trigger: [{restart: kube-proxy}]
+    within: 15s
+    versions: {fixedIn: ["1.32"]}
   - id: kubernetes#122740
     title: A restarted kube-proxy moves established UDP flows to other pods.
     link: https://github.com/kubernetes/kubernetes/issues/122740
@@ -288,6 +296,14 @@ issues:
     trigger: [{requestFault: update replicasets}]
     within: 15s
     reproducedBy: [state/controller-manager/failed-write]
+  - id: recreate-stall
+    title: A Deployment with the Recreate strategy stays without pods after a failed list of its ReplicaSets.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/deployment/deployment_controller.go
+    rule: replicas
+    symptom: count-differs
+    object: Deployment *
+    trigger: [{requestFault: list replicasets}]
+    within: 15s
   - &namespace-order
     id: namespace-order-after-error
     title: After a failed request for its pods, a terminating namespace loses its other objects first.
