@@ -213,6 +213,8 @@ pub struct Timeline {
     pub(crate) expired_wait: Option<u32>,
     /// The requirement of the experiment that the cluster does not meet.
     pub(crate) unmet: Option<Reason>,
+    /// Whether other people's pods may fill the nodes.
+    pub(crate) has_other_users: bool,
     /// The number of attempts whose request was resent, by stream name.
     pub(crate) resent: BTreeMap<String, u64>,
     /// Why recoup aborted the experiment.
@@ -229,6 +231,7 @@ impl Timeline {
             nodes: fingerprint.nodes.iter().map(|node| node.name.clone()).collect(),
             control_planes: fingerprint.with_role(NodeRole::ControlPlane).map(|n| n.name.clone()).collect(),
             kubernetes: fingerprint.kubernetes.clone(),
+            has_other_users: fingerprint.provider.needs_context(),
             topology: fingerprint.nodes.clone(),
             series: plan.streams.iter().cloned().map(Series::new).collect(),
             grace: plan.grace.clone(),

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use recoup_model::{
     action::Process,
     history::{Ownership, Resource},
+    state::canaries::MAY_STAY_PENDING,
     time::{Offset, Span},
 };
 
@@ -176,6 +177,12 @@ impl<'h> StateJudge<'h> {
                 };
             }
         }
+        if let Some(pod) = self.pod_without_room(case) {
+            return Ruling::Unobserved(format!(
+                "{}; this is uncertain, because the node of the canaries had no room for the pod {pod}",
+                case.describe()
+            ));
+        }
         let matched = known_issues::find(
             self.timeline,
             self.impacts,
@@ -199,6 +206,21 @@ impl<'h> StateJudge<'h> {
             }
             None => Ruling::Violated(matched),
         }
+    }
+
+    /// A canary pod that may have kept a case from converging. Canaries are pinned to their nodes, which others may
+    /// fill or remove on an existing cluster.
+    fn pod_without_room(&self, case: &Case<'_>) -> Option<String> {
+        let limit = self.time_limit(case)?;
+        if !self.timeline.has_other_users {
+            return None;
+        }
+        let pod = self.cx.pods(case.at.plus(limit)).find(|pod| {
+            pod.is_canary()
+                && !pod.meta.labels.has(MAY_STAY_PENDING, "true")
+                && (pod.reason == "Unschedulable" || pod.reason.starts_with("OutOf"))
+        })?;
+        Some(pod.meta.name.clone())
     }
 
     /// The impact that covers the start of a deviation, which was between `earliest` and [`Case::at`].

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use recoup_model::{
     history::{Container, Fields, GroupFields, ObjectState, RunState},
-    result::{StateRow, StateSpan, Transition, VIOLATING_OBJECT},
+    result::{StateRow, StateSpan, Transition, VIOLATING_OBJECT, VIOLATING_STATE},
     time::Offset,
 };
 
@@ -83,6 +83,12 @@ fn states(track: &Track, start: Offset) -> Vec<(Offset, Vec<String>)> {
     states
 }
 
+/// The phrases that are new. If phrases only disappeared, returns the remaining ones.
+fn changes(previous: &[String], phrases: &[String]) -> String {
+    let new: Vec<String> = phrases.iter().filter(|phrase| !previous.contains(phrase)).cloned().collect();
+    if new.is_empty() { phrases } else { &new }.join(", ")
+}
+
 /// The transitions of the object around a case, merged with the experiment's steps.
 pub(super) fn around(timeline: &Timeline, case: &Case<'_>) -> Vec<Transition> {
     let states = states(case.track, timeline.started().min(case.at));
@@ -90,8 +96,7 @@ pub(super) fn around(timeline: &Timeline, case: &Case<'_>) -> Vec<Transition> {
     let mut all: Vec<Transition> = Vec::new();
     let mut previous: &[String] = &[];
     for (at, phrases) in &states[index.saturating_sub(SHOWN.0)..states.len().min(index + SHOWN.1)] {
-        let new: Vec<String> = phrases.iter().filter(|phrase| !previous.contains(phrase)).cloned().collect();
-        all.push(Transition { at: *at, text: if new.is_empty() { phrases } else { &new }.join(", ") });
+        all.push(Transition { at: *at, text: changes(previous, phrases) });
         previous = phrases;
     }
     for (number, trace) in &timeline.steps {
@@ -107,13 +112,15 @@ pub(super) fn around(timeline: &Timeline, case: &Case<'_>) -> Vec<Transition> {
 }
 
 /// The object's row in the timeline of the HTML report.
-pub(super) fn timeline_row(timeline: &Timeline, track: &Track) -> StateRow {
+pub(super) fn timeline_row(timeline: &Timeline, case: &Case<'_>) -> StateRow {
+    let track = case.track;
     let states = states(track, timeline.started());
     let ends = states.iter().skip(1).map(|(at, _)| *at).chain([timeline.ended()]);
-    let spans = states.iter().zip(ends).map(|((from, phrases), to)| StateSpan {
-        from: *from,
-        to: to.max(*from),
-        value: phrases.join(", "),
+    let violating = states.partition_point(|(at, _)| *at <= case.at).saturating_sub(1);
+    let spans = states.iter().zip(ends).enumerate().map(|(index, ((from, phrases), to))| {
+        let previous: &[String] = states[..index].last().map_or(&[], |(_, phrases)| phrases);
+        let mark = if index == violating { VIOLATING_STATE } else { "" };
+        StateSpan { from: *from, to: to.max(*from), value: format!("{mark}{}", changes(previous, phrases)) }
     });
     let ObjectState { resource, name, .. } = track.meta();
     StateRow { name: format!("{VIOLATING_OBJECT}{resource:?} {name}"), spans: spans.collect() }

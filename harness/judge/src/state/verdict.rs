@@ -230,7 +230,7 @@ impl Judgement {
                         .filter_map(|case| Some((case.exited_process()?, case.node.to_owned(), case.at))),
                 );
             }
-            let row = transitions::timeline_row(judge.timeline, alike[0].track);
+            let row = transitions::timeline_row(judge.timeline, alike[0]);
             if !self.rows.contains(&row) {
                 self.rows.push(row);
             }

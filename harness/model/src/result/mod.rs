@@ -40,7 +40,8 @@ pub use run::{Overhead, RunResult};
 pub use search::{CheckTrial, Reproduction, TrialOutcome, TrialSet};
 pub use services::{ProxyUse, ServiceGrowth, ServiceStage};
 pub use state::{
-    CaseCounts, ExcusedCases, HistoryGap, IssueRef, StateResult, Transition, VIOLATING_OBJECT, Violation,
+    CaseCounts, ExcusedCases, HistoryGap, IssueRef, StateResult, Transition, VIOLATING_OBJECT,
+    VIOLATING_STATE, Violation,
 };
 pub use stream::{Outage, StreamResult, WindowResult, WindowSpan};
 pub use verdict::{Cause, Measure, Verdict};

@@ -10,6 +10,8 @@ use crate::{
 
 /// The prefix of the timeline row of an object that violates a rule.
 pub const VIOLATING_OBJECT: &str = "violation: ";
+/// The start of the state in which a violation began, in a row with [`VIOLATING_OBJECT`].
+pub const VIOLATING_STATE: &str = "✗ ";
 
 /// What the rules found in the history of objects.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

@@ -220,7 +220,7 @@ fn matrix(run: &RunResult, names: &Names) -> Markup {
                 }
                 td {
                     @if group.repetition.is_some() { span.quiet { "Repetition " (worst.trial) ": " } }
-                    @if let Some(fault) = wording::first_fault(worst) {
+                    @for fault in &worst.faults {
                         span.quiet { (wording::sentence(&names.shorten(&fault.description))) } " "
                     }
                     (prose(&names.shorten(&wording::summarize(worst))))

@@ -4,7 +4,10 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 use recoup_model::{
-    result::{ExperimentResult, FaultWindow, Outage, StateRow, StateSpan, StreamResult},
+    result::{
+        ExperimentResult, FaultWindow, Outage, StateRow, StateSpan, StreamResult, VIOLATING_OBJECT,
+        VIOLATING_STATE,
+    },
     trials::repetition::group,
 };
 
@@ -202,7 +205,10 @@ fn outage(
 }
 
 /// The style class of a value. Values that everybody understands as good or bad always have the same colour.
-fn tone(value: &str, values: &[&str]) -> String {
+fn tone(row: &StateRow, value: &str, values: &[&str]) -> String {
+    if row.name.starts_with(VIOLATING_OBJECT) {
+        return if value.starts_with(VIOLATING_STATE) { "state bad" } else { "state v0" }.into();
+    }
     match value.to_lowercase().as_str() {
         "true" | "ready" => "state good".into(),
         // For example, `Ready=Unknown`.
@@ -222,6 +228,10 @@ fn state(row: &StateRow, scale: &Scale, names: &Names, values: &[&str], top: f64
     if text_width(&figure) > WIDTH - RIGHT - 12.0 {
         figure = format!("… → {}", course.last().map_or("", String::as_str));
     }
+    // The violating state may be too short for a label of its own.
+    if let Some(violating) = course.iter().find(|value| value.starts_with(VIOLATING_STATE)) {
+        figure.clone_from(violating);
+    }
     let ends = |span: &StateSpan| (scale.x(span.from), scale.x(span.to));
     // Spans outside the axis have no width.
     let drawn = row.spans.iter().map(|span| (span, ends(span))).filter(|(_, (x, end))| end - x > 0.05);
@@ -233,7 +243,7 @@ fn state(row: &StateRow, scale: &Scale, names: &Names, values: &[&str], top: f64
             @for (span, (x, end)) in drawn {
                 g {
                     title { (row.name) ": " (span.value) " from " (scale.moment(span.from)) " to " (scale.moment(span.to)) }
-                    (bar(&tone(&span.value, values), (x, end), (top + 2.0, ROW - 4.0)))
+                    (bar(&tone(row, &span.value, values), (x, end), (top + 2.0, ROW - 4.0)))
                     @if end - x > 26.0 { (text("value", x + 5.0, top + 14.0, &fit(&names.shorten(&span.value), end - x - 8.0))) }
                 }
             }

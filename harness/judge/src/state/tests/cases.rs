@@ -134,3 +134,21 @@ fn one_flap_of_a_pod_explains_only_one_dropped_endpoint() {
     };
     assert_eq!([dropped(&[23]), dropped(&[23, 26])], [false, true]);
 }
+
+#[test]
+fn a_full_node_does_not_fail_an_existing_cluster() {
+    let run = |has_other_users: bool, reason: &str| {
+        let mut control = Control::new();
+        control.timeline.has_other_users = has_other_users;
+        verdict(control.pod(0, "a", json!({"spec": {"nodeName": ""}, "status": {"reason": reason}})))
+    };
+    assert_eq!(run(true, "Unschedulable"), Verdict::Inconclusive);
+    assert_eq!([run(true, ""), run(false, "Unschedulable")], [Verdict::Fail; 2]);
+}
+
+#[test]
+fn the_row_of_a_violating_pod_shows_changes_and_marks_the_violation() {
+    let mut control = Control::new();
+    control.pod(0, "a", json!({})).patch(30, "a", app("running", 1, true));
+    assert_eq!(control.judge().rows[0].spans[1].value, "✗ container app running (restart 1)");
+}
