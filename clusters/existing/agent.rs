@@ -245,7 +245,17 @@ async fn read_key(lb: &Server) -> Result<Option<String>, ClusterError> {
 impl Nodes for AgentHosts {
     async fn act(&self, node: &str, action: &NodeAction) -> Result<ActionReport, ClusterError> {
         let json = serde_json::to_string(action).unwrap_or_default();
-        self.ask::<Response>(node, &["act", &json]).await.map(|response| response.report)
+        let once =
+            || async { self.ask::<Response>(node, &["act", &json]).await.map(|response| response.report) };
+        // The load balancer may still choose the API server of an isolated node. These actions are safe to repeat.
+        let is_repeated = self.needs_api()
+            && matches!(action, NodeAction::DropCount { .. } | NodeAction::DropRemove { .. });
+        for _ in 0..if is_repeated { 3 } else { 0 } {
+            if let Ok(Ok(report)) = tokio::time::timeout(REQUEST_TIMEOUT, once()).await {
+                return Ok(report);
+            }
+        }
+        once().await
     }
 }
 

@@ -81,7 +81,7 @@ impl ClusterRecovery for ExistingProvider {
 
     async fn noted_undos(&self, cluster: &str) -> Result<Vec<NotedUndo>, ClusterError> {
         self.check_name(cluster)?;
-        // The agents cannot all respond while a node is off. Their faults end at the nodes' deadlines.
+        // The agents cannot all respond while a node is off. The caller asks again after the boot.
         let powered_off = power::noted_undos(&self.server().await?).await?;
         if !powered_off.is_empty() {
             return Ok(powered_off);

@@ -10,7 +10,7 @@ use recoup_model::cluster::{
     topology::{Node, NodeRole},
 };
 
-use crate::{ClusterHealth as _, kubernetes::state::KubernetesCluster};
+use crate::{ClusterHealth as _, Poll, kubernetes::state::KubernetesCluster};
 
 impl KubernetesCluster {
     /// See [`crate::ClusterHealth::voters`].
@@ -33,16 +33,27 @@ impl KubernetesCluster {
             return voters;
         }
         // Check the workers too, because dedicated etcd nodes do not have the control plane role.
-        let checks: Vec<_> = nodes.iter().map(|node| self.runs_etcd(node)).collect();
+        let checks: Vec<_> = nodes
+            .iter()
+            .map(|node| async move {
+                Poll::retry_times(3, Duration::ZERO, || async { self.runs_etcd(node).await.ok_or(()) })
+                    .await
+                    .ok()
+            })
+            .collect();
         for (node, runs) in nodes.iter().zip(join_all(checks).await) {
+            voters.is_assumed |= runs.is_none();
             match (runs, node.role) {
-                (Some(true), _) | (None, NodeRole::ControlPlane) => {
-                    voters.working.push(node.name.clone());
-                    voters.is_assumed |= runs.is_none();
-                }
+                (Some(true), _) | (None, NodeRole::ControlPlane) => voters.working.push(node.name.clone()),
                 (Some(false), NodeRole::ControlPlane) => voters.possibly_down += 1,
                 _ => {}
             }
+        }
+        // The members may be external, but they may also listen on another address of the control plane nodes.
+        if voters.working.is_empty() {
+            let working =
+                self.fingerprint.with_role(NodeRole::ControlPlane).map(|node| node.name.clone()).collect();
+            return Voters { working, is_assumed: true, ..Voters::default() };
         }
         voters
     }

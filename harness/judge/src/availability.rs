@@ -43,16 +43,28 @@ struct Window {
     /// For how long requests must succeed at the end.
     proof: Duration,
     is_during_fault: bool,
+    /// How long the injection took. A driver may need a minute to cut the power, which is not part of a budget.
+    injection: Duration,
 }
 
 /// Judges `available`, up to the first undo or, while the fault is in effect, up to the last record.
 pub(crate) fn available(timeline: &Timeline, settings: &Availability) -> Judged {
-    let from = timeline.fault().ok_or(MissingData::NoFault)?.low;
+    let fault = timeline.fault().ok_or(MissingData::NoFault)?;
+    let from = fault.low;
+    let stops_node = timeline.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::NodeStops));
+    let injection = if stops_node { fault.at.since(from) } else { Duration::ZERO };
     let to = timeline.first_undo().unwrap_or(timeline.ended());
     judge(
         timeline,
         settings,
-        Window { from, to, proof_from: from, proof: Availability::PROOF.0, is_during_fault: true },
+        Window {
+            from,
+            to,
+            proof_from: from.plus(injection),
+            proof: Availability::PROOF.0,
+            is_during_fault: true,
+            injection,
+        },
     )
 }
 
@@ -63,7 +75,14 @@ pub(crate) fn recovers(timeline: &Timeline, settings: &Availability) -> Judged {
     judge(
         timeline,
         settings,
-        Window { from, to: timeline.ended(), proof_from: from, proof, is_during_fault: false },
+        Window {
+            from,
+            to: timeline.ended(),
+            proof_from: from,
+            proof,
+            is_during_fault: false,
+            injection: Duration::ZERO,
+        },
     )
 }
 
@@ -165,11 +184,15 @@ impl<'t> Course<'t> {
         let cycle = rate.timeout.0 + rate.period.0 * 3;
         let is_proven = is_long_enough && proof.last().is_some_and(|last| last.done.plus(cycle) >= window.to);
 
-        let deadline = window.from.plus(budget.0);
+        let deadline = window.from.plus(window.injection + budget.0);
+        // A failure after the deadline could hide in a period without measurements.
+        let has_blind_period = measured
+            .windows(2)
+            .any(|pair| pair[1].sent.since(pair[0].done.max(deadline)) > cycle.max(Availability::PROOF.0));
         let is_late = recovered.unwrap_or(window.to) > deadline;
         let verdict = if is_late && last_failure.is_some_and(|last| last.plus(cycle) > deadline) {
             Verdict::Fail
-        } else if is_proven && recovered.is_some_and(|at| at <= deadline.plus(cycle)) {
+        } else if is_proven && !has_blind_period && recovered.is_some_and(|at| at <= deadline.plus(cycle)) {
             Verdict::Pass
         } else {
             Verdict::Inconclusive

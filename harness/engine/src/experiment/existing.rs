@@ -64,8 +64,7 @@ pub(super) fn skip_reason(plan: &Plan, cluster: &dyn Cluster) -> Option<String> 
         )
     } else if !plan.allows_node_loss && plan.steps.iter().any(takes_node_away) {
         Some(
-            "the experiment takes a node away; run it by its name, or set --allow-node-loss or \
-             RECOUP_ALLOW_NODE_LOSS"
+            "the experiment takes a node away; add --allow-node-loss (in tests, RECOUP_ALLOW_NODE_LOSS=1)"
                 .to_owned(),
         )
     } else {

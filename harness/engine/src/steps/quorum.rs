@@ -4,6 +4,7 @@ use recoup_model::{
     cluster::{quorum::QuorumLoss, topology::NodeRole},
     faults::{Step, Target},
     plan::{Plan, node_loss::takes_node_away},
+    trials::repetition::group,
 };
 
 use crate::{context::Context, error::ExperimentError};
@@ -28,11 +29,18 @@ pub(super) async fn protect(
     let pending = context.changes.undo_log().pending().into_iter().filter(|entry| is_away(entry.step));
     let lost: Vec<String> = pending.map(|entry| entry.node).chain(nodes.iter().cloned()).collect();
     let planes = context.nodes(NodeRole::ControlPlane);
-    let loss = voters.without(&lost).or_else(|| {
+    let mut loss = voters.without(&lost);
+    if !planes.is_empty() && planes.iter().all(|plane| lost.contains(plane)) {
         let text = format!("no control plane node would remain without {}", lost.join(", "));
-        (!planes.is_empty() && planes.iter().all(|plane| lost.contains(plane)))
-            .then_some(QuorumLoss { is_certain: true, text })
-    });
+        loss = Some(QuorumLoss { is_certain: true, text });
+    } else if step.on() == Some(&Target::WorkloadZone) {
+        // The result must not depend on which zone the seed has chosen.
+        let zones =
+            group(cluster.nodes.iter().filter_map(|node| Some((node.zone.as_ref()?, node.name.clone()))));
+        loss = loss.or_else(|| {
+            zones.iter().filter_map(|(_, nodes)| voters.without(nodes)).find(|loss| loss.is_certain)
+        });
+    }
     let Some(QuorumLoss { is_certain, text }) = loss else { return Ok(()) };
     // A highly available cluster must survive the loss of one node or one zone, but not more.
     let must_survive = plan.steps.iter().filter(|step| step.is_fault()).count() == 1

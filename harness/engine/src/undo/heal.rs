@@ -4,10 +4,11 @@
 use std::{collections::BTreeSet, fmt, path::Path, sync::Arc, time::Duration};
 
 use recoup_clusters::{
-    ClusterError, ClusterLock, Discarded, Holder, Progress, Provider,
+    ClusterError, ClusterLock, Discarded, Holder, Poll, Progress, Provider,
     ownership::{NotedUndo, Role},
 };
 use recoup_model::{
+    action::NodeAction,
     actions::{Action, ApiAction, ApiNote},
     cluster::topology::ProviderKind,
 };
@@ -31,6 +32,8 @@ const BRIEF_LIMIT: Duration = Duration::from_secs(30);
 /// How long to wait for any other lock: a dead process may hold it until the kernel has closed its
 /// connections.
 const DEATH_LIMIT: Duration = Duration::from_secs(2);
+/// How long a node may take from power-on until its agent responds.
+const BOOT_LIMIT: Duration = Duration::from_secs(180);
 /// Providers time out after a minute when deleting a cluster. This limit is for a provider that hangs.
 const DISCARD_LIMIT: Duration = Duration::from_secs(90);
 
@@ -335,14 +338,29 @@ async fn heal_from_nodes(provider: &dyn Provider, cluster: &str, own: &[Entry]) 
         node,
         undo: note.map(|note| (note.step, note.undo.into())),
     };
-    match provider.noted_undos(cluster).await {
+    let mut healed = Vec::new();
+    let mut found = provider.noted_undos(cluster).await;
+    // While a driver has nodes powered off, the provider lists only those. The other notes follow after the boot.
+    let powers_on =
+        |undo: &NotedUndo| undo.note.as_ref().is_some_and(|note| note.undo == NodeAction::StartNode);
+    if let Ok(undos) = &mut found
+        && provider.kind().needs_context()
+        && undos.iter().any(powers_on)
+    {
+        healed = undo_noted(provider, cluster, undos.drain(..).map(noted).collect()).await;
+        if healed.iter().all(|undo| undo.outcome.is_ok()) {
+            found = Poll::new(IN_FLIGHT, BOOT_LIMIT).retry(|| provider.noted_undos(cluster), |_| false).await;
+        }
+    }
+    healed.extend(match found {
         Ok(mut undos) => {
             undos.retain(|undo| own.iter().all(|entry| entry.deadline.as_ref() != Some(&undo.id)));
             undo_noted(provider, cluster, undos.into_iter().map(noted).collect()).await
         }
         Err(ClusterError::NoSuchCluster(_)) => Vec::new(),
         Err(error) => vec![unknown_run(cluster, error)],
-    }
+    });
+    healed
 }
 
 /// Runs the undos that are stored in a cluster's API, except the caller's `own`. The caller must hold the

@@ -67,6 +67,10 @@ fn a_function_must_keep_working_but_may_lose_a_single_request() {
 fn a_function_that_was_not_measured_does_not_pass() {
     let dns = || asserting("available: {of: [dns], within: 20s}");
     expect(&dns().fails("health/dns/w1", FailureClass::Observer, |_, t| t > 30.0), Verdict::Inconclusive);
+    expect(
+        &dns().fails("health/dns/w1", FailureClass::Observer, |_, t| (32.0..55.0).contains(&t)),
+        Verdict::Inconclusive,
+    );
     let mut without = dns();
     without.plan.streams.retain(|stream| !stream.name.starts_with("health/dns"));
     expect(&without, Verdict::Inconclusive);

@@ -15,6 +15,9 @@ pub const UNTESTED_PREFIX: &str = "not tested on this cluster: ";
 /// The time that a node gets to boot, if a budget was written for a node that only resumes.
 const BOOT: Duration = Duration::from_secs(90);
 
+/// The budget of `failover` from power-on until a node works.
+const REJOIN: Span = Span::seconds(150);
+
 /// Whether a step removes its target nodes from the cluster for some time.
 pub fn takes_node_away(step: &Step) -> bool {
     matches!(step, Step::StopNode(_) | Step::Pause(_) | Step::Isolate(_))
@@ -30,10 +33,23 @@ impl Plan {
                 .any(|milestone| matches!(milestone.when, When::NotReady | When::Evicted | When::Replaced))
     }
 
+    /// Replaces predictions that assume the boot time of a kind node.
+    fn allow_for_boot(&mut self) {
+        for milestone in &mut self.milestones {
+            if milestone.since == Since::Undo && milestone.within == Some(Within::Predicted) {
+                milestone.within = Some(Within::Span(REJOIN));
+                self.observe = self.observe.max(Span(REJOIN.0 + self.stable.0));
+            }
+        }
+    }
+
     /// Replaces `stopNode` and `pause` with the closest fault that a cluster with these capabilities supports.
     pub fn substitute_node_loss(&mut self, capabilities: &[Capability]) {
         let [can_stop, can_isolate] =
             [Capability::StopNode, Capability::PacketFilter].map(|needed| capabilities.contains(&needed));
+        if can_stop && self.steps.iter().any(|step| matches!(step, Step::StopNode(_))) {
+            self.allow_for_boot();
+        }
         if !self.tests_absence() {
             return;
         }
@@ -48,7 +64,10 @@ impl Plan {
                     Step::Isolate(Isolate { on, duration }),
                     "frozen nodes; the node agent cuts them off the network instead",
                 ),
-                Step::Pause(PauseFault { on, duration }) if can_stop && !needs_old_pods => {
+                // With agents, the preview shows `isolate`, so the run must not power the node off.
+                Step::Pause(PauseFault { on, duration })
+                    if can_stop && !needs_old_pods && !capabilities.contains(&Capability::Signal) =>
+                {
                     for milestone in
                         self.milestones.iter_mut().filter(|milestone| milestone.since == Since::Undo)
                     {

@@ -130,7 +130,7 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
     let end = if is_named { "Settings were read, nothing was changed" } else { "No cluster was used" };
     if args.node_agent {
         text +=
-            "No node agent was deployed. A run also skips what its agents find unsupported on the nodes.\n";
+            "No node agent was deployed. A run may skip more if the nodes are private or lack a feature.\n";
     } else if args.disrupt.is_some() {
         text += "With --node-agent, a run can also include experiments that need access to the nodes.\n";
     }

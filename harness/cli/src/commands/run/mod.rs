@@ -147,13 +147,13 @@ pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<Stri
     Ok((plans, quick_set))
 }
 
-/// Whether the arguments ask for this experiment in particular: by its name, or by its suite file. An area such as
-/// `node` does not count, except for `failover`, all of whose experiments take nodes away.
+/// Whether the arguments ask for this experiment in particular: by its name, or by its suite file. A directory or an
+/// area such as `node` does not count, except for `failover`, all of whose experiments take nodes away.
 fn is_named(arguments: &[String], id: &str) -> bool {
     let prefixes: Vec<&str> =
         arguments.iter().filter(|name| selects(name, id)).map(|name| name.trim_end_matches('/')).collect();
     if prefixes.is_empty() {
-        return !arguments.is_empty();
+        return !arguments.is_empty() && !arguments.iter().any(|path| PathBuf::from(path).is_dir());
     }
     prefixes.iter().any(|name| name.contains('/') || *name == "failover")
 }
