@@ -312,6 +312,14 @@ issues:
     symptom: pods-last
     trigger: [{requestFault: deletecollection pods}]
   - {<<: *namespace-order, trigger: [{requestFault: list pods}]}
+  - id: static-pod-mounts
+    title: After a kubelet restart, the status of a static pod has no volume mounts.
+    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/kubelet/kubelet_pods.go
+    rule: final-state
+    symptom: field-differs
+    object: Pod recoup-canaries/static*
+    trigger: [{restart: kubelet}]
+    versions: {from: "1.31"}
   - id: recreated-quota
     title: A ResourceQuota that is recreated while the controller's watch is down has no status until the next resync.
     link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/resourcequota/resource_quota_controller.go

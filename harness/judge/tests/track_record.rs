@@ -97,7 +97,8 @@ fn a_leader_that_loses_its_lease_during_brief_contention_is_no_failure() {
 #[test]
 fn every_bug_of_the_complete_pass_has_a_record_that_fails_without_its_known_issue() {
     let mut replayed = BTreeSet::new();
-    for mut experiment in (1..=6).flat_map(|number| load(&stored(&format!("pass-{number}")))) {
+    for mut experiment in (1..=7).flat_map(|number| load(&stored(&format!("pass-{number}")))) {
+        experiment.plan.state.strict = false;
         experiment.plan.state.known_issues.clear();
         assert_eq!(experiment.judged().verdict, Verdict::Fail, "{}", experiment.plan.id);
         experiment.plan.state.known_issues = known_issues::builtin().to_vec();
@@ -111,4 +112,10 @@ fn every_bug_of_the_complete_pass_has_a_record_that_fails_without_its_known_issu
         page.split("\n## ").find(|section| section.starts_with("Found by the complete pass")).unwrap();
     let listed = section.lines().filter_map(|line| line.strip_suffix("` |")?.rsplit('`').next());
     assert_eq!(BTreeSet::from_iter(listed.map(str::to_owned)), replayed);
+}
+
+#[test]
+fn an_updated_static_pod_may_keep_its_mirror_pod_until_the_next_sync() {
+    let result = load(&stored("late-mirror-pod"))[0].judged();
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
 }

@@ -86,6 +86,9 @@ pub(super) fn describe_missing(
             "pass a --driver with the operation power-off-node, or use --node-agent"
         }
         Capability::StopNode => "pass a --driver with the operation power-off-node",
+        Capability::Pause if plan.tests_absence() && !plan.needs_old_pods() => {
+            "use --node-agent or a --driver with power-off-node, to isolate them or power them off instead"
+        }
         Capability::Pause if plan.tests_absence() => {
             "with --node-agent, recoup cuts them off the network instead"
         }

@@ -33,6 +33,11 @@ impl Plan {
                 .any(|milestone| matches!(milestone.when, When::NotReady | When::Evicted | When::Replaced))
     }
 
+    /// Whether the pods of the lost node must survive the fault.
+    pub fn needs_old_pods(&self) -> bool {
+        self.milestones.iter().any(|milestone| milestone.when == When::StaleGone)
+    }
+
     /// Replaces predictions that assume the boot time of a kind node.
     fn allow_for_boot(&mut self) {
         for milestone in &mut self.milestones {
@@ -53,7 +58,7 @@ impl Plan {
         if !self.tests_absence() {
             return;
         }
-        let needs_old_pods = self.milestones.iter().any(|milestone| milestone.when == When::StaleGone);
+        let needs_old_pods = self.needs_old_pods();
         for step in &mut self.steps {
             let (substitute, untested) = match step.clone() {
                 Step::StopNode(StopNode { on, duration }) if !can_stop && can_isolate => (

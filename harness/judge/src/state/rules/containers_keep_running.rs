@@ -57,11 +57,14 @@ fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {
 
 /// The kubelet reports a rejection, or deletes a mirror pod, within this time after it has stopped the containers.
 const LEAVING: Duration = Duration::from_secs(60);
+/// If the deletion of a mirror pod fails, the kubelet retries at its next sync, which is up to this much later.
+const NEXT_SYNC: Duration = Duration::from_secs(90);
 
 /// Whether a version of a pod is meant to be running.
 pub(super) fn is_judged(cx: &Context<'_>, pod: Object<'_, Pod>) -> bool {
+    let leaving = if pod.mirror_of.is_some() { LEAVING + NEXT_SYNC } else { LEAVING };
     // The rule node-affinity reports a pod that the kubelet rejects.
-    let is_leaving = pod.track.during::<Pod>(pod.at, pod.at.plus(LEAVING)).any(|later| {
+    let is_leaving = pod.track.during::<Pod>(pod.at, pod.at.plus(leaving)).any(|later| {
         later.reason == "NodeAffinity"
             || (later.is_deleting() && (later.at == pod.at || pod.mirror_of.is_some()))
     });
