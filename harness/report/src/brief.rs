@@ -188,7 +188,11 @@ fn and_more(number: usize) -> String {
 /// If `reason` has the same trailing cause as `earlier`, returns the text before that cause.
 fn before_cause<'a>(reason: &'a str, earlier: &str) -> Option<&'a str> {
     let mut starts = std::iter::once(0).chain(reason.match_indices(": ").map(|(at, _)| at + 2));
-    let is_known = |at: &usize| reason.len() - at >= SHORTEST_CAUSE && earlier.ends_with(&reason[*at..]);
+    // After a semicolon, the cause is only one of several.
+    let is_known = |at: &usize| {
+        reason.len() - at >= SHORTEST_CAUSE
+            && earlier.strip_suffix(&reason[*at..]).is_some_and(|rest| !rest.ends_with("; "))
+    };
     starts.find(is_known).map(|at| &reason[..at])
 }
 
