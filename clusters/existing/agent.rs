@@ -248,11 +248,12 @@ impl Nodes for AgentHosts {
         let once =
             || async { self.ask::<Response>(node, &["act", &json]).await.map(|response| response.report) };
         // The load balancer may still choose the API server of an isolated node. These actions are safe to repeat.
-        let is_repeated = self.needs_api()
-            && matches!(action, NodeAction::DropCount { .. } | NodeAction::DropRemove { .. });
-        for _ in 0..if is_repeated { 3 } else { 0 } {
-            if let Ok(Ok(report)) = tokio::time::timeout(REQUEST_TIMEOUT, once()).await {
-                return Ok(report);
+        if self.needs_api() && matches!(action, NodeAction::DropCount { .. } | NodeAction::DropRemove { .. })
+        {
+            for _ in 0..3 {
+                if let Ok(Ok(report)) = tokio::time::timeout(REQUEST_TIMEOUT, once()).await {
+                    return Ok(report);
+                }
             }
         }
         once().await

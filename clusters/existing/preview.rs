@@ -30,8 +30,7 @@ pub async fn possible_agent_capabilities(cluster: &dyn Cluster) -> Vec<Capabilit
     let mut capabilities = AGENT_CAPABILITIES.to_vec();
     if let Some(node) = cluster.fingerprint().with_role(NodeRole::ControlPlane).next() {
         let name = format!("kube-apiserver-{}", node.name);
-        let object =
-            ObjectRef { namespace: Some("kube-system".to_owned()), ..ObjectRef::global("Pod", &name) };
+        let object = ObjectRef::namespaced("kube-system", "Pod", &name);
         let mirror_pod = cluster.request(&ApiAction::Get { object, part: Part::Whole }).await;
         if !mirror_pod.is_ok_and(|report| report.found.now.is_none()) {
             capabilities.extend(KUBEADM_CAPABILITIES);

@@ -50,8 +50,8 @@ impl ClusterAccess for ExistingProvider {
         // Do not return `NoSuchCluster`: callers would conclude that the objects are gone, although only the
         // kubeconfig is missing.
         self.check_name(cluster).map_err(|_| without_kubeconfig(cluster))?;
-        let client = ApiClient::for_target(&self.kubeconfig.read().await?).await?;
-        Ok(Arc::new(ObjectApi::of_server(Arc::new(client)).with_kubeconfig(self.kubeconfig.clone())))
+        let requests = self.server().await?.requests;
+        Ok(Arc::new(ObjectApi::of_server(requests).with_kubeconfig(self.kubeconfig.clone())))
     }
 
     async fn nodes(&self, cluster: &str) -> Result<Arc<dyn Nodes>, ClusterError> {

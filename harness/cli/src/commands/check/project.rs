@@ -63,9 +63,7 @@ pub(super) fn build_advice(root: &Path) -> &'static str {
 
 /// Fails if `root` has no Kubernetes manifests of its own, but its subdirectories can install something.
 pub(super) fn reject_repository(root: &Path) -> Result<(), CliError> {
-    let is_valid = |file: &PathBuf| {
-        is_manifest(file) && fs::read_to_string(file).is_ok_and(|text| text.contains("apiVersion"))
-    };
+    let is_valid = |file: &PathBuf| fs::read_to_string(file).is_ok_and(|text| text.contains("apiVersion"));
     let own: Vec<PathBuf> = entries(root).into_iter().filter(|file| is_manifest(file)).collect();
     if is_package(root)
         || (!own.is_empty() && own.iter().all(is_valid))
@@ -126,7 +124,7 @@ impl Project {
         let installation = root.join(requested);
         let is_project =
             root.join("PROJECT").is_file() || (root.join("go.mod").is_file() && installation.is_dir());
-        if !is_project || is_kustomization(root) || root.join("Chart.yaml").is_file() {
+        if !is_project || is_package(root) {
             return Ok(None);
         }
         if !is_kustomization(&installation) {
