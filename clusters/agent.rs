@@ -24,7 +24,7 @@ const ARCHITECTURES: [(u16, &str, &str); 5] = [
 ];
 
 /// Returns the node agent, a static Linux binary. The same binary delays packets (`hold`) and runs in the
-/// canary pods (`serve`).
+/// echo pods (`serve`).
 ///
 /// # Errors
 /// Returns [`ClusterError::Missing`] if `RECOUP_NODE_BIN` points to a file that is not a Linux binary.

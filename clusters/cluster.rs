@@ -35,7 +35,7 @@ pub use kube;
 pub(crate) use recoup_node::LOAD_NAMESPACE;
 pub use recoup_node::collection::{CollectedAttempt, Cursor};
 
-/// The attempts that a prober has made by itself.
+/// The attempts that a sender pod has made by itself.
 pub type CollectedAttempts = recoup_node::collection::Collected<Result<Observed, Failure>>;
 
 /// One attempt at an observation.
@@ -47,7 +47,7 @@ pub struct Attempt {
     pub timeout: Duration,
 }
 
-/// The result of deploying the canary pods and probers before an experiment.
+/// The result of deploying the echo pods and sender pods before an experiment.
 #[derive(Clone, Debug, Default)]
 pub struct Fixture {
     /// Problems found beforehand, each with the action taken (see `Event::Precondition`).
@@ -96,14 +96,14 @@ pub trait Observer: Send + Sync {
     /// cluster.
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure>;
 
-    /// The node whose prober must repeat this observation by itself, because recoup cannot reach the prober
+    /// The node whose sender pod must repeat this observation by itself, because recoup cannot reach the sender pod
     /// during an API outage.
     fn measuring_node(&self, _observation: &Observation) -> Option<String> {
         None
     }
 
-    /// Makes the prober on a [measuring node](Self::measuring_node) repeat `streams`, and returns the attempts
-    /// after `cursor`. Without streams, the prober stops.
+    /// Makes the sender pod on a [measuring node](Self::measuring_node) repeat `streams`, and returns the attempts
+    /// after `cursor`. Without streams, the sender pod stops.
     async fn collect(
         &self,
         _node: &str,
@@ -164,10 +164,10 @@ pub trait Cluster:
 /// [`Self::fixture`], [`Self::declare`] and [`Self::load_image`] may take longer than a few seconds.
 #[async_trait]
 pub trait Fixtures: Send + Sync {
-    /// Deploys the canary pods (a namespace, a Deployment and a Service) and one prober per node, and waits
+    /// Deploys the echo pods (a namespace, a Deployment and a Service) and one sender pod per node, and waits
     /// until every node can reach the Service. Also removes what the probes of an earlier experiment wrote.
     ///
-    /// If the cluster forbids `hostNetwork` pods, there are no probers and no requests to the canary pods.
+    /// If the cluster forbids `hostNetwork` pods, there are no sender pods and no requests to the echo pods.
     ///
     /// # Errors
     /// Fails as soon as a cause is permanent, with [`ClusterError::Blocked`] if the cause would affect any
@@ -196,7 +196,7 @@ pub trait Fixtures: Send + Sync {
         serde_json::Value::Null
     }
 
-    /// Returns the workers on which no additional canary pod can be scheduled, each with the reason. Call
+    /// Returns the workers on which no additional echo pod can be scheduled, each with the reason. Call
     /// this after [`Self::fixture`]. It can take ten seconds.
     async fn closed_workers(&self) -> Vec<(String, String)> {
         Vec::new()
@@ -222,11 +222,11 @@ pub trait ClusterHealth: Send + Sync {
     /// are:
     ///
     /// - nodes or API servers that are not ready, and etcd members without a leader;
-    /// - expired Leases, and missing standby instances or canary pods;
+    /// - expired Leases, and missing standby instances or echo pods;
     /// - containers that are being stopped, and a kube-proxy that is still restarting with new settings.
     async fn health(&self) -> Vec<String>;
 
-    /// Lists the running containers of static pods, other kube-system pods and canary pods.
+    /// Lists the running containers of static pods, other kube-system pods and echo pods.
     async fn containers(&self) -> Result<Vec<ContainerState>, Failure>;
 
     /// Describes each of the [`Self::containers`] that its kubelet has begun to stop.
@@ -245,7 +245,7 @@ pub trait ClusterHealth: Send + Sync {
     }
 
     /// Returns the nodes whose kubelet would apply a restart back-off, each with the reason. That is the case
-    /// if a container of a static pod, kube-proxy or a canary pod exited within the last ten minutes, and the
+    /// if a container of a static pod, kube-proxy or an echo pod exited within the last ten minutes, and the
     /// kubelet has not restarted since.
     async fn in_backoff(&self) -> Result<Vec<(String, String)>, Failure>;
 

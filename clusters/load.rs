@@ -19,10 +19,10 @@ pub trait LoadGenerator: Send + Sync {
     async fn load(&self, requested: &LoadSettings) -> Result<Arc<dyn LoadTarget>, ClusterError>;
 
     /// Sends `count` concurrent requests through the ingress controller, and waits for all responses. The
-    /// canary pods delay each response by `takes`.
+    /// echo pods delay each response by `takes`.
     ///
     /// # Errors
-    /// Fails if the canary pods have no Ingress, or if their request counters cannot be read.
+    /// Fails if the echo pods have no Ingress, or if their request counters cannot be read.
     async fn request_slowly(&self, _count: u32, _takes: Duration) -> Result<SlowRequests, Failure> {
         Err(Failure::new(FailureClass::Observer, "there is no ingress controller"))
     }
@@ -91,7 +91,7 @@ pub trait LoadTarget: Send + Sync {
 /// Creates and deletes numbered Services.
 #[async_trait]
 pub trait ServiceTarget: Send + Sync {
-    /// Creates Services concurrently, each with this number of endpoints. The endpoints are either one canary
+    /// Creates Services concurrently, each with this number of endpoints. The endpoints are either one echo
     /// pod or several addresses without pods.
     async fn create(&self, numbers: Range<u32>, endpoints: u32) -> Result<(), ClusterError>;
 

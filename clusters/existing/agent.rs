@@ -33,7 +33,7 @@ use crate::{
         etcd::Member,
         host::{API_SERVER_MANIFEST, Hosts},
         objects::{diagnosis::Diagnosis, waiting::wait_for},
-        observe::node_prober::new_secret,
+        observe::sender_client::new_secret,
         settings::merge::{NodeSettings, merge},
         workload::{
             manifests::{self, Image},

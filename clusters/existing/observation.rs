@@ -1,4 +1,4 @@
-//! Prepares `recoup observe`: connects to the cluster, deploys the canary pods if requested, and chooses the
+//! Prepares `recoup observe`: connects to the cluster, deploys the echo pods if requested, and chooses the
 //! streams.
 
 use std::{path::Path, sync::Arc, time::Duration};
@@ -59,7 +59,7 @@ pub struct ObservationOptions {
     pub urls: Vec<String>,
     /// The streams that the user declared.
     pub declared: Streams,
-    /// The image of the canary pods, which the nodes must be able to pull. Without it, no pods are deployed.
+    /// The image of the echo pods, which the nodes must be able to pull. Without it, no pods are deployed.
     pub workload_image: Option<String>,
     /// How often each probe stream sends a request, and its time limit.
     pub rate: Rate,
@@ -77,14 +77,14 @@ pub struct Observed {
     pub notes: Vec<String>,
     cluster: Arc<KubernetesCluster>,
     is_read_only: bool,
-    /// Held while canary pods are deployed, so that no other process runs experiments on the cluster.
+    /// Held while echo pods are deployed, so that no other process runs experiments on the cluster.
     lock: Option<Arc<dyn ClusterLock>>,
 }
 
 /// Connects, and runs each probe once. If interrupted, returns fewer streams.
 ///
 /// # Errors
-/// Fails if the kubeconfig is unusable, the server does not respond, the canary pods cannot be deployed, or a
+/// Fails if the kubeconfig is unusable, the server does not respond, the echo pods cannot be deployed, or a
 /// declared stream does not work.
 pub async fn observe(
     options: &ObservationOptions,
@@ -120,7 +120,7 @@ pub async fn observe(
         cluster.observer.substitutes = Some(Substitutes::new(first, unrouted.clone()));
     }
     let declared = streams::streams(&options.declared, &cluster.fingerprint.nodes, &unrouted);
-    // Observe all nodes, including those without canary pods.
+    // Observe all nodes, including those without echo pods.
     cluster.fingerprint.nodes = all;
     cluster.observer.guest_of = Some(namespace);
     let cluster = Arc::new(cluster);
@@ -152,7 +152,7 @@ fn check_declared(options: &ObservationOptions) -> Result<(), ClusterError> {
     check_local_inputs(&options.declared)
 }
 
-/// Deploys the canary pods from an image that the nodes can pull. Returns no fixture if interrupted.
+/// Deploys the echo pods from an image that the nodes can pull. Returns no fixture if interrupted.
 async fn place_workload(
     reached: ConnectedCluster,
     image: &str,
@@ -177,7 +177,7 @@ async fn place_workload(
     placed
 }
 
-/// Returns the streams that use the canary pods and that the cluster supports.
+/// Returns the streams that use the echo pods and that the cluster supports.
 fn workload_streams(cluster: &KubernetesCluster, unrouted: &[String], rate: Rate) -> Vec<Stream> {
     let on = RateSpec { enabled: Some(true), ..RateSpec::default() };
     let probes = ProbeSpecs { convergence: on, scheduling: on, ..ProbeSpecs::default() };
@@ -195,7 +195,7 @@ impl Observed {
         Arc::clone(&self.cluster) as Arc<dyn Observer>
     }
 
-    /// Restores the fields that streams changed, and deletes the streams' objects and the canary pods.
+    /// Restores the fields that streams changed, and deletes the streams' objects and the echo pods.
     /// Returns a message for each leftover.
     pub async fn clean_up(&self) -> Vec<String> {
         let cluster = &self.cluster;
@@ -286,7 +286,7 @@ impl Observed {
                 name = format!("{name}-{}", all.len() + 1);
             }
             let observation = Observation::Url { name };
-            let stream = HttpStream::of_option(text, self.cluster.prober.clone());
+            let stream = HttpStream::of_option(text, self.cluster.sender_pod.clone());
             let stream = stream.map_err(|failure| ClusterError::Stream {
                 name: observation.stream(),
                 why: failure.message,

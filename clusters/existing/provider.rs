@@ -70,8 +70,8 @@ pub(super) enum NoAgents {
 }
 
 impl ExistingProvider {
-    /// Creates the provider for a context. `image` is the image of the canary pods, which the nodes must be
-    /// able to pull. Without it, no canary pods are deployed. `node_agent` deploys a privileged agent from
+    /// Creates the provider for a context. `image` is the image of the echo pods, which the nodes must be
+    /// able to pull. Without it, no echo pods are deployed. `node_agent` deploys a privileged agent from
     /// the same image on every node.
     pub fn new(kubeconfig: KubeconfigOptions, image: Option<String>, node_agent: bool) -> ExistingProvider {
         ExistingProvider { kubeconfig, image, node_agent, ..ExistingProvider::default() }

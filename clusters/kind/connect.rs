@@ -49,7 +49,7 @@ use crate::{
         etcd::Member,
         host::{BalancerFile, Hosts},
         objects::states::{ZONE, internal_addresses, label, name, restrict_dual_stack},
-        observe::{metrics::MetricsClients, node_prober::NodeProber},
+        observe::{metrics::MetricsClients, sender_client::SenderClient},
         settings::certificates,
         state::KubernetesCluster,
         workload::{ingress_class, manifests::Image, routes::has_kube_proxy, skipped_nodes::SkippedNodes},
@@ -174,15 +174,15 @@ async fn open_member(docker: &Docker, node: &Container) -> Result<Member, Cluste
     Member::open(&node.name, node.address, read).await
 }
 
-/// Builds clients with admin credentials for the API (through the load balancer, if any) and for the probers.
+/// Builds clients with admin credentials for the API (through the load balancer, if any) and for the sender pods.
 pub async fn open_api(
     docker: &Docker,
     cluster: &str,
-) -> Result<(Server, ClientConfig, NodeProber), ClusterError> {
+) -> Result<(Server, ClientConfig, SenderClient), ClusterError> {
     let in_network = network::join(docker).await?;
     let kubeconfig = KindCli::default().kubeconfig(cluster, in_network).await?;
     let (url, tls) = read_kubeconfig(&kubeconfig)?;
-    Ok((Server::new(Endpoint::Lb, &url, &tls)?, tls, NodeProber::of_administrator(&kubeconfig)?))
+    Ok((Server::new(Endpoint::Lb, &url, &tls)?, tls, SenderClient::of_administrator(&kubeconfig)?))
 }
 
 /// Returns a `kube::Config` with the cluster's admin credentials.
@@ -206,7 +206,7 @@ pub async fn connect(
     kind_version: &str,
     ingress_class: Option<&str>,
 ) -> Result<KubernetesCluster, ClusterError> {
-    let (lb, tls, prober) = open_api(&docker, cluster).await?;
+    let (lb, tls, sender_pod) = open_api(&docker, cluster).await?;
     let kind_nodes = KindNodes::connect(docker.clone(), cluster).await?;
     let mut listed: Vec<KubernetesNode> =
         lb.list("/api/v1/nodes", REQUEST_TIMEOUT).await.map_err(while_doing("list the cluster's nodes"))?;
@@ -325,7 +325,7 @@ pub async fn connect(
         members,
         meters,
         power: None,
-        prober: if owned { prober } else { NodeProber::new()? },
+        sender_pod: if owned { sender_pod } else { SenderClient::new()? },
         observer: Default::default(),
         image: Some(Image { name, pulled: false }),
         ingress,

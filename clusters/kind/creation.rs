@@ -141,7 +141,7 @@ async fn try_create(
     created?;
     marked?;
     progress(format!("waiting for the nodes of {}", requested.name));
-    // Without a pod network, no canary pod can start.
+    // Without a pod network, no echo pod can start.
     let begun = match requested.profile.has_own_pod_network() {
         true => None,
         false => Some(first_workload::begin(docker, &requested.name).await),
@@ -155,7 +155,7 @@ async fn try_create(
         None => Ok(()),
     };
     if let Err(error) = started {
-        tracing::debug!(%error, "failed to deploy the canary pods; the first experiment will retry");
+        tracing::debug!(%error, "failed to deploy the echo pods; the first experiment will retry");
     }
     Ok(())
 }

@@ -1,4 +1,4 @@
-//! Starts the canary pods of a new cluster while its nodes become Ready, to save the first experiment time.
+//! Starts the echo pods of a new cluster while its nodes become Ready, to save the first experiment time.
 //! This is best effort: that experiment verifies the setup, and repeats any step that failed here.
 
 use futures::future::try_join_all;
@@ -21,12 +21,12 @@ use crate::{
     kubernetes::{
         client::api::{REQUEST_TIMEOUT, Server},
         objects::namespace,
-        workload::manifests::{self, Image, Manifest, NAMESPACE, PROBER, apps},
+        workload::manifests::{self, Image, Manifest, NAMESPACE, SENDER_POD, apps},
     },
 };
 
 /// Performs the steps that need no Ready node: clears the restart back-off, loads the image, and starts the
-/// probers, which use `hostNetwork`. Returns the remaining manifests. Apply them once all nodes are Ready, or
+/// sender pods, which use `hostNetwork`. Returns the remaining manifests. Apply them once all nodes are Ready, or
 /// all pods would be scheduled on the first Ready worker.
 pub async fn begin(docker: &Docker, cluster: &str) -> Result<(Server, Vec<Manifest>), ClusterError> {
     let containers = docker.containers(cluster).await?;
@@ -41,14 +41,15 @@ pub async fn begin(docker: &Docker, cluster: &str) -> Result<(Server, Vec<Manife
     let loads: Vec<_> = nodes(&containers).map(|node| archive.load(docker, &node.name)).collect();
     try_join_all(loads).await?;
 
-    let (lb, _, prober) = open_api(docker, cluster).await?;
+    let (lb, _, sender_pod) = open_api(docker, cluster).await?;
     let image = Image { name: archive.name, pulled: false };
     let has_workers = nodes(&containers).any(|node| node.role == Some(NodeRole::Worker));
-    let probers = apps("daemonsets", PROBER);
+    let sender_pods = apps("daemonsets", SENDER_POD);
     let workload = WorkloadSpec::default();
-    let (mut first, others): (Vec<_>, Vec<_>) = manifests::all(&image, &prober, &workload, has_workers, &[])
-        .into_iter()
-        .partition(|manifest| manifest.path == probers);
+    let (mut first, others): (Vec<_>, Vec<_>) =
+        manifests::all(&image, &sender_pod, &workload, has_workers, &[])
+            .into_iter()
+            .partition(|manifest| manifest.path == sender_pods);
     first.insert(0, namespace::manifest(NAMESPACE));
     apply(&lb, &first).await?;
     Ok((lb, others))

@@ -1,4 +1,4 @@
-//! Builds the image of the canary pods and loads it into the nodes, without a registry. The image contains
+//! Builds the image of the echo pods and loads it into the nodes, without a registry. The image contains
 //! only the node agent, which is also an HTTP server.
 
 use std::{io, time::Duration};
@@ -30,7 +30,7 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Builds the image of the canary pods from the node agent.
+    /// Builds the image of the echo pods from the node agent.
     ///
     /// # Errors
     /// Fails if the node agent binary is unavailable.
@@ -53,7 +53,7 @@ impl Archive {
     pub(super) async fn remove(&self, docker: &Docker, node: &str) {
         let remove = ["ctr", "--namespace=k8s.io", "images", "rm", &self.name];
         let removed = docker.run(node, &remove, Stdin::Closed).await;
-        tracing::debug!(node, ok = removed.is_ok(), "removed the image of the canary pods");
+        tracing::debug!(node, ok = removed.is_ok(), "removed the image of the echo pods");
     }
 }
 

@@ -125,7 +125,7 @@ impl Cluster for KubernetesCluster {
     }
 
     fn has_private_nodes(&self) -> bool {
-        self.prober.client.is_proxied() || self.hosts.as_ref().is_some_and(|hosts| hosts.needs_api())
+        self.sender_pod.client.is_proxied() || self.hosts.as_ref().is_some_and(|hosts| hosts.needs_api())
     }
 
     fn observes(&self, observation: &Observation) -> bool {
@@ -139,8 +139,8 @@ impl Cluster for KubernetesCluster {
             // Only a fault on a node stops the renewals of its Lease.
             Observation::NodeLease { .. } => !self.members.is_empty() || self.hosts.is_some(),
             Observation::Metrics { component, node } => self.meters.has(*component, node),
-            // These streams need a tunnel to the prober.
-            Observation::Declared { from: Some(_), .. } if self.prober.client.is_proxied() => false,
+            // These streams need a tunnel to the sender pod.
+            Observation::Declared { from: Some(_), .. } if self.sender_pod.client.is_proxied() => false,
             Observation::Workload { .. }
             | Observation::Mesh { .. }
             | Observation::PodMesh { .. }

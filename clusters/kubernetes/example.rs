@@ -17,7 +17,7 @@ use super::{
         api::{Api, Server},
         tls::trust,
     },
-    observe::{metrics::MetricsClients, node_prober::NodeProber},
+    observe::{metrics::MetricsClients, sender_client::SenderClient},
     state::KubernetesCluster,
     workload::manifests::Image,
 };
@@ -60,7 +60,7 @@ pub fn cluster(api: &str, own: bool) -> KubernetesCluster {
         meters: MetricsClients::default(),
         tls: None,
         power: None,
-        prober: NodeProber::new().unwrap(),
+        sender_pod: SenderClient::new().unwrap(),
         observer: Default::default(),
         image: Some(Image { name: "image".into(), pulled: false }),
         ingress: None,

@@ -25,7 +25,7 @@ pub trait Hosts: Nodes + Sync {
         Ok(ExecResult::Unsupported)
     }
 
-    /// Loads the image of the canary pods into a node that lacks it. Does nothing if the kubelet pulls the
+    /// Loads the image of the echo pods into a node that lacks it. Does nothing if the kubelet pulls the
     /// image.
     async fn load_image(&self, _node: &str) -> Result<(), ClusterError> {
         Ok(())

@@ -29,7 +29,7 @@ pub use client::{
 pub use objects::api::is_rejection;
 pub use observe::{
     declared::{DeclaredStream, HttpStream, check_local_inputs},
-    node_prober::NodeProber,
+    sender_client::SenderClient,
 };
 pub use watches::{HistorySink, ObjectSink, Subscription, Watches};
 pub use workload::{manifests::NAMESPACE as WORKLOAD_NAMESPACE, routes};

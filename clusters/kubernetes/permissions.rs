@@ -29,9 +29,9 @@ pub enum OwnPods {
     /// No pods.
     #[default]
     None,
-    /// The canary pods and the probers.
+    /// The echo pods and the sender pods.
     Workload,
-    /// The canary pods, the probers, and a privileged agent on every node.
+    /// The echo pods, the sender pods, and a privileged agent on every node.
     Agents,
 }
 

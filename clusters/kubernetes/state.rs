@@ -28,7 +28,7 @@ use super::{
     etcd::Member,
     host::Hosts,
     objects::states::parse_minor,
-    observe::{metrics::MetricsClients, node_prober::NodeProber, state::ObserverState},
+    observe::{metrics::MetricsClients, sender_client::SenderClient, state::ObserverState},
     watches::Watches,
     workload::{
         ingress_class::IngressController,
@@ -38,12 +38,12 @@ use super::{
 };
 use crate::{ClusterError, driver::Drivers};
 
-/// The addresses of the canary pods, as the last fixture deployed them.
+/// The addresses of the echo pods, as the last fixture deployed them.
 pub struct DeployedWorkload {
-    /// The name and address of one canary pod on each node, keyed by node.
+    /// The name and address of one echo pod on each node, keyed by node.
     pub pods: BTreeMap<String, (String, SocketAddr)>,
     pub service: SocketAddr,
-    /// The ingress controller's address, if the canary pods have an Ingress.
+    /// The ingress controller's address, if the echo pods have an Ingress.
     pub ingress: OnceLock<SocketAddr>,
     /// The Service's node port, if requests use the node port instead of the cluster IP.
     pub node_port: Option<u16>,
@@ -75,16 +75,16 @@ pub struct KubernetesCluster {
     pub tls: Option<ClientConfig>,
     pub members: Vec<Member>,
     pub meters: MetricsClients,
-    pub prober: NodeProber,
+    pub sender_pod: SenderClient,
     pub observer: ObserverState,
-    /// The image of the canary pods. Without an image, no canary pods are deployed.
+    /// The image of the echo pods. Without an image, no echo pods are deployed.
     pub image: Option<Image>,
     /// The ingress controller, or `None` if recoup has no controller to use.
     pub ingress: Option<IngressController>,
     /// Whether the image is loaded into all nodes.
     pub loaded: Mutex<bool>,
     pub placed: RwLock<Option<Arc<DeployedWorkload>>>,
-    /// The canary pods by name, each with its node and the address at which it was last ready.
+    /// The echo pods by name, each with its node and the address at which it was last ready.
     pub running: RwLock<BTreeMap<String, (String, SocketAddr)>>,
     /// The pod manifest for the scheduling probes, which the fixture sets.
     pub schedule_pod: RwLock<Value>,
@@ -111,7 +111,7 @@ impl KubernetesCluster {
             power: None,
             members: Vec::new(),
             meters: MetricsClients::default(),
-            prober: NodeProber::new()?,
+            sender_pod: SenderClient::new()?,
             observer: ObserverState::default(),
             image: None,
             ingress: None,
@@ -153,18 +153,18 @@ impl KubernetesCluster {
         if self.observer.guest_of.is_some() { &self.api.lb } else { self.api.in_turn(number) }
     }
 
-    /// The address of the prober that sends a node's requests.
-    pub(super) fn prober_of(&self, node: &str) -> Result<IpAddr, Failure> {
+    /// The address of the sender pod that sends a node's requests.
+    pub(super) fn sender_pod_of(&self, node: &str) -> Result<IpAddr, Failure> {
         let substitute = self.observer.substitutes.as_ref().and_then(|all| all.of(node));
         substitute.map_or_else(|| self.node(node).map(|node| node.address), Ok)
     }
 
-    /// The addresses of the canary pods, or `None` if no fixture has deployed them.
+    /// The addresses of the echo pods, or `None` if no fixture has deployed them.
     pub fn placed(&self) -> Option<Arc<DeployedWorkload>> {
         self.placed.read().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Records the addresses of the canary pods. A pod that becomes unready keeps its address, so that
+    /// Records the addresses of the echo pods. A pod that becomes unready keeps its address, so that
     /// requests to the pod fail if it does not recover.
     pub fn note_pods(&self, pods: &[PodState]) {
         let mut running = self.running.write().unwrap_or_else(PoisonError::into_inner);
@@ -178,13 +178,13 @@ impl KubernetesCluster {
         }
     }
 
-    /// Selects one of the canary pods on `node`, round-robin by `number`.
+    /// Selects one of the echo pods on `node`, round-robin by `number`.
     pub fn pod_on(&self, node: &str, number: u64) -> Result<SocketAddr, Failure> {
         let running = self.running.read().unwrap_or_else(PoisonError::into_inner);
         let on_node = running.values().filter(|(on, _)| on == node).map(|(_, address)| *address);
         let all: Vec<SocketAddr> = on_node.collect();
         let pod = all.get(number as usize % all.len().max(1)).copied();
-        pod.ok_or_else(|| observer(format!("no canary pod is running on {node}")))
+        pod.ok_or_else(|| observer(format!("no echo pod is running on {node}")))
     }
 
     /// The pod manifest for the scheduling probes, which replace its name.
@@ -202,7 +202,7 @@ pub fn parse_address(text: Option<&str>) -> Result<SocketAddr, ClusterError> {
     let address: Option<IpAddr> = text.and_then(|text| text.parse().ok());
     address.map(|address| SocketAddr::new(address, PORT)).ok_or_else(|| ClusterError::Missing {
         missing: format!(
-            "a canary pod or its Service has no valid IP address (found {:?})",
+            "an echo pod or its Service has no valid IP address (found {:?})",
             text.unwrap_or_default()
         ),
         remedy: format!("check the output of `kubectl -n {NAMESPACE} get pods,services -o wide`"),

@@ -1,4 +1,4 @@
-//! Stands in for stopped kubelets: sends their heartbeats, and reports what the canary pods would do.
+//! Stands in for stopped kubelets: sends their heartbeats, and reports what the echo pods would do.
 //!
 //! The Node objects are real, because the scheduler and the controllers of DaemonSets and EndpointSlices need them.
 

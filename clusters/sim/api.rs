@@ -163,7 +163,7 @@ impl SimCluster {
         self.read_in_turn(attempt, states).await
     }
 
-    /// Lists the canary pods through a control plane node, or through the load balancer if `via` is `None`.
+    /// Lists the echo pods through a control plane node, or through the load balancer if `via` is `None`.
     pub(super) async fn read_pods(
         &self,
         via: Option<usize>,

@@ -1,4 +1,4 @@
-//! Actions through the simulated API, which stores canary pods, the objects of a load, and pending undos.
+//! Actions through the simulated API, which stores echo pods, the objects of a load, and pending undos.
 
 use std::time::Duration;
 

@@ -1,4 +1,4 @@
-//! Deploys the simulated canary pods, and performs the probes that involve pods.
+//! Deploys the simulated echo pods, and performs the probes that involve pods.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use recoup_model::{
     suite::{Routing, WorkloadSpec},
     time::Span,
 };
-use recoup_node::{PROBER_PORT, WORKLOAD_PORT};
+use recoup_node::{SENDER_PORT, WORKLOAD_PORT};
 use tokio::time::Instant;
 
 use super::{
@@ -26,9 +26,9 @@ const LATENCY: Duration = ms(2);
 /// The response from another node or pod.
 const CONNECTED: Observed = Observed::Connected { after: Span(ms(1)) };
 
-/// Whether recoup cannot reach the prober on a node. There is then no sample, even if the canary pods work.
-fn has_no_prober(world: &World, node: usize) -> bool {
-    world.nodes[node].paused || !world.reaches(Party::Observer, Party::Node(node), PROBER_PORT)
+/// Whether recoup cannot reach the sender pod on a node. There is then no sample, even if the echo pods work.
+fn has_no_sender_pod(world: &World, node: usize) -> bool {
+    world.nodes[node].paused || !world.reaches(Party::Observer, Party::Node(node), SENDER_PORT)
 }
 
 #[async_trait]
@@ -43,7 +43,7 @@ impl Fixtures for SimCluster {
 }
 
 impl SimCluster {
-    /// Redeploys the canary pods, and waits until every node can reach them through the Service.
+    /// Redeploys the echo pods, and waits until every node can reach them through the Service.
     async fn deploy(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {
         let began = Instant::now();
         let replicas = workload.replicas as usize;
@@ -80,7 +80,7 @@ impl SimCluster {
             .await
         };
         if ready.await.is_err() {
-            let what = "the canary pods to serve requests".into();
+            let what = "the echo pods to serve requests".into();
             return Err(ClusterError::TimedOut { waited: began.elapsed(), what, last });
         }
         // Fix the pod that each node's direct probe will target.
@@ -148,8 +148,8 @@ impl SimCluster {
         let mut chosen = None;
         self.respond(LATENCY, timeout, |world| {
             let node = &world.nodes[from];
-            if has_no_prober(world, from) {
-                return failed(FailureClass::Observer, "the node's prober did not respond");
+            if has_no_sender_pod(world, from) {
+                return failed(FailureClass::Observer, "the node's sender pod did not respond");
             }
             let own = match to {
                 Route::Pod => node.own_pod,
@@ -170,7 +170,7 @@ impl SimCluster {
             };
             let Some(own) = own else {
                 return match to {
-                    Route::Pod => failed(FailureClass::Observer, "no canary pod ran on this node"),
+                    Route::Pod => failed(FailureClass::Observer, "no echo pod ran on this node"),
                     Route::Service => failed(FailureClass::Refused, "the Service has no endpoints"),
                 };
             };
@@ -201,21 +201,21 @@ impl SimCluster {
         .await
     }
 
-    /// Sends a request from the prober on one node to the prober on another.
+    /// Sends a request from the sender pod on one node to the sender pod on another.
     pub(super) async fn ask_node(&self, from: &str, to: &str, attempt: Attempt) -> Result<Observed, Failure> {
         let from = self.node(from)?;
         let to = self.node(to)?;
         self.respond(LATENCY, attempt.timeout, |world| {
-            if has_no_prober(world, from) {
-                return failed(FailureClass::Observer, "the node's prober did not respond");
+            if has_no_sender_pod(world, from) {
+                return failed(FailureClass::Observer, "the node's sender pod did not respond");
             }
-            let reached = world.reaches(Party::Node(from), Party::Node(to), PROBER_PORT);
+            let reached = world.reaches(Party::Node(from), Party::Node(to), SENDER_PORT);
             (reached && !world.nodes[to].paused).then_some(Ok(CONNECTED))
         })
         .await
     }
 
-    /// Sends a request from a canary pod on one node to a canary pod on another node.
+    /// Sends a request from an echo pod on one node to an echo pod on another node.
     pub(super) async fn ask_pod(&self, from: &str, to: &str, attempt: Attempt) -> Result<Observed, Failure> {
         let from = self.node(from)?;
         let to = self.node(to)?;
@@ -226,10 +226,10 @@ impl SimCluster {
             };
             let works = |pod: &Pod| pod.container.running.as_ref().is_some_and(|run| !run.stopped);
             let (Some(asking), Some(asked)) = (on(from), on(to)) else {
-                return failed(FailureClass::Observer, "no canary pod is running on this node");
+                return failed(FailureClass::Observer, "no echo pod is running on this node");
             };
-            if has_no_prober(world, from) || !works(asking) {
-                return failed(FailureClass::Observer, "the node's canary pod did not respond");
+            if has_no_sender_pod(world, from) || !works(asking) {
+                return failed(FailureClass::Observer, "the node's echo pod did not respond");
             }
             let reached = world.reaches(Party::Node(from), Party::Node(to), WORKLOAD_PORT);
             (reached && !world.nodes[to].paused && works(asked)).then_some(Ok(CONNECTED))
@@ -246,8 +246,8 @@ impl SimCluster {
         let node = self.node(node)?;
         let process = component.process();
         self.respond(LATENCY, attempt.timeout, |world| {
-            if has_no_prober(world, node) {
-                return failed(FailureClass::Observer, "the node's prober did not respond");
+            if has_no_sender_pod(world, node) {
+                return failed(FailureClass::Observer, "the node's sender pod did not respond");
             }
             match world.running(node, process).filter(|run| world.now >= run.ready) {
                 None => failed(FailureClass::Refused, "connection refused"),
@@ -258,7 +258,7 @@ impl SimCluster {
     }
 }
 
-/// Returns the reason why some node cannot reach the canary pods yet, or `None` if all nodes can.
+/// Returns the reason why some node cannot reach the echo pods yet, or `None` if all nodes can.
 fn missing(world: &World, replicas: usize) -> Option<String> {
     if world.pods.iter().any(|pod| pod.deleting) {
         return Some("pods of an earlier experiment are still terminating".into());

@@ -1,4 +1,4 @@
-//! Common cluster topologies: `kind` creates each cluster, and recoup adopts it. The canary pods must run
+//! Common cluster topologies: `kind` creates each cluster, and recoup adopts it. The echo pods must run
 //! there, and recoup must report any unsupported feature.
 //!
 //! Needs Docker and kind. Set `KIND_NODE_IMAGE` to a node image of Kubernetes 1.33 or newer:
@@ -85,7 +85,7 @@ impl Drop for Shape {
     }
 }
 
-/// Asserts that the canary pods start, that every node reaches their Service, and that cleanup succeeds.
+/// Asserts that the echo pods start, that every node reaches their Service, and that cleanup succeeds.
 async fn assert_serves(cluster: &dyn Cluster) {
     let fixture = cluster.fixture(&WORKLOAD).await.unwrap_or_else(|error| panic!("{error}"));
     assert_eq!(fixture.unrouted, [""; 0], "these nodes do not reach the Service");
@@ -148,7 +148,7 @@ async fn on_a_dual_stack_cluster_experiments_that_drop_packets_are_skipped_with_
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "creates a kind cluster: about two minutes"]
-async fn the_canary_pods_run_on_workers_that_all_have_a_taint() {
+async fn the_echo_pods_run_on_workers_that_all_have_a_taint() {
     let config = "\
 nodes:
 - role: control-plane

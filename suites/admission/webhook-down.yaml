@@ -18,7 +18,7 @@ spec:
     - sameHolder: kube-controller-manager
     - sameHolder: kube-scheduler
   variants:
-    # The backend is recoup's canary pods. They do not speak TLS, so they accept connections but never respond.
+    # The backend is recoup's echo pods. They do not speak TLS, so they accept connections but never respond.
     - name: safe
       steps:
         - apply:

@@ -4,7 +4,7 @@ metadata: {name: node/zone-loss}
 spec:
   hypothesis: >-
     When one of three zones is lost with its control plane node and its worker, writes continue through the other zones
-    within seconds, the canary pods are replaced there, DNS and Services work there, and the zone's nodes are ready soon
+    within seconds, the echo pods are replaced there, DNS and Services work there, and the zone's nodes are ready soon
     after they return.
   profile: ha
   # The default is 300 s; 15 s shortens the experiment and changes nothing else.

@@ -3,7 +3,7 @@ kind: Experiment
 metadata: {name: runtime/containerd-crash}
 spec:
   hypothesis: >-
-    When a worker's container runtime crashes, it is restarted within seconds, the canary pods' Service keeps responding,
+    When a worker's container runtime crashes, it is restarted within seconds, the echo pods' Service keeps responding,
     and pods that are killed meanwhile are replaced within a minute.
   profile: ha
   workload: {replicas: 4}

@@ -4,7 +4,7 @@ metadata: {name: upgrade/control-plane}
 spec:
   hypothesis: >-
     While kubeadm upgrades the cluster, no client of the load balancer waits for more than 15 s, on a new connection or
-    on a keep-alive one, no write is lost, and the canary pods keep serving.
+    on a keep-alive one, no write is lost, and the echo pods keep serving.
   profile: ha
   # The upgrade takes a quarter of an hour, and needs the CPU time.
   probes:

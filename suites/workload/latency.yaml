@@ -3,7 +3,7 @@ kind: Experiment
 metadata: {name: workload/latency}
 spec:
   hypothesis: >-
-    When the network delays requests to the canary pods on one worker by 200 ms, these pods keep their share of the
+    When the network delays requests to the echo pods on one worker by 200 ms, these pods keep their share of the
     Service's requests, no request is lost, and connections between other nodes are as fast as before.
   profile: ha
   probes:
@@ -17,5 +17,5 @@ spec:
   variants:
     - name: default
       steps:
-        # 8080 is the port of the canary pods.
+        # 8080 is the port of the echo pods.
         - slow: {on: workloadNode, ports: [8080], delay: 200ms, for: 40s}

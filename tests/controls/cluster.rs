@@ -169,7 +169,7 @@ impl ClusterControl {
         Ok(())
     }
 
-    /// Repeatedly stops and resumes the canary pod's process once it has restarted.
+    /// Repeatedly stops and resumes the echo pod's process once it has restarted.
     async fn flap(
         &self,
         nodes: &Arc<dyn Nodes>,

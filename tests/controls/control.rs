@@ -135,7 +135,7 @@ pub enum Onset {
     /// From before recoup first inspects the cluster until the end of the experiment. The experiment starts
     /// when the cluster is healthy with the defect.
     Start,
-    /// From before the canary pods are created until the end of the experiment.
+    /// From before the echo pods are created until the end of the experiment.
     Workload,
     /// From just before the first fault is injected, until the experiment is over and the cluster's health is checked.
     Fault,
@@ -179,7 +179,7 @@ pub enum NodeDefect {
     Disconnected(Process),
     /// Packets from and to the other control plane nodes are dropped on these ports.
     Dropped(Vec<u16>),
-    /// After the canary pod's process is killed and restarts, it freezes repeatedly.
+    /// After the echo pod's process is killed and restarts, it freezes repeatedly.
     Flapping(Flapping),
     /// A value differs in the database file of the node's etcd member.
     Corrupted,
@@ -229,7 +229,7 @@ pub enum HarnessDefect {
     MissingPeer,
     /// From the first fault on, requests from the first node to the second one take longer.
     SlowPair,
-    /// The canary Service routes to all pods, regardless of the experiment's `routing`.
+    /// The echo Service routes to all pods, regardless of the experiment's `routing`.
     PlainService,
     /// The mock ingress controller restarts its proxy for each change, although the experiment specifies
     /// reloads.

@@ -302,7 +302,7 @@ impl Interceptor for HarnessControl {
         if let HarnessDefect::Throttled(every) = self.defect
             && !attempt.number.is_multiple_of(every)
         {
-            return Err(Failure::new(FailureClass::Observer, "the prober was throttled"));
+            return Err(Failure::new(FailureClass::Observer, "the sender pod was throttled"));
         }
         if let (HarnessDefect::SilentMetrics(silent), Observation::Metrics { component, .. }) =
             (&self.defect, observation)

@@ -222,7 +222,7 @@ impl Interceptor for Growing {
     }
 }
 
-/// Regression: a new node was never probed, and the next workload waited for a prober on it.
+/// Regression: a new node was never probed, and the next workload waited for a sender pod on it.
 #[tokio::test(start_paused = true)]
 async fn the_session_reconnects_after_a_node_has_joined() {
     let mut environment = TestEnvironment::new().unwrap();

@@ -188,7 +188,7 @@ impl KubernetesCluster {
         }
     }
 
-    /// Checks that all canary pods are available. Returns `None` if the canary pods are not deployed.
+    /// Checks that all echo pods are available. Returns `None` if the echo pods are not deployed.
     async fn workload_unavailable(&self) -> Option<String> {
         self.placed()?;
         match self.api.lb.read::<Deployment>(apps("deployments", WORKLOAD), REQUEST_TIMEOUT).await {
@@ -197,9 +197,9 @@ impl KubernetesCluster {
                 let [available, requested] =
                     [status.available_replicas, status.replicas].map(Option::unwrap_or_default);
                 (available < requested || requested == 0)
-                    .then(|| format!("{available} of {requested} canary pods are available"))
+                    .then(|| format!("{available} of {requested} echo pods are available"))
             }
-            Err(failure) => Some(format!("the Deployment of the canary pods cannot be read: {failure}")),
+            Err(failure) => Some(format!("the Deployment of the echo pods cannot be read: {failure}")),
         }
     }
 }

@@ -58,13 +58,13 @@ impl KubernetesCluster {
         voters
     }
 
-    /// Whether a process listens on etcd's peer port at the node's address. `None` if the prober cannot tell.
+    /// Whether a process listens on etcd's peer port at the node's address. `None` if the sender pod cannot tell.
     pub async fn runs_etcd(&self, node: &Node) -> Option<bool> {
         self.placed()?;
         let port = SocketAddr::new(node.address, ETCD_PEER_PORT);
         // A member with TLS closes the connection, and a member without TLS responds.
         match self
-            .prober
+            .sender_pod
             .fetch(node.address, port, "/version", Duration::from_secs(1))
             .await
             .map_err(|failure| failure.class)

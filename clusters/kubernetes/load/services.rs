@@ -1,4 +1,4 @@
-//! Creates many Services in the namespace of a request load. If the canary pods have an Ingress, each Service
+//! Creates many Services in the namespace of a request load. If the echo pods have an Ingress, each Service
 //! also has an Ingress.
 //!
 //! recoup writes the EndpointSlices itself, because the EndpointSlice controller is limited to 20 writes per
@@ -36,7 +36,7 @@ use crate::{
     kubernetes::{
         client::api::{REQUEST_TIMEOUT, Server},
         objects::{states::parse_minor, waiting::wait_for},
-        observe::node_prober::NodeProber,
+        observe::sender_client::SenderClient,
         state::{KubernetesCluster, parse_address},
         workload::{
             ingress,
@@ -83,9 +83,9 @@ fn usable_servers(kubernetes: &str, servers: usize) -> usize {
 pub struct ApiServices {
     /// Clients for the API servers, with keep-alive connections that the probes do not use.
     servers: Vec<Server>,
-    prober: NodeProber,
+    sender_pod: SenderClient,
     nodes: Vec<Node>,
-    /// The addresses of the canary pods. Never empty.
+    /// The addresses of the echo pods. Never empty.
     pods: Vec<SocketAddr>,
     /// The API version of EndpointSlices.
     discovery: &'static str,
@@ -94,7 +94,7 @@ pub struct ApiServices {
 }
 
 impl ApiServices {
-    /// Returns `None` if no canary pods are deployed.
+    /// Returns `None` if no echo pods are deployed.
     pub fn new(cluster: &KubernetesCluster) -> Option<ApiServices> {
         let placed = cluster.placed()?;
         let pods: Vec<SocketAddr> = placed.pods.values().map(|(_, pod)| *pod).collect();
@@ -110,7 +110,7 @@ impl ApiServices {
         let class = cluster.ingress.as_ref().map(|controller| controller.class().to_owned());
         (!pods.is_empty()).then(|| ApiServices {
             servers: servers.collect(),
-            prober: cluster.prober.clone(),
+            sender_pod: cluster.sender_pod.clone(),
             nodes: cluster.fingerprint.nodes.clone(),
             pods,
             discovery: discovery(&cluster.fingerprint.kubernetes),
@@ -224,7 +224,7 @@ impl ApiServices {
                 Some(low) => RouteTime { low: Span(low), high: Some(Span(sent.elapsed())) },
                 // If the pod is not reachable directly either, the failure says nothing about the route.
                 None => {
-                    self.prober.identify(node.address, self.pod(number), REQUEST_LIMIT).await.ok()?;
+                    self.sender_pod.identify(node.address, self.pod(number), REQUEST_LIMIT).await.ok()?;
                     RouteTime { low: Span(limit), high: None }
                 }
             };
@@ -250,7 +250,7 @@ impl ApiServices {
             tokio::select! {
                 _ = ticks.tick(), if created.elapsed() < limit => {
                     let before = mem::replace(&mut last, created.elapsed());
-                    let request = self.prober.identify_host(node.address, address, host, Conn::New, REQUEST_LIMIT);
+                    let request = self.sender_pod.identify_host(node.address, address, host, Conn::New, REQUEST_LIMIT);
                     requests.push(async move { request.await.is_ok().then_some(before) });
                 }
                 Some(answered) = requests.next() => if answered.is_some() { return answered },
@@ -332,7 +332,7 @@ mod tests {
         let address = SocketAddr::from(([10, 244, 0, 1], PORT));
         ApiServices {
             servers,
-            prober: NodeProber::new().unwrap(),
+            sender_pod: SenderClient::new().unwrap(),
             nodes: Vec::new(),
             pods: vec![address],
             discovery: "discovery.k8s.io/v1",

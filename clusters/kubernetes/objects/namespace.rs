@@ -19,7 +19,8 @@ use crate::{
             http::Call,
         },
         workload::manifests::{
-            AGENT, CONVERGE, INGRESS, MANAGED_BY, Manifest, PROBER, WORKLOAD, agent_key_path, apps, pods_in,
+            AGENT, CONVERGE, INGRESS, MANAGED_BY, Manifest, SENDER_POD, WORKLOAD, agent_key_path, apps,
+            pods_in,
         },
     },
 };
@@ -157,7 +158,7 @@ pub async fn wait_until_available(lb: &Server, name: &str, deadline: Instant) ->
 
 /// Deletes the DaemonSets and Deployments in recoup's namespace, and the Secret with the agents' key.
 async fn remove_pods_owners(lb: &Server) -> Result<(), Failure> {
-    let daemons = [AGENT, PROBER, INGRESS].map(|name| apps("daemonsets", name));
+    let daemons = [AGENT, SENDER_POD, INGRESS].map(|name| apps("daemonsets", name));
     let deployments = [WORKLOAD, CONVERGE].map(|name| apps("deployments", name));
     for path in daemons.into_iter().chain(deployments).chain([agent_key_path()]) {
         match lb.delete(path, REQUEST_TIMEOUT).await {

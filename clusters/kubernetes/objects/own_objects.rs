@@ -71,7 +71,7 @@ impl KubernetesCluster {
         left.extend(keys.err().map(|error| error.to_string()));
         // Remove the image only after the namespaces, when no pod uses it.
         if left.is_empty() && timeout_at(deadline, self.remove_image()).await.is_err() {
-            left.push("the image of the canary pods may still be on the nodes".to_owned());
+            left.push("the image of the echo pods may still be on the nodes".to_owned());
         }
         if left.is_empty()
             && let Some((hosts, node)) = self.first_host()
@@ -94,7 +94,7 @@ impl KubernetesCluster {
         last.map_err(CleanupError::EtcdKeys)
     }
 
-    /// Removes the image of the canary pods from the nodes, if this process loaded it.
+    /// Removes the image of the echo pods from the nodes, if this process loaded it.
     async fn remove_image(&self) {
         let mut loaded = self.loaded.lock().await;
         if let Some(hosts) = self.hosts.as_ref().filter(|_| *loaded) {
@@ -127,7 +127,7 @@ mod tests {
         Cluster, Fixtures,
         kubernetes::{
             example::cluster,
-            workload::manifests::{PROBER, WORKLOAD, apps},
+            workload::manifests::{SENDER_POD, WORKLOAD, apps},
         },
     };
 
@@ -205,7 +205,7 @@ mod tests {
 
     #[tokio::test]
     async fn pods_are_still_started_if_the_host_network_is_forbidden() {
-        let (api, _) = api(apps("daemonsets", PROBER)).await;
+        let (api, _) = api(apps("daemonsets", SENDER_POD)).await;
         let cluster = cluster(&api.uri(), false);
         let fixture = cluster.fixture(&WorkloadSpec::default()).await.unwrap();
         assert!(fixture.preconditions[0].0.contains(DENIED), "{fixture:?}");

@@ -164,10 +164,10 @@ pub fn is_settled(deployment: &Deployment, at_least: i64, replicas: u32) -> bool
 }
 
 /// Whether the DaemonSet has an updated and ready pod on exactly `nodes` nodes.
-pub fn is_on_all_nodes(probers: &DaemonSet, nodes: usize) -> bool {
-    let status = probers.status.clone().unwrap_or_default();
+pub fn is_on_all_nodes(sender_pods: &DaemonSet, nodes: usize) -> bool {
+    let status = sender_pods.status.clone().unwrap_or_default();
     let updated = status.updated_number_scheduled.unwrap_or_default();
-    status.observed_generation.unwrap_or_default() >= probers.metadata.generation.unwrap_or_default()
+    status.observed_generation.unwrap_or_default() >= sender_pods.metadata.generation.unwrap_or_default()
         && [status.desired_number_scheduled, updated, status.number_ready]
             .iter()
             .all(|count| usize::try_from(*count) == Ok(nodes))

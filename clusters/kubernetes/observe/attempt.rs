@@ -50,15 +50,15 @@ impl KubernetesCluster {
             Observation::Workload { .. }
             | Observation::Ingress { .. }
             | Observation::Mesh { .. }
-            | Observation::Health { .. } => self.ask_prober(observation, timeout).await,
+            | Observation::Health { .. } => self.ask_sender_pod(observation, timeout).await,
             Observation::PodMesh { from, to } => self.request_pod(from, to, attempt).await,
             Observation::Metrics { component, node } => self.meters.read(*component, node, timeout).await,
             Observation::Url { .. } => {
                 self.observer.declared.get(&observation.stream())?.attempt(None, attempt).await
             }
             Observation::Declared { name, from, .. } => {
-                let prober = from.as_ref().map(|node| self.prober_of(node)).transpose()?;
-                self.observer.declared.get(name)?.attempt(prober, attempt).await
+                let sender_pod = from.as_ref().map(|node| self.sender_pod_of(node)).transpose()?;
+                self.observer.declared.get(name)?.attempt(sender_pod, attempt).await
             }
         }
     }

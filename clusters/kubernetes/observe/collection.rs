@@ -1,4 +1,4 @@
-//! Lets probers measure by themselves if recoup reaches them only through the API server.
+//! Lets sender pods measure by themselves if recoup reaches them only through the API server.
 
 use std::time::Duration;
 
@@ -8,16 +8,16 @@ use recoup_model::{
 };
 use recoup_node::collection::{CollectRequest, Collected, CollectedAttempt, Cursor, RepeatedRequest};
 
-use super::{node_prober::judge, workload::ProberRequest};
+use super::{sender_client::judge, workload::SenderRequest};
 use crate::{cluster::CollectedAttempts, kubernetes::state::KubernetesCluster};
 
 impl KubernetesCluster {
     /// See [`crate::Observer::measuring_node`].
     pub fn find_measuring_node(&self, observation: &Observation) -> Option<String> {
-        if !self.prober.client.is_proxied() {
+        if !self.sender_pod.client.is_proxied() {
             return None;
         }
-        let from = self.prober_request(observation).ok()?.from;
+        let from = self.sender_pod_request(observation).ok()?.from;
         Some(self.fingerprint.nodes.iter().find(|node| node.address == from)?.name.clone())
     }
 
@@ -28,19 +28,19 @@ impl KubernetesCluster {
         streams: &[Stream],
         cursor: Cursor,
     ) -> Result<CollectedAttempts, Failure> {
-        let requests: Vec<ProberRequest> = streams
+        let requests: Vec<SenderRequest> = streams
             .iter()
-            .map(|stream| self.prober_request(&stream.observation))
+            .map(|stream| self.sender_pod_request(&stream.observation))
             .collect::<Result<_, _>>()?;
         let repeated = streams.iter().zip(&requests).map(|(stream, request)| RepeatedRequest {
-            query: self.prober.with_limit(&request.query, stream.rate.timeout.0),
+            query: self.sender_pod.with_limit(&request.query, stream.rate.timeout.0),
             period: stream.rate.period.0,
             period_in_outage: stream.shortest_period().0,
         });
         let request = CollectRequest { cursor, streams: repeated.collect() };
 
         let Collected { cursor, now, has_more, attempts } =
-            self.prober.collect(self.prober_of(node)?, &request).await?;
+            self.sender_pod.collect(self.sender_pod_of(node)?, &request).await?;
         let attempts =
             attempts.into_iter().filter_map(|CollectedAttempt { stream, due, sent, done, result }| {
                 let request = requests.get(stream)?;

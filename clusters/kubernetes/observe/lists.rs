@@ -1,4 +1,4 @@
-//! Lists the nodes, the canary pods, and the containers of the control plane.
+//! Lists the nodes, the echo pods, and the containers of the control plane.
 //!
 //! Nodes and pods come from the watches. They are listed only while a watch may be stale or is not permitted.
 

@@ -13,7 +13,7 @@ pub struct ObserverState {
     /// The user's namespace in which `recoup observe` reads and writes; this mode is called *guest*. `None`
     /// in experiments, which use the objects of their fixture.
     pub guest_of: Option<String>,
-    /// The substitutes for the probers of removed nodes. Set only if nodes may be replaced while the canary
+    /// The substitutes for the sender pods of removed nodes. Set only if nodes may be replaced while the echo
     /// pods are observed.
     pub substitutes: Option<Substitutes>,
     pub(super) watches: LongLivedWatches,

@@ -1,4 +1,4 @@
-//! When a node leaves an observed cluster, the prober on another node takes over its requests.
+//! When a node leaves an observed cluster, the sender pod on another node takes over its requests.
 
 use std::{
     collections::BTreeMap,
@@ -12,12 +12,12 @@ use recoup_model::cluster::observation::{Failure, NodeState};
 use crate::kubernetes::{
     client::api::{Api, REQUEST_TIMEOUT, Server},
     objects::states::pod_state,
-    workload::manifests::{PROBER, core},
+    workload::manifests::{SENDER_POD, core},
 };
 
-/// The probers that stand in for those of nodes that have left.
+/// The sender pods that stand in for those of nodes that have left.
 pub struct Substitutes {
-    /// The nodes that had a prober at the start.
+    /// The nodes that had a sender pod at the start.
     first: Vec<String>,
     /// Nodes whose route to the Service did not work at the start.
     unrouted: Vec<String>,
@@ -30,14 +30,14 @@ impl Substitutes {
         Substitutes { first, unrouted, found: Arc::default() }
     }
 
-    /// The address of the prober that substitutes for `node`, or `None` if the node has no substitute.
+    /// The address of the sender pod that substitutes for `node`, or `None` if the node has no substitute.
     pub fn of(&self, node: &str) -> Option<IpAddr> {
         self.found.read().unwrap_or_else(PoisonError::into_inner).get(node).copied()
     }
 
     /// Finds substitutes for nodes that have left, in the background because the latency of the node list is measured.
     /// A node that is merely not ready is not replaced, because users want to know whether it still reaches
-    /// the canary pods.
+    /// the echo pods.
     pub(super) fn follow(&self, api: &Arc<Api>, nodes: &[NodeState]) {
         let routed = |name: &String| !self.unrouted.contains(name);
         let names = |is: fn(&NodeState) -> bool| -> Vec<String> {
@@ -69,7 +69,7 @@ async fn find_substitutes(
     if left.is_empty() {
         return Ok(BTreeMap::new());
     }
-    let path = format!("{}?labelSelector=app%3D{PROBER}&resourceVersion=0", core("pods"));
+    let path = format!("{}?labelSelector=app%3D{SENDER_POD}&resourceVersion=0", core("pods"));
     let pods = lb.list_at_once::<Pod>(path, REQUEST_TIMEOUT).await?;
     let ready = pods.iter().map(pod_state).filter(|pod| pod.serves());
     let ready = ready.filter_map(|pod| Some((pod.node?, pod.ip?.parse::<IpAddr>().ok()?)));
@@ -111,7 +111,7 @@ mod tests {
         let [b, x] = [2, 8].map(|number| Some(address(number)));
         assert_eq!(from(&["a", "b", "c", "x"]).await, [None; 3], "all are still there");
         assert_eq!(from(&["a", "b", "x", "y"]).await, [None, None, x], "c has left");
-        assert_eq!(from(&["b", "x", "y"]).await, [x, None, b], "a has left too, and y has no prober yet");
+        assert_eq!(from(&["b", "x", "y"]).await, [x, None, b], "a has left too, and y has no sender pod yet");
         assert_eq!(from(&["x"]).await, [x, x, x]);
         assert_eq!(from(&[]).await, [None; 3], "no node can substitute");
         let staying = ["a", "b", "x"].map(str::to_owned);

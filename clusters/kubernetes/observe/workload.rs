@@ -1,4 +1,4 @@
-//! Requests that the probers on the nodes send to the canary pods, to each other, and to health endpoints.
+//! Requests that the sender pods on the nodes send to the echo pods, to each other, and to health endpoints.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -12,9 +12,9 @@ use recoup_model::{
     },
     time::Span,
 };
-use recoup_node::{FetchResult, PROBER_PORT};
+use recoup_node::{FetchResult, SENDER_PORT};
 
-use super::node_prober::Identity;
+use super::sender_client::Identity;
 use crate::{
     Attempt,
     kubernetes::{
@@ -28,7 +28,7 @@ fn connected(fetched: FetchResult) -> Result<Observed, Failure> {
     Ok(Observed::Connected { after: Span(Duration::from_micros(fetched.connected)) })
 }
 
-/// Checks that the response came from a canary pod. If a pod name is given, the response must come from that
+/// Checks that the response came from an echo pod. If a pod name is given, the response must come from that
 /// pod.
 fn served(identity: Identity, target: SocketAddr, requested: Option<&String>) -> Result<Observed, Failure> {
     if identity.app == WORKLOAD && requested.is_none_or(|pod| *pod == identity.pod) {
@@ -42,25 +42,25 @@ fn served(identity: Identity, target: SocketAddr, requested: Option<&String>) ->
     Err(Failure::new(FailureClass::Misrouted, message))
 }
 
-/// A request that a prober sends, and the meaning of its response.
-pub(super) struct ProberRequest {
-    /// The address of the prober.
+/// A request that a sender pod sends, and the meaning of its response.
+pub(super) struct SenderRequest {
+    /// The address of the sender pod.
     pub from: IpAddr,
-    /// The path and query for the prober, without the timeout and the token.
+    /// The path and query for the sender pod, without the timeout and the token.
     pub query: String,
     pub expected: ExpectedResponse,
 }
 
-/// What the response to a [`ProberRequest`] must show.
+/// What the response to a [`SenderRequest`] must show.
 pub(super) enum ExpectedResponse {
     Any,
     /// The time to connect is recorded.
     Connection,
-    /// A canary pod at this address: any pod, or the one with this name.
+    /// An echo pod at this address: any pod, or the one with this name.
     CanaryPod(SocketAddr, Option<String>),
 }
 
-impl ProberRequest {
+impl SenderRequest {
     /// Interprets a successful response.
     pub fn interpret(&self, fetched: FetchResult) -> Result<Observed, Failure> {
         match &self.expected {
@@ -74,32 +74,32 @@ impl ProberRequest {
 }
 
 impl KubernetesCluster {
-    /// Makes one attempt of an observation that has a [`Self::prober_request`].
-    pub(super) async fn ask_prober(
+    /// Makes one attempt of an observation that has a [`Self::sender_pod_request`].
+    pub(super) async fn ask_sender_pod(
         &self,
         observation: &Observation,
         timeout: Duration,
     ) -> Result<Observed, Failure> {
-        let request = self.prober_request(observation)?;
-        request.interpret(self.prober.ask(request.from, &request.query, timeout).await?)
+        let request = self.sender_pod_request(observation)?;
+        request.interpret(self.sender_pod.ask(request.from, &request.query, timeout).await?)
     }
 
-    /// The request of an observation whose attempts are all the same single request of a prober.
-    pub(super) fn prober_request(&self, observation: &Observation) -> Result<ProberRequest, Failure> {
-        let placed = || self.placed().ok_or_else(|| observer("the canary pods are not deployed"));
+    /// The request of an observation whose attempts are all the same single request of a sender pod.
+    pub(super) fn sender_pod_request(&self, observation: &Observation) -> Result<SenderRequest, Failure> {
+        let placed = || self.placed().ok_or_else(|| observer("the echo pods are not deployed"));
         let (node, query, expected) = match observation {
             Observation::Workload { from, to } => {
                 let placed = placed()?;
                 let (target, pod) = match (to, placed.pods.get(from)) {
                     (Route::Service, _) => (self.service_address(&placed, from)?, None),
                     (Route::Pod, Some((pod, address))) => (*address, Some(pod.clone())),
-                    (Route::Pod, None) => return Err(observer(format!("no canary pod ran on {from}"))),
+                    (Route::Pod, None) => return Err(observer(format!("no echo pod ran on {from}"))),
                 };
                 (from, format!("/fetch?addr={target}&path=/"), ExpectedResponse::CanaryPod(target, pod))
             }
             Observation::Ingress { from, conn } => {
                 let target =
-                    *placed()?.ingress.get().ok_or_else(|| observer("the canary pods have no Ingress"))?;
+                    *placed()?.ingress.get().ok_or_else(|| observer("the echo pods have no Ingress"))?;
                 let (option, expected) = match conn {
                     IngressConn::New => ("", ExpectedResponse::CanaryPod(target, None)),
                     IngressConn::KeepAlive => ("&kept=http", ExpectedResponse::CanaryPod(target, None)),
@@ -108,7 +108,7 @@ impl KubernetesCluster {
                 (from, format!("/fetch?addr={target}&path=/&host={HOST}{option}"), expected)
             }
             Observation::Mesh { from, to } => {
-                let target = SocketAddr::new(self.node(to)?.address, PROBER_PORT);
+                let target = SocketAddr::new(self.node(to)?.address, SENDER_PORT);
                 (from, format!("/fetch?addr={target}&path=/"), ExpectedResponse::Connection)
             }
             Observation::Health { node, component } => (
@@ -119,12 +119,12 @@ impl KubernetesCluster {
             Observation::Function { function, node: Some(node) } => {
                 (node, self.function_query(*function)?, ExpectedResponse::Any)
             }
-            _ => return Err(observer("a prober cannot make this observation by itself")),
+            _ => return Err(observer("a sender pod cannot make this observation by itself")),
         };
-        Ok(ProberRequest { from: self.prober_of(node)?, query, expected })
+        Ok(SenderRequest { from: self.sender_pod_of(node)?, query, expected })
     }
 
-    /// The address at which the node `from` reaches the Service of the canary pods.
+    /// The address at which the node `from` reaches the Service of the echo pods.
     fn service_address(&self, placed: &DeployedWorkload, from: &str) -> Result<SocketAddr, Failure> {
         let Some(port) = placed.node_port else { return Ok(placed.service) };
         let next = next_worker(&self.fingerprint.nodes, from);
@@ -140,7 +140,9 @@ impl KubernetesCluster {
     ) -> Result<Observed, Failure> {
         let pod = self.pod_on(from, attempt.number)?;
         let target = self.pod_on(to, attempt.number)?;
-        connected(self.prober.fetch_from_pod(self.node(from)?.address, pod, target, attempt.timeout).await?)
+        connected(
+            self.sender_pod.fetch_from_pod(self.node(from)?.address, pod, target, attempt.timeout).await?,
+        )
     }
 }
 

@@ -1,4 +1,4 @@
-//! Finds the workers on which no further canary pod can be scheduled, by creating a test pod for each worker.
+//! Finds the workers on which no further echo pod can be scheduled, by creating a test pod for each worker.
 //! This covers every reason, such as taints, a full node, a quota, or a node selector that an admission
 //! plugin adds.
 

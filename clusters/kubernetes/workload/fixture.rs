@@ -1,4 +1,4 @@
-//! The fixture of an experiment: deploys the canary pods, and resets whatever an earlier experiment left
+//! The fixture of an experiment: deploys the echo pods, and resets whatever an earlier experiment left
 //! behind.
 
 use std::{
@@ -23,7 +23,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     ingress_class::IngressController,
-    manifests::{self, CONVERGE, INGRESS, NAMESPACE, PROBER, SCHEDULE, WORKLOAD, apps, core},
+    manifests::{self, CONVERGE, INGRESS, NAMESPACE, SCHEDULE, SENDER_POD, WORKLOAD, apps, core},
 };
 use crate::{
     ClusterError, Fixture,
@@ -48,9 +48,9 @@ use crate::{
 const LIMIT: Duration = Duration::from_secs(120);
 /// A pod that is terminating for this long is force-deleted, because its kubelet was or is down.
 const STUCK: Duration = Duration::from_secs(10);
-/// A prober that does not respond within this time counts as unreachable.
+/// A sender pod that does not respond within this time counts as unreachable.
 const REACH_LIMIT: Duration = Duration::from_secs(15);
-/// The maximum number of pod deletions with which recoup spreads the canary pods over the workers.
+/// The maximum number of pod deletions with which recoup spreads the echo pods over the workers.
 const REBALANCES: u32 = 4;
 
 /// The reason why the objects of the fixture are not ready yet.
@@ -58,9 +58,9 @@ const REBALANCES: u32 = 4;
 enum NotReady {
     #[error("pods are still being deleted: {}", .0.join(", "))]
     Terminating(Vec<String>),
-    #[error("{ready} of {nodes} probers are ready")]
-    Probers { ready: i32, nodes: usize },
-    #[error("{ready} of {replicas} canary pods are ready")]
+    #[error("{ready} of {nodes} sender pods are ready")]
+    SenderPods { ready: i32, nodes: usize },
+    #[error("{ready} of {replicas} echo pods are ready")]
     CanaryPods { ready: i32, replicas: u32 },
     #[error("Deployment {deployment} still has {pods} pods")]
     ScalingDown { deployment: &'static str, pods: i32 },
@@ -74,42 +74,44 @@ impl KubernetesCluster {
         let lb = &self.api.lb;
         self.note_objects().await;
         namespace::wait_until_available(lb, NAMESPACE, deadline).await?;
-        let mut without_probers =
+        let mut without_sender_pods =
             self.fingerprint.nodes.is_empty().then(|| "recoup found no Node objects".to_owned());
         let mut diagnosis = Diagnosis::new(lb, &self.members, &self.fingerprint.nodes);
         let placed = loop {
-            let filling = self.fill_namespace(workload, without_probers.as_deref(), deadline);
-            let may_do_without = self.hosts.is_none() && without_probers.is_none();
-            // Many clusters deny `hostNetwork` pods. Only the probers need them, so recoup continues without
-            // probers.
+            let filling = self.fill_namespace(workload, without_sender_pods.as_deref(), deadline);
+            let may_do_without = self.hosts.is_none() && without_sender_pods.is_none();
+            // Many clusters deny `hostNetwork` pods. Only the sender pods need them, so recoup continues without
+            // sender pods.
             let why = match diagnosis.during(filling).await {
-                Err(cause) if may_do_without && cause.rejected.as_deref() == Some(PROBER) => cause.why,
-                Ok(Err(ClusterError::Blocked { what, why })) if may_do_without && what.contains(PROBER) => {
+                Err(cause) if may_do_without && cause.rejected.as_deref() == Some(SENDER_POD) => cause.why,
+                Ok(Err(ClusterError::Blocked { what, why }))
+                    if may_do_without && what.contains(SENDER_POD) =>
+                {
                     why
                 }
                 Err(cause) => break Err(cause.into()),
                 Ok(placed) => break placed,
             };
-            lb.delete(apps("daemonsets", PROBER), REQUEST_TIMEOUT).await.ok();
-            without_probers = Some(why);
+            lb.delete(apps("daemonsets", SENDER_POD), REQUEST_TIMEOUT).await.ok();
+            without_sender_pods = Some(why);
         };
         if placed.is_err() && !self.own {
             // A controller backs off after its pods are rejected, so the next fixture needs a new DaemonSet
             // and new Deployments. The namespace contains the cluster's lock, and remains until the end of
             // the run.
-            let rejected = [("daemonsets", PROBER), ("deployments", WORKLOAD), ("deployments", CONVERGE)];
+            let rejected = [("daemonsets", SENDER_POD), ("deployments", WORKLOAD), ("deployments", CONVERGE)];
             join_all(rejected.map(|(collection, name)| lb.delete(apps(collection, name), REQUEST_TIMEOUT)))
                 .await;
         }
         placed
     }
 
-    /// Creates recoup's namespace and objects, and waits until they are ready. `without_probers` is the
-    /// reason why no probers can run, if there is one.
+    /// Creates recoup's namespace and objects, and waits until they are ready. `without_sender_pods` is the
+    /// reason why no sender pods can run, if there is one.
     async fn fill_namespace(
         &self,
         workload: &WorkloadSpec,
-        without_probers: Option<&str>,
+        without_sender_pods: Option<&str>,
         deadline: Instant,
     ) -> Result<Fixture, ClusterError> {
         let lb = &self.api.lb;
@@ -132,8 +134,8 @@ impl KubernetesCluster {
             wait_for_response(what, deadline, || lb.delete(&path, REQUEST_TIMEOUT)).await?;
         }
         let taints = self.read_taints().await;
-        let mut manifests = manifests::all(image, &self.prober, workload, self.has_workers(), &taints);
-        manifests.retain(|one| without_probers.is_none() || one.path != apps("daemonsets", PROBER));
+        let mut manifests = manifests::all(image, &self.sender_pod, workload, self.has_workers(), &taints);
+        manifests.retain(|one| without_sender_pods.is_none() || one.path != apps("daemonsets", SENDER_POD));
         // With a single worker, the PodDisruptionBudget would block the drain forever.
         if self.hosts.is_none() && self.fingerprint.with_role(NodeRole::Worker).nth(1).is_some() {
             manifests::prepare_for_drains(&mut manifests, &self.fingerprint.kubernetes);
@@ -161,33 +163,33 @@ impl KubernetesCluster {
         let (spread, cleared) = tokio::join!(self.spread(workload, deadline), self.clear_writes(deadline));
         cleared?;
         let pods = spread?;
-        // Otherwise, the probes would use the addresses of the previous experiment's canary pods.
+        // Otherwise, the probes would use the addresses of the previous experiment's echo pods.
         *self.placed.write().unwrap_or_else(PoisonError::into_inner) = None;
         let unobserved = |finding: String, remedy: &str| Fixture {
             preconditions: vec![(finding, remedy.to_owned())],
             ..Fixture::default()
         };
-        if let Some(why) = without_probers {
-            let finding = format!("recoup cannot run its hostNetwork prober pods: {why}");
-            return Ok(unobserved(finding, "requests to the canary pods are not measured"));
+        if let Some(why) = without_sender_pods {
+            let finding = format!("recoup cannot run its hostNetwork sender pods: {why}");
+            return Ok(unobserved(finding, "requests to the echo pods are not measured"));
         }
         let placed = Arc::new(self.locate(pods).await?);
         if self.fingerprint.provider.needs_context()
-            && let Err(unreachable) = self.reach_probers(&placed).await
+            && let Err(unreachable) = self.reach_sender_pods(&placed).await
         {
-            let finding = format!("recoup's prober pods are unreachable from this host: {unreachable}");
+            let finding = format!("recoup's sender pods are unreachable from this host: {unreachable}");
             return Ok(unobserved(
                 finding,
-                "requests to the canary pods are not measured; to measure them, open port 10900 of the nodes to \
+                "requests to the echo pods are not measured; to measure them, open port 10900 of the nodes to \
                  the API server or to this host",
             ));
         }
         *self.placed.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&placed));
         let mut fixture = self.check_routes(&placed, workload.routing, deadline).await?;
-        if self.prober.client.is_proxied() {
+        if self.sender_pod.client.is_proxied() {
             fixture.preconditions.push((
                 "direct connections to the nodes: this host cannot open them".to_owned(),
-                "recoup collects the probers' results through the API server, and they test in-cluster API \
+                "recoup collects the sender pods' results through the API server, and they test in-cluster API \
                  access only with a TLS handshake"
                     .to_owned(),
             ));
@@ -200,7 +202,7 @@ impl KubernetesCluster {
         Ok(fixture)
     }
 
-    /// The keys of taints that would keep the canary pods off all nodes.
+    /// The keys of taints that would keep the echo pods off all nodes.
     async fn read_taints(&self) -> Vec<String> {
         // An error is ignored here, because an unschedulable pod reports the reason later.
         let mut nodes: Vec<_> = self.list_nodes().await.unwrap_or_default().iter().map(node_state).collect();
@@ -212,17 +214,18 @@ impl KubernetesCluster {
         common_taints(&nodes)
     }
 
-    /// Waits until every node's prober responds.
-    async fn reach_probers(&self, placed: &DeployedWorkload) -> Result<(), ClusterError> {
+    /// Waits until every node's sender pod responds.
+    async fn reach_sender_pods(&self, placed: &DeployedWorkload) -> Result<(), ClusterError> {
         let deadline = Instant::now() + REACH_LIMIT;
-        wait_for("the probers", deadline, || {
-            self.prober.client.choose_route(&self.api.lb, &self.fingerprint.nodes, "/")
+        wait_for("the sender pods", deadline, || {
+            self.sender_pod.client.choose_route(&self.api.lb, &self.fingerprint.nodes, "/")
         })
         .await?;
         let Some((_, target)) = placed.pods.values().next() else { return Ok(()) };
         for node in &self.fingerprint.nodes {
-            let what = format!("the prober on {}", node.name);
-            wait_for(what, deadline, || self.prober.identify(node.address, *target, REQUEST_TIMEOUT)).await?;
+            let what = format!("the sender pod on {}", node.name);
+            wait_for(what, deadline, || self.sender_pod.identify(node.address, *target, REQUEST_TIMEOUT))
+                .await?;
         }
         Ok(())
     }
@@ -269,7 +272,7 @@ impl KubernetesCluster {
         wait_for("the write probes' etcd keys to be removed", deadline, || self.remove_keys()).await
     }
 
-    /// Waits until all objects are ready, and tries to spread the canary pods evenly over the workers.
+    /// Waits until all objects are ready, and tries to spread the echo pods evenly over the workers.
     async fn spread(
         &self,
         workload: &WorkloadSpec,
@@ -283,7 +286,7 @@ impl KubernetesCluster {
             };
             rebalances += 1;
             let removed = self.remove_pod(&pod, 1).await;
-            removed.map_err(while_doing("spread the canary pods over the workers"))?;
+            removed.map_err(while_doing("spread the echo pods over the workers"))?;
             // The Deployment controller must see the deletion before the next check.
             sleep(PERIOD).await;
         }
@@ -306,7 +309,7 @@ impl KubernetesCluster {
         replicas: u32,
         deadline: Instant,
     ) -> Result<Vec<PodState>, ClusterError> {
-        let waiting = Waiting::new("the canary pods to be ready", deadline);
+        let waiting = Waiting::new("the echo pods to be ready", deadline);
         let mut forced = false;
         loop {
             let force = !forced && waiting.poll.elapsed() > STUCK;
@@ -318,19 +321,19 @@ impl KubernetesCluster {
         }
     }
 
-    /// Returns the canary pods if all objects are ready. Force-deletes terminating pods whose containers have
+    /// Returns the echo pods if all objects are ready. Force-deletes terminating pods whose containers have
     /// stopped or, with `force`, all terminating pods.
     async fn check_workload(&self, replicas: u32, force: bool) -> Result<Vec<PodState>, NotReady> {
         let lb = &self.api.lb;
-        // There are no probers if the cluster denies `hostNetwork` pods.
-        let probers = async {
-            match lb.read::<DaemonSet>(apps("daemonsets", PROBER), REQUEST_TIMEOUT).await {
+        // There are no sender pods if the cluster denies `hostNetwork` pods.
+        let sender_pods = async {
+            match lb.read::<DaemonSet>(apps("daemonsets", SENDER_POD), REQUEST_TIMEOUT).await {
                 Err(failure) if failure.status == Some(404) => Ok(None),
-                probers => probers.map(Some),
+                sender_pods => sender_pods.map(Some),
             }
         };
-        let (probers, deployment, converge, pods) = tokio::try_join!(
-            probers,
+        let (sender_pods, deployment, converge, pods) = tokio::try_join!(
+            sender_pods,
             lb.read::<Deployment>(apps("deployments", WORKLOAD), REQUEST_TIMEOUT),
             lb.read::<Deployment>(apps("deployments", CONVERGE), REQUEST_TIMEOUT),
             lb.list::<Pod>(core("pods"), REQUEST_TIMEOUT),
@@ -346,9 +349,9 @@ impl KubernetesCluster {
             return Err(NotReady::Terminating(names));
         }
         let nodes = self.fingerprint.nodes.len();
-        if let Some(probers) = probers.filter(|probers| !is_on_all_nodes(probers, nodes)) {
-            let ready = probers.status.map(|status| status.number_ready).unwrap_or_default();
-            return Err(NotReady::Probers { ready, nodes });
+        if let Some(sender_pods) = sender_pods.filter(|sender_pods| !is_on_all_nodes(sender_pods, nodes)) {
+            let ready = sender_pods.status.map(|status| status.number_ready).unwrap_or_default();
+            return Err(NotReady::SenderPods { ready, nodes });
         }
         if !is_settled(&deployment, 0, replicas) {
             let ready = deployment.status.and_then(|status| status.ready_replicas).unwrap_or_default();
@@ -362,7 +365,7 @@ impl KubernetesCluster {
         Ok(pods.map(pod_state).collect())
     }
 
-    /// Reads the addresses of the canary pods and their Service, which are used for the entire experiment.
+    /// Reads the addresses of the echo pods and their Service, which are used for the entire experiment.
     async fn locate(&self, pods: Vec<PodState>) -> Result<DeployedWorkload, ClusterError> {
         let service = self.read_service(WORKLOAD).await?;
         let mut ports = service.ports.iter().flatten();

@@ -1,4 +1,4 @@
-//! Exposes the canary pods through an ingress controller.
+//! Exposes the echo pods through an ingress controller.
 
 use std::{io, net::SocketAddr, sync::PoisonError, time::Duration};
 
@@ -40,7 +40,7 @@ use crate::{
     },
 };
 
-/// The host name in the Ingress of the canary pods. The name is never resolved, because requests go directly
+/// The host name in the Ingress of the echo pods. The name is never resolved, because requests go directly
 /// to the controller's address.
 pub const HOST: &str = "workload.recoup.local";
 /// Helm charts set this label on both the IngressClass and the controller's Service.
@@ -48,7 +48,7 @@ const APPLICATION: &str = "app.kubernetes.io/name";
 /// The HTTP port of ingress controllers.
 const HTTP: u16 = 80;
 
-/// The reason why requests do not reach the canary pods through their Ingress.
+/// The reason why requests do not reach the echo pods through their Ingress.
 #[derive(Debug, thiserror::Error)]
 enum IngressError {
     #[error("the Ingress has the host name {host}, which this host cannot resolve: {source}")]
@@ -57,7 +57,7 @@ enum IngressError {
     StandInNotReady,
     #[error("the ingress controller has no address")]
     NoAddress,
-    #[error("the request to {address} reached {pod}, which is not a canary pod")]
+    #[error("the request to {address} reached {pod}, which is not an echo pod")]
     WrongPod { address: SocketAddr, pod: String },
     #[error("the request to {address} failed: {source}")]
     Unreachable { address: SocketAddr, source: Failure },
@@ -104,7 +104,7 @@ async fn resolve(host: &str) -> Result<Vec<SocketAddr>, IngressError> {
 }
 
 impl KubernetesCluster {
-    /// Creates an Ingress for the canary pods, and waits until requests reach them through the controller.
+    /// Creates an Ingress for the echo pods, and waits until requests reach them through the controller.
     /// Returns the controller's address, and a note for the report that identifies the controller.
     pub async fn place_ingress(
         &self,
@@ -128,7 +128,7 @@ impl KubernetesCluster {
             pod.apply(&self.api.lb, deadline).await?;
         }
         manifest(NAMESPACE, WORKLOAD, controller.class(), HOST).apply(&self.api.lb, deadline).await?;
-        let address = wait_for("the canary pods to respond through their Ingress", deadline, || async {
+        let address = wait_for("the echo pods to respond through their Ingress", deadline, || async {
             let mut last = IngressError::NoAddress;
             let addresses = match controller {
                 IngressController::StandIn(_) => {
@@ -137,7 +137,10 @@ impl KubernetesCluster {
                 IngressController::Class(class) => self.find_addresses(class).await?,
             };
             for address in addresses {
-                match self.prober.identify_host(node.address, address, HOST, Conn::New, REQUEST_TIMEOUT).await
+                match self
+                    .sender_pod
+                    .identify_host(node.address, address, HOST, Conn::New, REQUEST_TIMEOUT)
+                    .await
                 {
                     Ok(identity) if identity.app == WORKLOAD => return Ok(address),
                     Ok(identity) => last = IngressError::WrongPod { address, pod: identity.pod },
@@ -165,8 +168,8 @@ impl KubernetesCluster {
 
     /// See [`crate::LoadGenerator::request_slowly`].
     pub async fn send_slow_requests(&self, count: u32, takes: Duration) -> Result<SlowRequests, Failure> {
-        let placed = self.placed().ok_or_else(|| observer("the canary pods are not deployed"))?;
-        let controller = *placed.ingress.get().ok_or_else(|| observer("the canary pods have no Ingress"))?;
+        let placed = self.placed().ok_or_else(|| observer("the echo pods are not deployed"))?;
+        let controller = *placed.ingress.get().ok_or_else(|| observer("the echo pods have no Ingress"))?;
         let before = self.count_slow_requests().await?;
         let path = &format!("/slow/{}", takes.as_millis());
         // With retries, a request may take several times as long.
@@ -174,7 +177,7 @@ impl KubernetesCluster {
         let nodes = self.fingerprint.nodes.iter().cycle().take(count as usize);
         let responses = nodes.map(|node| async move {
             let sent = Instant::now();
-            let response = self.prober.fetch_host(node.address, controller, HOST, path, limit).await;
+            let response = self.sender_pod.fetch_host(node.address, controller, HOST, path, limit).await;
             let gave_up = response.is_err_and(|failure| failure.class == FailureClass::Unavailable);
             gave_up.then(|| sent.elapsed())
         });
@@ -189,14 +192,14 @@ impl KubernetesCluster {
         })
     }
 
-    /// Counts the slow requests that the canary pods have received.
+    /// Counts the slow requests that the echo pods have received.
     async fn count_slow_requests(&self) -> Result<SlowCount, Failure> {
         let from = self.fingerprint.nodes.first().ok_or_else(|| observer("there are no nodes"))?.address;
         // `DeployedWorkload` has only one pod of each node.
         let running = self.running.read().unwrap_or_else(PoisonError::into_inner).clone();
         let mut all = SlowCount { begun: 0, ended: 0 };
         for (_, pod) in running.into_values() {
-            let response = self.prober.fetch(from, pod, "/slow", REQUEST_TIMEOUT).await?;
+            let response = self.sender_pod.fetch(from, pod, "/slow", REQUEST_TIMEOUT).await?;
             let count: SlowCount = parse(response.body.as_bytes())?;
             all = SlowCount { begun: all.begun + count.begun, ended: all.ended + count.ended };
         }

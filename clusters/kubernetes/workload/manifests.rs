@@ -18,29 +18,29 @@ use crate::{
             http::{APPLY, Call, METADATA_ONLY},
         },
         objects::{states::parse_minor, waiting::Waiting},
-        observe::node_prober::NodeProber,
+        observe::sender_client::SenderClient,
     },
 };
 
-/// The namespace of recoup's canary pods, probers and other objects.
+/// The namespace of recoup's echo pods, sender pods and other objects.
 pub const NAMESPACE: &str = recoup_model::state::canaries::WORKLOAD_NAMESPACE;
-/// The name of the Deployment and the Service of the canary pods, and the value of their `app` label.
+/// The name of the Deployment and the Service of the echo pods, and the value of their `app` label.
 pub const WORKLOAD: &str = "workload";
-/// A second Service for the canary pods, which is recreated before every experiment.
+/// A second Service for the echo pods, which is recreated before every experiment.
 pub const RENEWED: &str = "renewed";
 /// The Deployment that convergence probes scale.
 pub const CONVERGE: &str = "converge";
 /// The label of all of recoup's objects, and its value.
 pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "recoup");
-/// The probers' DaemonSet.
-pub const PROBER: &str = "prober";
+/// The sender pods' DaemonSet.
+pub const SENDER_POD: &str = "prober";
 /// The DaemonSet of the node agents, on clusters that recoup accesses only through a kubeconfig.
 pub const AGENT: &str = "agent";
 /// The DaemonSet of recoup's stand-in for an ingress controller.
 pub const INGRESS: &str = "ingress";
 /// The `app` label of the pods that scheduling probes create, and of the pod behind [`OTHER`].
 pub const SCHEDULE: &str = "schedule";
-/// The name of a Service that is unrelated to the canary pods, and of its only pod.
+/// The name of a Service that is unrelated to the echo pods, and of its only pod.
 pub const OTHER: &str = "other";
 /// The ConfigMap that the read probes request.
 pub const PROBE: &str = "probe";
@@ -52,14 +52,14 @@ const GRACE: u32 = 1;
 /// second or two.
 const DRAIN_GRACE: u32 = 5;
 
-/// The image of the canary pods and the probers.
+/// The image of the echo pods and the sender pods.
 pub struct Image {
     pub name: String,
     /// Whether nodes pull the image from a registry. Otherwise, recoup loads the image into the nodes.
     pub pulled: bool,
 }
 
-/// The path of the binary in the image. Faults find the process of a canary pod by this name.
+/// The path of the binary in the image. Faults find the process of an echo pod by this name.
 pub fn binary_path() -> String {
     format!("/{WORKLOAD_PROGRAM}")
 }
@@ -105,7 +105,7 @@ pub fn pods_in(namespace: &str) -> String {
     format!("/api/v1/namespaces/{namespace}/pods")
 }
 
-/// The path that lists the canary pods.
+/// The path that lists the echo pods.
 pub fn workload_pods() -> String {
     format!("{}?labelSelector=app%3D{WORKLOAD}", core("pods"))
 }
@@ -150,11 +150,11 @@ pub fn probe() -> Manifest {
     Manifest { path: format!("{}/{PROBE}", core("configmaps")), object }
 }
 
-/// Returns all manifests of the fixture. The canary pods tolerate `taints`, and avoid the control plane nodes
+/// Returns all manifests of the fixture. The echo pods tolerate `taints`, and avoid the control plane nodes
 /// if the cluster has `workers`.
 pub fn all(
     image: &Image,
-    prober: &NodeProber,
+    sender_pod: &SenderClient,
     workload: &WorkloadSpec,
     workers: bool,
     taints: &[String],
@@ -162,17 +162,17 @@ pub fn all(
     let none = WorkloadSpec { replicas: 0, ..WorkloadSpec::default() };
     let mut serving = deployment(WORKLOAD, image, workload, workers, taints);
     let server = &mut serving.object["spec"]["template"]["spec"]["containers"][0];
-    *server = with_token(server.take(), prober);
+    *server = with_token(server.take(), sender_pod);
     vec![
         probe(),
         service(WORKLOAD, workload.routing),
-        daemon_set(PROBER, with_token(container("prober", PROBER, image), prober)),
+        daemon_set(SENDER_POD, with_token(container("prober", SENDER_POD, image), sender_pod)),
         serving,
         deployment(CONVERGE, image, &none, workers, taints),
     ]
 }
 
-/// Keeps the canary pods available while somebody else drains the nodes one by one. A PodDisruptionBudget
+/// Keeps the echo pods available while somebody else drains the nodes one by one. A PodDisruptionBudget
 /// allows one eviction at a time, and a longer grace period lets an evicted pod serve until no node routes to
 /// it.
 pub fn prepare_for_drains(manifests: &mut Vec<Manifest>, kubernetes: &str) {
@@ -189,7 +189,7 @@ pub fn prepare_for_drains(manifests: &mut Vec<Manifest>, kubernetes: &str) {
     manifests.push(Manifest { path, object });
 }
 
-/// A Service called `name` that selects the canary pods.
+/// A Service called `name` that selects the echo pods.
 pub fn service(name: &str, routing: Routing) -> Manifest {
     let mut object = json!({
         "apiVersion": "v1", "kind": "Service", "metadata": metadata(name),
@@ -352,7 +352,7 @@ pub fn other_service(mut pod: Value, node: &str) -> [Manifest; 2] {
     [service, Manifest { path: format!("{}/{OTHER}", core("pods")), object: pod }]
 }
 
-/// The spec of a canary pod. See [`all`] for `workers` and `taints`.
+/// The spec of an echo pod. See [`all`] for `workers` and `taints`.
 fn pod_spec(
     app: &str,
     image: &Image,
@@ -398,9 +398,9 @@ pub fn remove_role_affinity(object: &mut Value) {
 }
 
 /// Lets a container relay this client's requests. The manifest has only the token's hash, so it needs no Secret.
-fn with_token(mut container: Value, prober: &NodeProber) -> Value {
+fn with_token(mut container: Value, sender_pod: &SenderClient) -> Value {
     if let Some(variables) = container["env"].as_array_mut() {
-        variables.push(json!({ "name": TOKEN_HASH, "value": prober.token_hash() }));
+        variables.push(json!({ "name": TOKEN_HASH, "value": sender_pod.token_hash() }));
     }
     container
 }
@@ -476,7 +476,8 @@ mod tests {
         for (kubernetes, version) in
             [("v1.20.2", "policy/v1beta1"), ("v1.33.1", "policy/v1"), ("unknown", "policy/v1")]
         {
-            let mut manifests = all(&image, &NodeProber::new().unwrap(), &WorkloadSpec::default(), true, &[]);
+            let mut manifests =
+                all(&image, &SenderClient::new().unwrap(), &WorkloadSpec::default(), true, &[]);
             prepare_for_drains(&mut manifests, kubernetes);
             let budget = manifests.pop().unwrap();
             assert!(budget.path.starts_with(&format!("/apis/{version}/")), "{}", budget.path);
@@ -491,7 +492,7 @@ mod tests {
     #[test]
     fn no_pod_gets_a_sidecar() {
         let image = Image { name: "image".into(), pulled: true };
-        let mut objects = all(&image, &NodeProber::new().unwrap(), &WorkloadSpec::default(), true, &[]);
+        let mut objects = all(&image, &SenderClient::new().unwrap(), &WorkloadSpec::default(), true, &[]);
         objects.push(agents(&image, "1"));
         let templates =
             objects.iter().map(|one| &one.object["spec"]["template"]).filter(|one| one.is_object());
@@ -555,7 +556,7 @@ mod tests {
     #[test]
     fn without_the_role_affinity_no_manifest_names_a_node_role() {
         let image = Image { name: "image".into(), pulled: true };
-        let manifests = all(&image, &NodeProber::new().unwrap(), &WorkloadSpec::default(), true, &[]);
+        let manifests = all(&image, &SenderClient::new().unwrap(), &WorkloadSpec::default(), true, &[]);
         let pod = schedule_pod(&image, true, &[], None);
         for mut object in manifests.into_iter().map(|one| one.object).chain([pod]) {
             remove_role_affinity(&mut object);

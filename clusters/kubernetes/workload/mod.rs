@@ -1,4 +1,4 @@
-//! recoup's canary pods: their manifests, the routes to them, and the nodes that can run them.
+//! recoup's echo pods: their manifests, the routes to them, and the nodes that can run them.
 
 pub mod architecture;
 pub mod closed_workers;

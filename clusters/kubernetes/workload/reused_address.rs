@@ -110,7 +110,7 @@ impl KubernetesCluster {
         }
         let from = self.node(node).map_err(while_doing("find the pod's node"))?.address;
         let address = SocketAddr::new(ip, PORT);
-        let responds = || self.prober.identify(from, address, REQUEST_TIMEOUT);
+        let responds = || self.sender_pod.identify(from, address, REQUEST_TIMEOUT);
         wait_for(format!("the new pod at {ip} to respond"), deadline, responds).await.map(drop)
     }
 }

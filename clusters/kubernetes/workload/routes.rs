@@ -1,4 +1,4 @@
-//! Checks that every node routes Service traffic to all canary pods, and to no other pod.
+//! Checks that every node routes Service traffic to all echo pods, and to no other pod.
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
@@ -48,12 +48,12 @@ const ROUND: Duration = Duration::from_secs(5);
 /// because they show a sync only after it has finished.
 const BUSY: Duration = Duration::from_millis(100);
 
-/// The reason why a Service does not route to exactly the canary pods.
+/// The reason why a Service does not route to exactly the echo pods.
 #[derive(Debug, thiserror::Error)]
 enum RouteError {
     #[error("the ready endpoints are {ready:?}, but should be {expected:?}")]
     WrongEndpoints { ready: BTreeSet<String>, expected: BTreeSet<String> },
-    #[error("a request reached {0}, which is not one of the current canary pods")]
+    #[error("a request reached {0}, which is not one of the current echo pods")]
     WrongPod(String),
     #[error("no request reached {}", .0.join(", "))]
     MissedPods(Vec<String>),
@@ -146,14 +146,13 @@ impl KubernetesCluster {
         let nodes = &self.fingerprint.nodes;
         if let Some((_, target)) = placed.pods.values().next() {
             for node in nodes {
-                let what = format!("the prober on {} to reach a canary pod", node.name);
-                wait_for(what, deadline, || self.prober.identify(node.address, *target, REQUEST_TIMEOUT))
+                let what = format!("the sender pod on {} to reach an echo pod", node.name);
+                wait_for(what, deadline, || self.sender_pod.identify(node.address, *target, REQUEST_TIMEOUT))
                     .await?;
             }
         }
-        let pods = wait_for("the canary pods", deadline, || {
-            self.api.lb.list::<Pod>(workload_pods(), REQUEST_TIMEOUT)
-        });
+        let pods =
+            wait_for("the echo pods", deadline, || self.api.lb.list::<Pod>(workload_pods(), REQUEST_TIMEOUT));
         let pods: BTreeSet<String> = pods.await?.iter().map(|pod| name(&pod.metadata).to_owned()).collect();
         let mut services = vec![self.renew_service(&pods, deadline).await?];
         // The main Service reaches every pod only with even routing. A node that has rules for the new
@@ -169,9 +168,8 @@ impl KubernetesCluster {
         };
         if !fixture.unrouted.is_empty() {
             let workers = fixture.unrouted.join(", ");
-            let finding = format!(
-                "there are more workers than canary pods, so requests from {workers} may reach no pod"
-            );
+            let finding =
+                format!("there are more workers than echo pods, so requests from {workers} may reach no pod");
             fixture
                 .preconditions
                 .push((finding, "the Service's routes on these workers are not measured".to_owned()));
@@ -191,7 +189,7 @@ impl KubernetesCluster {
     ///
     /// A connection attempt to a deleted pod keeps its entry for two minutes (`nf_conntrack_tcp_timeout_syn_sent`). A
     /// new connection that reuses its port in that time goes to the same pod, whatever kube-proxy's rules are by then.
-    /// A prober with 50 connections per second cycles through all ports in about that time.
+    /// A sender pod with 50 connections per second cycles through all ports in about that time.
     /// For the default, see
     /// <https://github.com/torvalds/linux/blob/master/Documentation/networking/nf_conntrack-sysctl.rst>.
     async fn flush_conntrack(
@@ -225,7 +223,7 @@ impl KubernetesCluster {
         Ok(())
     }
 
-    /// Recreates a Service, waits until its EndpointSlices contain all canary pods, and returns its address.
+    /// Recreates a Service, waits until its EndpointSlices contain all echo pods, and returns its address.
     ///
     /// A stuck kube-proxy has no rules for this new Service. Its rules for the main Service may still be
     /// correct by chance, because that Service persists between experiments.
@@ -244,7 +242,7 @@ impl KubernetesCluster {
         let slices =
             format!("/apis/{}/namespaces/{NAMESPACE}", manifests::discovery(&self.fingerprint.kubernetes));
         let path = format!("{slices}/endpointslices?labelSelector=kubernetes.io%2Fservice-name%3D{RENEWED}");
-        let what = format!("the Service {RENEWED} to have the canary pods as endpoints");
+        let what = format!("the Service {RENEWED} to have the echo pods as endpoints");
         wait_for(what, deadline, || async {
             let slices = lb.list::<EndpointSlice>(&path, REQUEST_TIMEOUT).await?;
             let ready = slices.into_iter().flat_map(|slice| slice.endpoints).filter(|endpoint| {
@@ -339,7 +337,7 @@ impl KubernetesCluster {
         service: SocketAddr,
         pods: &BTreeSet<String>,
     ) -> Result<(), RouteError> {
-        let ask = |_| self.prober.identify(node.address, service, Duration::from_secs(1));
+        let ask = |_| self.sender_pod.identify(node.address, service, Duration::from_secs(1));
         let asked: Vec<_> = (0..REQUESTS * pods.len().max(1)).map(ask).collect();
         let mut seen = BTreeSet::new();
         for response in join_all(asked).await {
@@ -429,7 +427,7 @@ mod tests {
         assert!(!has_kube_proxy(&server(&without.uri())).await.unwrap(), "there is no DaemonSet");
     }
 
-    /// Checks a node whose prober never responds; returns the result and the number of deleted pods.
+    /// Checks a node whose sender pod never responds; returns the result and the number of deleted pods.
     async fn check(own: bool) -> (Result<Option<RouteProblem>, ClusterError>, usize) {
         let api = MockServer::start().await;
         let pods = json!({ "items": [{ "metadata": { "name": "kube-proxy-abcde" } }] });

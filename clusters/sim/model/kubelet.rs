@@ -1,4 +1,4 @@
-//! Models the kubelets, which renew node Leases, report conditions and run the canary pods.
+//! Models the kubelets, which renew node Leases, report conditions and run the echo pods.
 
 use recoup_model::action::Process;
 

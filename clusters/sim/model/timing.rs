@@ -89,11 +89,11 @@ pub const GRACE: Duration = secs(30);
 /// `RestartSec` of the kubelet and containerd units in kind:
 /// <https://github.com/kubernetes-sigs/kind/blob/main/images/base/files/etc/systemd/system/kubelet.service>.
 pub const RESTART_SEC: Duration = secs(1);
-/// The time from the binding of a canary pod until its process starts.
+/// The time from the binding of an echo pod until its process starts.
 pub const POD_START: Duration = ms(1500);
-/// The time from the start of a canary pod's process until the pod is Ready.
+/// The time from the start of an echo pod's process until the pod is Ready.
 pub const POD_READY: Duration = ms(300);
-/// The time from `deletionTimestamp` until the pod is gone. Canary pods exit immediately on SIGTERM.
+/// The time from `deletionTimestamp` until the pod is gone. Echo pods exit immediately on SIGTERM.
 pub const POD_STOP: Duration = ms(600);
 /// kube-proxy's `minSyncPeriod` in kind:
 /// <https://github.com/kubernetes-sigs/kind/blob/main/pkg/cluster/internal/kubeadm/config.go>.

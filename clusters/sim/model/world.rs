@@ -69,7 +69,7 @@ pub struct Node {
     /// The numbers of the pods that kube-proxy's rules route to, as of `synced`.
     pub routes: Vec<u32>,
     pub synced: Duration,
-    /// The canary pod that was on this node after the fixture was deployed.
+    /// The echo pod that was on this node after the fixture was deployed.
     pub own_pod: Option<u32>,
 }
 
@@ -99,14 +99,14 @@ pub struct World {
     pub monitor_at: Duration,
     pub pods: Vec<Pod>,
     pub next_pod: u32,
-    /// The desired number of canary pods. `converged` is the same for the convergence probe's Deployment.
+    /// The desired number of echo pods. `converged` is the same for the convergence probe's Deployment.
     pub replicas: usize,
     pub converged: usize,
-    /// The numbers of the ready canary pods.
+    /// The numbers of the ready echo pods.
     pub endpoints: Vec<u32>,
     /// Which endpoints a node routes its own connections to.
     pub routing: Routing,
-    /// How long the canary pods tolerate a node that is not ready.
+    /// How long the echo pods tolerate a node that is not ready.
     pub toleration: Duration,
     /// The number of objects that load generators have created and not removed.
     pub load_objects: u64,

@@ -220,7 +220,7 @@ pub enum NodeAction {
     Disconnect { process: Process, tag: String },
     /// Removes every packet filter rule with that tag.
     DropRemove { tag: String },
-    /// Sends a signal to the server process in a canary pod.
+    /// Sends a signal to the server process in an echo pod.
     SignalPod { pod: String, signal: Signal },
     /// Read-only: the processes of a component.
     Inspect { process: Process },
@@ -295,7 +295,7 @@ pub enum NodeAction {
     RelayStop,
     /// Creates the journal of the canary containers.
     CanariesPrepare,
-    /// Writes the manifest of the static canary pod, or removes it.
+    /// Writes the manifest of the static echo pod, or removes it.
     /// `copy` distinguishes the pods of trials that run at the same time.
     CanaryStaticPod {
         manifest: Option<String>,
@@ -305,7 +305,7 @@ pub enum NodeAction {
     /// Read-only: the processes and UDP flows of the canaries, and their journal without the first `skip`
     /// entries.
     CanariesInspect { skip: usize },
-    /// Removes the journal and the static canary pod.
+    /// Removes the journal and the static echo pod.
     CanariesRemove,
 }
 
@@ -369,7 +369,7 @@ impl NodeAction {
             NodeAction::CertificateReissue(_) => "signing a certificate for the proxy".into(),
             NodeAction::RelayStart(_) => "starting the relay for API connections".into(),
             NodeAction::CanariesPrepare => "creating the journal of the canaries".into(),
-            NodeAction::CanaryStaticPod { .. } => "changing the static canary pod".into(),
+            NodeAction::CanaryStaticPod { .. } => "changing the static echo pod".into(),
             NodeAction::CanariesInspect { .. } => "inspecting the canaries".into(),
             NodeAction::CanariesRemove => "removing the files of the canaries".into(),
             NodeAction::RelayStop => "stopping the relay for API connections".into(),

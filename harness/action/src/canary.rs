@@ -7,7 +7,7 @@ pub const DIRECTORY: &str = "/var/lib/recoup-canaries";
 /// The UDP port of canary containers and of their Services.
 pub const UDP_PORT: u16 = 10903;
 
-/// A container of a canary pod.
+/// A container of an echo pod.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ContainerRef {
     /// The name of the pod.
@@ -54,7 +54,7 @@ pub enum ContainerEvent {
     },
 }
 
-/// The conntrack entry of a UDP flow to a canary Service.
+/// The conntrack entry of a UDP flow to an echo Service.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct ConntrackEntry {
     /// The address to which the client sends.

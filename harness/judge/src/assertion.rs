@@ -225,10 +225,10 @@ fn describe(observation: &Observation, slow: bool) -> String {
         Observation::ApiRead { via, .. } => format!("reads from {}", server(via)),
         Observation::ApiWrite { via, .. } => format!("writes to {}", server(via)),
         Observation::Workload { from, to: Route::Service } => {
-            format!("requests from {from} to the canary Service")
+            format!("requests from {from} to the echo Service")
         }
         Observation::Workload { from, to: Route::Pod } => {
-            format!("requests from {from} to a canary pod")
+            format!("requests from {from} to an echo pod")
         }
         Observation::Ingress { from, .. } => format!("requests from {from} through the ingress controller"),
         Observation::Mesh { from, to } => format!("requests from {from} to {to}"),
@@ -419,7 +419,7 @@ fn same_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
     pass(format!("{before} held the Lease throughout ({} reads after the fault)", since.len()))
 }
 
-/// Checks that no canary pod was created during the fault. Listing pods may fail during the fault, so the
+/// Checks that no echo pod was created during the fault. Listing pods may fail during the fault, so the
 /// responses of the pods count as evidence too.
 fn no_replacement(timeline: &Timeline, fault: BoundedTime) -> Judged {
     let before = states::pods_before(timeline, fault)?;
@@ -449,7 +449,7 @@ fn no_replacement(timeline: &Timeline, fault: BoundedTime) -> Judged {
 fn no_retries(timeline: &Timeline) -> Judged {
     let slow = timeline.slow_requests.ok_or(MissingData::NoSlowRequests)?;
     let detail = format!(
-        "the canary pods received {} requests for {} that clients had sent, and were still processing {} \
+        "the echo pods received {} requests for {} that clients had sent, and were still processing {} \
          when the ingress controller gave up on the last request after {}",
         slow.begun, slow.sent, slow.under_way, slow.longest
     );

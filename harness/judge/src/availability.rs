@@ -16,7 +16,7 @@ use recoup_model::{
 use crate::{
     analysis::{
         attempt::{Attempt, AttemptStatus},
-        observer_stall::prober_node,
+        observer_stall::sender_pod_node,
         timeline::{Series, Timeline},
     },
     error::MissingData,
@@ -90,7 +90,7 @@ pub(crate) fn recovers(timeline: &Timeline, settings: &Availability) -> Judged {
 fn node_of(series: &Series) -> Option<&str> {
     match &series.stream.observation {
         Observation::Function { node, .. } => node.as_deref(),
-        other => prober_node(other),
+        other => sender_pod_node(other),
     }
 }
 
@@ -180,7 +180,7 @@ impl<'t> Course<'t> {
             [first, .., last] => last.sent.since(first.sent) + rate.period.0 * 2 >= window.proof,
             [_] => rate.period.0 >= window.proof,
         };
-        // Without recent attempts, for example of a dead prober, the function's state is unknown.
+        // Without recent attempts, for example of a dead sender pod, the function's state is unknown.
         let cycle = rate.timeout.0 + rate.period.0 * 3;
         let is_proven = is_long_enough && proof.last().is_some_and(|last| last.done.plus(cycle) >= window.to);
 
@@ -230,7 +230,7 @@ fn judge(timeline: &Timeline, settings: &Availability, mut window: Window) -> Ju
         .into_iter()
         .map(|series| Course::of(series, window, budget))
         .collect();
-    // A booting node's prober records no failures until it runs, so the outage counts from power-on.
+    // A booting node's sender pod records no failures until it runs, so the outage counts from power-on.
     if !window.is_during_fault
         && timeline.faults().any(|(_, step, _)| step.has(|effect| matches!(effect, Effect::NodeStops)))
     {

@@ -23,7 +23,7 @@ use recoup_model::{
 use super::outcome::{AssertionOutcome, Judged, undecided};
 use crate::{
     analysis::{
-        observer_stall::prober_node,
+        observer_stall::sender_pod_node,
         states::pod_lists,
         timeline::{Series, Timeline},
     },
@@ -84,7 +84,7 @@ fn check(
         Routing::Even => (u64::from(workload.replicas), 0),
         Routing::SessionAffinity => (1, all - served.values().max().unwrap_or(&0)),
         Routing::Local | Routing::External => {
-            let own = streams.first().and_then(|series| prober_node(&series.stream.observation));
+            let own = streams.first().and_then(|series| sender_pod_node(&series.stream.observation));
             let next = || next_worker(&timeline.topology, own?).map(|node| node.name.as_str());
             let node = if workload.routing == Routing::Local { own } else { next() };
             let here = || listed.iter().filter(|pod| pod.node.as_deref() == node);

@@ -63,14 +63,12 @@ pub(crate) enum MissingData {
     #[error("no {process} runs on the selected nodes")]
     NoInstance { process: Process },
 
-    // Canary pods.
-    #[error("recoup saw no canary pod before the fault")]
+    // Echo pods.
+    #[error("recoup saw no echo pod before the fault")]
     NoPodsBefore,
-    #[error("no canary pod ran on a target node")]
+    #[error("no echo pod ran on a target node")]
     NoPodsOnTarget,
-    #[error(
-        "during the fault, recoup could not list the canary pods and received too few responses from them"
-    )]
+    #[error("during the fault, recoup could not list the echo pods and received too few responses from them")]
     NoPodsDuring,
 
     // etcd.

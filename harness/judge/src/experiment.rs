@@ -417,7 +417,7 @@ fn fault_windows(timeline: &Timeline, evidence: &[Evidence]) -> Vec<FaultWindow>
 fn stream_result(timeline: &Timeline, series: &Series, windows: &[WindowSpan]) -> StreamResult {
     let from = timeline.started();
     let to = timeline.baseline_end();
-    // Counted from when the attempt was due: a busy prober must not make the cluster look faster.
+    // Counted from when the attempt was due: a busy sender pod must not make the cluster look faster.
     let baseline =
         series.attempts.iter().filter(|a| a.sent >= from && a.done <= to && a.response().is_some());
     let mut times: Vec<Span> = baseline.map(|attempt| Span(attempt.done.since(attempt.due))).collect();

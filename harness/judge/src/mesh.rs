@@ -63,7 +63,7 @@ fn others_are_unchanged(timeline: &Timeline, may_change: &[String]) -> Judged {
                 few.push(name.as_str());
                 continue;
             }
-            // A worker node may have no canary pods.
+            // A worker node may have no echo pods.
             _ => continue,
         };
         let fails = |window: &WindowResult| window.failed * 10 > window.failed + window.answered;

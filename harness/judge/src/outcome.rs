@@ -8,7 +8,7 @@ use recoup_model::{
 use crate::error::MissingData;
 
 /// The reason for skipping a condition that depends on requests from recoup's pods on the nodes.
-pub(crate) const OUT_OF_REACH: &str = "not testable: recoup could not reach its prober pods on the nodes";
+pub(crate) const OUT_OF_REACH: &str = "not testable: recoup could not reach its sender pods on the nodes";
 
 /// The reason for an inconclusive result if requests were expected to fail, and did not.
 pub(crate) const WEAK_FAULT: &str = "the fault was too weak to test the cluster";

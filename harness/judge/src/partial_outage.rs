@@ -13,7 +13,7 @@ use recoup_model::{
 use crate::{
     analysis::{
         attempt::{Attempt, AttemptStatus},
-        observer_stall::prober_node,
+        observer_stall::sender_pod_node,
         timeline::{Series, Timeline},
     },
     impacts::{Component, ImpactType, Impacts, Subject},
@@ -33,7 +33,7 @@ const MIN_INTERRUPTIONS: usize = 4;
 fn expected_losses(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
     let observation = &series.stream.observation;
     let mut subject = Subject::new(Component::Streams, "");
-    if prober_node(observation).is_some() || matches!(observation, Observation::Declared { .. }) {
+    if sender_pod_node(observation).is_some() || matches!(observation, Observation::Declared { .. }) {
         subject = subject.and(Component::Traffic, "");
     }
     Impacts::of(timeline)

@@ -20,7 +20,7 @@ use super::evidence::node_fault::Evidence;
 use crate::analysis::{
     attempt::{Attempt, AttemptStatus},
     leftovers::find_leftovers,
-    observer_stall::prober_node,
+    observer_stall::sender_pod_node,
     states::{declared_leases, lease_holders, leases, members, node_lists},
     timeline::{Series, Timeline, responses},
 };
@@ -108,12 +108,12 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
 
 /// Reports each stream that the verdict depends on, and in which recoup lost more than 10 % of the attempts.
 fn too_many_lost(timeline: &Timeline) -> impl Iterator<Item = Reason> {
-    // `available` and `recovers` judge lost attempts themselves, because a node that fails to boot has no prober.
+    // `available` and `recovers` judge lost attempts themselves, because a node that fails to boot has no sender pod.
     let patterns = patterns_of(timeline, |assertion| assertion.availability().is_none());
     matching(timeline, &patterns).into_iter().filter(|series| !is_only_awaited(timeline, series)).filter_map(
         |series| {
-            // Ignore attempts of an earlier baseline, and those of a prober that the experiment froze or killed.
-            let absent = [prober_frozen(timeline, series), pods_killed(timeline, series)].concat();
+            // Ignore attempts of an earlier baseline, and those of a sender pod that the experiment froze or killed.
+            let absent = [sender_pod_frozen(timeline, series), pods_killed(timeline, series)].concat();
             let counted = series.attempts.iter().filter(|attempt| {
                 let is_absent = absent.iter().any(|(from, to)| attempt.done >= *from && attempt.sent <= *to);
                 attempt.sent >= timeline.started() && !is_absent
@@ -190,9 +190,9 @@ fn patterns_of(timeline: &Timeline, counts: impl Fn(&&Assertion) -> bool) -> Vec
     patterns.chain(plan.assertions.iter().filter(counts).flat_map(Assertion::patterns)).collect()
 }
 
-/// The periods in which a step froze the node of the stream's prober.
-fn prober_frozen(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
-    let Some(node) = prober_node(&series.stream.observation) else { return Vec::new() };
+/// The periods in which a step froze the node of the stream's sender pod.
+fn sender_pod_frozen(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
+    let Some(node) = sender_pod_node(&series.stream.observation) else { return Vec::new() };
     let frozen = timeline.faults().filter(|(_, step, _)| step.has(|effect| *effect == Effect::NodeHangs));
     let traces = frozen.filter_map(|(.., trace)| trace);
     let spans = traces.filter(|trace| trace.targets.iter().any(|target| target == node)).map(|trace| {
@@ -297,7 +297,7 @@ pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     }));
 }
 
-/// Reports nodes that have no stream through the canary Service because their kube-proxy does not sync
+/// Reports nodes that have no stream through the echo Service because their kube-proxy does not sync
 /// Services. This prevents a verdict only if a pattern selects that specific node. For a pattern with `*`,
 /// the other nodes are sufficient.
 fn unrouted(timeline: &Timeline, reasons: &mut Vec<Reason>) {
@@ -313,7 +313,7 @@ fn unrouted(timeline: &Timeline, reasons: &mut Vec<Reason>) {
         if let Some(pattern) = decisive_patterns(timeline).iter().find(needs) {
             let pattern = &pattern.0;
             reasons.push(ReasonKind::Unsteady.of(&name).spoiled(format!(
-                "{node} did not route to the canary Service before the fault, so {pattern} cannot be judged"
+                "{node} did not route to the echo Service before the fault, so {pattern} cannot be judged"
             )));
         }
     }

@@ -281,7 +281,7 @@ fn elections(timeline: &Timeline, fault: BoundedTime) -> Vec<ObservedChange<'_>>
 }
 
 /// Containers that restarted. The sources are the process start times in the metrics, the restart
-/// counts of the canary pods, and the container IDs before and after the fault.
+/// counts of the echo pods, and the container IDs before and after the fault.
 fn restarts<'t>(
     timeline: &'t Timeline,
     impacts: &Impacts<'_>,

@@ -99,7 +99,7 @@ fn unexplained_outage<'t>(
         let inside = |since: Offset, until: Offset| {
             explained.iter().filter(|(from, to)| *from <= until && since <= *to).map(|(_, to)| *to).max()
         };
-        // The outage may have begun while the prober itself was down.
+        // The outage may have begun while the sender pod itself was down.
         let last_success = measured[failures[0].checked_sub(1)?];
         // Milestones and the health check judge how soon a disrupted component is back.
         let excused_until = inside(last_success.sent, first.done)

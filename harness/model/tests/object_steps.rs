@@ -104,7 +104,7 @@ fn the_mode_of_kube_proxy_that_a_release_changed_is_restored_and_other_settings_
 }
 
 #[test]
-fn only_canary_pods_have_a_predicted_replacement() {
+fn only_echo_pods_have_a_predicted_replacement() {
     let has_budget = |settings: &str| {
         let text = format!(
             "{}  milestones: [{{name: m, when: replaced}}]\n  variants: [{{name: a, steps: [killPods: {settings}]}}]\n",

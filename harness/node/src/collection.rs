@@ -1,6 +1,6 @@
-//! The protocol with which a prober measures by itself, and recoup collects the results later.
+//! The protocol with which a sender pod measures by itself, and recoup collects the results later.
 //!
-//! All times are relative to the start of the prober's measurement, so the node's clock need not be correct.
+//! All times are relative to the start of the sender pod's measurement, so the node's clock need not be correct.
 
 use std::time::Duration;
 
@@ -22,16 +22,16 @@ pub struct CollectRequest {
 pub struct Cursor {
     /// recoup's number for the measurement.
     pub measurement: u64,
-    /// Changes if the prober has started the measurement again, for example after a reboot.
+    /// Changes if the sender pod has started the measurement again, for example after a reboot.
     pub instance: u64,
     /// The number of attempts before this position.
     pub attempts: usize,
 }
 
-/// A request that a prober repeats.
+/// A request that a sender pod repeats.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct RepeatedRequest {
-    /// The path and query with which recoup would ask the prober for one attempt.
+    /// The path and query with which recoup would ask the sender pod for one attempt.
     pub query: String,
     /// The time between the starts of two attempts.
     pub period: Duration,
@@ -44,7 +44,7 @@ pub struct RepeatedRequest {
 pub struct Collected<T = FetchResult> {
     /// The position after `attempts`.
     pub cursor: Cursor,
-    /// When the prober responded.
+    /// When the sender pod responded.
     pub now: Duration,
     /// Whether `attempts` omits newer attempts, to keep the response small.
     pub has_more: bool,

@@ -164,7 +164,7 @@ pub enum Error {
     ConditionNotMet { observed: String },
 
     // Services in pods
-    /// The prober was started without a token hash.
+    /// The sender pod was started without a token hash.
     MissingTokenHash,
     /// The key that authenticates commands is too short.
     ShortAgentKey,

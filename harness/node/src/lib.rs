@@ -45,14 +45,14 @@ pub const LOAD_NAMESPACE: &str = "recoup-load";
 /// The label on the objects of a request load.
 pub const LOAD_LABEL: &str = "recoup.dev/load";
 
-/// The binary's name in the canary image. The agent finds canary processes by this name.
+/// The binary's name in recoup's image. The agent finds the echo pods' processes by this name.
 pub const WORKLOAD_PROGRAM: &str = "recoup-workload";
-/// The HTTP port of the canary pods.
+/// The HTTP port of the echo pods.
 pub const WORKLOAD_PORT: u16 = 8080;
-/// The port of the prober, on the address of its node.
-pub const PROBER_PORT: u16 = 10900;
+/// The port of the sender pod, on the address of its node.
+pub const SENDER_PORT: u16 = 10900;
 
-/// The environment variable with the [`hash_token`] of the token that probers and canary pods require to
+/// The environment variable with the [`hash_token`] of the token that sender pods and echo pods require to
 /// relay a request.
 pub const TOKEN_HASH: &str = "TOKEN_HASH";
 
@@ -173,7 +173,7 @@ pub fn to_hex(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Counts the requests whose responses a canary pod delays on purpose.
+/// Counts the requests whose responses an echo pod delays on purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SlowCount {
     /// The number of requests received.
@@ -182,7 +182,7 @@ pub struct SlowCount {
     pub ended: u64,
 }
 
-/// The result of one HTTP request that a node's prober made.
+/// The result of one HTTP request that a node's sender pod made.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FetchResult {
     /// Whether a response arrived, regardless of its status.
@@ -191,7 +191,7 @@ pub struct FetchResult {
     pub status: u16,
     /// The start of the response body.
     pub body: String,
-    /// The error class: `refused`, `reset`, `timeout`, `malformed`, or `local` if the prober ran out of
+    /// The error class: `refused`, `reset`, `timeout`, `malformed`, or `local` if the sender pod ran out of
     /// resources. Empty if `ok` is set.
     pub class: String,
     /// The error message.

@@ -10,8 +10,8 @@
 //! | `try METHOD` | tests a method of delaying packets |
 //! | `exec` | runs commands in pods, one per line of stdin |
 //! | `relay JSON` | redirects API clients' connections to recoup's proxy |
-//! | `serve`, `canary OPTIONS` | run in canary pods |
-//! | `prober` | runs in the prober pods |
+//! | `serve`, `canary OPTIONS` | run in echo pods and canaries |
+//! | `prober` | runs in the sender pods |
 //! | `agent` | serves the agent over HTTP from a privileged pod |
 //! | `enter COMMAND` | runs a command in the node's namespaces |
 //! | `ingress MODE` | runs a minimal ingress controller in a proxy's image |
@@ -92,7 +92,7 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["exec"] => exec::serve(node)?,
         ["serve"] => workload::serve_workload()?,
         ["canary", options @ ..] => workload::canary::run(options)?,
-        ["prober"] => workload::serve_prober()?,
+        ["prober"] => workload::serve_sender_pod()?,
         ["agent"] => workload::serve_agent()?,
         ["enter", program, arguments @ ..] => workload::enter(program, arguments)?,
         ["install", path] => workload::install(path.as_ref())?,

@@ -258,7 +258,7 @@ pub mod tests {
             self.start_in_pod(name, "")
         }
 
-        /// Starts a sleeping process with the environment of the canary pod `pod`.
+        /// Starts a sleeping process with the environment of the echo pod `pod`.
         pub fn start_in_pod(&self, name: &str, pod: &str) -> TestProcess {
             let child = Command::new(self.sleeper(name)).arg("60").env("POD_NAME", pod).spawn().unwrap();
             self.show(child.id());

@@ -153,14 +153,14 @@ const API: [(&str, &str); 6] = [
     ("pods", "requests to individual API servers failed"),
 ];
 
-/// Requests to the canary pods through a Service or an Ingress.
+/// Requests to the echo pods through a Service or an Ingress.
 const WORKLOAD: [(&str, &str); 2] = [
-    ("workload/service/", "no response from the canary Service on one node"),
+    ("workload/service/", "no response from the echo Service on one node"),
     ("ingress/", "no response through the ingress controller on one node"),
 ];
 
 /// Requests to the pods that ran when the experiment began.
-const PODS: [(&str, &str); 1] = [("workload/pod/", "no response from a canary pod")];
+const PODS: [(&str, &str); 1] = [("workload/pod/", "no response from an echo pod")];
 
 fn outages_since(stream: &StreamResult, fault: Offset) -> impl Iterator<Item = &Outage> {
     stream.outages.iter().filter(move |outage| outage.lasts_until(fault))
@@ -256,7 +256,7 @@ fn describe_outage(
     format!("{what} for {length}{ended}{all}{error}")
 }
 
-/// Describes the outages of the API and of the canary pods, as clauses. If there were none, the second clause
+/// Describes the outages of the API and of the echo pods, as clauses. If there were none, the second clause
 /// says so.
 fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
     let api = user_outage(experiment, &API);
@@ -278,10 +278,10 @@ fn user_outages(experiment: &ExperimentResult) -> [Option<String>; 2] {
     let decides = experiment.decisive.iter().any(|name| name.starts_with("workload/"));
     let quiet = match (api.is_some(), replaced) {
         (true, _) if !decides => None,
-        (true, true) => Some("no request to the canary Service failed"),
-        (true, false) => Some("no canary request failed"),
-        (false, true) => Some("no request to the API or the canary Service failed"),
-        (false, false) if asked => Some("no API or canary request failed"),
+        (true, true) => Some("no request to the echo Service failed"),
+        (true, false) => Some("no echo request failed"),
+        (false, true) => Some("no request to the API or the echo Service failed"),
+        (false, false) if asked => Some("no API or echo request failed"),
         (false, false) => Some("no API request failed"),
     };
     [api, quiet.map(str::to_owned)]

@@ -169,7 +169,7 @@ fn nodes_that_cannot_reach_each_other_are_named_and_marked() {
     assert!(page.contains("<li>a to b: 75 % failed during the fault</li>"));
     assert!(page.contains("<li>b to a: 40 ms during the fault, 1 ms before</li>"));
     assert!(page.contains("1 ms<br><span class=\"quiet\">TCP 1 ms</span>"));
-    let pods = page.split("Pod network between canary pods").nth(1).expect("a separate section");
+    let pods = page.split("Pod network between echo pods").nth(1).expect("a separate section");
     assert!(pods.contains("<li>b to c: 100 % failed during the fault</li>"));
     assert!(
         page.contains("<td class=\"bad\">75 % failed</td>") && page.contains("<td class=\"slow\">40 ms</td>")

@@ -106,11 +106,11 @@ fn a_summary_is_right_about_failed_requests() {
     };
     let api = "api/write/lb/reused";
     let service = "workload/service/recoup-ha-worker";
-    assert_eq!(of("", api, Vec::new()), "No API or canary request failed.");
+    assert_eq!(of("", api, Vec::new()), "No API or echo request failed.");
     let single = "Requests to individual API servers failed for 2 s (10 failed in all).";
     assert_eq!(of("lease/kube-scheduler", api, Vec::new()), single);
     assert_eq!(of("api/read/recoup-ha-control-plane/new", api, Vec::new()), single);
-    let served = "No writes for 2 s (10 failed in all); no canary request failed.";
+    let served = "No writes for 2 s (10 failed in all); no echo request failed.";
     assert_eq!(of(api, service, Vec::new()), served);
     let mut kept = fixtures::bare("a/b", "", recoup_model::result::Verdict::Pass, 0.0, 60.0);
     let out = || vec![fixtures::outage(10.0, Some(40.0), 60, &[])];
@@ -121,7 +121,7 @@ fn a_summary_is_right_about_failed_requests() {
     assert_eq!(summarize(&kept), "No writes for 30 s.");
     let replaced = fixtures::reached("pods replaced", recoup_model::suite::When::Replaced, 10.0, 5.0, 60.0);
     let text = of("workload/pod/recoup-ha-worker", service, vec![replaced]);
-    assert!(text.ends_with("; no request to the API or the canary Service failed."), "{text}");
+    assert!(text.ends_with("; no request to the API or the echo Service failed."), "{text}");
     let mut slow = fixtures::bare("a/b", "", recoup_model::result::Verdict::Pass, 0.0, 60.0);
     slow.streams =
         vec![fixtures::stream("nodes", vec![fixtures::outage(10.0, Some(12.0), 4, &[("slow", 4)])])];

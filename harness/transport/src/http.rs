@@ -163,7 +163,7 @@ impl Http1Client {
             // another one.
             .retry_canceled_requests(false)
             .pool_max_idle_per_host(idle)
-            // Shorter than the idle timeout of recoup's probers, so that the client always closes first.
+            // Shorter than the idle timeout of recoup's sender pods, so that the client always closes first.
             .pool_idle_timeout(Duration::from_secs(60))
             .pool_timer(TokioTimer::new())
             .build(HttpsConnector::from((http, tls)));

@@ -129,7 +129,7 @@ mod tests {
             if wrong.is_empty() {
                 return;
             }
-            // A stalled prober sees false outages, so such a run is inconclusive.
+            // A stalled sender pod sees false outages, so such a run is inconclusive.
             let disturbed = delay > PERIOD.as_secs_f64() * 1e3 / 4.0;
             assert!(disturbed, "{}", wrong.join("\n"));
             eprintln!("seed {seed} is inconclusive: the host stalled for {delay:.0} ms");

@@ -2,7 +2,7 @@ apiVersion: recoup/v1
 kind: Experiment
 metadata: {name: bench/cordon}
 spec:
-  hypothesis: A cordon disturbs neither the API nor the canary pods.
+  hypothesis: A cordon disturbs neither the API nor the echo pods.
   profile: ha
   baseline: 30s
   assertions:

@@ -56,7 +56,7 @@ impl Bench {
     /// # Errors
     /// If the measurement fails or misses a goal.
     pub fn run(&self) -> Result<()> {
-        // Probers are the same binary in every build, and users' tests run HTTP streams and the proxy in a
+        // Sender pods are the same binary in every build, and users' tests run HTTP streams and the proxy in a
         // development build.
         ensure!(
             !cfg!(debug_assertions)

@@ -1,5 +1,5 @@
 //! `http`: measures the cost of HTTP streams, and compares their outages with the server's own timestamps.
-//! Requests "from a worker" go through a real prober on a loopback address.
+//! Requests "from a worker" go through a real sender pod on a loopback address.
 
 use std::{
     collections::BTreeMap,
@@ -14,7 +14,7 @@ use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use recoup_clusters::{
     Attempt, Observer,
-    kubernetes::{DeclaredStream as _, HttpStream, NodeProber},
+    kubernetes::{DeclaredStream as _, HttpStream, SenderClient},
 };
 use recoup_engine::{overhead::used_by, recorder::Clock, runtime::real_time};
 use recoup_judge::analysis::outage::outages;
@@ -45,7 +45,7 @@ use super::{
 
 const PERIOD: Duration = Duration::from_millis(100);
 const SETTLE: Duration = Duration::from_secs(2);
-const PROBER: Ipv4Addr = Ipv4Addr::new(127, 0, 2, 1);
+const SENDER_POD: Ipv4Addr = Ipv4Addr::new(127, 0, 2, 1);
 /// The goal for ten streams: percent of a core, and MiB.
 const GOAL: (f64, f64) = (5.0, 10.0);
 /// Every combination of request origin and connection type.
@@ -66,7 +66,7 @@ struct Cost {
     answered_per_second: f64,
     /// Percent of a core.
     cpu: f64,
-    prober_cpu: f64,
+    sender_pod_cpu: f64,
     memory_mib: f64,
 }
 
@@ -102,13 +102,13 @@ pub fn run(args: &args::Http) -> Result<()> {
     )?;
     writeln!(
         text,
-        "| from | connection | TLS | responses/s | CPU | memory | CPU of the prober |\n| --- | --- | --- |{}",
+        "| from | connection | TLS | responses/s | CPU | memory | CPU of the sender pod |\n| --- | --- | --- |{}",
         " ---: |".repeat(4)
     )?;
-    for Cost { from, connection, tls, answered_per_second, cpu, prober_cpu, memory_mib } in &costs {
+    for Cost { from, connection, tls, answered_per_second, cpu, sender_pod_cpu, memory_mib } in &costs {
         writeln!(
             text,
-            "| {from:?} | {connection:?} | {tls} | {answered_per_second:.0} | {cpu:.1} | {memory_mib:+.1} MiB | {prober_cpu:.1} |"
+            "| {from:?} | {connection:?} | {tls} | {answered_per_second:.0} | {cpu:.1} | {memory_mib:+.1} MiB | {sender_pod_cpu:.1} |"
         )?;
     }
     writeln!(
@@ -154,12 +154,15 @@ fn measure(args: &args::Http) -> Result<(Vec<Cost>, Vec<Compared>)> {
     let program = dir.path().join("recoup-node");
     install(&program)?;
     let mut command = Command::new(&program);
-    command.arg("prober").env("HOST_IP", PROBER.to_string()).env(TOKEN_HASH, NodeProber::new()?.token_hash());
-    let prober = Running(command.stdin(Stdio::null()).spawn()?);
+    command
+        .arg("prober")
+        .env("HOST_IP", SENDER_POD.to_string())
+        .env(TOKEN_HASH, SenderClient::new()?.token_hash());
+    let sender_pod = Running(command.stdin(Stdio::null()).spawn()?);
     let harness = real_time()?;
     let servers = real_time()?;
     let measured = harness.block_on(async {
-        let costs = costs(args, prober.0.id()).await?;
+        let costs = costs(args, sender_pod.0.id()).await?;
         Ok((costs, compare(args.outages, &servers).await?))
     });
     servers.shutdown_background();
@@ -179,9 +182,9 @@ impl Observer for Requests {
     }
 
     async fn observe(&self, observation: &Observation, attempt: Attempt) -> Result<Observed, Failure> {
-        let prober =
-            matches!(observation, Observation::Declared { from: Some(_), .. }).then_some(IpAddr::V4(PROBER));
-        self.streams[&observation.stream()].attempt(prober, attempt).await
+        let sender_pod = matches!(observation, Observation::Declared { from: Some(_), .. })
+            .then_some(IpAddr::V4(SENDER_POD));
+        self.streams[&observation.stream()].attempt(sender_pod, attempt).await
     }
 }
 
@@ -189,12 +192,12 @@ impl Observer for Requests {
 fn start(all: &[Http], rate: Rate, clock: Clock) -> Result<Probing> {
     let mut streams = BTreeMap::new();
     let mut planned = Vec::new();
-    let probers = NodeProber::new()?;
+    let sender_pods = SenderClient::new()?;
     for (number, settings) in all.iter().enumerate() {
         let from = settings.is_from_workers().then(|| "worker".to_owned());
         let stream =
             Stream::new(Observation::Declared { name: format!("s{number}"), from, operation: false }, rate);
-        streams.insert(stream.name.clone(), HttpStream::of_url(settings, probers.clone())?);
+        streams.insert(stream.name.clone(), HttpStream::of_url(settings, sender_pods.clone())?);
         planned.push(stream);
     }
     Probing::start(planned, Arc::new(Requests { fingerprint: fingerprint(Vec::new()), streams }), clock)
@@ -205,14 +208,15 @@ fn settings(url: &str, (from, connection): (Origin, Connection)) -> Http {
     Http { url: Some(url.to_owned()), from: Some(from), connection, tls, ..Http::default() }
 }
 
-async fn costs(args: &args::Http, prober: u32) -> Result<Vec<Cost>> {
-    // Returns responses per second, the CPU usage of this process and of the prober, and the final memory
+async fn costs(args: &args::Http, sender_pod: u32) -> Result<Vec<Cost>> {
+    // Returns responses per second, the CPU usage of this process and of the sender pod, and the final memory
     // usage.
     let used = async |all: &[Http]| {
         let clock = Clock::start();
         let seconds = args.duration.0.as_secs_f64();
         let probing = start(all, Http::default().rate(), clock)?;
-        let read = || anyhow::Ok((clock.now(), usage()?, used_by(prober).context("the prober exited")?));
+        let read =
+            || anyhow::Ok((clock.now(), usage()?, used_by(sender_pod).context("the sender pod exited")?));
         sleep(SETTLE).await;
         let before = read()?;
         sleep(args.duration.0).await;
@@ -230,11 +234,11 @@ async fn costs(args: &args::Http, prober: u32) -> Result<Vec<Cost>> {
         let server = Servers::start_with(1, tls)?;
         for (from, connection) in WAYS {
             let streams = vec![settings(&server.addresses[0].url, (from, connection)); args.streams];
-            let (answered_per_second, cpu, prober_cpu, memory) = used(&streams).await?;
+            let (answered_per_second, cpu, sender_pod_cpu, memory) = used(&streams).await?;
             ensure!(answered_per_second > 0.0, "no request from {from:?} succeeded");
             let cpu = cpu - idle_cpu;
             let memory_mib = memory - idle_memory;
-            all.push(Cost { from, connection, tls, answered_per_second, cpu, prober_cpu, memory_mib });
+            all.push(Cost { from, connection, tls, answered_per_second, cpu, sender_pod_cpu, memory_mib });
         }
     }
     Ok(all)

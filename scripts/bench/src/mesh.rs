@@ -1,5 +1,5 @@
 //! `mesh`: measures the cost of the `mesh` probe per node. Each simulated node has a loopback address and runs the same
-//! prober as a real node. One process listens on all of these addresses and stands in for the pods.
+//! sender pod as a real node. One process listens on all of these addresses and stands in for the pods.
 
 use std::{
     io,
@@ -11,7 +11,7 @@ use std::{
 
 use anyhow::{Context as _, Result};
 use async_trait::async_trait;
-use recoup_clusters::{Attempt, Observer, kubernetes::NodeProber};
+use recoup_clusters::{Attempt, Observer, kubernetes::SenderClient};
 use recoup_engine::{overhead::used_by, recorder::Clock, runtime::real_time};
 use recoup_model::{
     cluster::{
@@ -21,7 +21,7 @@ use recoup_model::{
     probes::{ProbeSpecs, RateSpec},
     time::Span,
 };
-use recoup_node::{PROBER_PORT, TOKEN_HASH, WORKLOAD_PORT};
+use recoup_node::{SENDER_PORT, TOKEN_HASH, WORKLOAD_PORT};
 use tokio::time::sleep;
 
 use super::{
@@ -43,7 +43,7 @@ const SETTLE: Duration = Duration::from_secs(2);
 pub fn run(args: &args::Mesh) -> Result<()> {
     println!("{}. CPU in percent of a core.\n", HostInfo::read().describe());
     println!(
-        "| nodes | period of a pair | requests/s | succeeded | CPU: a prober | a pod | the harness | memory of a prober | p50 | p99 |"
+        "| nodes | period of a pair | requests/s | succeeded | CPU: a sender pod | a pod | the harness | memory of a sender pod | p50 | p99 |"
     );
     println!("|{}", " ---: |".repeat(10));
     args.nodes.iter().try_for_each(|nodes| measure(*nodes, args.period, args.duration.0).map(drop))
@@ -64,7 +64,7 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
     let dir = tempfile::tempdir()?;
     let program = dir.path().join("recoup-node");
     install(&program)?;
-    let token_hash = NodeProber::new()?.token_hash();
+    let token_hash = SenderClient::new()?.token_hash();
     let start = |mode: &str, node: &str| {
         let mut command = Command::new(&program);
         command.arg(mode).env("HOST_IP", node).env("NODE_NAME", node).stdin(Stdio::null());
@@ -72,20 +72,20 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
         command.spawn().map(Running)
     };
     let pods = [start("serve", "")?];
-    let probers = nodes.iter().map(|node| start("prober", &node.name)).collect::<io::Result<Vec<_>>>()?;
+    let sender_pods = nodes.iter().map(|node| start("prober", &node.name)).collect::<io::Result<Vec<_>>>()?;
 
     real_time()?.block_on(async {
-        let observer = Nodes { fingerprint: fingerprint(nodes), prober: NodeProber::new()? };
+        let observer = Nodes { fingerprint: fingerprint(nodes), sender_pod: SenderClient::new()? };
         let clock = Clock::start();
         let probing = Probing::start(streams, Arc::new(observer), clock)?;
-        let cpu = || anyhow::Ok([used(&probers)?.0, used(&pods)?.0, usage()?.cpu_ms]);
+        let cpu = || anyhow::Ok([used(&sender_pods)?.0, used(&pods)?.0, usage()?.cpu_ms]);
         sleep(SETTLE).await;
         let from = clock.now();
         let before = cpu()?;
         sleep(length).await;
         let to = clock.now();
         let after = cpu()?;
-        let memory = used(&probers)?.1;
+        let memory = used(&sender_pods)?.1;
         let attempts = probing.stop().await.into_iter().flatten();
         let inside: Vec<_> = attempts.filter(|attempt| attempt.due >= from && attempt.due < to).collect();
         let good = inside.iter().filter(|attempt| attempt.good());
@@ -114,7 +114,7 @@ fn measure(count: u8, period: Span, length: Duration) -> Result<f64> {
 fn used(processes: &[Running]) -> Result<(u64, u64)> {
     processes.iter().try_fold((0, 0), |(cpu, memory), Running(process)| {
         let used =
-            used_by(process.id()).context("a prober or the pod process exited; see its output above")?;
+            used_by(process.id()).context("a sender pod or the pod process exited; see its output above")?;
         Ok((cpu + used.cpu_ms, memory + used.rss_kib))
     })
 }
@@ -122,7 +122,7 @@ fn used(processes: &[Running]) -> Result<(u64, u64)> {
 /// The simulated nodes. Their names are their addresses.
 struct Nodes {
     fingerprint: Fingerprint,
-    prober: NodeProber,
+    sender_pod: SenderClient,
 }
 
 #[async_trait]
@@ -137,13 +137,13 @@ impl Observer for Nodes {
             |node: &str| node.parse::<IpAddr>().map_err(|error| Failure::new(FailureClass::Observer, error));
         let fetched = match observation {
             Observation::Mesh { from, to } => {
-                let target = SocketAddr::new(address(to)?, PROBER_PORT);
-                self.prober.fetch(address(from)?, target, "/", attempt.timeout).await?
+                let target = SocketAddr::new(address(to)?, SENDER_PORT);
+                self.sender_pod.fetch(address(from)?, target, "/", attempt.timeout).await?
             }
             Observation::PodMesh { from, to } => {
                 let [pod, target] =
                     [address(from)?, address(to)?].map(|ip| SocketAddr::new(ip, WORKLOAD_PORT));
-                self.prober.fetch_from_pod(pod.ip(), pod, target, attempt.timeout).await?
+                self.sender_pod.fetch_from_pod(pod.ip(), pod, target, attempt.timeout).await?
             }
             _ => return Err(Failure::new(FailureClass::Observer, "only the mesh is measured")),
         };

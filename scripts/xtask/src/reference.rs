@@ -59,7 +59,7 @@ pub fn page() -> Result<String> {
     part("Game days", "The fields of a variant's `gameday`.", key, fields::<GameDay>()?);
     part(
         "Workload",
-        "The fields of `workload`, which configures recoup's canary pods.",
+        "The fields of `workload`, which configures recoup's echo pods.",
         key,
         fields::<WorkloadSpec>()?,
     );

@@ -101,10 +101,10 @@ fn rejected(message: &str, pods: Value) -> NamespaceSnapshot {
     let condition = json!({ "type": "ReplicaFailure", "status": "True", "message": message });
     let deployment = json!({ "metadata": { "name": "workload" }, "status": { "conditions": [condition] } });
     let status = json!({ "desiredNumberScheduled": 2, "currentNumberScheduled": 0 });
-    let probers = json!({ "metadata": { "name": "prober", "uid": "d" }, "status": status });
+    let sender_pods = json!({ "metadata": { "name": "prober", "uid": "d" }, "status": status });
     NamespaceSnapshot {
         deployments: from_value(json!([deployment])).unwrap(),
-        daemon_sets: from_value(json!([probers])).unwrap(),
+        daemon_sets: from_value(json!([sender_pods])).unwrap(),
         ..objects(pods, json!([event("d", "Warning", "FailedCreate", message, 1)]))
     }
 }

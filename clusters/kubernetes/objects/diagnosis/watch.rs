@@ -12,7 +12,7 @@ use crate::{
         client::api::{REQUEST_TIMEOUT, Server},
         etcd::Member,
         objects::states::pod_state,
-        workload::manifests::{PROBER, WORKLOAD},
+        workload::manifests::{SENDER_POD, WORKLOAD},
     },
 };
 
@@ -119,7 +119,7 @@ pub(super) struct ProblemHistory(BTreeMap<String, (Instant, StartupProblem)>);
 
 impl ProblemHistory {
     /// Records the symptoms of `objects` at the time `now`, and returns a permanent symptom if there is one.
-    /// Symptoms of the probers have the lowest priority, because recoup can run without probers.
+    /// Symptoms of the sender pods have the lowest priority, because recoup can run without sender pods.
     pub(super) fn update(&mut self, objects: &NamespaceSnapshot, now: Instant) -> Option<PermanentProblem> {
         let before = std::mem::take(&mut self.0);
         let mut finals = Vec::new();
@@ -133,7 +133,7 @@ impl ProblemHistory {
             self.0.insert(symptom.key.clone(), (since, symptom));
         }
         let StartupProblem { app, what, why, is_rejection, .. } =
-            finals.into_iter().min_by_key(|one| one.app == PROBER)?;
+            finals.into_iter().min_by_key(|one| one.app == SENDER_POD)?;
         let is_partial = app == WORKLOAD && objects.pods_of(&app).any(|pod| pod_state(pod).serves());
         Some(PermanentProblem { rejected: is_rejection.then_some(app), what, why, is_partial })
     }

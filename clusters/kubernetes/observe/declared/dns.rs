@@ -13,12 +13,12 @@ use crate::{
     Attempt,
     kubernetes::{
         client::failure::observer,
-        observe::{addresses::name_server, node_prober::NodeProber},
+        observe::{addresses::name_server, sender_client::SenderClient},
     },
 };
 
 pub(super) struct DnsStream {
-    probers: NodeProber,
+    sender_pods: SenderClient,
     server: SocketAddr,
     name: String,
 }
@@ -26,14 +26,17 @@ pub(super) struct DnsStream {
 impl DnsStream {
     pub async fn open(settings: &Dns, network: Network<'_>) -> Result<DnsStream, Failure> {
         let server = name_server(&network.api.lb).await?;
-        Ok(DnsStream { probers: network.probers.clone(), server, name: settings.0.clone() })
+        Ok(DnsStream { sender_pods: network.sender_pods.clone(), server, name: settings.0.clone() })
     }
 }
 
 #[async_trait]
 impl DeclaredStream for DnsStream {
-    async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
-        let from = prober.ok_or_else(|| observer("the cluster's DNS can only be queried from a node"))?;
-        self.probers.look_up(from, self.server, &self.name, attempt.timeout).await.map(|_| Observed::Answered)
+    async fn attempt(&self, sender_pod: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
+        let from = sender_pod.ok_or_else(|| observer("the cluster's DNS can only be queried from a node"))?;
+        self.sender_pods
+            .look_up(from, self.server, &self.name, attempt.timeout)
+            .await
+            .map(|_| Observed::Answered)
     }
 }

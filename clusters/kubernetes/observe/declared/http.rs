@@ -1,4 +1,4 @@
-//! HTTP requests to a Service, to pods or to a URL. The prober on a node only tunnels the connection, so
+//! HTTP requests to a Service, to pods or to a URL. The sender pod on a node only tunnels the connection, so
 //! secrets and TLS are handled in this process.
 
 use std::{
@@ -44,7 +44,7 @@ use crate::{
             http::{AGENT, authority},
             tls::{trust, trust_any_certificate, trust_system_roots},
         },
-        observe::node_prober::NodeProber,
+        observe::sender_client::SenderClient,
     },
 };
 
@@ -65,7 +65,7 @@ pub struct HttpStream {
     health_check: Option<Bytes>,
     /// Whether a redirect to HTTPS on the same host counts as a failure.
     rejects_https_redirect: bool,
-    /// The idle keep-alive connections, keyed by the prober's address. `None` is the local host.
+    /// The idle keep-alive connections, keyed by the sender pod's address. `None` is the local host.
     keep_alive: Mutex<BTreeMap<Option<IpAddr>, AppConnection>>,
 }
 
@@ -139,7 +139,7 @@ impl HttpStream {
     ) -> Result<HttpStream, Failure> {
         let to = settings.destination();
         if settings.url.is_some() {
-            let stream = HttpStream::of_url(settings, network.probers.clone())?;
+            let stream = HttpStream::of_url(settings, network.sender_pods.clone())?;
             return Ok(HttpStream {
                 route: stream.route.with_name_server(&to, network.api).await?,
                 ..stream
@@ -169,7 +169,7 @@ impl HttpStream {
     ///
     /// # Errors
     /// If the URL, a header or the CA certificates are invalid.
-    pub fn of_url(settings: &Http, probers: NodeProber) -> Result<HttpStream, Failure> {
+    pub fn of_url(settings: &Http, sender_pods: SenderClient) -> Result<HttpStream, Failure> {
         let url = Url::parse(settings.url.as_deref().unwrap_or_default());
         let url = url.map_err(|error| unusable(format!("invalid URL: {error}")))?;
         let name = url.host_str().unwrap_or_default();
@@ -179,7 +179,7 @@ impl HttpStream {
             url.query().map_or_else(|| url.path().to_owned(), |query| format!("{}?{query}", url.path()));
         let server = format!("{}://{host}", url.scheme()).parse().map_err(unusable)?;
         let tls = settings.tls.clone().or_else(|| (url.scheme() == "https").then(Tls::default));
-        let route = Route::fixed(name.trim_matches(['[', ']']), port, probers);
+        let route = Route::fixed(name.trim_matches(['[', ']']), port, sender_pods);
         let mut stream = HttpStream::new(&Http { tls, ..settings.clone() }, route, Some(host), path)?;
         stream.headers.extend(basic_authorization(&url).map(|value| (AUTHORIZATION, value)));
         stream.proxy = Matcher::from_env().intercept(&server).filter(|_| !settings.is_from_workers());
@@ -199,10 +199,10 @@ impl HttpStream {
     /// Creates the stream for `--url`. A redirect counts as a success, because many applications redirect to
     /// a login page. A redirect to HTTPS does not count, because a load balancer sends it even while the
     /// application is down.
-    pub(crate) fn of_option(url: &str, probers: NodeProber) -> Result<HttpStream, Failure> {
+    pub(crate) fn of_option(url: &str, sender_pods: SenderClient) -> Result<HttpStream, Failure> {
         let expect = Expect { status: Some(Statuses::Any((200..400).collect())), body: None };
         let stream =
-            HttpStream::of_url(&Http { url: Some(url.to_owned()), expect, ..Http::default() }, probers)?;
+            HttpStream::of_url(&Http { url: Some(url.to_owned()), expect, ..Http::default() }, sender_pods)?;
         Ok(HttpStream { rejects_https_redirect: stream.tls.is_none(), ..stream })
     }
 
@@ -313,7 +313,7 @@ impl HttpStream {
 
 #[async_trait]
 impl DeclaredStream for HttpStream {
-    async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
+    async fn attempt(&self, sender_pod: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let deadline = Instant::now() + attempt.timeout;
         let address = self.route.pick(attempt.number)?;
         let is_http2 = self.health_check.is_some();
@@ -326,14 +326,14 @@ impl DeclaredStream for HttpStream {
             ))
         };
         let tls = self.tls.clone().map(name).transpose()?;
-        let mut keep_alive = self.keep_alive().remove(&prober);
+        let mut keep_alive = self.keep_alive().remove(&sender_pod);
         if let Some(connection) = &mut keep_alive
             && timeout_at(deadline, connection.is_usable()).await != Ok(true)
         {
             keep_alive = None;
         }
-        let tunnel = match prober.filter(|_| keep_alive.is_none()) {
-            Some(prober) => Some(self.route.tunnel(prober, &address, deadline).await?),
+        let tunnel = match sender_pod.filter(|_| keep_alive.is_none()) {
+            Some(sender_pod) => Some(self.route.tunnel(sender_pod, &address, deadline).await?),
             None => None,
         };
         let exchange = async {
@@ -349,13 +349,13 @@ impl DeclaredStream for HttpStream {
                 connection.send(request, self.proxy.as_ref().filter(|_| self.tls.is_none())).await?;
             let checked = self.check(response).await;
             if self.settings.connection == Connection::Kept {
-                self.keep_alive().insert(prober, connection);
+                self.keep_alive().insert(sender_pod, connection);
             }
             checked
         };
         let response =
             timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(timed_out(attempt.timeout)));
-        self.route.conclude(prober, response).await
+        self.route.conclude(sender_pod, response).await
     }
 }
 
@@ -378,7 +378,7 @@ mod tests {
     const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(10) };
 
     fn stream(settings: Value) -> HttpStream {
-        HttpStream::of_url(&serde_json::from_value(settings).unwrap(), NodeProber::new().unwrap()).unwrap()
+        HttpStream::of_url(&serde_json::from_value(settings).unwrap(), SenderClient::new().unwrap()).unwrap()
     }
 
     #[tokio::test]
@@ -423,7 +423,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_prober_that_is_gone_is_no_outage() {
+    async fn a_sender_pod_that_is_gone_is_no_outage() {
         let stream = stream(json!({ "url": "http://127.0.0.1:1", "from": "workers" }));
         let failure = stream.attempt(Some([127, 0, 3, 1].into()), ATTEMPT).await.unwrap_err();
         assert_eq!(failure.class, FailureClass::Observer, "{failure}");

@@ -22,7 +22,7 @@ use crate::{
             failure::observer,
             http::{Call, parse},
         },
-        observe::{node_prober::NodeProber, wait::Wait},
+        observe::{sender_client::SenderClient, wait::Wait},
         state::parse_address,
         workload::manifests::{self, core},
     },
@@ -37,7 +37,7 @@ const ATTEMPT: &str = "recoup.dev/attempt";
 pub(super) struct NewObjects {
     what: OnWorkers,
     api: Arc<Api>,
-    probers: NodeProber,
+    sender_pods: SenderClient,
     nodes: Vec<Node>,
     /// The manifest, whose name is replaced in each attempt.
     template: Value,
@@ -50,8 +50,14 @@ impl NewObjects {
             OnWorkers::Service => manifests::service("", Routing::Even).object,
             OnWorkers::Pod => pod,
         };
-        let Network { api, nodes, probers } = network;
-        NewObjects { what, api: Arc::clone(api), probers: probers.clone(), nodes: nodes.to_vec(), template }
+        let Network { api, nodes, sender_pods } = network;
+        NewObjects {
+            what,
+            api: Arc::clone(api),
+            sender_pods: sender_pods.clone(),
+            nodes: nodes.to_vec(),
+            template,
+        }
     }
 
     /// Checks once whether the worker has acted on the object, and creates the object if it does not exist.
@@ -88,7 +94,7 @@ impl NewObjects {
         match self.what {
             OnWorkers::Service => {
                 let address = parse_address(found["spec"]["clusterIP"].as_str()).map_err(observer)?;
-                self.probers.identify(node.address, address, REQUEST_LIMIT).await.map(drop)
+                self.sender_pods.identify(node.address, address, REQUEST_LIMIT).await.map(drop)
             }
             OnWorkers::Pod if found["status"]["phase"] == "Running" => Ok(()),
             OnWorkers::Pod => {
@@ -102,8 +108,8 @@ impl NewObjects {
 impl DeclaredStream for NewObjects {
     /// Rotates through several names. A Service with the same name as its predecessor would reuse the old
     /// endpoints, and work without any controller.
-    async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
-        let found = (0..).zip(&self.nodes).find(|(_, node)| Some(node.address) == prober);
+    async fn attempt(&self, sender_pod: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
+        let found = (0..).zip(&self.nodes).find(|(_, node)| Some(node.address) == sender_pod);
         let (index, node) = found.ok_or_else(|| observer("this stream can only run on a worker node"))?;
         let collection = core(if self.what == OnWorkers::Pod { "pods" } else { "services" });
         let name = format!("new-{index}-{}", attempt.number % 8);

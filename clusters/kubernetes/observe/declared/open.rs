@@ -35,7 +35,7 @@ const REJECTED: Duration = Duration::from_secs(5);
 async fn open(spec: &StreamSpec, cluster: &KubernetesCluster) -> Result<Arc<dyn DeclaredStream>, Failure> {
     let api = &cluster.api;
     let may_be_missing = spec.fails_at_first;
-    let network = Network { api, nodes: &cluster.fingerprint.nodes, probers: &cluster.prober };
+    let network = Network { api, nodes: &cluster.fingerprint.nodes, sender_pods: &cluster.sender_pod };
     Ok(match spec.settings().ok_or_else(|| unusable("the stream has no type"))? {
         Settings::Http(settings) => Arc::new(HttpStream::open(settings, may_be_missing, network).await?),
         Settings::Grpc(settings) => Arc::new(HttpStream::of_grpc(settings, may_be_missing, network).await?),
@@ -55,7 +55,7 @@ async fn open(spec: &StreamSpec, cluster: &KubernetesCluster) -> Result<Arc<dyn 
         Settings::OnWorkers(what) => {
             cluster
                 .placed()
-                .ok_or_else(|| unusable("the stream needs recoup's canary pods, which are not deployed"))?;
+                .ok_or_else(|| unusable("the stream needs recoup's echo pods, which are not deployed"))?;
             Arc::new(on_workers::NewObjects::open(*what, cluster.schedule_pod(), network))
         }
         Settings::CleanUp(what) => Arc::new(cleanup::DeletionStream::open(*what, api)),

@@ -1,4 +1,4 @@
-//! Selects the address that a stream connects to, and tunnels the connection through a prober if necessary.
+//! Selects the address that a stream connects to, and tunnels the connection through a sender pod if necessary.
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -21,7 +21,7 @@ use crate::kubernetes::{
     },
     observe::{
         addresses::{Addresses, name_server},
-        node_prober::NodeProber,
+        sender_client::SenderClient,
     },
 };
 
@@ -30,7 +30,7 @@ use crate::kubernetes::{
 pub(super) struct Network<'a> {
     pub api: &'a Arc<Api>,
     pub nodes: &'a [Node],
-    pub probers: &'a NodeProber,
+    pub sender_pods: &'a SenderClient,
 }
 
 enum Target {
@@ -41,7 +41,7 @@ enum Target {
 
 pub(super) struct Route {
     target: Target,
-    probers: NodeProber,
+    sender_pods: SenderClient,
     /// The cluster's DNS, if nodes must look up the host.
     name_server: Option<SocketAddr>,
 }
@@ -55,7 +55,7 @@ impl Route {
     ) -> Result<Route, Failure> {
         let api = network.api;
         let port = to.port.clone();
-        let probers = network.probers.clone();
+        let sender_pods = network.sender_pods.clone();
         let addresses = match (&to.service, &to.pods) {
             (Some(service), _) => {
                 let outside = (!to.is_from_workers()).then(|| network.nodes.to_vec());
@@ -65,14 +65,14 @@ impl Route {
             _ => {
                 let (host, port) =
                     to.host_and_port().ok_or_else(|| unusable("the address must have the form HOST:PORT"))?;
-                return Route::fixed(host, port, probers).with_name_server(to, api).await;
+                return Route::fixed(host, port, sender_pods).with_name_server(to, api).await;
             }
         };
-        Ok(Route { target: Target::Found(addresses), probers, name_server: None })
+        Ok(Route { target: Target::Found(addresses), sender_pods, name_server: None })
     }
 
-    pub fn fixed(host: &str, port: u16, probers: NodeProber) -> Route {
-        Route { target: Target::Fixed(host.to_owned(), port), probers, name_server: None }
+    pub fn fixed(host: &str, port: u16, sender_pods: SenderClient) -> Route {
+        Route { target: Target::Fixed(host.to_owned(), port), sender_pods, name_server: None }
     }
 
     /// Finds the cluster's DNS, if workers must look up the host.
@@ -99,32 +99,32 @@ impl Route {
         }
     }
 
-    /// Opens a TCP connection from a node. The prober itself reports a connection timeout.
+    /// Opens a TCP connection from a node. The sender pod itself reports a connection timeout.
     pub async fn tunnel(
         &self,
-        prober: IpAddr,
+        sender_pod: IpAddr,
         (host, port): &(String, u16),
         deadline: Instant,
     ) -> Result<TcpStream, Failure> {
         let left = || deadline.saturating_duration_since(Instant::now());
         let ip = match self.name_server {
-            Some(server) => self.probers.look_up(prober, server, host, left()).await?,
+            Some(server) => self.sender_pods.look_up(sender_pod, server, host, left()).await?,
             None => host.parse().map_err(observer)?,
         };
-        self.probers.tunnel(prober, SocketAddr::new(ip, *port), left()).await
+        self.sender_pods.tunnel(sender_pod, SocketAddr::new(ip, *port), left()).await
     }
 
-    /// Converts the result of an exchange into a sample. After a reset or a timeout, checks the prober,
-    /// because a broken prober is an observer failure and not an outage.
+    /// Converts the result of an exchange into a sample. After a reset or a timeout, checks the sender pod,
+    /// because a broken sender pod is an observer failure and not an outage.
     pub async fn conclude(
         &self,
-        prober: Option<IpAddr>,
+        sender_pod: Option<IpAddr>,
         response: Result<(), Failure>,
     ) -> Result<Observed, Failure> {
-        if let (Some(prober), Err(Failure { class: FailureClass::Reset | FailureClass::Timeout, .. })) =
-            (prober, &response)
+        if let (Some(sender_pod), Err(Failure { class: FailureClass::Reset | FailureClass::Timeout, .. })) =
+            (sender_pod, &response)
         {
-            self.probers.check_alive(prober).await?;
+            self.sender_pods.check_alive(sender_pod).await?;
         }
         response.map(|()| Observed::Answered)
     }

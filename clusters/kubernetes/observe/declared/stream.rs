@@ -17,12 +17,12 @@ use crate::{
 /// An open stream. It has already read what it needs from the API, so it also works while the API is down.
 #[async_trait]
 pub trait DeclaredStream: Send + Sync {
-    /// Makes one attempt through the prober at the address `prober`, or from the local host if `prober` is
+    /// Makes one attempt through the sender pod at the address `sender_pod`, or from the local host if `sender_pod` is
     /// `None`.
     ///
     /// # Errors
     /// See [`crate::Observer::observe`].
-    async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure>;
+    async fn attempt(&self, sender_pod: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure>;
 
     /// Reverts the changes that the stream's attempts made.
     ///

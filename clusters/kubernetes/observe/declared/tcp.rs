@@ -32,7 +32,7 @@ pub(super) struct TcpExchangeStream {
     hello: Vec<u8>,
     send: Vec<u8>,
     expect: Vec<u8>,
-    /// The idle keep-alive connections, keyed by the prober's address. `None` is the local host.
+    /// The idle keep-alive connections, keyed by the sender pod's address. `None` is the local host.
     keep_alive: Mutex<BTreeMap<Option<IpAddr>, TcpStream>>,
 }
 
@@ -94,16 +94,16 @@ fn quoting(failure: Failure, response: &[u8]) -> Failure {
 
 #[async_trait]
 impl DeclaredStream for TcpExchangeStream {
-    async fn attempt(&self, prober: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
+    async fn attempt(&self, sender_pod: Option<IpAddr>, attempt: Attempt) -> Result<Observed, Failure> {
         let deadline = Instant::now() + attempt.timeout;
         let late = |_| timed_out(attempt.timeout);
-        let keep_alive = self.keep_alive().remove(&prober);
+        let keep_alive = self.keep_alive().remove(&sender_pod);
         let is_new = keep_alive.is_none();
         let mut response = Vec::new();
-        let mut stream = match (keep_alive, prober) {
+        let mut stream = match (keep_alive, sender_pod) {
             (Some(keep_alive), _) => keep_alive,
-            (_, Some(prober)) => {
-                self.route.tunnel(prober, &self.route.pick(attempt.number)?, deadline).await?
+            (_, Some(sender_pod)) => {
+                self.route.tunnel(sender_pod, &self.route.pick(attempt.number)?, deadline).await?
             }
             _ => {
                 let connecting = TcpStream::connect(self.route.pick(attempt.number)?);
@@ -115,9 +115,9 @@ impl DeclaredStream for TcpExchangeStream {
             .map_err(late)
             .flatten();
         if outcome.is_ok() && self.connection == Connection::Kept {
-            self.keep_alive().insert(prober, stream);
+            self.keep_alive().insert(sender_pod, stream);
         }
-        self.route.conclude(prober, outcome.map_err(|failure| quoting(failure, &response))).await
+        self.route.conclude(sender_pod, outcome.map_err(|failure| quoting(failure, &response))).await
     }
 }
 
@@ -129,15 +129,18 @@ mod tests {
     use tokio::net::TcpListener;
 
     use super::*;
-    use crate::kubernetes::observe::node_prober::NodeProber;
+    use crate::kubernetes::observe::sender_client::SenderClient;
 
     #[tokio::test]
     async fn a_kept_connection_says_hello_once_and_fails_once_when_it_ends() {
         let ended = Some("unexpected response: -BYE");
         for (connection, expected) in [("new", [None; 4]), ("kept", [None, None, ended, None])] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-            let route =
-                Route::fixed("127.0.0.1", listener.local_addr().unwrap().port(), NodeProber::new().unwrap());
+            let route = Route::fixed(
+                "127.0.0.1",
+                listener.local_addr().unwrap().port(),
+                SenderClient::new().unwrap(),
+            );
             tokio::spawn(async move {
                 while let Ok((mut client, _)) = listener.accept().await {
                     for (requested, response) in

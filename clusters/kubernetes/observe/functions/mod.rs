@@ -50,7 +50,7 @@ impl KubernetesCluster {
         self.function_probes().is_some_and(|probes| probes.measurable.contains(&function))
     }
 
-    /// The query with which a prober tests a function by itself.
+    /// The query with which a sender pod tests a function by itself.
     pub(super) fn function_query(&self, function: ClusterFunction) -> Result<String, Failure> {
         self.function_probes().ok_or_else(|| observer("the functions' probes are not open"))?.query(function)
     }
@@ -74,7 +74,7 @@ impl FunctionProbes {
                 Ok(format!("/dns?addr={server}&name=kubernetes.default.svc.{domain}"))
             }
             (ClusterFunction::InClusterApi, _, Some((address, _))) => Ok(format!("/tls?addr={address}")),
-            _ => Err(observer(format!("a prober cannot test {function} by itself"))),
+            _ => Err(observer(format!("a sender pod cannot test {function} by itself"))),
         }
     }
 
@@ -92,9 +92,9 @@ impl FunctionProbes {
                 .read(&Endpoint::Lb, Conn::New, Freshness::Linearizable, attempt.timeout)
                 .await
                 .map(drop),
-            ClusterFunction::InClusterApi if cluster.prober.client.is_proxied() => cluster
-                .prober
-                .ask(cluster.prober_of(node)?, &self.query(function)?, attempt.timeout)
+            ClusterFunction::InClusterApi if cluster.sender_pod.client.is_proxied() => cluster
+                .sender_pod
+                .ask(cluster.sender_pod_of(node)?, &self.query(function)?, attempt.timeout)
                 .await
                 .map(drop),
             ClusterFunction::InClusterApi => {
@@ -102,13 +102,13 @@ impl FunctionProbes {
                     .in_cluster_api
                     .as_ref()
                     .ok_or_else(|| observer("the Service kubernetes is unknown"))?;
-                stream.attempt(Some(cluster.prober_of(node)?), attempt).await.map(drop)
+                stream.attempt(Some(cluster.sender_pod_of(node)?), attempt).await.map(drop)
             }
             ClusterFunction::Dns => {
                 let name = format!("kubernetes.default.svc.{}", dns()?.domain);
                 cluster
-                    .prober
-                    .look_up(cluster.prober_of(node)?, dns()?.server, &name, attempt.timeout)
+                    .sender_pod
+                    .look_up(cluster.sender_pod_of(node)?, dns()?.server, &name, attempt.timeout)
                     .await
                     .map(drop)
             }

@@ -76,17 +76,17 @@ pub(super) async fn start_pod(
     .await
 }
 
-/// Waits until `node` reaches the canary pods through a new Service.
+/// Waits until `node` reaches the echo pods through a new Service.
 pub(super) async fn route_service(
     cluster: &KubernetesCluster,
     api: &AttemptApi,
     node: &str,
 ) -> Result<(), Failure> {
-    let prober = cluster.prober_of(node)?;
+    let sender_pod = cluster.sender_pod_of(node)?;
     let created = api.retry(|| api.create("services", manifests::service("", Routing::Even).object)).await?;
     let address = parse_address(created.object["spec"]["clusterIP"].as_str()).map_err(observer)?;
     sleep(FIRST_USE).await;
-    let response = api.retry(|| cluster.prober.identify(prober, address, REQUEST_LIMIT)).await;
+    let response = api.retry(|| cluster.sender_pod.identify(sender_pod, address, REQUEST_LIMIT)).await;
     response.map(drop).map_err(|failure| {
         Failure::new(failure.class, format!("a new Service was not reachable ({})", failure.message))
     })
@@ -102,7 +102,7 @@ pub(super) async fn resolve_service(
 ) -> Result<(), Failure> {
     /// The number of lookups that must succeed, so that most attempts reach every DNS replica.
     const LOOKUPS: usize = 12;
-    let prober = cluster.prober_of(node)?;
+    let sender_pod = cluster.sender_pod_of(node)?;
     let mut manifest = manifests::service("", Routing::Even).object;
     // Neither the endpoint controllers nor kube-proxy have any work with such a Service.
     manifest["spec"]["selector"] = Value::Null;
@@ -115,7 +115,7 @@ pub(super) async fn resolve_service(
             sleep(delay).await;
             let name = format!("{}.{NAMESPACE}.svc.{}", created.name, dns.domain);
             for _ in 0..LOOKUPS {
-                cluster.prober.look_up(prober, dns.server, &name, REQUEST_LIMIT).await?;
+                cluster.sender_pod.look_up(sender_pod, dns.server, &name, REQUEST_LIMIT).await?;
             }
             Ok(())
         }

@@ -73,7 +73,7 @@ impl NodeChecks {
             match cluster.runs_etcd(node).await {
                 Some(true) => {}
                 Some(false) => drop(problems.insert("etcd is not running".to_owned())),
-                None => return Err(observer("the node's prober did not report whether etcd is running")),
+                None => return Err(observer("the node's sender pod did not report whether etcd is running")),
             }
         }
         let mut known = self.known_problems.lock().unwrap_or_else(PoisonError::into_inner);

@@ -70,8 +70,8 @@ impl KubernetesCluster {
         if function.needs_image() && self.image.is_none() {
             return Err(observer("recoup's own pods have no image; pass it with --workload-image"));
         }
-        if function.needs_probers() && self.placed().is_none() {
-            return Err(observer("recoup cannot reach its prober pods"));
+        if function.needs_sender_pods() && self.placed().is_none() {
+            return Err(observer("recoup cannot reach its sender pods"));
         }
         // A firewall or missing RBAC permissions may prevent these requests even without a fault.
         let tried = match function {
@@ -125,7 +125,7 @@ impl KubernetesCluster {
             expect: Expect { status: Some(Statuses::Any(vec![200, 401, 403])), body: None },
             ..Http::default()
         };
-        Ok((address, HttpStream::of_url(&settings, self.prober.clone())?))
+        Ok((address, HttpStream::of_url(&settings, self.sender_pod.clone())?))
     }
 
     /// Deletes the Services that an earlier experiment could not delete. The fixture deletes such pods.

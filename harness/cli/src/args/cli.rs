@@ -347,7 +347,7 @@ pub struct Observe {
     /// Do not write to the cluster, and measure only reads.
     #[arg(long)]
     pub read_only: bool,
-    /// Also run canary pods from this image during the observation.
+    /// Also run echo pods from this image during the observation.
     ///
     /// recoup then measures pod startup times, and requests to the pods from every node. Export the image
     /// with `recoup image save`, and push it to your registry.
@@ -369,7 +369,7 @@ pub struct Observe {
     pub timeout: Span,
     /// Fail if an outage is longer than this budget (repeatable).
     ///
-    /// For example, 5s applies to the API, every --url, the canary pods and your own streams.
+    /// For example, 5s applies to the API, every --url, the echo pods and your own streams.
     /// api/write/lb/new=5s applies to one stream.
     #[arg(long, value_name = "[STREAM=]DURATION")]
     pub max_outage: Vec<String>,

@@ -153,7 +153,7 @@ pub struct RunOptions {
     /// The kubeconfig for --disrupt [default: KUBECONFIG, or ~/.kube/config].
     #[arg(long, value_name = "FILE", requires = "disrupt")]
     pub kubeconfig: Option<PathBuf>,
-    /// The image of recoup's canary pods and node agents, for --disrupt.
+    /// The image of recoup's echo pods and node agents, for --disrupt.
     ///
     /// Export the image with `recoup image save`, and push it to your registry.
     #[arg(long, visible_alias = "agent-image", value_name = "IMAGE", requires = "disrupt")]

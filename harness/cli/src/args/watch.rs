@@ -27,7 +27,7 @@ and stopped rounds count only against that objective.";
 pub struct Args {
     /// Built-in experiments, suite files, or directories of suite files.
     ///
-    /// slo/pod-start, slo/pod-heal and slo/scale check service levels, and disrupt only recoup's canary pods.
+    /// slo/pod-start, slo/pod-heal and slo/scale check service levels, and disrupt only recoup's echo pods.
     #[arg(value_name = "SUITE", required = true)]
     pub suites: Vec<String>,
     /// Stop starting rounds after this time [default: run until Ctrl-C].

@@ -19,7 +19,7 @@ use crate::{
 };
 
 // Measured on kind with two cores.
-/// The time for canary pods, health checks and snapshots before and after an experiment.
+/// The time for echo pods, health checks and snapshots before and after an experiment.
 const PREPARATION: Duration = Duration::from_secs(10);
 /// The time to change and restore the flags of a static pod on three control plane nodes.
 const FLAGS: Duration = Duration::from_secs(200);

@@ -51,7 +51,7 @@ impl Monitoring {
         self.latest.get(&observation.stream())
     }
 
-    /// Returns the canary pods, as last seen by the probes.
+    /// Returns the echo pods, as last seen by the probes.
     pub fn pods(&self) -> Vec<PodState> {
         match self.last_response(&Observation::Pods) {
             Some(Observed::Pods(pods)) => pods,

@@ -1,5 +1,5 @@
 //! Prepares an experiment before its record begins: clears restart back-offs, applies the setup, sets flags
-//! and starts the canary pods.
+//! and starts the echo pods.
 
 use recoup_clusters::{
     Fixture, Provider,
@@ -35,7 +35,7 @@ pub(super) struct Prepared {
     pub(super) configuration: Configuration,
     /// etcd's member list, if the flags were not changed because that could cost etcd its quorum.
     pub(super) unsafe_membership: Option<Membership>,
-    /// The canary pods. If flags were changed, also the node snapshots from before that change.
+    /// The echo pods. If flags were changed, also the node snapshots from before that change.
     pub(super) ready: Result<(Fixture, Option<Snapshots>), ExperimentError>,
 }
 
@@ -57,8 +57,8 @@ pub(super) async fn prepare(
             super::first_pass::prepare(context, plan, provider, shared).await.map(|fixture| (fixture, None));
         return prepared;
     }
-    context.recorder.progress(format!("{}: preparing the canary pods", plan.id));
-    // Restart the kubelets first, so that they have settled by the time the canary pods are ready.
+    context.recorder.progress(format!("{}: preparing the echo pods", plan.id));
+    // Restart the kubelets first, so that they have settled by the time the echo pods are ready.
     prepared.backoffs = backoff::clear(cluster, context.changes.in_flight(), shared.take_restarted()).await;
     if let Err(error) = put_setup(context, plan, provider, shared, Reuse::Independent).await {
         prepared.ready = Err(error);

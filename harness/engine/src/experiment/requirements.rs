@@ -88,8 +88,8 @@ fn unmet(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -> Vec
             "the experiment needs a real cluster: the simulation does not support custom streams".to_owned(),
         );
     }
-    let needs_probers = plan.declared.values().any(StreamSpec::is_from_workers);
-    if (needs.workload || needs_probers) && !cluster.observes(&Observation::Pods) {
+    let needs_sender_pods = plan.declared.values().any(StreamSpec::is_from_workers);
+    if (needs.workload || needs_sender_pods) && !cluster.observes(&Observation::Pods) {
         lacks.push(
             "the experiment needs recoup's own pods; pass their image with --workload-image".to_owned(),
         );

@@ -41,7 +41,7 @@ pub(crate) async fn record(
     Some(observer.watches()?.subscribe(targets, Arc::new(sink)).await)
 }
 
-/// Records the history of the nodes, of the canary pods, and of the objects in the application's namespaces.
+/// Records the history of the nodes, of the echo pods, and of the objects in the application's namespaces.
 pub(crate) async fn record_experiment(context: &Context, plan: &ResolvedPlan) -> Option<Subscription> {
     // The players of a game day may change anything.
     if plan.gameday.is_some() {

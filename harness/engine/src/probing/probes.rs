@@ -224,7 +224,7 @@ mod tests {
         }
     }
 
-    /// A prober whose target fails from second 10 to 13, while the API is down from second 8 to 20.
+    /// A sender pod whose target fails from second 10 to 13, while the API is down from second 8 to 20.
     struct Private {
         cluster: Fingerprint,
         began: Instant,
@@ -318,7 +318,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_prober_that_hangs_when_observation_ends_is_no_outage_of_its_target() {
+    async fn a_sender_pod_that_hangs_when_observation_ends_is_no_outage_of_its_target() {
         let rate = Rate { period: Span::seconds(1), timeout: Span::seconds(3), slow: Some(Span::seconds(1)) };
         for class in [FailureClass::Observer, FailureClass::Timeout] {
             let dir = tempfile::tempdir().unwrap();

@@ -96,7 +96,7 @@ async fn create(
     measured_with: &mut Option<u32>,
 ) -> Result<String, ExperimentError> {
     let no_pod =
-        || ExperimentError::NoTarget("no canary pod is available as a backend for new Services".to_owned());
+        || ExperimentError::NoTarget("no echo pod is available as a backend for new Services".to_owned());
     let target = target.services().ok_or_else(no_pod)?;
     let mut count = 0;
     let mut took = Span::default();

@@ -1,4 +1,4 @@
-//! `slowRequests:` sends requests that take the canary pods longer to serve than the ingress controller's
+//! `slowRequests:` sends requests that take the echo pods longer to serve than the ingress controller's
 //! timeout.
 
 use recoup_model::{

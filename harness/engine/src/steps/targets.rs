@@ -127,7 +127,7 @@ impl Context {
         )))
     }
 
-    /// Returns the workers that run a ready canary pod. If the application runs on workers, they must
+    /// Returns the workers that run a ready echo pod. If the application runs on workers, they must
     /// also run one of its ready pods.
     async fn workload_nodes(&self) -> Result<Vec<String>, ExperimentError> {
         let Some(Observed::Pods(pods)) = self.ask(&Observation::Pods).await else { return Ok(Vec::new()) };
@@ -155,7 +155,7 @@ impl Context {
         if nodes.is_empty() {
             let theirs = Vec::from_iter(theirs).join(", ");
             return Err(ExperimentError::NoTarget(format!(
-                "the canary pods run on none of the application's nodes ({theirs}); write a suite that \
+                "the echo pods run on none of the application's nodes ({theirs}); write a suite that \
                  selects the node with `nodeOf`"
             )));
         }
@@ -172,7 +172,7 @@ impl Context {
         nodes
     }
 
-    /// Returns all nodes in the zone of a node that runs the canary pods. Returns no nodes if no such node
+    /// Returns all nodes in the zone of a node that runs the echo pods. Returns no nodes if no such node
     /// has a zone.
     async fn workload_zone(&self) -> Result<Vec<String>, ExperimentError> {
         let nodes = &self.cluster.fingerprint().nodes;

@@ -16,7 +16,7 @@ pub enum AttemptStatus {
     Slow(Arc<Observed>),
     /// The request failed.
     Bad(FailureClass),
-    /// recoup could not measure the attempt, for example because its prober was down. This says nothing about
+    /// recoup could not measure the attempt, for example because its sender pod was down. This says nothing about
     /// the cluster.
     Lost,
 }

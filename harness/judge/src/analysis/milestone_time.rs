@@ -202,7 +202,7 @@ fn last_wrong_response(
     Ok(MilestoneOutcome::At(BoundedTime { low: last.sent, at: last.done }))
 }
 
-/// When the canary pods on the target nodes sent their last response.
+/// When the echo pods on the target nodes sent their last response.
 fn stale_gone(timeline: &Timeline, step: u32, fault: BoundedTime) -> Result<MilestoneOutcome, MissingData> {
     let mut latest: Option<BoundedTime> = None;
     for series in timeline.require_from(&Pattern("workload/pod/@target".into()), step)? {

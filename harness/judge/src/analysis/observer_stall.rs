@@ -62,8 +62,8 @@ impl Stalls {
     }
 }
 
-/// The node whose prober pod makes the observation, or `None` if the recoup process makes it.
-pub(crate) fn prober_node(observation: &Observation) -> Option<&str> {
+/// The node whose sender pod makes the observation, or `None` if the recoup process makes it.
+pub(crate) fn sender_pod_node(observation: &Observation) -> Option<&str> {
     match observation {
         Observation::Workload { from: node, .. }
         | Observation::Ingress { from: node, .. }
@@ -71,7 +71,7 @@ pub(crate) fn prober_node(observation: &Observation) -> Option<&str> {
         | Observation::PodMesh { from: node, .. }
         | Observation::Health { node, .. } => Some(node),
         Observation::Declared { from, .. } => from.as_deref(),
-        Observation::Function { function, node } if function.needs_probers() => node.as_deref(),
+        Observation::Function { function, node } if function.needs_sender_pods() => node.as_deref(),
         _ => None,
     }
 }

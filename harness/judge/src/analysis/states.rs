@@ -323,7 +323,7 @@ pub(crate) fn ready_again(timeline: &Timeline, fault: BoundedTime, targets: &[St
     })
 }
 
-/// The canary pods in the last list before the fault.
+/// The echo pods in the last list before the fault.
 pub(crate) fn pods_before(timeline: &Timeline, fault: BoundedTime) -> Result<&[PodState], MissingData> {
     let lists = pod_lists(timeline);
     let last = lists.iter().rfind(|(_, done, _)| *done <= fault.low).map(|(.., pods)| *pods);
@@ -352,7 +352,7 @@ pub(crate) fn replaced(
     fault: BoundedTime,
     from: u32,
 ) -> Result<MilestoneOutcome, MissingData> {
-    // A step that kills pods records their replacement itself, because they may not be canary pods.
+    // A step that kills pods records their replacement itself, because they may not be echo pods.
     let killed =
         timeline.faults().find(|(n, step, _)| *n >= from && step.has(|effect| *effect == Effect::PodsEnd));
     if let Some((.., trace)) = killed {

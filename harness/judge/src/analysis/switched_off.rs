@@ -12,7 +12,7 @@ use recoup_model::{
 
 use super::series::Series;
 
-/// After a node has started, its prober may run this long before it has routes to Services and pods.
+/// After a node has started, its sender pod may run this long before it has routes to Services and pods.
 const STARTING: Duration = Duration::from_secs(60);
 
 /// The name of a declared stream and the worker that sends its requests.
@@ -28,7 +28,7 @@ pub(crate) struct Stop<'t> {
     pub(super) node: &'t str,
     pub(super) started: Offset,
     pub(super) undone: Option<Offset>,
-    /// Whether the node kept running. Its prober may then deliver attempts from this period afterwards.
+    /// Whether the node kept running. Its sender pod may then deliver attempts from this period afterwards.
     pub(super) is_isolated: bool,
 }
 
@@ -39,7 +39,7 @@ pub(super) fn as_lost<'t>(
     stops: impl Iterator<Item = Stop<'t>>,
     sample: &Sample,
 ) -> Option<Sample> {
-    let node = super::observer_stall::prober_node(&series.stream.observation)?;
+    let node = super::observer_stall::sender_pod_node(&series.stream.observation)?;
     let stops = stops.filter(|stop| stop.is_isolated || sender(series).is_some());
     let is_off = stops.filter(|stop| stop.node == node && sample.done >= stop.started).any(|stop| {
         stop.undone.is_none_or(|undone| {

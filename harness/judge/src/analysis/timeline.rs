@@ -30,7 +30,7 @@ use super::{
     application::History,
     exercise::Exercises,
     leftovers,
-    observer_stall::{Stalls, prober_node},
+    observer_stall::{Stalls, sender_pod_node},
     requests::Requests,
     switched_off::{self, Stop},
 };
@@ -560,11 +560,11 @@ impl Timeline {
         if matching.is_empty() { Err(missing()) } else { Ok(matching) }
     }
 
-    /// Whether the pattern selects streams of recoup's prober pods, and these streams are missing because
+    /// Whether the pattern selects streams of recoup's sender pods, and these streams are missing because
     /// recoup could not reach the pods. A disabled probe cannot be the cause, because a suite cannot refer to
     /// its streams.
     pub(crate) fn out_of_reach(&self, pattern: &Pattern) -> bool {
-        let from_nodes = |series: &Series| prober_node(&series.stream.observation).is_some();
+        let from_nodes = |series: &Series| sender_pod_node(&series.stream.observation).is_some();
         // `recoup observe` has no steps, and its budgets may refer to any stream.
         !self.plan.steps.is_empty() && pattern.is_from_nodes() && !self.series.iter().any(from_nodes)
     }

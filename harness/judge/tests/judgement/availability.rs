@@ -90,7 +90,7 @@ fn the_lost_node_counts_only_after_its_return() {
 }
 
 #[test]
-fn the_outage_of_a_booting_worker_includes_the_time_without_its_prober() {
+fn the_outage_of_a_booting_worker_includes_the_time_without_its_sender_pod() {
     let lines = "  assertions: [{recovers: {of: [dns], within: 40s}}]";
     let scenario = away("stopNode: {on: worker, for: 60s}", lines, "w1");
     let result =

@@ -265,7 +265,7 @@ fn an_unrouted_node_is_skipped_unless_it_is_needed() {
     let needed = judged("workload/service/@target");
     assert_eq!(needed.verdict, Verdict::Inconclusive);
     assert!(
-        needed.reasons.iter().any(|r| r.contains("w1 did not route to the canary Service")),
+        needed.reasons.iter().any(|r| r.contains("w1 did not route to the echo Service")),
         "{:?}",
         needed.reasons
     );

@@ -50,7 +50,7 @@ fn an_ingress_controller_that_ignores_changes_is_stuck_and_kube_proxy_is_not_bla
 }
 
 #[test]
-fn a_slow_request_that_a_canary_pod_receives_twice_is_a_failure() {
+fn a_slow_request_that_an_echo_pod_receives_twice_is_a_failure() {
     let judged = |begun| {
         let requests =
             SlowRequests { sent: 20, given_up: 20, longest: Span::seconds(5), begun, under_way: begun };
@@ -58,6 +58,6 @@ fn a_slow_request_that_a_canary_pod_receives_twice_is_a_failure() {
         scenario("slowRequests: {for: 30s}", "noRetries: {}").and(FAULT + 6.0, sent).judged().assertions[0]
             .verdict
     };
-    // If the canary pods received fewer requests than were sent, some were not counted.
+    // If the echo pods received fewer requests than were sent, some were not counted.
     assert_eq!([20, 21, 19].map(judged), [Verdict::Pass, Verdict::Fail, Verdict::Inconclusive]);
 }

@@ -192,7 +192,7 @@ fn conditions_on_pods_that_recoup_could_not_reach_are_skipped_and_the_others_dec
     for alone in [asserted(service), within("{stable: workload/service/*}", "5s")] {
         let alone = judged(&alone);
         assert_eq!(alone.verdict, Verdict::Skipped, "{:?}", alone.reasons);
-        assert!(alone.reasons[0].contains("could not reach its prober pods"), "{:?}", alone.reasons);
+        assert!(alone.reasons[0].contains("could not reach its sender pods"), "{:?}", alone.reasons);
     }
 }
 
@@ -399,7 +399,7 @@ fn an_experiment_settles_once_all_milestones_are_reached_and_stable() {
     assert!(!settled(FAULT + 4.0), "no new holder yet");
     assert!(!settled(FAULT + 7.0), "a stream still fails");
     assert!(!settled(FAULT + 10.0), "the window of stability is not over");
-    assert!(!settled(FAULT + 12.0), "the latest canary requests may still hang");
+    assert!(!settled(FAULT + 12.0), "the latest echo requests may still hang");
     assert!(settled(FAULT + 14.0));
     let refused = lease(5.0).down("nodelease/", 0.0, 1000.0);
     assert!(

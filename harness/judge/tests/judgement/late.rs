@@ -1,4 +1,4 @@
-//! Canary requests have a timeout above the threshold for slow responses, so a late response is not a lost
+//! Echo requests have a timeout above the threshold for slow responses, so a late response is not a lost
 //! one.
 
 use std::ops::Range;

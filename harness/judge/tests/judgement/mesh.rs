@@ -97,7 +97,7 @@ fn a_connection_between_nodes_that_was_not_measured_during_the_fault_may_have_ch
     let lines = "  probes: {mesh: {enabled: true}}\n  assertions:\n    - mesh: {expect: unchanged}";
     let scenario = Scenario::new("pause: {on: worker, for: 20s}", lines, "w1");
     let scenario = Scenario { undo: Some(FAULT + 20.0), ..scenario };
-    // The worker may have lost its canary pods.
+    // The worker may have lost its echo pods.
     for (stream, verdict) in [("mesh/cp1/w2", Verdict::Inconclusive), ("podmesh/w2/w1", Verdict::Pass)] {
         let records = scenario.records_without(stream, |sample| sample.due >= at(FAULT));
         let one = scenario.judge(records).assertions.remove(0);

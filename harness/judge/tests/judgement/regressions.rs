@@ -229,33 +229,33 @@ fn brief_contention_does_not_explain_a_cluster_that_stays_unhealthy() {
     assert_eq!(moment.verdict, Verdict::Fail, "{:?}", moment.reasons);
 }
 
-/// All pods and probers on an untargeted node stalled for a second, and six requests failed an experiment that allowed
+/// All pods and sender pods on an untargeted node stalled for a second, and six requests failed an experiment that allowed
 /// no loss.
 #[test]
 fn a_node_stall_is_not_attributed_to_the_fault() {
     let from = FAULT + 3.0;
     let to = FAULT + 4.0;
-    let judged = |target: &str, prober: f64| {
+    let judged = |target: &str, sender_pod: f64| {
         let gap = asserted("gap: {of: workload/service/w1, max: 0s}");
         let scenario = Scenario::new("signal: {process: kube-proxy, on: worker, signal: KILL}", &gap, target);
         let until = |until: f64| move |_: u64, t: f64| (from..until).contains(&t);
         let scenario = scenario
             .fails("workload/service/w1", FailureClass::Timeout, until(from + 0.3))
-            .fails("workload/pod/w2", FailureClass::Observer, until(prober))
+            .fails("workload/pod/w2", FailureClass::Observer, until(sender_pod))
             .takes("workload/", move |_, t| if (from..to).contains(&t) { 1.0 } else { 0.005 });
         scenario.judged()
     };
     let still = judged("cp1", to);
     assert_eq!(still.verdict, Verdict::Inconclusive, "{:?}", still.reasons);
     assert!(still.reasons[0].contains("w2 stalled completely"), "{:?}", still.reasons);
-    // Either the node was a target, or its prober lost only one attempt.
+    // Either the node was a target, or its sender pod lost only one attempt.
     for (why, judged) in [("targeted", judged("w2", to)), ("healthy", judged("cp1", from + 0.05))] {
         assert_eq!(judged.verdict, Verdict::Fail, "{why}: {:?}", judged.reasons);
     }
 }
 
 #[test]
-fn a_node_without_canary_pods_is_not_considered_stalled() {
+fn a_node_without_echo_pods_is_not_considered_stalled() {
     let gap = asserted("gap: {of: workload/service/w1, max: 0s}");
     let lines = format!("  probes: {{mesh: {{enabled: true}}}}\n{gap}");
     let scenario = Scenario::new("signal: {process: kube-proxy, on: worker, signal: KILL}", &lines, "cp1");

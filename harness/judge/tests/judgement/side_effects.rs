@@ -326,14 +326,14 @@ fn a_stream_that_depends_on_no_target_must_keep_working() {
     );
 }
 
-/// After a power cut, a prober may start long after its node, but still before kube-proxy.
+/// After a power cut, a sender pod may start long after its node, but still before kube-proxy.
 #[test]
-fn an_outage_that_began_while_its_prober_was_down_belongs_to_the_fault() {
-    let has_failed = |is_prober_down: bool| {
+fn an_outage_that_began_while_its_sender_pod_was_down_belongs_to_the_fault() {
+    let has_failed = |is_sender_pod_down: bool| {
         let step = "containerDown: {process: kube-proxy, on: worker, for: 5s}";
         let scenario = Scenario { undo: Some(FAULT + 5.0), ..Scenario::new(step, EXPECTS_NOTHING, "w1") };
         let scenario = scenario.responding("health/kube-proxy/w1", move |_, _, t| match t - FAULT {
-            0.0..25.0 if is_prober_down => Err(FailureClass::Observer),
+            0.0..25.0 if is_sender_pod_down => Err(FailureClass::Observer),
             25.0..40.0 => Err(FailureClass::Refused),
             _ => Ok(Observed::Answered),
         });

@@ -30,7 +30,7 @@ pub enum ApiAction {
     Find { manifest: Value, namespace: String },
     /// Read-only: all objects of a kind.
     List { of: Collection },
-    /// Read-only: the selected pods, or recoup's canary pods if `of` is `None`.
+    /// Read-only: the selected pods, or recoup's echo pods if `of` is `None`.
     Pods { of: Option<PodSelector> },
     /// Read-only: the pods of all namespaces on a node.
     PodsOn { node: String },
@@ -66,7 +66,7 @@ pub enum ApiAction {
     },
     /// Evicts pods. If a PodDisruptionBudget blocks an eviction, evicts the other pods and then fails.
     Evict { pods: Vec<Pod> },
-    /// Waits until a deleted canary pod is replaced, and assigns its IP to a pod of another Service.
+    /// Waits until a deleted echo pod is replaced, and assigns its IP to a pod of another Service.
     ReuseAddress { pod: PodState, within: Span },
     /// Undoes `Create`: deletes the object and waits until it is gone.
     ///
@@ -132,7 +132,7 @@ pub struct ApiNote {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Pod {
-    /// The namespace, or `None` for one of recoup's canary pods.
+    /// The namespace, or `None` for one of recoup's echo pods.
     pub namespace: Option<String>,
     /// The pod's UID, if known.
     pub uid: Option<String>,
@@ -151,7 +151,7 @@ pub struct Pod {
 }
 
 impl From<PodState> for Pod {
-    /// Converts the state of one of recoup's canary pods.
+    /// Converts the state of one of recoup's echo pods.
     fn from(state: PodState) -> Pod {
         Pod {
             namespace: None,
@@ -227,7 +227,7 @@ impl ApiAction {
             }
             ApiAction::List { of } => format!("listing {of}"),
             ApiAction::Pods { of: Some(of) } => format!("listing {of}"),
-            ApiAction::Pods { of: None } => "listing the canary pods".into(),
+            ApiAction::Pods { of: None } => "listing the echo pods".into(),
             ApiAction::PodsOn { node } => format!("listing the pods on {node}"),
             ApiAction::Revision => "reading the current revision".into(),
             ApiAction::AwaitReady { .. } => "waiting until objects are ready".into(),

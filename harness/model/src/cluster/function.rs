@@ -27,7 +27,7 @@ pub enum ClusterFunction {
     Dns,
     /// Every worker resolves the name of a new Service.
     NewNames,
-    /// Every worker reaches the running canary pods through their Service. With `--app`, the application's
+    /// Every worker reaches the running echo pods through their Service. With `--app`, the application's
     /// streams must work too.
     Applications,
     /// Each target node does its share again: the node, its pods in `kube-system`, its API server and its etcd
@@ -81,8 +81,8 @@ impl ClusterFunction {
         )
     }
 
-    /// Whether recoup's prober pods on the workers send the requests.
-    pub fn needs_probers(self) -> bool {
+    /// Whether recoup's sender pods on the workers send the requests.
+    pub fn needs_sender_pods(self) -> bool {
         matches!(
             self,
             Self::InClusterApi | Self::ServiceRouting | Self::Dns | Self::NewNames | Self::Applications
@@ -91,7 +91,7 @@ impl ClusterFunction {
 
     /// Whether measuring the function needs the image of recoup's pods.
     pub fn needs_image(self) -> bool {
-        self.needs_probers() || self.is_operation()
+        self.needs_sender_pods() || self.is_operation()
     }
 
     /// The container or systemd unit whose log may explain a failure.

@@ -73,7 +73,7 @@ pub enum Freshness {
     Cache,
 }
 
-/// The route of a request to the canary pods.
+/// The route of a request to the echo pods.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Route {
@@ -142,7 +142,7 @@ pub enum Observation {
     /// Reads the nodes with their Ready condition and taints. Uses a watch if available, and otherwise a
     /// different API server each time.
     Nodes,
-    /// Reads the canary pods, in the same way as `Nodes`.
+    /// Reads the echo pods, in the same way as `Nodes`.
     Pods,
     /// Lists the running containers of the control plane's pods.
     ControlPlane,
@@ -153,13 +153,13 @@ pub enum Observation {
     /// Whether a kubelet renews its node Lease: the revision of the Lease's key. It is read from a different etcd member each
     /// time, because the API servers may be down.
     NodeLease { node: String },
-    /// An HTTP request to the canary pods, sent from a node's own network.
+    /// An HTTP request to the echo pods, sent from a node's own network.
     Workload { from: String, to: Route },
-    /// A request to the canary pods through the ingress controller, sent from a node's own network.
+    /// A request to the echo pods through the ingress controller, sent from a node's own network.
     Ingress { from: String, conn: IngressConn },
-    /// An HTTP request from one node to another, between recoup's probers there.
+    /// An HTTP request from one node to another, between recoup's sender pods there.
     Mesh { from: String, to: String },
-    /// An HTTP request between canary pods on two nodes, over the pod network.
+    /// An HTTP request between echo pods on two nodes, over the pod network.
     PodMesh { from: String, to: String },
     /// The selected series of a component's own `/metrics`.
     Metrics { component: StaticPod, node: String },
@@ -268,7 +268,7 @@ impl NodeState {
     }
 }
 
-/// A canary pod in the API.
+/// An echo pod in the API.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 #[expect(missing_docs, reason = "named after the Kubernetes API")]
@@ -346,11 +346,11 @@ pub enum Observed {
     Lease { holder: String, renewed: String },
     /// All nodes.
     Nodes(Vec<NodeState>),
-    /// All canary pods.
+    /// All echo pods.
     Pods(Vec<PodState>),
     /// Running containers.
     Containers(Vec<ContainerState>),
-    /// A response from a canary pod.
+    /// A response from an echo pod.
     Served { pod: String },
     /// A component's metrics by name, in millionths of the series' unit, so that equal readings are equal.
     Metrics { values: BTreeMap<String, i64> },

@@ -9,7 +9,7 @@ use crate::{
     time::Span,
 };
 
-/// `deletePods:` deletes recoup's canary pods (`workload`), and retries until the API server accepts the
+/// `deletePods:` deletes recoup's echo pods (`workload`), and retries until the API server accepts the
 /// request.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -40,7 +40,7 @@ impl Fault for DeletePods {
 
     fn describe(&self, _nodes: &str) -> String {
         let pods =
-            if self.count == 1 { "one canary pod".to_owned() } else { format!("{} canary pods", self.count) };
+            if self.count == 1 { "one echo pod".to_owned() } else { format!("{} echo pods", self.count) };
         let reuse = if self.reuse_address { ", then a pod IP reused by another Service" } else { "" };
         format!("deletion of {pods}, retried for up to {}{reuse}", self.within)
     }
@@ -61,7 +61,7 @@ impl Fault for DeletePods {
         // Prefer pods on nodes that no earlier step targeted.
         pods.sort_by_key(|pod| pod.state.node.as_ref().is_some_and(|node| site.hit_earlier.contains(node)));
         pods.truncate(self.count as usize);
-        let no_pod = || InjectionError::NoReadyPod { selection: "the canary pods".to_owned() };
+        let no_pod = || InjectionError::NoReadyPod { selection: "the echo pods".to_owned() };
         let first = pods.first().ok_or_else(no_pod)?.state.clone();
         let then = self.reuse_address.then_some(ApiAction::ReuseAddress { pod: first, within: self.within });
         let chosen = Pod::names(&pods);

@@ -29,9 +29,9 @@ pub enum Effect {
     NodeHangs,
     /// The node is powered off. Its processes restart when it boots.
     NodeStops,
-    /// A canary pod's container is killed, and the kubelet restarts it.
+    /// An echo pod's container is killed, and the kubelet restarts it.
     ContainerEnds,
-    /// A canary pod fails its readiness probe, but still responds to other nodes.
+    /// An echo pod fails its readiness probe, but still responds to other nodes.
     PodUnready,
     /// Pods are deleted at once, and their controller replaces them.
     PodsEnd,

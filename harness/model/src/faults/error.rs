@@ -61,7 +61,7 @@ pub enum InjectionError {
     NoPeers { node: String },
     #[error("the zones {first} and {second} must both have nodes")]
     EmptyZone { first: String, second: String },
-    #[error("{node} has no ready canary pod")]
+    #[error("{node} has no ready echo pod")]
     NoCanaryPod { node: String },
     #[error("{selection}: no pod is ready")]
     NoReadyPod { selection: String },

@@ -53,7 +53,7 @@ pub struct Site<'a> {
     pub seed: u64,
     /// The processes of [`super::Fault::component`] that run on the node.
     pub processes: &'a [ProcessId],
-    /// recoup's canary pods, shuffled with the run's seed.
+    /// recoup's echo pods, shuffled with the run's seed.
     pub pods: &'a [PodState],
 }
 
@@ -72,8 +72,8 @@ impl Site<'_> {
         })
     }
 
-    /// A ready canary pod on the node.
-    pub(super) fn ready_canary_pod(&self) -> Result<&PodState, InjectionError> {
+    /// A ready echo pod on the node.
+    pub(super) fn ready_echo_pod(&self) -> Result<&PodState, InjectionError> {
         let mut there = self.pods.iter().filter(|pod| pod.node.as_deref() == Some(self.node));
         let pod = there.find(|pod| pod.serves());
         pod.ok_or_else(|| InjectionError::NoCanaryPod { node: self.node.to_owned() })

@@ -7,7 +7,7 @@ use super::{
 };
 use crate::action::{Capability, NodeAction, ProcessId, Signal};
 
-/// `killContainer:` sends SIGKILL to the container of one of recoup's canary pods (`workload`). It acts on
+/// `killContainer:` sends SIGKILL to the container of one of recoup's echo pods (`workload`). It acts on
 /// the node, without the API server.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -30,11 +30,11 @@ impl Fault for KillContainer {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("SIGKILL to a canary pod's container on {nodes}")
+        format!("SIGKILL to an echo pod's container on {nodes}")
     }
 
     fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
-        let pod = site.ready_canary_pod()?.name.clone();
+        let pod = site.ready_echo_pod()?.name.clone();
         let signal = |signal| NodeAction::SignalPod { pod: pod.clone(), signal };
         let ids = |reading: &Reading| -> Vec<ProcessId> {
             reading.report.processes.iter().map(|process| process.id.clone()).collect()

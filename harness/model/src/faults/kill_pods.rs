@@ -26,7 +26,7 @@ const TERM_LIMIT: Duration = Duration::from_secs(30);
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct KillPods {
-    /// The pods to choose from, for example `{namespace: shop, deployment: web}` (default: the canary pods of
+    /// The pods to choose from, for example `{namespace: shop, deployment: web}` (default: the echo pods of
     /// `workload`).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub of: Option<PodSelector>,
@@ -63,7 +63,7 @@ impl KillPods {
         usize::try_from(count).unwrap_or(usize::MAX)
     }
 
-    /// Whether recoup can predict the recovery time. It can only for canary pods that are deleted without a
+    /// Whether recoup can predict the recovery time. It can only for echo pods that are deleted without a
     /// grace period.
     pub(crate) fn is_predictable(&self) -> bool {
         self.of.is_none() && !self.has_grace() && self.signal.is_none()
@@ -78,7 +78,7 @@ impl KillPods {
     }
 
     fn selected(&self) -> String {
-        self.of.as_ref().map_or_else(|| "the canary pods".to_owned(), ToString::to_string)
+        self.of.as_ref().map_or_else(|| "the echo pods".to_owned(), ToString::to_string)
     }
 
     fn list(&self) -> ApiAction {

@@ -217,13 +217,13 @@ steps! {
     disconnect: Disconnect(Disconnect),
     /// Fails or delays one client's API requests and watches.
     requests: Requests(RequestsStep),
-    /// Kills the container of one of recoup's canary pods (`workload`).
+    /// Kills the container of one of recoup's echo pods (`workload`).
     killContainer: KillContainer(KillContainer),
     /// Deletes pods through the API, or signals their containers.
     killPods: KillPods(KillPods),
-    /// Deletes recoup's canary pods (`workload`) through the API.
+    /// Deletes recoup's echo pods (`workload`) through the API.
     deletePods: DeletePods(DeletePods),
-    /// Makes a canary pod (`workload`) fail its readiness probe while it still serves requests.
+    /// Makes an echo pod (`workload`) fail its readiness probe while it still serves requests.
     unready: Unready(Unready),
     /// Adds network delay, packet loss or a bandwidth limit.
     slow: Slow(SlowFault),

@@ -16,7 +16,7 @@ const API_READY: &str = "the API server is ready";
 pub(super) const UPGRADED: &str = "kubeadm upgraded the node";
 pub(super) const NEW_VERSION: &str = "the node runs the new version";
 pub(super) const OLD_KUBELET: &str = "only the kubelet still runs the old version";
-pub(super) const WORKLOAD_READY: &str = "the canary pods are ready";
+pub(super) const WORKLOAD_READY: &str = "the echo pods are ready";
 pub(super) const RESTORED: &str = "the etcd member serves the restored data";
 pub(super) const REPLACED: &str = "a new voting member replaced the old etcd member";
 

@@ -97,9 +97,9 @@ impl Site<'_> {
         self.first_report().map_err(|error| error.full_message())
     }
 
-    /// A ready canary pod on the node.
+    /// A ready echo pod on the node.
     pub fn ready_pod(&self) -> Result<&PodState, String> {
-        self.ready_canary_pod().map_err(|error| error.full_message())
+        self.ready_echo_pod().map_err(|error| error.full_message())
     }
 
     /// The IP addresses of the node's peers, or an empty list if `peers` is `None`. Fails if no node matches.
@@ -147,7 +147,7 @@ mod tests {
         let missing_reads = Some(InjectionError::MissingReads.to_string());
         assert_eq!(site.answer().err(), missing_reads);
         assert_eq!(KillPods::default().injections(&site).err(), missing_reads);
-        let no_pod = Some("w1 has no ready canary pod".to_owned());
+        let no_pod = Some("w1 has no ready echo pod".to_owned());
         assert_eq!(site.ready_pod().err(), no_pod);
         assert_eq!(KillContainer { on: Target::Worker }.injections(&site).err(), no_pod);
         assert!(site.addresses_of(Some(Peers::Nodes)).unwrap_err().contains("no peer"));

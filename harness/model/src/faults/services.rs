@@ -19,7 +19,7 @@ pub const ANSWER_LIMIT: Span = Span::seconds(60);
 const MEASURING: Duration = Duration::from_secs(27);
 
 /// `services:` creates Services in equal batches. Before the first batch and after each batch, it measures
-/// how long a new Service takes to respond from every node. The new Service's endpoint is a canary pod. If
+/// how long a new Service takes to respond from every node. The new Service's endpoint is an echo pod. If
 /// `workload.ingress` is set, each Service also has an Ingress. Requests then go through the ingress
 /// controller, and times are measured from a change to the new Ingress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -31,7 +31,7 @@ pub struct ServicesStep {
     /// The number of batches (default 4).
     #[serde(default = "number::<4>")]
     pub parts: u32,
-    /// The number of endpoints per Service (default 1). A single endpoint is a canary pod. Multiple endpoints
+    /// The number of endpoints per Service (default 1). A single endpoint is an echo pod. Multiple endpoints
     /// are IP addresses without pods.
     #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
     pub endpoints: u32,

@@ -8,7 +8,7 @@ use crate::{
     time::Span,
 };
 
-/// `slowRequests:` sends concurrent requests through the ingress controller. The canary pods respond only
+/// `slowRequests:` sends concurrent requests through the ingress controller. The echo pods respond only
 /// after the controller's upstream timeout. Requires `workload.ingress`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -16,7 +16,7 @@ pub struct SlowRequestsStep {
     /// Number of requests (default 20).
     #[serde(default = "number::<20>")]
     pub count: u32,
-    /// How long the canary pods take to respond (default and maximum 20s). recoup requests an upstream
+    /// How long the echo pods take to respond (default and maximum 20s). recoup requests an upstream
     /// timeout of 5 s from the controller.
     #[serde(default = "seconds::<20>")]
     pub takes: Span,
@@ -40,7 +40,7 @@ impl Fault for SlowRequestsStep {
 
     fn describe(&self, _nodes: &str) -> String {
         format!(
-            "{} requests through the ingress controller, to which the canary pods respond after {}",
+            "{} requests through the ingress controller, to which the echo pods respond after {}",
             self.count, self.takes
         )
     }

@@ -27,9 +27,9 @@ pub enum Target {
     /// A worker, chosen by the run's seed. If the experiment has `canaries`, this is the node on which they
     /// run.
     Worker,
-    /// A worker that runs one of recoup's canary pods (`workload`).
+    /// A worker that runs one of recoup's echo pods (`workload`).
     WorkloadNode,
-    /// All workers and control plane nodes of a zone (`topology.kubernetes.io/zone`) that runs a canary pod
+    /// All workers and control plane nodes of a zone (`topology.kubernetes.io/zone`) that runs an echo pod
     /// (`workload`).
     WorkloadZone,
     /// A node in a zone (`topology.kubernetes.io/zone`), chosen by the run's seed, for example `{zone:
@@ -77,8 +77,8 @@ impl fmt::Display for Target {
             Target::ControlPlane => f.write_str("a control plane node, chosen by the seed"),
             Target::ControlPlanes => f.write_str("all control plane nodes"),
             Target::Worker => f.write_str("a worker, chosen by the seed"),
-            Target::WorkloadNode => f.write_str("a worker that runs a canary pod"),
-            Target::WorkloadZone => f.write_str("all nodes of a zone that runs a canary pod"),
+            Target::WorkloadNode => f.write_str("a worker that runs an echo pod"),
+            Target::WorkloadZone => f.write_str("all nodes of a zone that runs an echo pod"),
             Target::Zone(zone) => write!(f, "a node of the zone {zone}, chosen by the seed"),
             Target::Zones([one, other]) => write!(f, "all nodes of {one} and {other}"),
             Target::Node(name) => write!(f, "the node {name}"),

@@ -9,10 +9,10 @@ use crate::{
     time::Span,
 };
 
-/// The timeout for the first dropped packet. The kubelet probes a canary pod every second.
+/// The timeout for the first dropped packet. The kubelet probes an echo pod every second.
 const PROBED_WITHIN: Duration = Duration::from_secs(10);
 
-/// `unready:` drops the packets from a node to one of its canary pods (`workload`). The pod fails its
+/// `unready:` drops the packets from a node to one of its echo pods (`workload`). The pod fails its
 /// readiness probe, but still serves requests from other nodes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
@@ -36,11 +36,11 @@ impl Fault for Unready {
     }
 
     fn describe(&self, nodes: &str) -> String {
-        format!("a canary pod on {nodes} made unready for {}", self.duration)
+        format!("an echo pod on {nodes} made unready for {}", self.duration)
     }
 
     fn build_injection(&self, site: &Site<'_>) -> Result<Injection, InjectionError> {
-        let pod = site.ready_canary_pod()?;
+        let pod = site.ready_echo_pod()?;
         let address = pod.ip.clone().ok_or_else(|| InjectionError::NoPodIp { pod: pod.name.clone() })?;
         let tag = site.tag.to_owned();
         let only = Some(Direction::FromNode);

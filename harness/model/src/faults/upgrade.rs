@@ -31,7 +31,7 @@ const LONGEST: Span = Span::seconds(3600);
 
 /// `upgrade:` runs `kubeadm upgrade` on each control plane node in turn, then on the workers, and then
 /// upgrades each kubelet. No node is drained. After each node, recoup checks the API server, the versions and
-/// the canary pods. Pass the new release with `--upgrade-to`. This changes the cluster permanently.
+/// the echo pods. Pass the new release with `--upgrade-to`. This changes the cluster permanently.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Upgrade {
@@ -58,7 +58,7 @@ fn stage_checks(node: &String, is_control_plane: bool, kubelet: bool) -> Procedu
             .outcome(),
     ];
     let checks: Vec<_> = is_control_plane.then(|| api_ready(node)).into_iter().chain(checks).collect();
-    ProcedurePhase::on("checking the API server, versions and canary pods", [node], |_| Injection {
+    ProcedurePhase::on("checking the API server, versions and echo pods", [node], |_| Injection {
         checks: checks.clone(),
         ..Injection::default()
     })

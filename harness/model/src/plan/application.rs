@@ -12,7 +12,7 @@ use crate::{
     suite::SetupStep,
 };
 
-/// The maximum number of replicas when canary pods are spread over all workers.
+/// The maximum number of replicas when echo pods are spread over all workers.
 const SPREAD_WORKERS: u32 = 20;
 
 impl Plan {
@@ -39,7 +39,7 @@ impl Plan {
         Scope { pods: pods.collect(), ..Scope::default() }
     }
 
-    /// Raises the number of canary pods to one per worker if a fault must affect both them and [`Plan::app`].
+    /// Raises the number of echo pods to one per worker if a fault must affect both them and [`Plan::app`].
     pub fn spread_workload(&mut self, workers: usize) {
         let is_aimed = |step: &Step| matches!(step.on(), Some(Target::WorkloadNode | Target::WorkloadZone));
         if self.app.is_some() && self.steps.iter().any(is_aimed) {
@@ -85,7 +85,7 @@ fn add_step(scope: &mut Scope, step: &Step) {
             );
         }
         // The objects of an `apply` step are the fault, not the application. The remaining steps act on nodes
-        // or on canary pods.
+        // or on echo pods.
         _ => {}
     }
 }

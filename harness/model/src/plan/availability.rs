@@ -30,9 +30,9 @@ pub(super) fn check(
             format!("spec.streams has no stream {stream:?}"),
         );
     }
-    let tests_canary_pods = settings.stream.is_none() && settings.of.contains(&ClusterFunction::Applications);
+    let tests_echo_pods = settings.stream.is_none() && settings.of.contains(&ClusterFunction::Applications);
     let message = "`applications` needs the probe `workload`: enable it under spec.probes";
-    found.reject_if(tests_canary_pods && spec.probes.workload().is_none(), &of, message);
+    found.reject_if(tests_echo_pods && spec.probes.workload().is_none(), &of, message);
     let rejoins = settings.of.contains(&ClusterFunction::Rejoin);
     let faults = variant.steps.iter().filter(|step| counts(&variant.steps, step));
     if matches!(assertion, Assertion::Recovers(_)) {

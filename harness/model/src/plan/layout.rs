@@ -13,7 +13,7 @@ use crate::{
 };
 
 impl Plan {
-    /// Without workers, a lost control plane node takes canary pods with it. These keep their share of the
+    /// Without workers, a lost control plane node takes echo pods with it. These keep their share of the
     /// requests until the node is NotReady, so `failover` gives them the same budget as the DNS pods.
     pub fn allow_for_shared_nodes(&mut self, nodes: &[Node]) {
         if !self.id.starts_with("failover/control-plane")

@@ -25,7 +25,7 @@ pub struct Requirements {
     pub zones: Vec<String>,
     /// The minimum Kubernetes minor version.
     pub minor: u32,
-    /// Whether the plan needs canary pods.
+    /// Whether the plan needs echo pods.
     pub workload: bool,
     /// A feature that the plan needs and the simulation lacks, if any.
     pub real: Option<&'static str>,
@@ -203,7 +203,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
     needs
 }
 
-/// Most budgets assume that a fault on a node disrupts either the control plane or the canary pods, but not both.
+/// Most budgets assume that a fault on a node disrupts either the control plane or the echo pods, but not both.
 fn can_share_nodes(plan: &Plan) -> bool {
     let affects_pods = |effect: &Effect| {
         effect.takes_node() || matches!(effect, Effect::Unreachable { .. } | Effect::Impaired { .. })

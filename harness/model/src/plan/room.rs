@@ -1,4 +1,4 @@
-//! Checks that enough workers are schedulable for an experiment's canary pods.
+//! Checks that enough workers are schedulable for an experiment's echo pods.
 
 use super::{Plan, requirements::requirements};
 use crate::{

@@ -1,4 +1,4 @@
-//! Requests from each worker to the canary pods, through the ingress controller.
+//! Requests from each worker to the echo pods, through the ingress controller.
 
 use super::{Layout, Probe, Rate, Stream};
 use crate::cluster::observation::{IngressConn, Observation};

@@ -71,19 +71,19 @@ probes! {
     etcd,
     /// Lease holders of controller-manager and scheduler.
     leases,
-    /// Node conditions, and the state of recoup's canary pods (`workload`).
+    /// Node conditions, and the state of recoup's echo pods (`workload`).
     nodes,
     /// The revision of each node's own Lease, which shows whether its kubelet renews it. It is read from etcd if possible.
     node_leases,
-    /// Requests from each worker to its local canary pod and to the canary pods' Service.
+    /// Requests from each worker to its local echo pod and to the echo pods' Service.
     workload,
-    /// Requests from each worker to the canary pods through the ingress controller (off by default). It uses
+    /// Requests from each worker to the echo pods through the ingress controller (off by default). It uses
     /// new connections, a keep-alive HTTP connection, and pings on an open WebSocket. Requires
     /// `workload.ingress`.
     ingress,
     /// Health checks of kubelet and kube-proxy on every worker.
     health,
-    /// Requests between every pair of nodes, and between canary pods on different workers (off by default).
+    /// Requests between every pair of nodes, and between echo pods on different workers (off by default).
     mesh,
     /// Metrics of etcd, API servers, controller-managers and schedulers.
     metrics,

@@ -1,4 +1,4 @@
-//! Lists the nodes and the canary pods through the API.
+//! Lists the nodes and the echo pods through the API.
 
 use super::{Layout, Probe, Rate, Stream};
 use crate::{cluster::observation::Observation, time::Span};

@@ -145,7 +145,7 @@ impl Needs<'_> {
         })
     }
 
-    /// Whether steps affect the canary pods or their routes, or assertions use their streams implicitly.
+    /// Whether steps affect the echo pods or their routes, or assertions use their streams implicitly.
     fn involves_workload(&self) -> bool {
         use Assertion::{Balance, Growth, NoReplacementDuringFault};
         let deletes =

@@ -1,4 +1,4 @@
-//! Requests from each worker to its local canary pod and to the canary pods' Service.
+//! Requests from each worker to its local echo pod and to the echo pods' Service.
 
 use super::{Layout, Probe, Rate, Stream};
 use crate::cluster::observation::{Observation, Route};

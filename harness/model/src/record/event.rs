@@ -99,7 +99,7 @@ pub enum Event {
     MembersListed(Membership),
     /// A problem before the baseline, for example a kube-proxy that does not follow Services, and what was done about it.
     Precondition { finding: String, remedy: String },
-    /// The cluster does not meet a requirement, which recoup discovered only after deploying the canary pods.
+    /// The cluster does not meet a requirement, which recoup discovered only after deploying the echo pods.
     /// No fault is injected, and the verdict is Skipped.
     RequirementUnmet { reason: String },
     /// recoup did not take a node away, because the control plane would not survive that. The verdict is Fail.
@@ -214,7 +214,7 @@ pub enum Event {
         step: u32,
         /// How many Services the step had created by then, excluding those created for this measurement.
         services: u32,
-        /// The times by node. A node is omitted if its prober or its endpoint did not respond either.
+        /// The times by node. A node is omitted if its sender pod or its endpoint did not respond either.
         routes: BTreeMap<String, RouteTime>,
     },
     /// A Service stopped responding to these nodes, although its pod still responds.
@@ -329,7 +329,7 @@ pub struct RouteTime {
     pub high: Option<Span>,
 }
 
-/// Requests to which the canary pods respond only after the ingress controller's timeout.
+/// Requests to which the echo pods respond only after the ingress controller's timeout.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct SlowRequests {
@@ -339,7 +339,7 @@ pub struct SlowRequests {
     pub given_up: u32,
     /// The longest time until such an error.
     pub longest: Span,
-    /// The number of requests that the canary pods received.
+    /// The number of requests that the echo pods received.
     pub begun: u64,
     /// The number of requests that the pods were still processing after the client had received all
     /// responses.
@@ -403,7 +403,7 @@ pub enum Stage {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Phase {
-    /// recoup deploys the canary pods and starts the probes.
+    /// recoup deploys the echo pods and starts the probes.
     Setup,
     /// Probing before the first fault.
     Baseline,

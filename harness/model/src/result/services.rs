@@ -68,7 +68,7 @@ pub struct ServiceStage {
     /// The median time from the creation of a new Service to its first response. The interval includes the
     /// time between two requests, 20 ms.
     pub new: Percentile,
-    /// The response times of the canary pods' existing Service on new connections. Empty for control plane
+    /// The response times of the echo pods' existing Service on new connections. Empty for control plane
     /// nodes, which do not send these requests.
     pub old: Vec<Percentile>,
     /// kube-proxy's work while these Services were created and measured. Null if kube-proxy did not report

@@ -13,7 +13,7 @@ use crate::{time::Span, yaml};
 pub const NAMESPACES: [&str; 2] = ["recoup-canaries", "recoup-canaries-2"];
 /// The start of the namespaces in which `recoup explore` runs copies of the canaries. Three digits follow.
 pub const TRIAL_PREFIX: &str = "recoup-trial-";
-/// The namespace of recoup's probers and of its `workload` Deployment.
+/// The namespace of recoup's sender pods and of its `workload` Deployment.
 pub const WORKLOAD_NAMESPACE: &str = "recoup";
 /// The label of a canary namespace that is reused across experiments. Its value is `true`.
 pub const REUSED: &str = "recoup.dev/reused";

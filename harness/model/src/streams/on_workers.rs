@@ -10,7 +10,7 @@ use crate::probes::Rate;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum OnWorkers {
-    /// A Service for the canary pods. The worker must route requests to it.
+    /// A Service for the echo pods. The worker must route requests to it.
     Service,
     /// A pod on the worker, which must start it.
     Pod,

@@ -56,10 +56,10 @@ impl Pattern {
         Pattern(if is_declared(lease) { lease.to_owned() } else { format!("lease/{lease}") })
     }
 
-    /// Whether the pattern selects requests that recoup's prober pods send.
+    /// Whether the pattern selects requests that recoup's sender pods send.
     pub fn is_from_nodes(&self) -> bool {
         if let Some(function) = self.function() {
-            return function.needs_probers();
+            return function.needs_sender_pods();
         }
         ["workload/", "ingress/", "health/", "mesh/", "podmesh/"]
             .iter()
@@ -233,9 +233,9 @@ pub enum When {
     Ready,
     /// A target node has a NoExecute taint because it is not ready or unreachable.
     Tainted,
-    /// A canary pod (`workload`) on a target node is marked for deletion.
+    /// An echo pod (`workload`) on a target node is marked for deletion.
     Evicted,
-    /// A new canary pod (`workload`) is ready, and as many pods are ready as before the fault.
+    /// A new echo pod (`workload`) is ready, and as many pods are ready as before the fault.
     Replaced,
     /// The replaced pods on target nodes no longer respond.
     StaleGone,
@@ -267,7 +267,7 @@ pub enum Assertion {
     /// The targeted processes have exited by the end of the experiment. Use `comesBack` to check that they
     /// were restarted.
     OldProcessGone(Nothing),
-    /// No canary pod (`workload`) is replaced during the fault.
+    /// No echo pod (`workload`) is replaced during the fault.
     NoReplacementDuringFault(Nothing),
     /// Latency grows by at most a factor over the baseline, for example `{of: shop, p99: 3x}`.
     Slowdown(Slowdown),

@@ -18,7 +18,7 @@ pub struct Availability {
     /// (default false). Otherwise, such an experiment cannot pass.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub optional: bool,
-    /// One of your own streams, which is tested instead of the canary pods. Requires `of: [applications]`.
+    /// One of your own streams, which is tested instead of the echo pods. Requires `of: [applications]`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<String>,
 }

@@ -82,11 +82,11 @@ pub struct ExperimentSpec {
     /// objects are removed afterwards.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub setup: Vec<SetupStep>,
-    /// The settings of recoup's canary pods, a small HTTP server that the probes call, for example
+    /// The settings of recoup's echo pods, a small HTTP server that the probes call, for example
     /// `{replicas: 4}`.
     #[serde(default, deserialize_with = "crate::defaults::if_empty")]
     pub workload: WorkloadSpec,
-    /// Additional canary workloads for the state rules, for example `[probes, job]`. Every rule is enforced
+    /// Canaries for the state rules, for example `[probes, job]`. Every rule is enforced
     /// on them.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub canaries: Vec<String>,
@@ -146,7 +146,7 @@ pub struct ExperimentSpec {
     pub variants: Vec<Variant>,
 }
 
-/// recoup's canary pods: a Deployment and Service of recoup's own HTTP server.
+/// recoup's echo pods: a Deployment and Service of recoup's own HTTP server.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct WorkloadSpec {
@@ -161,7 +161,7 @@ pub struct WorkloadSpec {
     /// to the next worker's NodePort, which uses that worker's pods.
     #[serde(default)]
     pub routing: Routing,
-    /// Adds an Ingress for the canary pods. Normally, set this to `reload`. If recoup created the cluster and
+    /// Adds an Ingress for the echo pods. Normally, set this to `reload`. If recoup created the cluster and
     /// it has no ingress controller, a stand-in controller serves the Ingress. The other values make the
     /// stand-in misbehave: `restart` drops connections, and `retry` retries slow requests.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -192,7 +192,7 @@ impl Default for WorkloadSpec {
     }
 }
 
-/// The canary pods to which the Service routes a node's connections.
+/// The echo pods to which the Service routes a node's connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum Routing {

@@ -25,7 +25,7 @@ pub fn prepare(node: &Node) -> Result<ActionReport> {
     Ok(ActionReport { changed: true, ..ActionReport::default() })
 }
 
-/// Writes the manifest of the static canary pod, or removes it.
+/// Writes the manifest of the static echo pod, or removes it.
 pub fn set_static_pod(node: &Node, manifest: Option<&str>, copy: Option<u16>) -> Result<ActionReport> {
     let extension = copy.map_or("json".to_owned(), |copy| format!("{copy}.json"));
     let path = node.path(STATIC_POD).with_extension(&extension);

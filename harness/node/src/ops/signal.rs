@@ -1,4 +1,4 @@
-//! Sends signals to the processes of a component or a canary pod.
+//! Sends signals to the processes of a component or an echo pod.
 
 use recoup_action::action::{ActionReport, Process, ProcessId, Signal};
 use recoup_node::WORKLOAD_PROGRAM;
@@ -12,7 +12,7 @@ pub fn send(node: &Node, process: Process, signal: Signal, only: Option<&Process
     node.signal(signal, processes)
 }
 
-/// Signals the process of a canary pod, which is identified by its `POD_NAME` environment variable.
+/// Signals the process of an echo pod, which is identified by its `POD_NAME` environment variable.
 pub fn send_to_pod(node: &Node, pod: &str, signal: Signal) -> ActionReport {
     let mut processes = node.find_program(WORKLOAD_PROGRAM);
     let name = format!("POD_NAME={pod}");

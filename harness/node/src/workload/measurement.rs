@@ -25,7 +25,7 @@ const PAGE: usize = 1000;
 /// Makes one attempt for a query.
 type Sender = Arc<dyn Fn(&str) -> FetchResult + Send + Sync>;
 
-/// The measurements of one prober, by number. A prober has several if it substitutes for a removed node.
+/// The measurements of one sender pod, by number. A sender pod has several if it substitutes for a removed node.
 pub struct Measurements {
     send: Sender,
     all: Mutex<BTreeMap<u64, Arc<Measurement>>>,
@@ -125,7 +125,7 @@ impl Measurement {
                         self.record(stream, due, sent, result);
                     };
                     if self.began.elapsed() > due + Duration::from_secs(1) {
-                        self.record(stream, due, due, unmeasured("the prober was stalled".to_owned()));
+                        self.record(stream, due, due, unmeasured("the sender pod was stalled".to_owned()));
                     } else if let Err(error) =
                         thread::Builder::new().stack_size(STACK).spawn_scoped(scope, attempt)
                     {
@@ -143,7 +143,7 @@ impl Measurement {
     }
 }
 
-/// The result of an attempt that failed inside the prober.
+/// The result of an attempt that failed inside the sender pod.
 pub fn unmeasured(message: String) -> FetchResult {
     FetchResult { class: "local".to_owned(), message, ..FetchResult::default() }
 }
@@ -160,10 +160,10 @@ mod tests {
         }
     }
 
-    fn at_least_three(prober: &Measurements, cursor: Cursor) -> Collected {
+    fn at_least_three(sender_pod: &Measurements, cursor: Cursor) -> Collected {
         loop {
             thread::sleep(Duration::from_millis(20));
-            let collected = prober.collect(request(cursor)).unwrap();
+            let collected = sender_pod.collect(request(cursor)).unwrap();
             if collected.attempts.len() >= 3 {
                 return collected;
             }
@@ -172,22 +172,22 @@ mod tests {
 
     #[test]
     fn attempts_stay_until_recoup_confirms_them() {
-        let prober = Measurements::new(|_| FetchResult::default());
-        let first = at_least_three(&prober, Cursor::default());
-        let resent = at_least_three(&prober, Cursor::default());
+        let sender_pod = Measurements::new(|_| FetchResult::default());
+        let first = at_least_three(&sender_pod, Cursor::default());
+        let resent = at_least_three(&sender_pod, Cursor::default());
         assert_eq!(resent.attempts[0].due, first.attempts[0].due);
-        let next = at_least_three(&prober, first.cursor);
+        let next = at_least_three(&sender_pod, first.cursor);
         assert!(next.attempts.iter().all(|new| first.attempts.iter().all(|old| old.due != new.due)));
         assert_eq!(next.cursor.attempts, first.attempts.len() + next.attempts.len());
     }
 
     #[test]
     fn a_stopped_measurement_stays_stopped_and_others_continue() {
-        let prober = Measurements::new(|_| FetchResult::default());
-        let old = at_least_three(&prober, Cursor::default()).cursor;
-        let new = at_least_three(&prober, Cursor { measurement: 1, ..Cursor::default() }).cursor;
-        assert!(prober.collect(CollectRequest { cursor: old, streams: Vec::new() }).is_none());
-        assert!(prober.collect(request(old)).is_none());
-        assert_eq!(at_least_three(&prober, new).cursor.instance, new.instance);
+        let sender_pod = Measurements::new(|_| FetchResult::default());
+        let old = at_least_three(&sender_pod, Cursor::default()).cursor;
+        let new = at_least_three(&sender_pod, Cursor { measurement: 1, ..Cursor::default() }).cursor;
+        assert!(sender_pod.collect(CollectRequest { cursor: old, streams: Vec::new() }).is_none());
+        assert!(sender_pod.collect(request(old)).is_none());
+        assert_eq!(at_least_three(&sender_pod, new).cursor.instance, new.instance);
     }
 }

@@ -1,8 +1,8 @@
-//! The canary pods that run during an experiment, and the prober that sends requests to them from each node.
+//! The echo pods that run during an experiment, and the sender pod that sends requests to them from each node.
 //!
-//! A canary pod (`serve`) responds with its identity. The `prober` runs in the node's network namespace and
-//! relays each request from recoup, so that recoup tests a route from the node's point of view. Canary pods
-//! do the same for the pod network. For a suite's own streams, the prober also opens tunnels and sends DNS
+//! An echo pod (`serve`) responds with its identity. A sender pod (`prober`) runs in the node's network namespace and
+//! relays each request from recoup, so that recoup tests a route from the node's point of view. Echo pods
+//! do the same for the pod network. For a suite's own streams, the sender pod also opens tunnels and sends DNS
 //! queries.
 //!
 //! Both relay a request only if it carries the token of the run that started them.
@@ -29,7 +29,7 @@ use std::{
 };
 
 use self::measurement::Measurements;
-use recoup_node::{AGENT_PORT, PROBER_PORT, SlowCount, TOKEN_HASH, WORKLOAD_PORT, hash_token};
+use recoup_node::{AGENT_PORT, SENDER_PORT, SlowCount, TOKEN_HASH, WORKLOAD_PORT, hash_token};
 use serde_json::json;
 
 use crate::error::{Error, Result};
@@ -58,19 +58,19 @@ pub fn serve_workload() -> Result<()> {
     listen(&all_addresses(WORKLOAD_PORT), move |target| respond_as_workload(&identity, &hash, target))
 }
 
-pub fn serve_prober() -> Result<()> {
+pub fn serve_sender_pod() -> Result<()> {
     let hash = variable(TOKEN_HASH);
     if hash.is_empty() {
         return Err(Error::MissingTokenHash);
     }
     let own_hash = hash.clone();
     let measurements = Measurements::new(move |query| {
-        let (_, body) = respond_as_prober(&own_hash, query);
+        let (_, body) = respond_as_sender_pod(&own_hash, query);
         serde_json::from_str(&body).unwrap_or_else(|_| measurement::unmeasured(body))
     });
-    listen(&[on_node(PROBER_PORT)?], move |target| match target.strip_prefix("/collect?") {
+    listen(&[on_node(SENDER_PORT)?], move |target| match target.strip_prefix("/collect?") {
         Some(query) => collect(&measurements, &hash, query),
-        None => respond_as_prober(&hash, target),
+        None => respond_as_sender_pod(&hash, target),
     })
 }
 
@@ -114,10 +114,10 @@ fn listen(
     server::serve(&listener, MAX_CONNECTIONS, handler)
 }
 
-/// Handles a request to a canary pod. `/` returns the pod's identity, and `/fetch/IP:PORT/MILLIS&token=T`
+/// Handles a request to an echo pod. `/` returns the pod's identity, and `/fetch/IP:PORT/MILLIS&token=T`
 /// relays a request.
 ///
-/// The `/fetch` path has no `?`, because it is embedded in a query to the prober, which appends the token.
+/// The `/fetch` path has no `?`, because it is embedded in a query to the sender pod, which appends the token.
 fn respond_as_workload(identity: &str, hash: &str, target: &str) -> Response {
     if target == "/" {
         return (200, identity.to_owned());
@@ -143,7 +143,7 @@ fn respond_late(target: &str) -> Option<Response> {
     Some((200, json!({}).to_string()))
 }
 
-fn respond_as_prober(hash: &str, target: &str) -> Response {
+fn respond_as_sender_pod(hash: &str, target: &str) -> Response {
     match target.split_once('?') {
         None if target == "/" => (200, json!({ "node": variable("NODE_NAME") }).to_string()),
         Some(("/fetch", query)) => fetch_for(hash, query),
@@ -211,18 +211,18 @@ mod tests {
     }
 
     #[test]
-    fn a_canary_pod_is_reachable_over_ipv4() {
+    fn an_echo_pod_is_reachable_over_ipv4() {
         assert_reachable_at("127.0.0.1");
     }
 
     #[test]
     #[ignore = "needs an IPv6 loopback address"]
-    fn a_canary_pod_is_reachable_over_ipv6() {
+    fn an_echo_pod_is_reachable_over_ipv6() {
         assert_reachable_at("::1");
     }
 
     #[test]
-    fn a_prober_relays_a_request_from_one_pod_to_another() {
+    fn a_sender_pod_relays_a_request_from_one_pod_to_another() {
         let serve = || {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
             let address = listener.local_addr().unwrap();
@@ -234,7 +234,7 @@ mod tests {
         let one = serve();
         let other = serve();
         let send_request = |path: &str| {
-            respond_as_prober(
+            respond_as_sender_pod(
                 &hash_token("t"),
                 &format!("/fetch?addr={one}&path={path}&timeoutMs=2000&token=t"),
             )
@@ -247,7 +247,8 @@ mod tests {
             assert!(body.contains(&format!("\"status\":{status}")), "{body}");
         }
         assert_eq!(
-            respond_as_prober(&hash_token("t"), "/fetch?addr=127.0.0.1:1&path=/&timeoutMs=soon&token=t").0,
+            respond_as_sender_pod(&hash_token("t"), "/fetch?addr=127.0.0.1:1&path=/&timeoutMs=soon&token=t")
+                .0,
             400
         );
     }
@@ -262,7 +263,7 @@ mod tests {
             [String::new(), "&token=".to_owned(), "&token=other".to_owned(), format!("&token={hash}")]
         {
             let request = format!("/fetch?addr={target}&path=/&timeoutMs=100{token}");
-            assert_eq!(respond_as_prober(&hash, &request).0, 403, "{token}");
+            assert_eq!(respond_as_sender_pod(&hash, &request).0, 403, "{token}");
             for hash in [&*hash, ""] {
                 assert_eq!(
                     respond_as_workload("me", hash, &format!("/fetch/{target}/100{token}")).0,
@@ -288,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn only_a_prober_opens_tunnels_and_only_with_the_token() {
+    fn only_a_sender_pod_opens_tunnels_and_only_with_the_token() {
         use std::io::{BufReader, Write as _};
         let start = |handler: fn(&str) -> Response| {
             let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -296,13 +297,13 @@ mod tests {
             thread::spawn(move || server::serve(&listener, 8, handler));
             address
         };
-        let prober = start(|target| respond_as_prober(&hash_token("t"), target));
+        let sender_pod = start(|target| respond_as_sender_pod(&hash_token("t"), target));
         let pod = start(|target| respond_as_workload("me", &hash_token("t"), target));
         let send_request = |stream: &mut BufReader<std::net::TcpStream>, target: &str| {
             stream.get_mut().write_all(format!("GET {target} HTTP/1.1\r\n\r\n").as_bytes()).unwrap();
             fetch::read_response(stream).unwrap().0
         };
-        for (server, token, status) in [(prober, "t", 200), (prober, "x", 403), (pod, "t", 404)] {
+        for (server, token, status) in [(sender_pod, "t", 200), (sender_pod, "x", 403), (pod, "t", 404)] {
             let mut stream = BufReader::new(std::net::TcpStream::connect(server).unwrap());
             let opened =
                 send_request(&mut stream, &format!("/tunnel?addr={pod}&timeoutMs=5000&token={token}"));
@@ -310,7 +311,7 @@ mod tests {
             assert_eq!(send_request(&mut stream, "/").body == "me", status != 403);
         }
         assert_eq!(
-            respond_as_prober(&hash_token("t"), &format!("/dns?addr={pod}&timeoutMs=1&token=x")).0,
+            respond_as_sender_pod(&hash_token("t"), &format!("/dns?addr={pod}&timeoutMs=1&token=x")).0,
             403
         );
     }

@@ -19,7 +19,7 @@ const SLOWER: Duration = Duration::from_millis(5);
 
 /// The stream name prefix and the heading of each network.
 const NETWORKS: [(&str, &str); 2] =
-    [("mesh/", "Network between nodes"), ("podmesh/", "Pod network between canary pods, by node")];
+    [("mesh/", "Network between nodes"), ("podmesh/", "Pod network between echo pods, by node")];
 
 /// The requests from one node to another.
 struct Pair<'a> {

@@ -36,7 +36,7 @@ impl Group {
             Group::Leases => "Leases",
             Group::Controllers => "Controllers and scheduler",
             Group::Nodes => "Nodes and pods in the API",
-            Group::Workload => "Canary pods, probed from each node",
+            Group::Workload => "Echo pods, probed from each node",
             Group::Health => "Health checks on the nodes",
             Group::Other => "Other probes",
         }

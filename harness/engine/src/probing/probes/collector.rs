@@ -1,4 +1,4 @@
-//! Collects the attempts that a prober makes by itself, and records them at the run's time.
+//! Collects the attempts that a sender pod makes by itself, and records them at the run's time.
 
 use std::{
     sync::{
@@ -29,7 +29,7 @@ const DRIFT: u32 = 10_000;
 
 static MEASUREMENTS: AtomicU64 = AtomicU64::new(0);
 
-/// Collects from one node. When it is dropped, the prober stops, and uncollected attempts count as lost.
+/// Collects from one node. When it is dropped, the sender pod stops, and uncollected attempts count as lost.
 pub(super) struct Collector {
     node: String,
     probes: Vec<Arc<Probe>>,
@@ -43,7 +43,7 @@ pub(super) struct Collector {
     failure: Option<Failure>,
 }
 
-/// An estimate of the time at which the prober's measurement started.
+/// An estimate of the time at which the sender pod's measurement started.
 #[derive(Clone, Copy)]
 struct Origin {
     at: Offset,
@@ -113,7 +113,7 @@ impl Collector {
         let why = self
             .failure
             .as_ref()
-            .map_or("the prober's results were not collected", |failure| &failure.message);
+            .map_or("the sender pod's results were not collected", |failure| &failure.message);
         for probe in &self.probes {
             let mut due = self.complete_until;
             while due < until {

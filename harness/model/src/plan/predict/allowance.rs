@@ -41,7 +41,7 @@ allowances! {
     RESUME: 10_000, "the resumed process catches up and reconnects", "allowance: 0.2 to 2.4s measured";
     /// <https://github.com/kubernetes/community/blob/master/sig-scalability/slos/pod_startup_latency.md>
     POD_START: 5000, "a pod is scheduled and started", "Kubernetes SLO for pod startup (p99)";
-    /// Canary pods exit immediately on SIGTERM.
+    /// Echo pods exit immediately on SIGTERM.
     POD_STOP: 5000, "the kubelet stops the pod's container", "allowance: 0.3 to 2s measured";
     CONTROLLER: 2000, "a controller handles the change",
         "Kubernetes SLO for two mutating API calls, 1s each (p99)";
@@ -64,7 +64,7 @@ allowances! {
         "constant of etcd: 5s and two election timeouts";
     /// `ShutdownTimeout` in <https://github.com/kubernetes/apiserver/blob/v0.36.0/pkg/server/config.go>.
     DRAIN: 60_000, "the terminating API server drains in-flight requests", "default of --request-timeout";
-    GRACE: 1000, "grace period of the deleted pod", "terminationGracePeriodSeconds of the canary pods";
+    GRACE: 1000, "grace period of the deleted pod", "terminationGracePeriodSeconds of the echo pods";
     /// `readIdleTimeoutSeconds` and `pingTimeoutSeconds` in
     /// <https://github.com/kubernetes/apimachinery/blob/v0.36.2/pkg/util/net/http.go>.
     PING: 45_000, "the client closes the unresponsive connection",

@@ -60,7 +60,7 @@ pub(super) struct PredictionContext<'a> {
 }
 
 impl<'a> PredictionContext<'a> {
-    /// The impact on `process`, if the experiment's only fault targets it. Killed canary containers and
+    /// The impact on `process`, if the experiment's only fault targets it. Killed echo containers and
     /// request load are ignored, because they do not disturb the control plane.
     pub(super) fn only(&self, process: Process) -> Option<FaultImpact<'a>> {
         let container = |step: &Step| step.has(|effect| *effect == Effect::ContainerEnds);

@@ -114,9 +114,7 @@ fn tainted(context: &PredictionContext<'_>) -> Sum {
 
 fn evicted(context: &PredictionContext<'_>) -> Sum {
     let toleration = match context.plan.workload.toleration_seconds {
-        Some(seconds) => {
-            Setting::new(Span::seconds(seconds.into()).0, "tolerationSeconds of the canary pods")
-        }
+        Some(seconds) => Setting::new(Span::seconds(seconds.into()).0, "tolerationSeconds of the echo pods"),
         None => context.config.setting(names::TOLERATION),
     };
     let sum = tainted(context).both(&toleration, "the pods tolerate the taint").allow(&CONTROLLER);

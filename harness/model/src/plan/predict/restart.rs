@@ -49,7 +49,7 @@ pub(super) fn static_pod(
     }
 }
 
-/// The prediction for the kubelet's unit and for a killed canary container.
+/// The prediction for the kubelet's unit and for a killed container of an echo pod.
 pub(super) fn sum(context: &PredictionContext<'_>) -> Result<Sum, NoPrediction> {
     let (When::Stable(pattern) | When::Succeeds(pattern)) = &context.milestone.when else {
         return Err(NoPrediction::Formula);

@@ -1,4 +1,4 @@
-//! Requests from a node's own network, sent by the prober that runs there (`recoup-node prober`).
+//! Requests from a node's own network, sent by the sender pod that runs there (`recoup-node sender_pod`).
 
 use std::{
     net::{IpAddr, SocketAddr},
@@ -11,7 +11,7 @@ use recoup_model::{
     time::Span,
 };
 use recoup_node::{
-    FetchResult, PROBER_PORT,
+    FetchResult, SENDER_PORT,
     collection::{CollectRequest, Collected},
     hash_token, to_hex,
 };
@@ -30,21 +30,21 @@ use crate::{
             http::parse,
             node_pods::NodePods,
         },
-        workload::manifests::PROBER,
+        workload::manifests::SENDER_POD,
     },
 };
 
-/// How long after an attempt's timeout recoup still accepts the prober's response. This must stay below the
+/// How long after an attempt's timeout recoup still accepts the sender pod's response. This must stay below the
 /// 250 ms that the engine allows.
 ///
-/// The prober gives up after 90 % of the timeout, but on a busy host its report can arrive more than 50 ms
+/// The sender pod gives up after 90 % of the timeout, but on a busy host its report can arrive more than 50 ms
 /// late. Without this allowance, most of a real outage would count as observer failures.
 const LATE: Duration = Duration::from_millis(200);
-/// If the round trip to the prober takes this long, and longer than the request itself, the sample is an observer
+/// If the round trip to the sender pod takes this long, and longer than the request itself, the sample is an observer
 /// failure: the node was starved outside of the route and the pod. A failed request counts however late it is reported.
 const MAX_OVERHEAD: Duration = Duration::from_millis(500);
 
-/// The probers' token on clusters that recoup did not create. Each process generates a new token.
+/// The sender pods' token on clusters that recoup did not create. Each process generates a new token.
 static TOKEN: LazyLock<String> = LazyLock::new(new_secret);
 
 /// 256 random bits in hexadecimal digits.
@@ -52,7 +52,7 @@ pub fn new_secret() -> String {
     to_hex(&rand::random::<[u8; 32]>())
 }
 
-/// The response of a canary pod.
+/// The response of an echo pod.
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 pub struct Identity {
     pub pod: String,
@@ -60,36 +60,36 @@ pub struct Identity {
     pub app: String,
 }
 
-/// A client for the probers on all nodes.
+/// A client for the sender pods on all nodes.
 #[derive(Clone)]
-pub struct NodeProber {
+pub struct SenderClient {
     pub(crate) client: NodePods,
-    /// The token without which probers and canary pods do not relay requests.
+    /// The token without which sender pods and echo pods do not relay requests.
     token: Arc<str>,
 }
 
-impl NodeProber {
-    /// Creates a client that uses keep-alive connections to the probers.
-    pub fn new() -> Result<NodeProber, ClusterError> {
-        let client = NodePods::new(PROBER, PROBER_PORT)?;
-        Ok(NodeProber { client, token: TOKEN.as_str().into() })
+impl SenderClient {
+    /// Creates a client that uses keep-alive connections to the sender pods.
+    pub fn new() -> Result<SenderClient, ClusterError> {
+        let client = NodePods::new(SENDER_POD, SENDER_PORT)?;
+        Ok(SenderClient { client, token: TOKEN.as_str().into() })
     }
 
-    /// Like [`NodeProber::new`], but the token is a hash of the administrator's kubeconfig, which does not
+    /// Like [`SenderClient::new`], but the token is a hash of the administrator's kubeconfig, which does not
     /// reveal the key. The token is the same in every run, so the pods of a reused cluster need not be
     /// replaced.
-    pub(crate) fn of_administrator(kubeconfig: &str) -> Result<NodeProber, ClusterError> {
+    pub(crate) fn of_administrator(kubeconfig: &str) -> Result<SenderClient, ClusterError> {
         let token = crate::agent::hash(format!("prober\n{kubeconfig}").as_bytes()).into();
-        Ok(NodeProber { token, ..NodeProber::new()? })
+        Ok(SenderClient { token, ..SenderClient::new()? })
     }
 
-    /// The value that probers and canary pods need in the environment variable [`recoup_node::TOKEN_HASH`] to
+    /// The value that sender pods and echo pods need in the environment variable [`recoup_node::TOKEN_HASH`] to
     /// accept this client's requests.
     pub fn token_hash(&self) -> String {
         hash_token(&self.token)
     }
 
-    /// Appends the token and the prober's timeout to the query of a request.
+    /// Appends the token and the sender pod's timeout to the query of a request.
     pub(super) fn with_limit(&self, query: &str, limit: Duration) -> String {
         format!("{query}&timeoutMs={}&token={}", (limit * 9 / 10).as_millis(), self.token)
     }
@@ -97,7 +97,7 @@ impl NodeProber {
     /// Sends GET `path` to `target` from the node at `from`, and expects a 2xx response.
     ///
     /// # Errors
-    /// If the request fails. If the prober itself does not respond, the error is an observer failure.
+    /// If the request fails. If the sender pod itself does not respond, the error is an observer failure.
     pub async fn fetch(
         &self,
         from: IpAddr,
@@ -108,7 +108,7 @@ impl NodeProber {
         self.fetch_host(from, target, &target.to_string(), path, limit).await
     }
 
-    /// Like [`NodeProber::fetch`], with a `Host` header, by which an ingress controller at `target` selects
+    /// Like [`SenderClient::fetch`], with a `Host` header, by which an ingress controller at `target` selects
     /// the Service.
     pub async fn fetch_host(
         &self,
@@ -135,7 +135,7 @@ impl NodeProber {
         read_report(from, response.and_then(|body| parse(&body)), asked)
     }
 
-    /// Starts or continues a measurement that the prober makes by itself, and returns the new attempts.
+    /// Starts or continues a measurement that the sender pod makes by itself, and returns the new attempts.
     pub(super) async fn collect(&self, from: IpAddr, request: &CollectRequest) -> Result<Collected, Failure> {
         let request = to_hex(&serde_json::to_vec(request).map_err(observer)?);
         let path = format!("/collect?request={request}&token={}", self.token);
@@ -143,13 +143,13 @@ impl NodeProber {
             .get(from, &path, Duration::from_secs(1))
             .await
             .and_then(|body| parse(&body))
-            .map_err(by_prober(from))
+            .map_err(by_sender_pod(from))
     }
 
     /// Looks up a name at a DNS server, from the node at `from`.
     ///
     /// # Errors
-    /// See [`NodeProber::fetch`]. A name that does not resolve fails with the status 404.
+    /// See [`SenderClient::fetch`]. A name that does not resolve fails with the status 404.
     pub async fn look_up(
         &self,
         from: IpAddr,
@@ -166,7 +166,7 @@ impl NodeProber {
     /// Opens a TCP connection to `target` from the node at `from`.
     ///
     /// # Errors
-    /// See [`NodeProber::fetch`].
+    /// See [`SenderClient::fetch`].
     pub async fn tunnel(
         &self,
         from: IpAddr,
@@ -177,10 +177,10 @@ impl NodeProber {
             format!("GET {} HTTP/1.1\r\n\r\n", self.with_limit(&format!("/tunnel?addr={target}"), limit));
         let asked = Instant::now();
         let opening = async {
-            let mut stream = TcpStream::connect((from, PROBER_PORT)).await?;
+            let mut stream = TcpStream::connect((from, SENDER_PORT)).await?;
             stream.set_nodelay(true)?;
             stream.write_all(request.as_bytes()).await?;
-            // The prober's response is one flat JSON object. Any bytes after it come from the target, and
+            // The sender pod's response is one flat JSON object. Any bytes after it come from the target, and
             // must stay unread.
             let mut response = Vec::new();
             let mut piece = [0; 512];
@@ -196,30 +196,30 @@ impl NodeProber {
         };
         let opened = timeout(limit + LATE, opening).await.map_err(|_| timed_out(limit));
         let (stream, response) =
-            opened.and_then(|opened| opened.map_err(from_transport)).map_err(by_prober(from))?;
+            opened.and_then(|opened| opened.map_err(from_transport)).map_err(by_sender_pod(from))?;
         let (head, body) = response.split_once("\r\n\r\n").unwrap_or_default();
         let report = match head.split(' ').nth(1) {
             Some("200") => parse(body.as_bytes()),
-            Some("404") => {
-                Err(observer("this prober does not support tunnels: use the image of this version of recoup"))
-            }
+            Some("404") => Err(observer(
+                "this sender pod does not support tunnels: use the image of this version of recoup",
+            )),
             _ => Err(observer(format!("could not open a tunnel: {body}"))),
         };
         read_report(from, report, asked).map(|_| stream)
     }
 
-    /// Checks that the prober itself responds promptly.
+    /// Checks that the sender pod itself responds promptly.
     ///
     /// # Errors
-    /// Returns an observer failure if the prober does not respond.
+    /// Returns an observer failure if the sender pod does not respond.
     pub async fn check_alive(&self, from: IpAddr) -> Result<(), Failure> {
-        self.client.get(from, "/", LATE).await.map(drop).map_err(by_prober(from))
+        self.client.get(from, "/", LATE).await.map(drop).map_err(by_sender_pod(from))
     }
 
-    /// Sends GET `/` to `target` from the canary pod at `pod`, which runs on the node at `from`.
+    /// Sends GET `/` to `target` from the echo pod at `pod`, which runs on the node at `from`.
     ///
     /// # Errors
-    /// If the request fails. If the sending pod or the node's prober does not respond, the error is an
+    /// If the request fails. If the sending pod or the node's sender pod does not respond, the error is an
     /// observer failure.
     pub async fn fetch_from_pod(
         &self,
@@ -235,7 +235,7 @@ impl NodeProber {
         judge(parse(response.body.as_bytes())?, asked.elapsed())
     }
 
-    /// Returns which canary pod responds at `target`, which is the address of a pod or a Service.
+    /// Returns which echo pod responds at `target`, which is the address of a pod or a Service.
     pub async fn identify(
         &self,
         from: IpAddr,
@@ -245,7 +245,7 @@ impl NodeProber {
         self.identify_host(from, target, &target.to_string(), Conn::New, limit).await
     }
 
-    /// Like [`NodeProber::identify`], with a `Host` header. `conn` selects a new connection or the prober's
+    /// Like [`SenderClient::identify`], with a `Host` header. `conn` selects a new connection or the sender pod's
     /// keep-alive connection.
     pub async fn identify_host(
         &self,
@@ -261,24 +261,24 @@ impl NodeProber {
     }
 }
 
-/// For `map_err`: turns a failure into an observer failure of the prober at `from`.
-fn by_prober(from: IpAddr) -> impl Fn(Failure) -> Failure {
-    move |failure| observer(format!("prober on {from}: {}", failure.message))
+/// For `map_err`: turns a failure into an observer failure of the sender pod at `from`.
+fn by_sender_pod(from: IpAddr) -> impl Fn(Failure) -> Failure {
+    move |failure| observer(format!("sender pod on {from}: {}", failure.message))
 }
 
-/// Classifies a prober's report. A missing report is an observer failure.
+/// Classifies a sender pod's report. A missing report is an observer failure.
 fn read_report(
     from: IpAddr,
     report: Result<FetchResult, Failure>,
     asked: Instant,
 ) -> Result<FetchResult, Failure> {
-    judge(report.map_err(by_prober(from))?, asked.elapsed()).map_err(|failure| match failure.class {
-        FailureClass::Observer => by_prober(from)(failure),
+    judge(report.map_err(by_sender_pod(from))?, asked.elapsed()).map_err(|failure| match failure.class {
+        FailureClass::Observer => by_sender_pod(from)(failure),
         _ => failure,
     })
 }
 
-/// Classifies the result of a request; `took` includes the round trip to the prober.
+/// Classifies the result of a request; `took` includes the round trip to the sender pod.
 pub(super) fn judge(fetched: FetchResult, took: Duration) -> Result<FetchResult, Failure> {
     if !fetched.ok {
         let class = match fetched.class.as_str() {
@@ -296,7 +296,7 @@ pub(super) fn judge(fetched: FetchResult, took: Duration) -> Result<FetchResult,
     let own = Duration::from_micros(fetched.micros);
     let overhead = took.saturating_sub(own);
     if overhead > MAX_OVERHEAD.max(own) {
-        return Err(observer(format!("the prober delayed the response by {}", Span(overhead))));
+        return Err(observer(format!("the sender pod delayed the response by {}", Span(overhead))));
     }
     Ok(fetched)
 }
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn failures_that_the_prober_reports_count_against_the_cluster() {
+    fn failures_that_the_sender_pod_reports_count_against_the_cluster() {
         assert_eq!(judged(respond(200, 1), 2), Ok("b".into()));
         assert_eq!(judged(respond(503, 1), 2), Err(FailureClass::Unavailable));
         assert_eq!(judged(respond(404, 1), 2), Err(FailureClass::Rejected));
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_round_trip_to_the_prober_does_not_count_against_the_cluster() {
+    fn a_slow_round_trip_to_the_sender_pod_does_not_count_against_the_cluster() {
         assert_eq!(judged(respond(200, 1_500_000), 1600), Ok("b".into()));
         assert_eq!(judged(respond(200, 900_000), 1600), Ok("b".into()));
         assert_eq!(judged(respond(200, 2_000), 1600), Err(FailureClass::Observer));
@@ -340,17 +340,17 @@ mod tests {
 
     #[cfg(target_os = "linux")]
     #[tokio::test]
-    async fn an_unreachable_prober_is_not_a_failure_of_the_cluster() {
+    async fn an_unreachable_sender_pod_is_not_a_failure_of_the_cluster() {
         // The first socket refuses connections, and the second never responds.
         for (host, listens) in [(77, false), (78, true)] {
             let from: [u8; 4] = [127, 0, 0, host];
             let socket = tokio::net::TcpSocket::new_v4().unwrap();
-            socket.bind(SocketAddr::from((from, PROBER_PORT))).unwrap();
+            socket.bind(SocketAddr::from((from, SENDER_PORT))).unwrap();
             let _listener = if listens { Some(socket.listen(1).unwrap()) } else { None };
             let target = SocketAddr::from(([127, 0, 0, 1], 80));
             let limit = Duration::from_millis(200);
             let failure =
-                NodeProber::new().unwrap().fetch(from.into(), target, "/", limit).await.unwrap_err();
+                SenderClient::new().unwrap().fetch(from.into(), target, "/", limit).await.unwrap_err();
             assert_eq!(failure.class, FailureClass::Observer, "{failure}");
         }
     }
