@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use recoup_model::result::{ControlRun, ExplorationFinding, Reproduction};
+use recoup_model::result::{ControlRun, ExplorationFinding};
+use recoup_search::Reproduction;
 
 use crate::{failure::Failure, scenario::Scenario};
 

@@ -82,8 +82,15 @@ const RULES: &[Rule] = &[
 ];
 
 /// Crates that only the CLI needs. Users of the library must not have to compile them.
-const CLI_ONLY: [&str; 6] =
-    ["clap_complete", "clap_mangen", "prometheus", "recoup-check", "recoup-explore", "recoup-import"];
+const CLI_ONLY: [&str; 7] = [
+    "clap_complete",
+    "clap_mangen",
+    "prometheus",
+    "recoup-check",
+    "recoup-explore",
+    "recoup-import",
+    "recoup-search",
+];
 
 /// The crates of the node agent, each with its allowed dependencies.
 const NODE_AGENT_CRATES: &[(&str, &[&str])] = &[

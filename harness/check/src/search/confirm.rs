@@ -5,9 +5,10 @@ use recoup_judge::SymptomKind;
 use recoup_model::{
     faults::Difference,
     plan::{Plan, to_suite::suite_text},
-    result::{Finding, Reproduction, TrialOutcome},
+    result::{Finding, TrialOutcome},
     suite::Assertion,
 };
+use recoup_search::{Confirmation, ConfirmationStatus};
 
 use super::{
     explanation::{compare_writes, log_lines},
@@ -27,13 +28,19 @@ use crate::{
 /// A symptom that was seen once and is not confirmed yet.
 struct UnconfirmedSymptom {
     symptom: NamedSymptom,
-    runs: Reproduction,
+    confirmation: Confirmation,
     /// Whether a run without the fault also showed the symptom.
     is_explained: bool,
 }
 
+impl UnconfirmedSymptom {
+    fn new(symptom: NamedSymptom) -> UnconfirmedSymptom {
+        UnconfirmedSymptom { symptom, confirmation: Confirmation::default(), is_explained: false }
+    }
+}
+
 /// The result of a trial's confirmation runs, apart from the findings.
-enum Confirmation {
+enum ConfirmationOutcome {
     /// Each symptom is a finding, or also occurs without the fault.
     Decided,
     /// A symptom did not occur again. The text has the evidence and the rate.
@@ -107,12 +114,12 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
         let has_finding = self.state.borrow().findings.has(trial);
         let fails_check = !self.state.borrow().findings.accepts(trial);
         match confirmation {
-            Confirmation::Undecided(reason) => {
+            ConfirmationOutcome::Undecided(reason) => {
                 self.environment.say(&format!("  undecided: {reason}"));
                 self.conclude(trial, TrialOutcome::Undecided, format!("{evidence}; {reason}"));
                 self.state.borrow_mut().undecided.insert(trial.name.clone(), pending);
             }
-            Confirmation::Flaky(detail) if !fails_check => {
+            ConfirmationOutcome::Flaky(detail) if !fails_check => {
                 self.environment.say(&format!("  flaky: {detail}"));
                 self.conclude(trial, TrialOutcome::NotRepeated, detail);
             }
@@ -130,22 +137,20 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
     }
 
     /// Executes the confirmation runs and records the findings.
-    async fn repeat(&mut self, pending: &PendingConfirmation) -> Result<Confirmation, L::Error> {
+    async fn repeat(&mut self, pending: &PendingConfirmation) -> Result<ConfirmationOutcome, L::Error> {
         let trial = &pending.trial;
         let mut waived = Vec::new();
         // Another job may have confirmed these symptoms by now.
         let unknown = self.unknown(trial, pending.symptoms.clone(), &pending.experiment, &mut waived);
-        let mut unconfirmed_symptoms: Vec<UnconfirmedSymptom> = unknown
-            .into_iter()
-            .map(|symptom| UnconfirmedSymptom { symptom, runs: Reproduction::default(), is_explained: false })
-            .collect();
+        let mut unconfirmed_symptoms: Vec<UnconfirmedSymptom> =
+            unknown.into_iter().map(UnconfirmedSymptom::new).collect();
         if unconfirmed_symptoms.is_empty() {
-            return Ok(Confirmation::Decided);
+            return Ok(ConfirmationOutcome::Decided);
         }
         self.environment.reinstall("a confirmation run needs a fresh installation");
         let mut failure_reason = "the confirmation runs showed different symptoms".to_owned();
-        let mut confirmation = Confirmation::Decided;
-        for _ in 0..Reproduction::MAX_CONFIRMATIONS {
+        let mut confirmation = ConfirmationOutcome::Decided;
+        for _ in 0..Confirmation::MAX_RUNS {
             self.environment.say(&format!("confirmation run: {}", trial.fault));
             let id = self.state.borrow_mut().new_id(&format!("repeat/{}", trial.name));
             let plan = without(trial.experiment(id, &self.known), &waived);
@@ -167,11 +172,12 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
                 self.known.forget_content(&varying);
                 self.state.borrow_mut().forget_content(&varying);
             }
-            match open {
-                Some(why) => failure_reason = format!("the confirmation run was inconclusive: {why}"),
-                None => unconfirmed_symptoms
-                    .iter_mut()
-                    .for_each(|unconfirmed| unconfirmed.runs.record(Some(false))),
+            for unconfirmed in &mut unconfirmed_symptoms {
+                let has_occurred = symptoms.iter().any(|symptom| symptom.name == unconfirmed.symptom.name);
+                unconfirmed.confirmation.record((has_occurred || open.is_none()).then_some(has_occurred));
+            }
+            if let Some(why) = open {
+                failure_reason = format!("the confirmation run was inconclusive: {why}");
             }
             for symptom in self.unknown(trial, symptoms, &plan.id, &mut waived) {
                 // This may be another symptom of the finding that this run just confirmed.
@@ -182,11 +188,7 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
                     .iter()
                     .position(|unconfirmed| unconfirmed.symptom.name == symptom.name)
                 else {
-                    unconfirmed_symptoms.push(UnconfirmedSymptom {
-                        symptom,
-                        runs: Reproduction::default(),
-                        is_explained: false,
-                    });
+                    unconfirmed_symptoms.push(UnconfirmedSymptom::new(symptom));
                     continue;
                 };
                 match self.control(trial, &symptom, &ran).await? {
@@ -196,14 +198,14 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
                     }
                     // The next confirmation run ignores this difference, which may reveal other symptoms.
                     Control::Varies => {
-                        unconfirmed_symptoms[index].runs.absent = Reproduction::CLEARED - 1;
+                        unconfirmed_symptoms[index].confirmation.restart();
                         unconfirmed_symptoms[index].is_explained = true;
                         self.state.borrow_mut().correct(&self.known);
                     }
                     Control::Fails(why) => {
                         self.environment.reinstall("the application failed without a fault");
                         self.state.borrow_mut().unreliable.extend(trial.variation.clone());
-                        return Ok(Confirmation::Undecided(format!(
+                        return Ok(ConfirmationOutcome::Undecided(format!(
                             "the control run without the fault also failed: {why}"
                         )));
                     }
@@ -216,14 +218,17 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
                     &self.draft(trial, &unconfirmed.symptom, &plan.id),
                 )
             });
-            let cleared: Vec<UnconfirmedSymptom> =
-                unconfirmed_symptoms.extract_if(.., |unconfirmed| unconfirmed.runs.is_cleared()).collect();
+            let cleared: Vec<UnconfirmedSymptom> = unconfirmed_symptoms
+                .extract_if(.., |unconfirmed| {
+                    unconfirmed.confirmation.status() == ConfirmationStatus::NotRepeated
+                })
+                .collect();
             if let Some(unconfirmed) = cleared.iter().find(|unconfirmed| !unconfirmed.is_explained) {
                 let draft = self.draft(trial, &unconfirmed.symptom, &plan.id);
-                confirmation = Confirmation::Flaky(format!(
+                confirmation = ConfirmationOutcome::Flaky(format!(
                     "{} occurred in 1 of {} runs: {}",
                     draft.name,
-                    unconfirmed.runs.absent + 1,
+                    unconfirmed.confirmation.runs.absent + 1,
                     draft.evidence
                 ));
             }
@@ -231,7 +236,7 @@ impl<L: TestEnvironment> CheckWorker<'_, L> {
                 return Ok(confirmation);
             }
         }
-        Ok(Confirmation::Undecided(failure_reason))
+        Ok(ConfirmationOutcome::Undecided(failure_reason))
     }
 
     /// Checks whether a symptom also appears without the fault.

@@ -7,6 +7,7 @@ use recoup_model::{
     result::{BEFORE_ANY_FAULT, Measure, ReasonKind, TrialOutcome, TrialSet},
     time::Span,
 };
+use recoup_search::{Job, Next, run_job};
 
 use super::{
     outcome::TrialVerdict,
@@ -38,30 +39,38 @@ pub(super) struct CheckWorker<'a, L> {
     pub previous: Option<Trial>,
 }
 
+impl<L: TestEnvironment> Job for CheckWorker<'_, L> {
+    type Task = Task;
+    type Error = L::Error;
+
+    fn next_task(&mut self) -> Next<Task> {
+        self.state.borrow_mut().next_task(self.number, self.environment.elapsed())
+    }
+
+    async fn perform(&mut self, task: Task) -> Result<(), L::Error> {
+        let outcome = match task {
+            Task::FirstPass(trial) => self.begin().try_trial(&trial).await,
+            Task::Confirm(pending) => self.confirm(pending).await,
+            Task::Vary(variation) => self.begin().vary(&variation).await,
+        };
+        self.state.borrow_mut().add_remarks(&self.known);
+        outcome
+    }
+
+    async fn pause(&self) {
+        self.environment.pause().await;
+    }
+
+    /// The other jobs stop when their current tasks finish.
+    fn on_error(&self, _: &L::Error) {
+        self.state.borrow_mut().schedule.stop();
+    }
+}
+
 impl<'a, L: TestEnvironment> CheckWorker<'a, L> {
     pub fn new(number: usize, environment: &'a mut L, state: &'a RefCell<SearchState>) -> CheckWorker<'a, L> {
         let known = state.borrow().known.clone();
         CheckWorker { environment, state, known, number, is_warm: number == 1, previous: None }
-    }
-
-    /// Runs tasks until none are left. After an error, the other jobs stop when their current tasks finish.
-    pub async fn work(&mut self) -> Result<(), L::Error> {
-        loop {
-            let task = self.state.borrow_mut().next_task(self.number, self.environment.elapsed());
-            let ended = match task {
-                Task::FirstPass(trial) => self.begin().try_trial(&trial).await,
-                Task::Confirm(pending) => self.confirm(pending).await,
-                Task::Vary(variation) => self.begin().vary(&variation).await,
-                Task::Wait => {
-                    self.environment.pause().await;
-                    continue;
-                }
-                Task::End => return Ok(()),
-            };
-            let mut state = self.state.borrow_mut();
-            state.add_remarks(&self.known);
-            ended.inspect_err(|_| state.schedule.stop())?;
-        }
     }
 
     /// Retries the inconclusive trials after the other jobs have finished, because those may have caused CPU
@@ -83,7 +92,7 @@ impl<'a, L: TestEnvironment> CheckWorker<'a, L> {
                 None => self.begin().first_pass_with_retries(&trial, &["alone"]).await?,
             }
             self.state.borrow_mut().add_remarks(&self.known);
-            self.work().await?;
+            run_job(self).await?;
             has_helped &= self.state.borrow().open.iter().all(|open| open.name != trial.name);
         }
         Ok(())

@@ -18,13 +18,14 @@ mod vary;
 
 use std::{cell::RefCell, time::Duration};
 
-use futures::future::{join, join_all};
+use futures::future::{Either, join_all, ready};
 use recoup_model::{
     humanize::count,
     plan::{Plan, shard::Shard},
     result::{CheckResult, CheckTrial, TrialOutcome, TrialSet},
     time::Span,
 };
+use recoup_search::run_jobs;
 
 pub use self::selection::misspelled_type;
 use self::{
@@ -199,19 +200,14 @@ impl Check {
         self.state.get_mut().schedule.jobs = 1 + further.len();
         first.say(&self.describe_estimate(first.elapsed()));
         let state = &self.state;
-        let mut first = CheckWorker::new(1, first, state);
-        let further = (2..).zip(further).map(|(number, environment)| async move {
-            match environment.await {
-                Some(environment) => CheckWorker::new(number, environment, state).work().await,
-                None => Ok(()),
-            }
+        let first = Either::Left(ready(Some(CheckWorker::new(1, first, state))));
+        let further = (2..).zip(further).map(|(number, environment)| {
+            Either::Right(async move { Some(CheckWorker::new(number, environment.await?, state)) })
         });
-        // An error must not cancel the other jobs, because each job has to undo its faults.
-        let (ended, others) = join(first.work(), join_all(further)).await;
-        others.into_iter().fold(ended, Result::and)?;
+        let mut workers = run_jobs(std::iter::once(first).chain(further)).await?;
         self.state.borrow_mut().give_up_waiting("");
         if has_further {
-            first.retry_alone().await?;
+            workers[0].retry_alone().await?;
         }
         Ok(())
     }

@@ -7,6 +7,7 @@ use std::{
 };
 
 use recoup_model::result::TrialSet;
+use recoup_search::Next;
 
 use super::naming::NamedSymptom;
 use crate::{
@@ -31,14 +32,11 @@ pub(super) struct PendingConfirmation {
     pub open: Option<String>,
 }
 
-/// What a job does next.
+/// A task of a job.
 pub(super) enum Task {
     FirstPass(Trial),
     Confirm(PendingConfirmation),
     Vary(Variation),
-    /// The remaining work depends on another job's current task.
-    Wait,
-    End,
 }
 
 /// The task that a job has taken.
@@ -81,10 +79,10 @@ pub(super) struct Schedule {
 impl Schedule {
     /// Marks the current task of `job` as finished and returns its next task. `left` is the time remaining
     /// for trials.
-    pub fn next(&mut self, job: usize, known: &AppModel, left: Duration) -> Task {
+    pub fn next(&mut self, job: usize, known: &AppModel, left: Duration) -> Next<Task> {
         self.taken.remove(&job);
         if self.is_stopped {
-            return Task::End;
+            return Next::End;
         }
         let choice = self.choose(job, known, left);
         let is_deferred = choice.is_some_and(|trial| self.is_deferred(job, trial));
@@ -101,7 +99,7 @@ impl Schedule {
             let taken = Taken { trial: pending.trial.name.clone(), findings: pending.findings.clone() };
             self.taken.insert(job, taken);
             self.has_confirmed = true;
-            return Task::Confirm(pending);
+            return Next::Run(Task::Confirm(pending));
         }
         self.variations.sort_by_key(|variation| variation.set);
         let is_due = |variation: &Variation| match next_set {
@@ -114,10 +112,10 @@ impl Schedule {
             let variation = self.variations.remove(0);
             self.is_turn_of_variations = false;
             self.taken.insert(job, Taken { trial: variation.name.clone(), findings: Vec::new() });
-            return Task::Vary(variation);
+            return Next::Run(Task::Vary(variation));
         }
         let Some(index) = index else {
-            return if self.taken.is_empty() { Task::End } else { Task::Wait };
+            return if self.taken.is_empty() { Next::End } else { Next::Wait };
         };
         let trial = self.waiting.remove(index);
         self.begun.insert(trial.kind);
@@ -132,7 +130,7 @@ impl Schedule {
         }
         self.is_turn_of_variations = trial.variation.is_none();
         self.taken.insert(job, Taken { trial: trial.name.clone(), findings: Vec::new() });
-        Task::FirstPass(trial)
+        Next::Run(Task::FirstPass(trial))
     }
 
     fn includes(&self, set: TrialSet) -> bool {

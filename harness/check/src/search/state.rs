@@ -6,6 +6,7 @@ use recoup_model::{
     cluster::objects::ObjectRef,
     result::{CheckTrial, TrialOutcome, TrialSet},
 };
+use recoup_search::Next;
 
 use super::{
     findings::Findings,
@@ -139,7 +140,7 @@ impl SearchState {
         (self.time - RESERVE.min(self.time / 8)).saturating_sub(elapsed)
     }
 
-    pub fn next_task(&mut self, job: usize, elapsed: Duration) -> Task {
+    pub fn next_task(&mut self, job: usize, elapsed: Duration) -> Next<Task> {
         let left = self.left(elapsed);
         self.schedule.next(job, &self.known, left)
     }

@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use recoup_model::{
-    result::{Reproduction, TrialOutcome},
-    state::RuleName,
-};
+use recoup_model::{result::TrialOutcome, state::RuleName};
+use recoup_search::{Confirmation, ConfirmationStatus};
 
 use crate::{
     failure::Failure,
@@ -14,7 +12,7 @@ use crate::{
 };
 
 /// The trials of one component that have failed with one symptom after one cause.
-pub(super) struct Confirmation {
+pub(super) struct UnconfirmedFinding {
     /// The name that the finding would have.
     pub name: String,
     pub component: &'static str,
@@ -26,15 +24,14 @@ pub(super) struct Confirmation {
     pub is_running: bool,
     /// The canaries of the confirmation runs that have a result.
     tested_canaries: Vec<String>,
-    runs: Reproduction,
-    controls: Reproduction,
+    confirmation: Confirmation,
     /// The confirmed failure, until its control run has a result.
     confirmed: Option<Investigation>,
 }
 
-impl Confirmation {
-    pub fn new(name: String, component: &'static str, rule: RuleName) -> Confirmation {
-        Confirmation {
+impl UnconfirmedFinding {
+    pub fn new(name: String, component: &'static str, rule: RuleName) -> UnconfirmedFinding {
+        UnconfirmedFinding {
             name,
             component,
             rule,
@@ -42,28 +39,28 @@ impl Confirmation {
             outcome: TrialOutcome::Undecided,
             is_running: false,
             tested_canaries: Vec::new(),
-            runs: Reproduction::default(),
-            controls: Reproduction::default(),
+            confirmation: Confirmation::default(),
             confirmed: None,
         }
     }
 
     /// The next scenario to run. Each attempt uses another member, because some may depend on the timing of a batch.
     pub fn next_run(&self) -> Option<(Purpose, Scenario)> {
-        let (purpose, scenario, runs) = match &self.confirmed {
-            Some(confirmed) => (Purpose::Control, confirmed.smallest.without_faults(), self.controls),
-            None => (
-                Purpose::Confirm,
-                self.members.iter().cycle().nth(self.runs.attempts as usize)?.1.clone(),
-                self.runs,
-            ),
-        };
-        let is_open =
-            self.outcome == TrialOutcome::Undecided && runs.attempts < Reproduction::MAX_CONFIRMATIONS;
-        (is_open && !self.is_running).then_some((purpose, scenario))
+        match self.confirmation.status() {
+            _ if self.is_running => None,
+            ConfirmationStatus::NeedsRun => {
+                let (_, scenario) =
+                    self.members.iter().cycle().nth(self.confirmation.runs.attempts as usize)?;
+                Some((Purpose::Confirm, scenario.clone()))
+            }
+            ConfirmationStatus::NeedsControl => {
+                Some((Purpose::Control, self.confirmed.as_ref()?.smallest.without_faults()))
+            }
+            _ => None,
+        }
     }
 
-    /// Records the result of [`Confirmation::next_run`], and takes the violations of its own rule from `failures`. Returns
+    /// Records the result of [`UnconfirmedFinding::next_run`], and takes the violations of its own rule from `failures`. Returns
     /// the investigation of a new finding.
     pub fn record(
         &mut self,
@@ -79,12 +76,12 @@ impl Confirmation {
             })
             .collect();
         let occurred = if own.is_empty() { is_conclusive.then_some(false) } else { Some(true) };
+        let status = self.confirmation.record(occurred);
         let Some(confirmed) = &mut self.confirmed else {
-            self.runs.record(occurred);
             if occurred.is_some() {
                 self.tested_canaries.extend_from_slice(&scenario.canaries);
             }
-            if self.runs.is_cleared() {
+            if status == ConfirmationStatus::NotRepeated {
                 self.outcome = TrialOutcome::NotRepeated;
             }
             let mut investigation =
@@ -93,26 +90,27 @@ impl Confirmation {
             self.confirmed = Some(investigation);
             return None;
         };
-        self.controls.record(occurred);
         confirmed.record(scenario, &own, is_conclusive, took);
-        self.outcome = match (occurred, self.rule) {
+        self.outcome = match (status, self.rule) {
             // The expectation was learned in a batch, and counts only if it also holds for a suite.
-            (Some(true), RuleName::FinalState) => TrialOutcome::NotRepeated,
-            (None, RuleName::FinalState) => TrialOutcome::Undecided,
+            (ConfirmationStatus::OccursWithoutFault, RuleName::FinalState) => TrialOutcome::NotRepeated,
+            (ConfirmationStatus::NeedsControl | ConfirmationStatus::Undecided, RuleName::FinalState) => {
+                TrialOutcome::Undecided
+            }
             _ => TrialOutcome::Failed,
         };
         self.confirmed.take_if(|_| self.outcome == TrialOutcome::Failed)
     }
 
     /// If the failure was dropped, moves the members with other canaries into a new confirmation.
-    pub fn split_off_untested(&mut self) -> Option<Confirmation> {
+    pub fn split_off_untested(&mut self) -> Option<UnconfirmedFinding> {
         let is_dropped = self.outcome == TrialOutcome::NotRepeated;
         let members = Vec::from_iter(self.members.extract_if(.., |(_, scenario)| {
             is_dropped && !self.tested_canaries.contains(&scenario.canaries[0])
         }));
-        (!members.is_empty()).then(|| Confirmation {
+        (!members.is_empty()).then(|| UnconfirmedFinding {
             members,
-            ..Confirmation::new(self.name.clone(), self.component, self.rule)
+            ..UnconfirmedFinding::new(self.name.clone(), self.component, self.rule)
         })
     }
 }

@@ -26,7 +26,7 @@ use recoup_model::{
 
 use self::{
     batches::{Queue, REFERENCE_RUNS},
-    confirmation::Confirmation,
+    confirmation::UnconfirmedFinding,
     definition::{SharedFault, definition},
     trial::{Trial, TrialFault},
 };
@@ -56,7 +56,7 @@ pub struct CompletePass {
     /// The result of each trial in its batch.
     entries: Vec<CheckTrial>,
     retried: BTreeSet<usize>,
-    confirmations: Vec<Confirmation>,
+    confirmations: Vec<UnconfirmedFinding>,
 }
 
 impl CompletePass {
@@ -245,7 +245,7 @@ impl CompletePass {
             .iter()
             .position(|other| other.name == name && other.outcome != TrialOutcome::NotRepeated);
         let position = known.unwrap_or(self.confirmations.len());
-        self.confirmations.extend(known.is_none().then(|| Confirmation::new(name, component, rule)));
+        self.confirmations.extend(known.is_none().then(|| UnconfirmedFinding::new(name, component, rule)));
         let members = &mut self.confirmations[position].members;
         members.push((index, scenario));
         members.sort_by_key(|(index, _)| (self.trials[*index].rule().map(|rule| rule.nth), *index));
@@ -270,7 +270,7 @@ impl CompletePass {
         self.confirmations.iter().any(|confirmation| confirmation.next_run().is_some())
     }
 
-    /// Records a confirmation run. See [`Confirmation::record`].
+    /// Records a confirmation run. See [`UnconfirmedFinding::record`].
     pub(crate) fn confirm(
         &mut self,
         name: &str,

@@ -37,7 +37,7 @@ pub use reason::{Party, Reason, ReasonCode, ReasonKind, Topic};
 pub use repetition::{Distribution, Drift, Length, Method, OtherInstance, Percentile, Repetition, Verdicts};
 pub use requests::{RequestOutcome, RequestRow, RequestSpan};
 pub use run::{Overhead, RunResult};
-pub use search::{CheckTrial, Reproduction, TrialOutcome, TrialSet};
+pub use search::{CheckTrial, TrialOutcome, TrialSet};
 pub use services::{ProxyUse, ServiceGrowth, ServiceStage};
 pub use state::{
     CaseCounts, ExcusedCases, HistoryGap, IssueRef, StateResult, Transition, VIOLATING_OBJECT,

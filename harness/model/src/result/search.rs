@@ -1,4 +1,4 @@
-//! What `recoup check` and `recoup explore` share: trials, their confirmation, and the merging of findings.
+//! What `recoup check` and `recoup explore` share: trials, and the merging of findings.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -95,36 +95,6 @@ impl TrialOutcome {
 pub(super) fn coverage(trials: &[CheckTrial]) -> (usize, usize) {
     let required = trials.iter().filter(|trial| trial.set == TrialSet::Required);
     (required.clone().filter(|trial| trial.outcome.is_measured()).count(), required.count())
-}
-
-/// The runs that have looked for one failure.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Reproduction {
-    /// The runs in which the failure occurred.
-    pub occurred: u32,
-    /// The conclusive runs without the failure.
-    pub absent: u32,
-    /// All runs, including the inconclusive ones.
-    pub attempts: u32,
-}
-
-impl Reproduction {
-    /// The maximum number of confirmation runs for a failure in a first pass.
-    pub const MAX_CONFIRMATIONS: u32 = 3;
-    /// A failure in a first pass is dropped after this many confirmation runs without it.
-    pub const CLEARED: u32 = 2;
-
-    /// Counts a run. `None` stands for an inconclusive run.
-    pub fn record(&mut self, occurred: Option<bool>) {
-        self.attempts += 1;
-        self.occurred += u32::from(occurred == Some(true));
-        self.absent += u32::from(occurred == Some(false));
-    }
-
-    /// Whether enough runs were free of the failure to drop it.
-    pub fn is_cleared(self) -> bool {
-        self.occurred == 0 && self.absent >= Self::CLEARED
-    }
 }
 
 /// A finding that several shards may report. Each command has its own JSON keys.

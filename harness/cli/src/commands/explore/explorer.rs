@@ -6,7 +6,6 @@ use std::{
 };
 
 use anyhow::{Context as _, Result};
-use futures::future::join_all;
 use recoup_clusters::{Cluster, ClusterError};
 use recoup_engine::{EngineError, Execution, recorder::Recorder};
 use recoup_explore::{PassTask, Search, Task};
@@ -17,6 +16,7 @@ use recoup_model::{
     result::{ExperimentResult, ExplorationResult, ReasonKind},
 };
 use recoup_runner::{Options, Prepared, Run};
+use recoup_search::{Job, Next, run_jobs};
 use tokio::sync::Mutex;
 
 use super::{files::FindingFiles, progress::Progress};
@@ -29,10 +29,23 @@ use crate::{
 /// once.
 const FAILED_STARTS: u32 = 3;
 
-/// What a job does next.
+/// A task of a job.
 enum Work {
+    Connect,
     Pass(PassTask),
     Scenario(Task),
+}
+
+/// One job, with its own cluster.
+struct ExploreJob<'e> {
+    explorer: &'e Explorer,
+    run: &'e mut Run,
+    has_other_jobs: bool,
+    is_connected: bool,
+    /// The number of consecutive scenarios that could not start.
+    failed_starts: u32,
+    /// Why the cluster must be replaced before the next task.
+    damage: Option<String>,
 }
 
 /// The state that the jobs of a search share.
@@ -63,9 +76,87 @@ fn is_unhealthy(result: &ExperimentResult) -> bool {
 }
 
 /// The first line of an error, unless it is an interruption.
-fn summarize(outcome: &Result<()>) -> Option<String> {
-    let error = outcome.as_ref().err().filter(|error| Exit::of_error(error) != Exit::Interrupted)?;
+fn summarize(error: &anyhow::Error) -> Option<String> {
+    if Exit::of_error(error) == Exit::Interrupted {
+        return None;
+    }
     error.to_string().lines().next().map(str::to_owned)
+}
+
+impl<'e> ExploreJob<'e> {
+    fn new(explorer: &'e Explorer, run: &'e mut Run, has_other_jobs: bool) -> ExploreJob<'e> {
+        ExploreJob { explorer, run, has_other_jobs, is_connected: false, failed_starts: 0, damage: None }
+    }
+
+    async fn run_scenario(&mut self, task: &Task) -> Result<()> {
+        let (explorer, run) = (self.explorer, &mut *self.run);
+        if let Some(reason) = self.damage.take() {
+            explorer.provide_cluster(run, Some(&reason)).await?;
+        }
+        let plan = explorer.prepare(task).await?;
+        let result = match explorer.run_task(run, task, &plan).await {
+            Err(error) if error.downcast_ref().is_some_and(is_broken_cluster) => {
+                // The rest of the message is advice on how to repair the cluster.
+                explorer.provide_cluster(run, error.to_string().split("; ").next()).await?;
+                explorer.run_task(run, task, &plan).await?
+            }
+            result => result?,
+        };
+        self.failed_starts = if result.never_began() { self.failed_starts + 1 } else { 0 };
+        let reasons = result.reasons.join("; ");
+        if self.failed_starts == FAILED_STARTS {
+            let message = format!("{FAILED_STARTS} scenarios in a row could not start: {reasons}");
+            return Err(
+                CliError::new(Exit::Inconclusive, message, "run again with --verbose for details").into()
+            );
+        }
+        self.damage = (is_unhealthy(&result) || self.failed_starts == FAILED_STARTS - 1).then_some(reasons);
+        Ok(())
+    }
+}
+
+impl Job for ExploreJob<'_> {
+    type Task = Work;
+    type Error = anyhow::Error;
+
+    fn next_task(&mut self) -> Next<Work> {
+        let (mut search, progress) = (self.explorer.search.borrow_mut(), self.explorer.progress);
+        if !std::mem::replace(&mut self.is_connected, true) {
+            Next::Run(Work::Connect)
+        } else if let Some(task) = search.next_pass(progress.elapsed()) {
+            Next::Run(Work::Pass(task))
+        } else if let Some(task) = search.next_task(progress.elapsed()) {
+            progress.show_task(&task, &search);
+            Next::Run(Work::Scenario(task))
+        } else if search.pass.is_running() {
+            Next::Wait
+        } else {
+            Next::End
+        }
+    }
+
+    async fn perform(&mut self, work: Work) -> Result<()> {
+        match work {
+            Work::Connect => self.explorer.provide_cluster(self.run, None).await?,
+            Work::Pass(task) => {
+                self.damage = self.explorer.run_pass(self.run, &task, self.damage.as_deref()).await?
+            }
+            Work::Scenario(task) => self.run_scenario(&task).await?,
+        }
+        Ok(())
+    }
+
+    async fn pause(&self) {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+    }
+
+    fn on_error(&self, error: &anyhow::Error) {
+        if self.has_other_jobs
+            && let Some(error) = summarize(error)
+        {
+            self.explorer.progress.say(&format!("a job stopped: {error}"));
+        }
+    }
 }
 
 impl Explorer {
@@ -73,15 +164,10 @@ impl Explorer {
     pub async fn run(&self, runs: &mut [Run]) -> Result<()> {
         self.record(None);
         let has_several_jobs = runs.len() > 1;
-        let jobs = runs.iter_mut().map(|run| async move {
-            let outcome = self.run_job(run).await;
-            if let Some(error) = summarize(&outcome).filter(|_| has_several_jobs) {
-                self.progress.say(&format!("a job stopped: {error}"));
-            }
-            outcome
-        });
-        let outcome: Result<()> = join_all(jobs).await.into_iter().collect();
-        self.record(summarize(&outcome));
+        let jobs =
+            runs.iter_mut().map(|run| std::future::ready(Some(ExploreJob::new(self, run, has_several_jobs))));
+        let outcome: Result<()> = run_jobs(jobs).await.map(drop);
+        self.record(outcome.as_ref().err().and_then(summarize));
         // The reports show the error. Exit code 3 would hide the findings from a CI job.
         let has_findings = !self.search.borrow().investigations().is_empty();
         outcome.or_else(|error| {
@@ -97,67 +183,6 @@ impl Explorer {
         let exploration =
             Box::new(ExplorationResult { findings, error: error.or(totals.error.clone()), ..totals });
         self.recorder.record(Event::Explored { exploration });
-    }
-
-    fn take_work(&self) -> Option<Work> {
-        let mut search = self.search.borrow_mut();
-        if let Some(task) = search.next_pass(self.progress.elapsed()) {
-            return Some(Work::Pass(task));
-        }
-        let task = search.next_task(self.progress.elapsed())?;
-        self.progress.show_task(&task, &search);
-        Some(Work::Scenario(task))
-    }
-
-    /// Waits for work while the trials of another job may still need confirmation runs.
-    async fn next_work(&self) -> Option<Work> {
-        loop {
-            let work = self.take_work();
-            if work.is_some() || !self.search.borrow().pass.is_running() {
-                return work;
-            }
-            tokio::time::sleep(Duration::from_secs(1)).await;
-        }
-    }
-
-    async fn run_job(&self, run: &mut Run) -> Result<()> {
-        self.provide_cluster(run, None).await?;
-        let mut failed_starts: u32 = 0;
-        let mut damage: Option<String> = None;
-        while let Some(work) = self.next_work().await {
-            let task = match work {
-                Work::Scenario(task) => task,
-                Work::Pass(task) => {
-                    damage = self.run_pass(run, &task, damage.as_deref()).await?;
-                    continue;
-                }
-            };
-            if let Some(reason) = damage.take() {
-                self.provide_cluster(run, Some(&reason)).await?;
-            }
-            let plan = self.prepare(&task).await?;
-            let result = match self.run_task(run, &task, &plan).await {
-                Err(error) if error.downcast_ref().is_some_and(is_broken_cluster) => {
-                    // The rest of the message is advice on how to repair the cluster.
-                    self.provide_cluster(run, error.to_string().split("; ").next()).await?;
-                    self.run_task(run, &task, &plan).await?
-                }
-                result => result?,
-            };
-            failed_starts = if result.never_began() { failed_starts + 1 } else { 0 };
-            let reasons = result.reasons.join("; ");
-            if failed_starts == FAILED_STARTS {
-                let message = format!("{FAILED_STARTS} scenarios in a row could not start: {reasons}");
-                return Err(CliError::new(
-                    Exit::Inconclusive,
-                    message,
-                    "run again with --verbose for details",
-                )
-                .into());
-            }
-            damage = (is_unhealthy(&result) || failed_starts == FAILED_STARTS - 1).then_some(reasons);
-        }
-        Ok(())
     }
 
     /// Connects to the job's cluster, or creates it. With `damage`, the current cluster is deleted first.
