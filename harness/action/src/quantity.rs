@@ -16,16 +16,7 @@ pub enum ParseQuantityError {
     AmbiguousUnit(String),
 }
 
-impl std::ops::Deref for ParseQuantityError {
-    type Target = str;
-
-    fn deref(&self) -> &str {
-        let (Self::Invalid(message) | Self::AmbiguousUnit(message)) = self;
-        message
-    }
-}
-
-crate::string_like_error!(ParseQuantityError);
+crate::string_like_error!(ParseQuantityError: Invalid, AmbiguousUnit);
 
 impl ParseQuantityError {
     /// `expected` is the type of quantity, for example `a duration`.

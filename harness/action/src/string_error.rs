@@ -1,9 +1,18 @@
 //! Compatibility for parse errors that were a `String` in release 0.4.0 of the library.
 
-/// Lets an error be used like its message. The error must implement `Deref<Target = str>`.
+/// Lets an error be used like its message. Each of its variants must hold only the message.
 #[macro_export]
 macro_rules! string_like_error {
-    ($error:ty) => {
+    ($error:ty: $($variant:ident),+) => {
+        impl std::ops::Deref for $error {
+            type Target = str;
+
+            fn deref(&self) -> &str {
+                let ($(Self::$variant(message))|+) = self;
+                message
+            }
+        }
+
         impl std::fmt::Display for $error {
             fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
                 f.pad(self)

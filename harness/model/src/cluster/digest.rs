@@ -52,16 +52,7 @@ pub enum ParseCollectionError {
     InvalidKind(String),
 }
 
-impl std::ops::Deref for ParseCollectionError {
-    type Target = str;
-
-    fn deref(&self) -> &str {
-        let (Self::InvalidNamespace(message) | Self::InvalidKind(message)) = self;
-        message
-    }
-}
-
-recoup_action::string_like_error!(ParseCollectionError);
+recoup_action::string_like_error!(ParseCollectionError: InvalidNamespace, InvalidKind);
 
 const COLLECTION_HINT: &str =
     "write NAMESPACE/KIND, for example shop/configmaps, or only KIND for a cluster-scoped kind";

@@ -60,16 +60,7 @@ pub enum ParseObjectRefError {
     InvalidName(String),
 }
 
-impl std::ops::Deref for ParseObjectRefError {
-    type Target = str;
-
-    fn deref(&self) -> &str {
-        let (Self::SegmentCount(message) | Self::InvalidName(message)) = self;
-        message
-    }
-}
-
-recoup_action::string_like_error!(ParseObjectRefError);
+recoup_action::string_like_error!(ParseObjectRefError: SegmentCount, InvalidName);
 
 const OBJECT_REF_HINT: &str =
     "write NAMESPACE/KIND/NAME, for example shop/deployment/web, or KIND/NAME for a cluster-scoped object";
