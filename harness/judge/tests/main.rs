@@ -7,4 +7,5 @@ mod real;
 mod recorded;
 mod runs;
 mod sensitivity;
+mod stock_clusters;
 mod track_record;

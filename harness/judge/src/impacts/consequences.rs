@@ -151,10 +151,16 @@ fn of_api_outages<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
                 );
             }
         }
-        for outage in write_outages(timeline, node, faults(&[Etcd], &[Outage], node))
-            .iter()
-            .filter(|outage| outage.lasts(LIVENESS))
-        {
+        let without_etcd = write_outages(timeline, node, faults(&[Etcd], &[Outage], node));
+        for outage in without_etcd.iter().filter(|outage| outage.lasts(HEARTBEAT)) {
+            // The server still responds to HTTP/2 pings, and after a failed heartbeat, a kubelet closes only idle
+            // connections. See `onHeartbeatFailure` in
+            // <https://github.com/kubernetes/kubernetes/blob/v1.36.2/cmd/kubelet/app/server.go>.
+            let reason =
+                "by design: a kubelet stays connected to an API server that has lost its etcd member";
+            outage.causes(impacts, Nodes::All, Component::Node, &[MissedHeartbeats], reason);
+        }
+        for outage in without_etcd.iter().filter(|outage| outage.lasts(LIVENESS)) {
             let reason = "by design: without etcd, an API server fails its liveness probe";
             outage.causes(
                 impacts,

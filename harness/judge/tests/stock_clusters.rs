@@ -1,0 +1,18 @@
+//! Replays built-in experiments in which a sound cluster behaved unusually.
+
+use recoup_model::result::Verdict;
+use serde_json::json;
+
+use crate::real::{load, stored};
+
+#[test]
+fn a_kubelet_may_stay_with_an_api_server_without_etcd_but_not_with_a_stopped_one() {
+    let mut experiment = load(&stored("kubelet-without-etcd")).remove(0);
+    let result = experiment.judged();
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert!(result.bystanders.iter().any(|effect| effect.who == "recoup-ha-worker"));
+    let step = json!({"staticPod": {"pod": "kube-apiserver", "on": "controlPlane", "for": "30s"}});
+    experiment.plan.steps[0] = serde_json::from_value(step).unwrap();
+    let effects = experiment.judged().bystanders;
+    assert!(effects.iter().any(|effect| effect.who == "recoup-ha-worker" && effect.verdict == Verdict::Fail));
+}
