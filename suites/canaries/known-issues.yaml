@@ -215,6 +215,10 @@ issues:
     object: Pod kube-system/kube-scheduler-*
     within: 75s
     reproducedBy: [state/scheduler/expired-watch]
+  - id: kubernetes#139991
+    title: A scheduler keeps scheduling while it tries to release its Lease, so there can be two leaders for 2 s.
+    link: https://github.com/kubernetes/kubernetes/pull/139991
+    rule: lease-release
   - id: kubernetes#137308
     title: A scheduler that takes over with a stale cache overcommits a node.
     link: https://github.com/kubernetes/kubernetes/issues/137308

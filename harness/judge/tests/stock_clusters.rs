@@ -1,6 +1,10 @@
 //! Replays built-in experiments in which a sound cluster behaved unusually.
 
-use recoup_model::result::Verdict;
+use recoup_model::{
+    record::event::Event,
+    result::{ReasonKind, Verdict},
+    time::Span,
+};
 use serde_json::json;
 
 use crate::real::{load, stored};
@@ -15,4 +19,18 @@ fn a_kubelet_may_stay_with_an_api_server_without_etcd_but_not_with_a_stopped_one
     experiment.plan.steps[0] = serde_json::from_value(step).unwrap();
     let effects = experiment.judged().bystanders;
     assert!(effects.iter().any(|effect| effect.who == "recoup-ha-worker" && effect.verdict == Verdict::Fail));
+}
+
+#[test]
+fn a_scheduler_that_writes_after_its_release_has_timed_out_fails() {
+    let mut experiment = load(&stored("two-schedulers")).remove(0);
+    for record in &mut experiment.records {
+        if let Event::Acted { grace, .. } = &mut record.event {
+            grace.insert("kube-scheduler".into(), Span::seconds(10));
+        }
+    }
+    assert_eq!(
+        experiment.judged().failures(),
+        [ReasonKind::NoWritesWithoutLease.of("kube-scheduler")].into()
+    );
 }

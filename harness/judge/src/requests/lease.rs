@@ -8,6 +8,7 @@ use std::{collections::BTreeSet, time::Duration};
 use recoup_model::{
     cluster::{client::Client, lock::Lock, observation::LEASES},
     record::request::{Exchange, Instance},
+    state::RuleName,
     time::{Offset, Span},
 };
 
@@ -21,6 +22,16 @@ use crate::{
 /// A new container may write for this long before it joins the leader election, for example to register its
 /// webhooks.
 const START: Duration = Duration::from_secs(10);
+
+const SCHEDULER: &str = "kube-scheduler";
+
+/// A write of a former leader.
+#[derive(Clone)]
+pub(crate) struct LateWrite<'t> {
+    pub exchange: &'t Exchange,
+    pub description: String,
+    is_releasing: bool,
+}
 
 /// A period in which a former leader did not hold the lock.
 struct LeadershipLoss<'t> {
@@ -86,6 +97,72 @@ fn is_of_new_start(timeline: &Timeline, write: &Exchange, renewal: &Exchange) ->
     write.container != renewal.container && first.is_some_and(|first| write.sent.since(first.sent) <= START)
 }
 
+/// Whether a scheduler wrote while it still tried to release its Lease after failed renewals. That attempt times out
+/// after half of the renew deadline. See `NewFromKubeconfig` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/leaderelection/resourcelock/interface.go>.
+fn is_releasing(timeline: &Timeline, lock: &Lock, write: &Exchange, renewal: &Exchange) -> bool {
+    let is_failed_renewal = |exchange: &Exchange| {
+        exchange.by == write.by
+            && !exchange.applied
+            && exchange.request.is_write()
+            && lock.is_subject_of(&exchange.request)
+            && (renewal.sent..write.sent).contains(&exchange.sent)
+    };
+    let grace = timeline.grace.get(SCHEDULER).copied().unwrap_or_default();
+    Some(lock) == scheduler_lock().as_ref()
+        && write.sent.since(renewal.sent) <= grace.0.mul_f64(1.5)
+        && timeline.requests.exchanges.iter().any(|(_, exchange)| is_failed_renewal(exchange))
+}
+
+fn scheduler_lock() -> Option<Lock> {
+    Lock::parse(&format!("kube-system/{SCHEDULER}"))
+}
+
+fn late_writes<'t>(timeline: &'t Timeline, lock: &Lock, losses: &[LeadershipLoss<'t>]) -> Vec<LateWrite<'t>> {
+    let writes = timeline
+        .requests
+        .exchanges
+        .iter()
+        .map(|(_, exchange)| exchange)
+        .filter(|exchange| exchange.request.is_write());
+    let late = writes.filter_map(|write| {
+        // A candidate may keep trying to acquire the lock, and any replica may report Events and its own
+        // state.
+        if write.request.is_bookkeeping() || lock.is_subject_of(&write.request) || write.is_about_sender() {
+            return None;
+        }
+        let loss = losses.iter().find(|loss| {
+            loss.renewal.by == write.by
+                && (loss.from..loss.until).contains(&write.sent)
+                && !is_of_new_start(timeline, write, loss.renewal)
+        })?;
+        let description = format!(
+            "{} sent `{}` {} after {} had acquired {}",
+            write.by.title(),
+            write.request,
+            Span(write.sent.since(loss.from)),
+            loss.successor.title(),
+            lock.title()
+        );
+        Some(LateWrite {
+            exchange: write,
+            description,
+            is_releasing: is_releasing(timeline, lock, write, loss.renewal),
+        })
+    });
+    late.collect()
+}
+
+/// The node of each proxied scheduler that lost its Lease, with its last write while it tried to release the Lease.
+pub(crate) fn former_schedulers(timeline: &Timeline) -> Vec<(&str, Option<LateWrite<'_>>)> {
+    let Some(lock) = scheduler_lock() else { return Vec::new() };
+    let each = leadership_losses(timeline, &lock).into_iter().map(|loss| {
+        let node = loss.renewal.by.node.as_str();
+        (node, late_writes(timeline, &lock, &[loss]).into_iter().rfind(|write| write.is_releasing))
+    });
+    each.collect()
+}
+
 pub(crate) fn no_writes_without_lease(timeline: &Timeline, lease: &str) -> Judged {
     let named = timeline.plan.lease_named(lease).unwrap_or_else(|| {
         if LEASES.contains(&lease) { format!("kube-system/{lease}") } else { lease.to_owned() }
@@ -93,35 +170,20 @@ pub(crate) fn no_writes_without_lease(timeline: &Timeline, lease: &str) -> Judge
     let lock = Lock::parse(&named).ok_or_else(|| MissingData::InvalidLock { name: named.clone() })?;
     let title = lock.title();
     let leadership_losses = leadership_losses(timeline, &lock);
+    let (releasing, others): (Vec<LateWrite<'_>>, Vec<LateWrite<'_>>) =
+        late_writes(timeline, &lock, &leadership_losses).into_iter().partition(|write| write.is_releasing);
     // Report the last violating write, because it shows how long there were two leaders.
-    for (_, write) in
-        timeline.requests.exchanges.iter().rev().filter(|(_, exchange)| exchange.request.is_write())
-    {
-        // A candidate may keep trying to acquire the lock, and any replica may report Events and its own
-        // state.
-        if write.request.is_bookkeeping() || lock.is_subject_of(&write.request) || write.is_about_sender() {
-            continue;
-        }
-        let violated = leadership_losses.iter().find(|loss| {
-            loss.renewal.by == write.by
-                && (loss.from..loss.until).contains(&write.sent)
-                && !is_of_new_start(timeline, write, loss.renewal)
-        });
-        if let Some(loss) = violated {
-            return fail(format!(
-                "{} sent `{}` {} after {} had acquired {title}",
-                write.by.title(),
-                write.request,
-                Span(write.sent.since(loss.from)),
-                loss.successor.title()
-            ));
-        }
+    if let Some(write) = others.last() {
+        return fail(&write.description);
     }
     require_all(timeline)?;
     if leadership_losses.is_empty() {
         return inconclusive(format!(
             "no proxied client took over {title} from another client, so there is no former leader to check"
         ));
+    }
+    if let Some(write) = releasing.last() {
+        return pass(format!("{}, which the rule {} judges", write.description, RuleName::LeaseRelease));
     }
     let former: BTreeSet<String> = leadership_losses.iter().map(|loss| loss.renewal.by.title()).collect();
     pass(format!("{} wrote nothing after losing {title}", Vec::from_iter(former).join(" and ")))

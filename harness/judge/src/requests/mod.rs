@@ -6,7 +6,7 @@ mod retries;
 mod transient;
 mod watches;
 
-pub(crate) use lease::no_writes_without_lease;
+pub(crate) use lease::{LateWrite, former_schedulers, no_writes_without_lease};
 pub(crate) use resumes::{awaits_resumption, awaits_resumption_since, resumes};
 pub(crate) use retries::no_retry_storm;
 pub(crate) use transient::{at_most, no_panic};

@@ -14,7 +14,7 @@ use super::{
     history::History,
     track::Object,
 };
-use crate::impacts::INFORMER_BACKOFF;
+use crate::{impacts::INFORMER_BACKOFF, requests::LateWrite};
 
 /// Events of two watches may arrive out of order by this much. A `resourceVersion` orders only one resource.
 pub(super) const SKEW: Duration = Duration::from_secs(3);
@@ -40,6 +40,8 @@ pub(super) struct Context<'h> {
     pub final_state: &'h FinalState,
     /// The node and the time of each known start of a kubelet.
     pub kubelet_starts: Vec<(&'h str, Offset)>,
+    /// See [`crate::requests::former_schedulers`].
+    pub former_schedulers: Vec<(&'h str, Option<LateWrite<'h>>)>,
     /// The intervals during which the controller-manager's cache is assumed to stand still.
     pub stale_caches: Vec<(Offset, Offset)>,
 }

@@ -5,7 +5,8 @@ use std::{collections::BTreeSet, time::Duration};
 use recoup_model::{
     action::Process,
     history::{Ownership, Resource},
-    state::canaries::MAY_STAY_PENDING,
+    state::{RuleName, canaries::MAY_STAY_PENDING},
+    suite::Assertion,
     time::{Offset, Span},
 };
 
@@ -73,6 +74,7 @@ impl<'h> StateJudge<'h> {
             has_canaries: !timeline.plan.state.canaries.is_empty(),
             final_state: &timeline.plan.state.final_state,
             kubelet_starts: kubelet_starts.collect(),
+            former_schedulers: crate::requests::former_schedulers(timeline),
             stale_caches: Vec::new(),
         };
         StateJudge { cx, timeline, impacts, contention, is_final: false }
@@ -82,7 +84,15 @@ impl<'h> StateJudge<'h> {
     pub fn is_enforced(&self, rule: &Rule, case: &Case<'_>) -> bool {
         let checks = &self.timeline.plan.state;
         let is_own = self.cx.has_canaries && case.track.meta().ownership() != Ownership::Other;
-        checks.strict || is_own || checks.rules.contains(&rule.name)
+        // `noWritesWithoutLease` leaves some writes to this rule.
+        let is_delegated = rule.name == RuleName::LeaseRelease
+            && self
+                .timeline
+                .plan
+                .assertions
+                .iter()
+                .any(|one| matches!(one, Assertion::NoWritesWithoutLease(_)));
+        checks.strict || is_own || is_delegated || checks.rules.contains(&rule.name)
     }
 
     /// Whether the effect of a case on the verdict depends on how long it continues.

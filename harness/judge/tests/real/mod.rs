@@ -1,5 +1,5 @@
 //! Loads and edits records from kind clusters. `recoup judge` also reads these files. They lack the stored results, the
-//! snapshots of the nodes, and the proxied requests other than watches.
+//! snapshots of the nodes, and most proxied requests.
 #![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 use std::{

@@ -47,6 +47,7 @@ pub enum RuleName {
     PodProgress,
     ComponentsKeepRunning,
     FinalState,
+    LeaseRelease,
 }
 
 impl fmt::Display for RuleName {

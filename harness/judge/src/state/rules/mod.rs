@@ -12,6 +12,7 @@ mod init_order;
 mod job_conditions;
 mod job_counters;
 mod job_pods;
+mod lease_release;
 mod lost_node_pods;
 mod namespace_order;
 mod node_affinity;
@@ -82,6 +83,7 @@ pub const RULES: &[Rule] = &[
     pod_progress::RULE,
     components_keep_running::RULE,
     final_state::RULE,
+    lease_release::RULE,
 ];
 
 /// The symptoms of a rule.
