@@ -57,7 +57,7 @@ pub(super) enum ExpectedResponse {
     /// The time to connect is recorded.
     Connection,
     /// An echo pod at this address: any pod, or the one with this name.
-    CanaryPod(SocketAddr, Option<String>),
+    EchoPod(SocketAddr, Option<String>),
 }
 
 impl SenderRequest {
@@ -66,7 +66,7 @@ impl SenderRequest {
         match &self.expected {
             ExpectedResponse::Any => Ok(Observed::Answered),
             ExpectedResponse::Connection => connected(fetched),
-            ExpectedResponse::CanaryPod(target, pod) => {
+            ExpectedResponse::EchoPod(target, pod) => {
                 served(parse(fetched.body.as_bytes())?, *target, pod.as_ref())
             }
         }
@@ -95,14 +95,14 @@ impl KubernetesCluster {
                     (Route::Pod, Some((pod, address))) => (*address, Some(pod.clone())),
                     (Route::Pod, None) => return Err(observer(format!("no echo pod ran on {from}"))),
                 };
-                (from, format!("/fetch?addr={target}&path=/"), ExpectedResponse::CanaryPod(target, pod))
+                (from, format!("/fetch?addr={target}&path=/"), ExpectedResponse::EchoPod(target, pod))
             }
             Observation::Ingress { from, conn } => {
                 let target =
                     *placed()?.ingress.get().ok_or_else(|| observer("the echo pods have no Ingress"))?;
                 let (option, expected) = match conn {
-                    IngressConn::New => ("", ExpectedResponse::CanaryPod(target, None)),
-                    IngressConn::KeepAlive => ("&kept=http", ExpectedResponse::CanaryPod(target, None)),
+                    IngressConn::New => ("", ExpectedResponse::EchoPod(target, None)),
+                    IngressConn::KeepAlive => ("&kept=http", ExpectedResponse::EchoPod(target, None)),
                     IngressConn::WebSocket => ("&kept=websocket", ExpectedResponse::Any),
                 };
                 (from, format!("/fetch?addr={target}&path=/&host={HOST}{option}"), expected)

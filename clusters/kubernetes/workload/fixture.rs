@@ -61,7 +61,7 @@ enum NotReady {
     #[error("{ready} of {nodes} sender pods are ready")]
     SenderPods { ready: i32, nodes: usize },
     #[error("{ready} of {replicas} echo pods are ready")]
-    CanaryPods { ready: i32, replicas: u32 },
+    EchoPods { ready: i32, replicas: u32 },
     #[error("Deployment {deployment} still has {pods} pods")]
     ScalingDown { deployment: &'static str, pods: i32 },
     #[error(transparent)]
@@ -355,7 +355,7 @@ impl KubernetesCluster {
         }
         if !is_settled(&deployment, 0, replicas) {
             let ready = deployment.status.and_then(|status| status.ready_replicas).unwrap_or_default();
-            return Err(NotReady::CanaryPods { ready, replicas });
+            return Err(NotReady::EchoPods { ready, replicas });
         }
         if !is_settled(&converge, 0, 0) {
             let left = converge.status.and_then(|status| status.replicas).unwrap_or_default();

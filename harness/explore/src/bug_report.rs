@@ -153,7 +153,7 @@ fn manual_steps(
         .any(|command| command.contains(text(&context.container["image"])))
     {
         let load = format!("{}\nkind load image-archive recoup.tar --name {CLUSTER}", Remedy::ImageSave);
-        let description = "Load the image of the test pods. Its process responds to probes, and exits on SIGTERM or after `--run-for`.";
+        let description = "Load the image of the canaries. Its process responds to probes, and exits on SIGTERM or after `--run-for`.";
         steps.insert(1, (description.to_owned(), vec![load]));
     }
     steps.push(("Wait until the pods are ready or have completed.".to_owned(), vec![AWAIT_PODS.to_owned()]));

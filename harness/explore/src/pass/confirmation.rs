@@ -60,8 +60,8 @@ impl UnconfirmedFinding {
         }
     }
 
-    /// Records the result of [`UnconfirmedFinding::next_run`], and takes the violations of its own rule from `failures`. Returns
-    /// the investigation of a new finding.
+    /// Records the result of [`UnconfirmedFinding::next_run`], and takes the violations of its own rule from
+    /// `failures`. Returns the investigation of a new finding.
     pub fn record(
         &mut self,
         scenario: &Scenario,

@@ -364,7 +364,7 @@ fn foot() -> Markup {
                 li { "Timeline: a red bar is a period in which every attempt of that probe failed. Hover \
                     over it to see the errors; the table of all probes lists the most frequent error. A \
                     pale bar represents several short outages with longer gaps between them." }
-                li { "Probes are named after their requests: " code { "api/write/lb/reused" } " writes to the API through the load balancer (" code { "lb" } ") on a keep-alive connection (" code { "reused" } "), " code { "workload/service/NODE" } " sends a request from that node to the Service of recoup's echo pods." }
+                li { "Streams are named after their requests: " code { "api/write/lb/reused" } " writes to the API through the load balancer (" code { "lb" } ") on a keep-alive connection (" code { "reused" } "), " code { "workload/service/NODE" } " sends a request from that node to the Service of recoup's echo pods." }
                 li { "Inconclusive means that nothing can be said about the cluster, for example because \
                     there is no evidence that the fault took effect." }
             }
