@@ -1,14 +1,11 @@
 //! Runs the scenarios of a search on one or several clusters, and replaces the clusters that they break.
 
-use std::{
-    cell::RefCell,
-    time::{Duration, Instant},
-};
+use std::{cell::RefCell, time::Instant};
 
 use anyhow::{Context as _, Result};
 use recoup_clusters::{Cluster, ClusterError};
 use recoup_engine::{EngineError, Execution, recorder::Recorder};
-use recoup_explore::{PassTask, Search, Task};
+use recoup_explore::{Search, Task};
 use recoup_model::{
     faults::Step,
     plan::from_suite,
@@ -16,37 +13,11 @@ use recoup_model::{
     result::{ExperimentResult, ExplorationResult, ReasonKind},
 };
 use recoup_runner::{Options, Prepared, Run};
-use recoup_search::{Job, Next, run_jobs};
+use recoup_search::run_jobs;
 use tokio::sync::Mutex;
 
-use super::{files::FindingFiles, progress::Progress};
-use crate::{
-    commands::launch::prepare_generated,
-    exit::{CliError, Exit},
-};
-
-/// A job stops after this number of consecutive scenarios fail to start. By then, it has replaced its cluster
-/// once.
-const FAILED_STARTS: u32 = 3;
-
-/// A task of a job.
-enum Work {
-    Connect,
-    Pass(PassTask),
-    Scenario(Task),
-}
-
-/// One job, with its own cluster.
-struct ExploreJob<'e> {
-    explorer: &'e Explorer,
-    run: &'e mut Run,
-    has_other_jobs: bool,
-    is_connected: bool,
-    /// The number of consecutive scenarios that could not start.
-    failed_starts: u32,
-    /// Why the cluster must be replaced before the next task.
-    damage: Option<String>,
-}
+use super::{files::FindingFiles, job::ExploreJob, progress::Progress};
+use crate::{commands::launch::prepare_generated, exit::Exit};
 
 /// The state that the jobs of a search share.
 pub(super) struct Explorer {
@@ -64,99 +35,23 @@ pub(super) struct Explorer {
 }
 
 /// Whether an error means that an earlier scenario has broken the cluster.
-fn is_broken_cluster(error: &EngineError) -> bool {
+pub(super) fn is_broken_cluster(error: &EngineError) -> bool {
     match error {
         EngineError::Cluster(ClusterError::InUse { .. } | ClusterError::Foreign { .. }) => false,
         error => matches!(error, EngineError::Cluster(_) | EngineError::Unhealed { .. }),
     }
 }
 
-fn is_unhealthy(result: &ExperimentResult) -> bool {
+pub(super) fn is_unhealthy(result: &ExperimentResult) -> bool {
     result.grounds.iter().any(|ground| ground.topic.kind == ReasonKind::Health)
 }
 
 /// The first line of an error, unless it is an interruption.
-fn summarize(error: &anyhow::Error) -> Option<String> {
+pub(super) fn summarize(error: &anyhow::Error) -> Option<String> {
     if Exit::of_error(error) == Exit::Interrupted {
         return None;
     }
     error.to_string().lines().next().map(str::to_owned)
-}
-
-impl<'e> ExploreJob<'e> {
-    fn new(explorer: &'e Explorer, run: &'e mut Run, has_other_jobs: bool) -> ExploreJob<'e> {
-        ExploreJob { explorer, run, has_other_jobs, is_connected: false, failed_starts: 0, damage: None }
-    }
-
-    async fn run_scenario(&mut self, task: &Task) -> Result<()> {
-        let (explorer, run) = (self.explorer, &mut *self.run);
-        if let Some(reason) = self.damage.take() {
-            explorer.provide_cluster(run, Some(&reason)).await?;
-        }
-        let plan = explorer.prepare(task).await?;
-        let result = match explorer.run_task(run, task, &plan).await {
-            Err(error) if error.downcast_ref().is_some_and(is_broken_cluster) => {
-                // The rest of the message is advice on how to repair the cluster.
-                explorer.provide_cluster(run, error.to_string().split("; ").next()).await?;
-                explorer.run_task(run, task, &plan).await?
-            }
-            result => result?,
-        };
-        self.failed_starts = if result.never_began() { self.failed_starts + 1 } else { 0 };
-        let reasons = result.reasons.join("; ");
-        if self.failed_starts == FAILED_STARTS {
-            let message = format!("{FAILED_STARTS} scenarios in a row could not start: {reasons}");
-            return Err(
-                CliError::new(Exit::Inconclusive, message, "run again with --verbose for details").into()
-            );
-        }
-        self.damage = (is_unhealthy(&result) || self.failed_starts == FAILED_STARTS - 1).then_some(reasons);
-        Ok(())
-    }
-}
-
-impl Job for ExploreJob<'_> {
-    type Task = Work;
-    type Error = anyhow::Error;
-
-    fn next_task(&mut self) -> Next<Work> {
-        let (mut search, progress) = (self.explorer.search.borrow_mut(), self.explorer.progress);
-        if !std::mem::replace(&mut self.is_connected, true) {
-            Next::Run(Work::Connect)
-        } else if let Some(task) = search.next_pass(progress.elapsed()) {
-            Next::Run(Work::Pass(task))
-        } else if let Some(task) = search.next_task(progress.elapsed()) {
-            progress.show_task(&task, &search);
-            Next::Run(Work::Scenario(task))
-        } else if search.pass.is_running() {
-            Next::Wait
-        } else {
-            Next::End
-        }
-    }
-
-    async fn perform(&mut self, work: Work) -> Result<()> {
-        match work {
-            Work::Connect => self.explorer.provide_cluster(self.run, None).await?,
-            Work::Pass(task) => {
-                self.damage = self.explorer.run_pass(self.run, &task, self.damage.as_deref()).await?
-            }
-            Work::Scenario(task) => self.run_scenario(&task).await?,
-        }
-        Ok(())
-    }
-
-    async fn pause(&self) {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-
-    fn on_error(&self, error: &anyhow::Error) {
-        if self.has_other_jobs
-            && let Some(error) = summarize(error)
-        {
-            self.explorer.progress.say(&format!("a job stopped: {error}"));
-        }
-    }
 }
 
 impl Explorer {
@@ -197,14 +92,14 @@ impl Explorer {
         Ok(())
     }
 
-    async fn prepare(&self, task: &Task) -> Result<Prepared> {
+    pub async fn prepare(&self, task: &Task) -> Result<Prepared> {
         let mut plans = from_suite::load(&task.id, &task.scenario.suite(&task.id, &self.files.suite))?;
         let mut plan = plans.pop().context("a scenario has no plan")?;
         plan.trial = task.trial;
         prepare_generated(self.options.clone(), plan).await
     }
 
-    async fn run_task(&self, run: &mut Run, task: &Task, plan: &Prepared) -> Result<ExperimentResult> {
+    pub async fn run_task(&self, run: &mut Run, task: &Task, plan: &Prepared) -> Result<ExperimentResult> {
         let stops_node = plan.steps.iter().any(|step| matches!(step, Step::StopNode(_)));
         let _addresses = if stops_node { Some(self.addresses.lock().await) } else { None };
         let cluster = run.cluster(plan).await?;

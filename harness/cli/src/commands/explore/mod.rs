@@ -2,6 +2,7 @@
 
 mod explorer;
 mod files;
+mod job;
 mod pass;
 mod progress;
 
