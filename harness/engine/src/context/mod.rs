@@ -102,6 +102,7 @@ impl Context {
             if problems.is_empty() || !poll.at_most(limit).again().await {
                 return problems;
             }
+            tracing::debug!(?problems, "waiting for a healthy cluster");
         }
     }
 

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use futures::future::join;
 use jiff::Timestamp;
-use recoup_clusters::{Fixture, Observer};
+use recoup_clusters::Observer;
 use recoup_model::{
     action::Capability,
     cluster::configuration::Configuration,
@@ -21,7 +21,8 @@ use tracing::Instrument as _;
 use super::{
     checks::{check_afterwards, check_health, list_members, record_containers},
     gameday,
-    leftovers::{self, Snapshots, take_snapshots},
+    leftovers::{self, take_snapshots},
+    prepare::Ready,
 };
 use crate::{
     canaries,
@@ -48,15 +49,16 @@ pub(super) async fn measure(
     context: &Context,
     plan: &ResolvedPlan,
     configuration: &Configuration,
-    fixture: Fixture,
-    snapshots: Option<Snapshots>,
+    Ready { fixture, snapshots, is_healthy }: Ready,
     has_snapshots: &mut bool,
 ) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, cancel, .. } = context;
     for (finding, remedy) in fixture.preconditions {
         recorder.record(Event::Precondition { finding, remedy });
     }
-    if !unless_cancelled(cancel, check_health(context, Stage::Before)).await? {
+    if is_healthy {
+        recorder.record(Event::Health { stage: Stage::Before, problems: Vec::new() });
+    } else if !unless_cancelled(cancel, check_health(context, Stage::Before)).await? {
         return Ok(());
     }
     if requirements(plan).workload {

@@ -1,6 +1,9 @@
 //! Prepares an experiment before its record begins: clears restart back-offs, applies the setup, sets flags
 //! and starts the echo pods.
 
+use std::time::Duration;
+
+use futures::future::join;
 use recoup_clusters::{
     Fixture, Provider,
     manifests::{self, Programs},
@@ -11,6 +14,7 @@ use recoup_model::{
     plan::{Plan, majority},
     record::event::Event,
 };
+use tokio::time::Instant;
 
 use super::{
     checks::list_members,
@@ -27,6 +31,9 @@ use crate::{
     undo::heal::heal_from_api,
 };
 
+/// A health check that began longer ago than this is repeated before the baseline.
+const HEALTH_MAX_AGE: Duration = Duration::from_secs(4);
+
 /// The result of preparing an experiment.
 pub(super) struct Prepared {
     /// Each restart back-off that was found, with the action that recoup took.
@@ -35,8 +42,19 @@ pub(super) struct Prepared {
     pub(super) configuration: Configuration,
     /// etcd's member list, if the flags were not changed because that could cost etcd its quorum.
     pub(super) unsafe_membership: Option<Membership>,
-    /// The echo pods. If flags were changed, also the node snapshots from before that change.
-    pub(super) ready: Result<(Fixture, Option<Snapshots>), ExperimentError>,
+    /// What the measurement starts with.
+    pub(super) ready: Result<Ready, ExperimentError>,
+}
+
+/// A cluster whose preparation has succeeded.
+#[derive(Default)]
+pub(super) struct Ready {
+    /// The echo pods.
+    pub(super) fixture: Fixture,
+    /// If flags were changed, the node snapshots from before that change.
+    pub(super) snapshots: Option<Snapshots>,
+    /// Whether a health check has just passed.
+    pub(super) is_healthy: bool,
 }
 
 pub(super) async fn prepare(
@@ -50,11 +68,12 @@ pub(super) async fn prepare(
         backoffs: Vec::new(),
         configuration: cluster.configuration().clone(),
         unsafe_membership: None,
-        ready: Ok((Fixture::default(), None)),
+        ready: Ok(Ready::default()),
     };
     if plan.first_pass.is_some() {
-        prepared.ready =
-            super::first_pass::prepare(context, plan, provider, shared).await.map(|fixture| (fixture, None));
+        prepared.ready = super::first_pass::prepare(context, plan, provider, shared)
+            .await
+            .map(|fixture| Ready { fixture, ..Ready::default() });
         return prepared;
     }
     context.recorder.progress(format!("{}: preparing the echo pods", plan.id));
@@ -83,13 +102,17 @@ pub(super) async fn prepare(
         }
         record_settings(context, &prepared.configuration);
     }
-    let mut fixture = cluster.fixture(&plan.workload).await;
+    // Both mostly wait: one for kube-proxy, the other for the renewal of the Leases.
+    let began = Instant::now();
+    let (mut fixture, problems) = join(cluster.fixture(&plan.workload), cluster.health()).await;
     if let Ok(fixture) = &mut fixture {
         for (function, why) in cluster.open_functions(&plan.probed_functions()).await {
             fixture.preconditions.push((format!("recoup cannot measure {function}"), why.message));
         }
     }
-    prepared.ready = fixture.map(|fixture| (fixture, snapshots)).map_err(ExperimentError::from);
+    let is_healthy = problems.is_empty() && began.elapsed() <= HEALTH_MAX_AGE;
+    prepared.ready =
+        fixture.map(|fixture| Ready { fixture, snapshots, is_healthy }).map_err(ExperimentError::from);
     prepared
 }
 

@@ -63,7 +63,7 @@ pub async fn run(
         ready => ready,
     };
     recorder.begin_experiment();
-    let unrouted = ready.as_ref().map(|(fixture, _)| fixture.unrouted.clone()).unwrap_or_default();
+    let unrouted = ready.as_ref().map(|ready| ready.fixture.unrouted.clone()).unwrap_or_default();
     let plan = ResolvedPlan {
         earlier: earlier.to_vec(),
         risks: risks.to_vec(),
@@ -80,10 +80,10 @@ pub async fn run(
             Ok(())
         }
 
-        (None, Ok((fixture, snapshots))) => match unobserved_stream(&plan, &**cluster, &fixture) {
+        (None, Ok(ready)) => match unobserved_stream(&plan, &**cluster, &ready.fixture) {
             Some(reason) => Err(ExperimentError::Unmet(reason)),
             None if is_first_pass => Box::pin(first_pass::measure(context, &plan)).await,
-            None => measure(context, &plan, &configuration, fixture, snapshots, &mut has_snapshots).await,
+            None => measure(context, &plan, &configuration, ready, &mut has_snapshots).await,
         },
         (None, Err(error)) => Err(error),
     };
