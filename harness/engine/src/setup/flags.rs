@@ -2,7 +2,7 @@
 //! are set before the baseline, and restored together with the rest of the setup.
 //!
 //! etcd members and API servers restart one at a time, so that the API stays available. Instances that share
-//! a lease may restart together: only one of them works at any time, and its lease has to expire either way.
+//! a lease may restart together: only one of them works at any time.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -12,8 +12,8 @@ use recoup_model::{
     action::{NodeAction, ProcessId, StaticPod},
     actions::Action,
     await_process::ProcessChange,
-    cluster::{configuration::Configuration, observation::LEASES, topology::NodeRole},
-    faults::{ProxyModeChange, Target},
+    cluster::{configuration::Configuration, topology::NodeRole},
+    faults::ProxyModeChange,
     plan::Plan,
     time::Span,
 };
@@ -22,6 +22,7 @@ use tokio::{
     time::{Instant, sleep, sleep_until},
 };
 
+use super::leases::{HeldLease, lease_holder, lease_of};
 use crate::{
     await_process::ProcessWaitResult,
     context::Context,
@@ -119,17 +120,6 @@ fn may_restore_together(a: &Action, b: &Action) -> bool {
     a == b && matches!(a, Action::Node(NodeAction::ManifestRestore { pod }) if lease_of(*pod).is_some())
 }
 
-/// The lease that the instances of this pod share, if any.
-fn lease_of(pod: StaticPod) -> Option<&'static str> {
-    LEASES.into_iter().find(|lease| *lease == pod.process().program())
-}
-
-/// The node whose instance of this pod holds the lease. It is not restarted first, so that the lease moves
-/// only once.
-async fn lease_holder(context: &Context, pod: StaticPod) -> Option<String> {
-    context.targets(&Target::LeaseHolder(lease_of(pod)?.to_owned()), 1).await.ok()?.pop()
-}
-
 /// Formats a process with its flags, for example `etcd --quota-backend-bytes=67108864`.
 pub fn describe_flags(pod: StaticPod, args: &BTreeMap<String, String>) -> String {
     let flags: Vec<String> = args.iter().map(|(flag, value)| format!("--{flag}={value}")).collect();
@@ -144,6 +134,7 @@ async fn set_on_node(
     runs_with: &NodeAction,
 ) -> Result<(), ExperimentError> {
     check_quota(context, node, pod, args).await?;
+    let lease = HeldLease::find(context, pod, node).await;
     let mut known = running(context, node, pod).await?;
     context.register_undo(SETUP, node, NodeAction::ManifestRestore { pod }, FLAGS_LIFE).await?;
     let change = NodeAction::ManifestArgs { pod, args: args.clone() };
@@ -153,6 +144,9 @@ async fn set_on_node(
         let restarted = await_restart(context, node, pod, &known, began).await?;
         let found = context.cluster.act(node, runs_with).await?.processes;
         if found.iter().any(|process| !known.contains(&process.id)) {
+            if let Some(lease) = lease {
+                lease.release(context).await;
+            }
             return Ok(());
         }
         // The new process still has the old flags. Wait for the next one.
@@ -219,6 +213,7 @@ async fn restore_on_node(context: &Context, entry: &Entry, is_last: bool) -> Res
     let Action::Node(NodeAction::ManifestRestore { pod }) = entry.undo else { return Ok(()) };
     let node = &entry.node;
     context.recorder.progress(format!("restoring the flags of {} on {node}", pod.process()));
+    let lease = HeldLease::find(context, pod, node).await;
     let held = context.changes.lock_flag_deadlines().await;
     let before = running(context, node, pod).await?;
     if !context.changes.undo_unrecorded(entry).await? {
@@ -228,7 +223,7 @@ async fn restore_on_node(context: &Context, entry: &Entry, is_last: bool) -> Res
         )));
     }
     drop(held);
-    let recovering = recover(context, node, pod, &before);
+    let recovering = recover(context, node, pod, &before, lease);
     if is_last { unless_cancelled(&context.cancel, recovering).await? } else { recovering.await }
 }
 
@@ -238,6 +233,7 @@ async fn recover(
     node: &str,
     pod: StaticPod,
     before: &[ProcessId],
+    lease: Option<HeldLease>,
 ) -> Result<(), ExperimentError> {
     let began = Instant::now();
     let cancelled = async {
@@ -254,6 +250,9 @@ async fn recover(
         return Err(ExperimentError::Flags(format!(
             "{name} did not start on {node} with its original flags within {waited}"
         )));
+    }
+    if let Some(lease) = lease {
+        lease.release(context).await;
     }
     require_health(context).await
 }

@@ -3,6 +3,7 @@
 pub(crate) mod backoff;
 pub(crate) mod finalizers;
 pub(crate) mod flags;
+mod leases;
 pub(crate) mod local;
 pub(crate) mod objects;
 mod process;
