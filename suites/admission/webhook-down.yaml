@@ -6,6 +6,7 @@ spec:
     When an admission webhook stops responding, controller-manager and scheduler keep their Leases, all nodes stay Ready,
     and a killed pod of the webhook's backend is replaced.
   profile: ha
+  baseline: 5s
   streams:
     # Proves that the fault works: the webhook covers this namespace, and delays each write beyond the stream's timeout.
     admitted: {write: default/serviceaccount/default}

@@ -27,7 +27,7 @@ spec:
         - load:
             mix: {get: 8, list: 2, watch: 2, create: 3, update: 4, delete: 3}
             rate: 100/s
-            # Lasts until after a change converges again.
-            for: 75s
+            # Lasts until the second milestone's budget ends.
+            for: 60s
         - wait: 10s
         - signal: {process: kube-controller-manager, on: {leaseHolder: kube-controller-manager}, signal: KILL}

@@ -4,6 +4,7 @@ metadata: {name: dns/pod-loss}
 spec:
   hypothesis: When a cluster DNS pod is deleted, names resolve from every worker throughout, and the pod is replaced.
   profile: ha
+  baseline: 5s
   streams:
     names: {dns: workload.recoup.svc.cluster.local, period: 100ms}
   observe: 60s

@@ -6,6 +6,7 @@ spec:
     While Ingresses are created, changed and deleted, the ingress controller drops no request and no WebSocket, and a
     changed Ingress takes effect within seconds.
   profile: ha
+  baseline: 5s
   workload: {ingress: reload}
   probes:
     ingress: {enabled: true}

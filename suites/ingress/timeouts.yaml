@@ -6,6 +6,7 @@ spec:
     When pods take longer to respond than the ingress controller waits, it does not send the requests again while the pods
     still work on them, and other requests are served as before.
   profile: ha
+  baseline: 5s
   workload: {ingress: reload}
   probes:
     ingress: {enabled: true}

@@ -7,6 +7,7 @@ spec:
     a worker reach the same pod; with `internalTrafficPolicy: Local`, they reach only pods on that worker, and with
     `externalTrafficPolicy: Local`, connections to a node port reach only pods on the node that has it.
   profile: ha
+  baseline: 5s
   workload: {replicas: 4}
   probes:
     workload: {period: 50ms}

@@ -7,6 +7,7 @@ spec:
     requests to a pod that was replaced, even if a pod of another Service has reused its IP address; its routes are correct
     again soon afterwards.
   profile: ha
+  baseline: 5s
   observe: 60s
   milestones:
     - {name: pod deleted, when: deleted}

@@ -6,6 +6,7 @@ spec:
     When a pod fails its readiness probe or is being deleted, the Service soon stops sending it new connections,
     although it still responds.
   profile: ha
+  baseline: 5s
   workload: {replicas: 4}
   observe: 30s
   assertions:

@@ -14,7 +14,7 @@ spec:
     - leaseMoves: any
     - leaderMoves: any
   variants:
-    # About 30 s with each of 0, 250, 500, 750 and 1,000 Services. On a host with two cores, 6 to 13 Services were
+    # About 30 s with each of 0, 500 and 1,000 Services. On a host with two cores, 6 to 13 Services were
     # created per second. suites/scale/services.yaml has 5,000.
     - name: one-endpoint
       assertions:
@@ -22,17 +22,17 @@ spec:
         # Services for each change, and here five of them do so at once on one host.
         - growth: {within: 5s}
       steps:
-        - services: {count: 1000, for: 600s}
+        - services: {count: 1000, parts: 2, for: 600s}
     # The same as one-endpoint in another mode of kube-proxy, to compare the two.
     - name: nftables
       kubeProxyMode: nftables
       assertions:
         - growth: {within: 5s}
       steps:
-        - services: {count: 1000, for: 600s}
+        - services: {count: 1000, parts: 2, for: 600s}
     - name: ten-endpoints
       assertions:
         # There are six times as many rules.
         - growth: {within: 15s}
       steps:
-        - services: {count: 1000, endpoints: 10, for: 900s}
+        - services: {count: 1000, parts: 2, endpoints: 10, for: 900s}

@@ -6,6 +6,7 @@ spec:
     When the leading controller-manager's connection dies, its requests are throttled, its watches expire, or the responses
     to its pod creations are lost, Deployments soon converge again, without a retry storm.
   profile: ha
+  baseline: 5s
   probes:
     convergence: {enabled: true}
   assertions:

@@ -6,6 +6,7 @@ spec:
     When CoreDNS's connections to the API server die, its requests are throttled, or its watches expire, names keep
     resolving, and CoreDNS soon watches Services again.
   profile: ha
+  baseline: 5s
   streams:
     names: {dns: workload.recoup.svc.cluster.local}
   assertions:

@@ -6,6 +6,7 @@ spec:
     When a kube-proxy's connection to the API server dies, its requests are throttled, or its watches expire, it soon
     updates its rules for a pod that was replaced during the fault.
   profile: ha
+  baseline: 5s
   observe: 70s
   assertions:
     # The other worker updates its routes, but the deleted pod stops responding about 1 s before that.

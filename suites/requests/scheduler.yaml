@@ -6,6 +6,7 @@ spec:
     When the leading scheduler's connection dies, its requests are throttled, its watches expire, or the responses to its
     bindings are lost, new pods are soon scheduled again, without a retry storm.
   profile: ha
+  baseline: 5s
   probes:
     scheduling: {enabled: true}
   assertions:

@@ -4,6 +4,7 @@ metadata: {name: workload/kill}
 spec:
   hypothesis: Killed pods are replaced within seconds, and their Service keeps responding.
   profile: ha
+  baseline: 5s
   workload: {replicas: 6}
   observe: 60s
   milestones:

@@ -284,7 +284,7 @@ mod tests {
     fn the_time_limit_for_creating_services_is_not_their_shortest_duration() {
         let plans = builtin().unwrap();
         let plan = plans.iter().find(|plan| plan.id == "kube-proxy/many-services/one-endpoint").unwrap();
-        assert_eq!(durations(&[plan.clone().into()]), "2 min to 11 min");
+        assert_eq!(durations(&[plan.clone().into()]), "94 s to 11 min");
     }
 
     #[test]
