@@ -34,8 +34,9 @@ impl Voters {
         }
         let is_certain = left * 2 <= known && !self.is_assumed;
         let (verb, total) = if is_certain { ("would", known) } else { ("may", known + self.possibly_down) };
+        let bound = if is_certain && self.possibly_down > 0 { "at least " } else { "" };
         let text = format!(
-            "etcd {verb} lose its quorum without {}, because {left} of {} {verb} remain",
+            "etcd {verb} lose its quorum without {}, because {left} of {bound}{} {verb} remain",
             humanize::list(lost),
             humanize::count(total, "member"),
         );
@@ -60,6 +61,13 @@ mod tests {
         assert_eq!(certainty("ab", 0, 0, "a"), Some(true));
         assert_eq!(certainty("abc", 1, 0, "a"), Some(true));
         assert_eq!(certainty("abc", 0, 2, "a"), Some(false));
+    }
+
+    #[test]
+    fn the_number_of_members_is_a_lower_bound_if_one_may_be_down() {
+        let voters = Voters { working: vec!["a".into(), "b".into()], possibly_down: 1, ..Voters::default() };
+        let text = voters.without(&["a".into()]).unwrap().text;
+        assert!(text.ends_with("1 of at least 2 members would remain"), "{text}");
     }
 
     #[test]
