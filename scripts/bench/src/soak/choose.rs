@@ -20,9 +20,6 @@ const AFTER_S: f64 = 7.0;
 /// Candidate baseline lengths; the shortest that the fastest probe's rate allows is used. No verdict is needed, but a
 /// baseline restarts if no cluster change completes during it.
 const BASELINES: [&str; 2] = ["5s", "10s"];
-/// A node that removes a load's objects waits until the namespace is deleted: 4 s, or 90 s if it contains Services. The
-/// rest allows for slow requests on a busy host.
-const REMOVING: Duration = Duration::from_secs(120);
 
 /// An experiment and the suite file that defines it.
 pub struct Candidate {
@@ -33,6 +30,16 @@ pub struct Candidate {
 }
 
 impl Candidate {
+    /// Whether the nodes undo every fault by themselves. Changes to API objects need the reaper or `recoup heal`.
+    pub fn has_only_node_faults(&self) -> bool {
+        use Effect::{Cordoned, Drained, Objects, RequestLoad};
+        !self
+            .plan
+            .steps
+            .iter()
+            .any(|step| step.has(|effect| matches!(effect, RequestLoad | Objects | Cordoned | Drained)))
+    }
+
     /// How long faults may remain on nodes, excluding the grace period of their deadlines.
     pub fn pending_for(&self) -> Duration {
         let duration = self.plan.steps.iter().map(pending_for).max().unwrap_or_default();
@@ -42,8 +49,7 @@ impl Candidate {
 }
 
 fn pending_for(step: &Step) -> Duration {
-    let removing = if step.has(|effect| *effect == Effect::RequestLoad) { REMOVING } else { Duration::ZERO };
-    step.duration().unwrap_or_default().0 + step.fault().set_up().0 + removing
+    step.duration().unwrap_or_default().0 + step.fault().set_up().0
 }
 
 /// What to do to one run.
@@ -154,7 +160,9 @@ mod tests {
         let kinds = schema["oneOf"].as_array().expect("a kind each");
         let mut kinds: BTreeSet<&str> =
             kinds.iter().map(|kind| kind["required"][0].as_str().expect("its key")).collect();
-        assert!(kinds.remove("wait") && kinds.remove("operation") && kinds.contains("signal"), "{kinds:?}");
+        let without_undo = ["wait", "waitFor", "operation", "slowRequests"];
+        let need_application = ["clone", "delete", "drain", "exercise"];
+        assert!(without_undo.iter().chain(&need_application).all(|kind| kinds.remove(kind)), "{kinds:?}");
         let found = candidates("ha", "").expect("some");
         let steps = found.iter().flat_map(|one| &one.plan.steps);
         let met: BTreeSet<&str> = steps.map(Step::key).filter(|key| *key != "wait").collect();
@@ -162,14 +170,11 @@ mod tests {
     }
 
     #[test]
-    fn soak_experiments_are_selected_by_name_and_short() {
+    fn soak_experiments_are_selected_by_name_and_profile() {
         let found = candidates("ha", "soak/").expect("some");
         let ids: Vec<&str> = found.iter().map(|one| one.plan.id.as_str()).collect();
-        assert_eq!(
-            ids,
-            ["soak/short/unit", "soak/short/drop", "soak/short/pause", "soak/short/stop", "soak/short/load"]
-        );
-        assert!(found.iter().all(|one| length(&one.plan) <= 35.0));
+        let variants = ["unit", "drop", "pause", "stop", "isolate", "cordon", "services", "load"];
+        assert_eq!(ids, variants.map(|variant| format!("soak/short/{variant}")));
         assert!(candidates("single", "soak/").expect("none").is_empty());
     }
 
@@ -180,7 +185,7 @@ mod tests {
             let one = found.iter().find(|one| one.plan.id == id).unwrap_or_else(|| panic!("no {id}"));
             one.pending_for().as_secs()
         };
-        assert_eq!((armed("soak/short/unit"), armed("soak/short/load")), (20, 20 + 90 + 30));
+        assert_eq!(armed("soak/short/unit"), 20);
         // This experiment's flags outlast the deadline of its fault.
         assert_eq!(armed("etcd/full-disk"), FLAGS_LIFE.as_secs());
         let full = found.iter().find(|one| one.plan.id == "etcd/full-disk").expect("it is short");
@@ -189,7 +194,7 @@ mod tests {
 
     #[test]
     fn each_candidate_is_one_experiment_with_the_same_steps_and_a_short_baseline() {
-        let mut plans = recoup_model::plan::builtin::builtin().expect("they are fine");
+        let mut plans = recoup_model::plan::builtin::with_unsafe().expect("they are fine");
         for (name, text) in OWN {
             plans.extend(load(name, text).expect("it loads"));
         }
@@ -200,7 +205,7 @@ mod tests {
             assert_eq!(loaded.len(), 1, "{}", one.plan.id);
             let original = plans.iter().find(|plan| plan.id == one.plan.id).expect("it is there");
             assert_eq!(one.plan.steps, original.steps);
-            assert!(one.plan.baseline <= original.baseline && length(&one.plan) > AFTER_S);
+            assert!(one.plan.baseline.0.as_secs() <= 10 && length(&one.plan) > AFTER_S);
         }
     }
 

@@ -30,6 +30,7 @@ pub struct Soak {
     #[arg(long)]
     pub recoup: Option<PathBuf>,
     /// On every Nth kill, also kill the reaper, so that cleanup depends on the nodes' own deadlines. 0 disables this.
+    /// Experiments that change API objects keep their reaper.
     #[arg(long, default_value_t = 5)]
     pub alone: u64,
     /// On every Nth kill, kill the harness, the reaper and local timers, and delete the run directory, so that `recoup

@@ -24,6 +24,12 @@ spec:
     - name: stop
       steps:
         - stopNode: {on: worker, for: 15s}
+    - name: isolate
+      steps:
+        - isolate: {on: worker, for: 15s}
+    - name: cordon
+      steps:
+        - cordon: {on: worker, for: 15s}
     - name: services
       steps:
         - services: {count: 100, parts: 1, for: 60s}

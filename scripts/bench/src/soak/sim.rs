@@ -59,7 +59,10 @@ async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<
     let candidate = &candidates[choice.index];
     let plan = candidate.plan.clone();
     let whole_tree = soak.whole_tree > 0 && (number + 1).is_multiple_of(soak.whole_tree);
-    let alone = !whole_tree && soak.alone > 0 && (number + 1).is_multiple_of(soak.alone);
+    let alone = !whole_tree
+        && soak.alone > 0
+        && (number + 1).is_multiple_of(soak.alone)
+        && candidate.has_only_node_faults();
     let runs = tempfile::tempdir()?;
     let provider = Arc::new(SimProvider::default());
     let cluster = create_cluster(&provider, &plan.profile, choice.seed).await?;
@@ -212,7 +215,7 @@ mod tests {
             .block_on(create_cluster(&SimProvider::default(), "ha", soak.seed))
             .expect("it is simulated");
         for one in supported(candidates("ha", "soak/").expect("some"), &*cluster) {
-            for how in [(false, false), (true, false), (false, true)] {
+            for how in [(false, false), (one.has_only_node_faults(), false), (false, true)] {
                 let met = |kill: &&Kill| {
                     kill.experiment == one.plan.id && (kill.alone, kill.whole_tree) == how && kill.armed > 0
                 };
