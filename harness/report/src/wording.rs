@@ -487,8 +487,10 @@ pub(crate) fn sentence(text: &str) -> String {
     let text = text.trim();
     let stop = if text.ends_with(['.', '!', '?']) { "" } else { "." };
     let word = text.split(' ').next().unwrap_or_default();
-    let is_name =
-        word.contains(|c: char| c == '/' || c.is_uppercase()) || (word.contains('-') && word.ends_with(':'));
+    let is_name = word.contains(|c: char| c == '/' || c.is_uppercase())
+        || (word.contains('-') && word.ends_with(':'))
+        || word.starts_with("kube-")
+        || ["etcd", "etcd's", "containerd"].contains(&word);
     let mut letters = text.chars();
     match letters.next() {
         Some(first) if !is_name => {
@@ -658,5 +660,6 @@ mod tests {
         assert_eq!(sentence("no writes for 1.9 s"), "No writes for 1.9 s.");
         assert_eq!(sentence("api/write/lb: slow"), "api/write/lb: slow.");
         assert_eq!(sentence("Done!"), "Done!");
+        assert_eq!(sentence("etcd has a leader"), "etcd has a leader.");
     }
 }
