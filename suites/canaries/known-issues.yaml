@@ -288,6 +288,13 @@ issues:
     symptom: surplus
     object: Job recoup-canaries/yearly-*
     trigger: [{requestFault: delete jobs}]
+  - id: kubernetes#128798
+    title: A Recreate Deployment is not synced when an old pod ends while a new pod exists, so its old ReplicaSet stays.
+    link: https://github.com/kubernetes/kubernetes/issues/128798
+    rule: final-state
+    symptom: surplus
+    object: ReplicaSet recoup-canaries/slow-*
+    trigger: [{requestFault: create pods}]
 
   # No public report is known for the remaining bugs, so each links to its source file. docs/internals/track-record.md
   # explains the causes.

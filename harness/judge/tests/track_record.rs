@@ -98,7 +98,7 @@ fn a_leader_that_loses_its_lease_during_brief_contention_is_no_failure() {
 #[test]
 fn every_bug_of_the_complete_pass_has_a_record_that_fails_without_its_known_issue() {
     let mut replayed = BTreeSet::new();
-    for mut experiment in (1..=7).flat_map(|number| load(&stored(&format!("pass-{number}")))) {
+    for mut experiment in (1..=8).flat_map(|number| load(&stored(&format!("pass-{number}")))) {
         experiment.plan.state.strict = false;
         experiment.plan.state.known_issues.clear();
         assert_eq!(experiment.judged().verdict, Verdict::Fail, "{}", experiment.plan.id);
