@@ -36,7 +36,11 @@ pub fn measure(
     let began = Instant::now();
     let result = exchange(began + timeout).unwrap_or_else(|(doing, error)| FetchResult {
         class: classify(&error).to_owned(),
-        message: format!("{doing}: {error}"),
+        // Linux reports the timeout of a socket as EAGAIN.
+        message: match error.kind() {
+            ErrorKind::WouldBlock => format!("{doing}: timed out"),
+            _ => format!("{doing}: {error}"),
+        },
         ..FetchResult::default()
     });
     FetchResult { micros: micros_since(began), ..result }
@@ -176,6 +180,7 @@ mod tests {
             let fetched = fetch_response(response, wait);
             assert!(fetched.class == class && fetched.micros < 2_000_000, "{response:?}: {fetched:?}");
         }
+        assert_eq!(fetch_response("", long).message, "receive: timed out");
         // EMFILE is a local failure, not the server's.
         assert_eq!(classify(&io::Error::from_raw_os_error(24)), "local");
     }
