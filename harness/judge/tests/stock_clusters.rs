@@ -34,3 +34,11 @@ fn a_scheduler_that_writes_after_its_release_has_timed_out_fails() {
         [ReasonKind::NoWritesWithoutLease.of("kube-scheduler")].into()
     );
 }
+
+#[test]
+fn the_known_scheduler_crash_also_follows_a_replacement_that_is_still_unscheduled() {
+    let result = load(&stored("unscheduled-replacement"))[0].judged();
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    let mut known = result.violations().iter().filter_map(|violation| violation.known_issue.as_ref());
+    assert!(known.any(|issue| issue.id == "kubernetes#141255"));
+}

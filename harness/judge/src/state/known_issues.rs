@@ -114,7 +114,7 @@ fn periods(
         Trigger::NodeReboot => (Subject::new(Component::Node, case.node), ImpactType::Restart),
         Trigger::ContainerRestart => return container_restarts(&timeline.history, case),
         Trigger::Recreated => return recreations(&timeline.history, case),
-        Trigger::PodMoved => return moved_pods(&timeline.history, impacts),
+        Trigger::PodMoved => return moved_pods(&timeline.history, impacts, case.at),
     };
     let mut causes = impacts.on(&subject, &[impact_type]);
     // recoup cannot see what happens during a vendor operation or an observation.
@@ -145,13 +145,15 @@ fn container_restarts(history: &History, case: &Case<'_>) -> Vec<(Offset, Offset
     reported.chain(logged.map(|entry| entry.at)).map(|at| (at, at)).collect()
 }
 
-/// A component with a stale cache learns of a move only after its fault.
-fn moved_pods(history: &History, impacts: &Impacts<'_>) -> Vec<(Offset, Offset)> {
+/// A component with a stale cache learns of a move only after its fault. A replacement that is still
+/// unscheduled at the time `at` has also left its node.
+fn moved_pods(history: &History, impacts: &Impacts<'_>, at: Offset) -> Vec<(Offset, Offset)> {
     let mut nodes: BTreeMap<String, &str> = BTreeMap::new();
-    let bound = history
-        .tracks_of(Resource::Pod)
-        .filter_map(|track| track.all::<Pod>().find(|pod| !pod.node.is_empty()));
-    let moved = bound.filter(|pod| {
+    let placements = history.tracks_of(Resource::Pod).filter_map(|track| {
+        let unscheduled = track.at::<Pod>(at).filter(|pod| pod.node.is_empty());
+        unscheduled.or_else(|| track.all::<Pod>().find(|pod| !pod.node.is_empty()))
+    });
+    let moved = placements.filter(|pod| {
         nodes.insert(pod.meta.title(), &pod.fields.node).is_some_and(|earlier| earlier != pod.node)
     });
     let clients = Subject::processes(&Process::ALL, "");
