@@ -163,6 +163,7 @@ mod tests {
         let without_undo = ["wait", "waitFor", "operation", "slowRequests"];
         let need_application = ["clone", "delete", "drain", "exercise"];
         assert!(without_undo.iter().chain(&need_application).all(|kind| kinds.remove(kind)), "{kinds:?}");
+        assert!(kinds.contains("signal"), "{kinds:?}");
         let found = candidates("ha", "").expect("some");
         let steps = found.iter().flat_map(|one| &one.plan.steps);
         let met: BTreeSet<&str> = steps.map(Step::key).filter(|key| *key != "wait").collect();
@@ -170,11 +171,12 @@ mod tests {
     }
 
     #[test]
-    fn soak_experiments_are_selected_by_name_and_profile() {
+    fn soak_experiments_are_selected_by_name_and_short() {
         let found = candidates("ha", "soak/").expect("some");
         let ids: Vec<&str> = found.iter().map(|one| one.plan.id.as_str()).collect();
         let variants = ["unit", "drop", "pause", "stop", "isolate", "cordon", "services", "load"];
         assert_eq!(ids, variants.map(|variant| format!("soak/short/{variant}")));
+        assert!(found.iter().all(|one| length(&one.plan) <= 35.0 || one.plan.id == "soak/short/services"));
         assert!(candidates("single", "soak/").expect("none").is_empty());
     }
 
@@ -185,7 +187,7 @@ mod tests {
             let one = found.iter().find(|one| one.plan.id == id).unwrap_or_else(|| panic!("no {id}"));
             one.pending_for().as_secs()
         };
-        assert_eq!(armed("soak/short/unit"), 20);
+        assert_eq!((armed("soak/short/unit"), armed("soak/short/load")), (20, 20 + 90));
         // This experiment's flags outlast the deadline of its fault.
         assert_eq!(armed("etcd/full-disk"), FLAGS_LIFE.as_secs());
         let full = found.iter().find(|one| one.plan.id == "etcd/full-disk").expect("it is short");
@@ -205,7 +207,11 @@ mod tests {
             assert_eq!(loaded.len(), 1, "{}", one.plan.id);
             let original = plans.iter().find(|plan| plan.id == one.plan.id).expect("it is there");
             assert_eq!(one.plan.steps, original.steps);
-            assert!(one.plan.baseline.0.as_secs() <= 10 && length(&one.plan) > AFTER_S);
+            // Some suites have a baseline below the shortest candidate length.
+            assert!(
+                one.plan.baseline.0 <= original.baseline.0.max(Duration::from_secs(5))
+                    && length(&one.plan) > AFTER_S
+            );
         }
     }
 
