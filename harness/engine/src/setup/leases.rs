@@ -8,7 +8,7 @@ use recoup_model::{
     actions::{ApiAction, Part, PatchKind},
     cluster::{
         objects::ObjectRef,
-        observation::{LEASES, Observation, Observed},
+        observation::{LEASES, Observation, Observed, holder_node},
     },
     faults::Target,
 };
@@ -41,7 +41,7 @@ impl HeldLease {
     pub async fn find(context: &Context, pod: StaticPod, node: &str) -> Option<HeldLease> {
         let name = lease_of(pod)?;
         match context.cluster.observe(&Observation::Lease { name: name.to_owned() }, ATTEMPT).await {
-            Ok(Observed::Lease { holder, .. }) if holder.starts_with(&format!("{node}_")) => {
+            Ok(Observed::Lease { holder, .. }) if holder_node(&holder) == node => {
                 Some(HeldLease { name, holder })
             }
             _ => None,

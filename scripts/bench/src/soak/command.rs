@@ -9,7 +9,7 @@ use std::{
 use anyhow::{Context as _, Result, bail};
 use clap::{Args, ValueEnum};
 
-use super::{kill::Kill, kind, sim, table};
+use super::{choose::Candidate, kill::Kill, kind, sim, table};
 
 /// Arguments of `soak`.
 #[derive(Args)]
@@ -106,4 +106,13 @@ fn read(path: &Path) -> Result<Vec<Kill>> {
             serde_json::from_str(line).with_context(|| format!("{}:{}", path.display(), index + 1))
         })
         .collect()
+}
+
+impl Soak {
+    /// Whether `--whole-tree` and `--alone` apply to a kill. At most one of them does.
+    pub(super) fn kill_scope(&self, number: u64, candidate: &Candidate) -> (bool, bool) {
+        let is_due = |every: u64| every > 0 && (number + 1).is_multiple_of(every);
+        let whole_tree = is_due(self.whole_tree);
+        (whole_tree, !whole_tree && is_due(self.alone) && candidate.has_only_node_faults())
+    }
 }

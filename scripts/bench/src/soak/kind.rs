@@ -147,11 +147,7 @@ impl SoakContext<'_> {
         let choice = choose(self.soak.seed, number, candidates.len());
         let candidate = &candidates[choice.index];
         let at = Duration::from_secs_f64(choice.share * (*setup + length(&candidate.plan)));
-        let whole_tree = self.soak.whole_tree > 0 && (number + 1).is_multiple_of(self.soak.whole_tree);
-        let alone = !whole_tree
-            && self.soak.alone > 0
-            && (number + 1).is_multiple_of(self.soak.alone)
-            && candidate.has_only_node_faults();
+        let (whole_tree, alone) = self.soak.kill_scope(number, candidate);
         let (mut child, began) = self.start(number, choice.seed, candidate)?;
         let over = wait(&mut child, began + at)?;
         let run = self.run_of(number);

@@ -58,11 +58,7 @@ async fn kill_run(soak: &Soak, number: u64, candidates: &[Candidate]) -> Result<
     let choice = choose(soak.seed, number, candidates.len());
     let candidate = &candidates[choice.index];
     let plan = candidate.plan.clone();
-    let whole_tree = soak.whole_tree > 0 && (number + 1).is_multiple_of(soak.whole_tree);
-    let alone = !whole_tree
-        && soak.alone > 0
-        && (number + 1).is_multiple_of(soak.alone)
-        && candidate.has_only_node_faults();
+    let (whole_tree, alone) = soak.kill_scope(number, candidate);
     let runs = tempfile::tempdir()?;
     let provider = Arc::new(SimProvider::default());
     let cluster = create_cluster(&provider, &plan.profile, choice.seed).await?;
