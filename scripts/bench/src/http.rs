@@ -66,6 +66,7 @@ struct Cost {
     answered_per_second: f64,
     /// Percent of a core.
     cpu: f64,
+    #[serde(rename = "proberCpu")]
     sender_pod_cpu: f64,
     memory_mib: f64,
 }
