@@ -84,6 +84,8 @@ fn each_defect_of_a_node_is_one_risk() {
         ("age=200", "volatile=/tmp/resolv.conf", "volatile-storage cp3"),
         ("age=200", "age=20", "changed-file cp3"),
         ("kind: Pod", "kind: [", "static-pod cp3"),
+        ("{name: etcd, command", "{name: etcd, imagePullPolicy: Always, command", "image-pull cp3"),
+        ("@@ name balancer", "@@ swap fstab\n/swapfile\n@@ name balancer", "swap cp3"),
     ] {
         assert_eq!(risks(&cluster(from, to)), expected, "{to}");
     }
@@ -141,5 +143,71 @@ fn the_load_balancer_must_list_and_check_every_server() {
     ] {
         let balancer = Some(BalancerFile { place: String::new(), text: text.into() });
         assert_eq!(risks(&Facts { balancer, ..cluster("", "") }), expected, "{text}");
+    }
+}
+
+#[test]
+fn a_mandatory_webhook_needs_two_nodes_and_must_not_admit_its_own_pods() {
+    let selector = json!({"matchLabels": {"policy": "enforced"}});
+    for (policy, namespaces, nodes, expected) in [
+        ("Fail", &selector, &["cp2", "cp3"][..], ""),
+        ("Fail", &selector, &["cp3"], "single-node cp3"),
+        ("Fail", &json!({}), &["cp2", "cp3"], "webhook-deadlock cp2 cp3"),
+        ("Ignore", &json!({}), &["cp3"], ""),
+    ] {
+        let mut facts = cluster("", "");
+        facts.webhooks = vec![json!({
+            "name": "pods.example.com",
+            "failurePolicy": policy,
+            "namespaceSelector": namespaces,
+            "rules": [{"resources": ["pods"]}],
+            "clientConfig": {"service": {"namespace": "policy", "name": "webhook"}},
+        })];
+        facts
+            .backends
+            .insert(("policy".into(), "webhook".into()), nodes.iter().map(ToString::to_string).collect());
+        assert_eq!(risks(&facts), expected, "{policy} {namespaces} {nodes:?}");
+    }
+}
+
+#[test]
+fn new_nodes_must_join_through_the_load_balancer() {
+    for (address, expected) in [("10.0.0.9", ""), ("10.0.0.1", "single-api-server cp1")] {
+        let mut facts = cluster("", "");
+        facts.config_maps.insert(
+            ("kube-public".into(), "cluster-info".into()),
+            json!({"data": {"kubeconfig": format!("server: https://{address}:6443")}}),
+        );
+        assert_eq!(risks(&facts), expected);
+    }
+}
+
+#[test]
+fn the_scheduler_needs_a_standby_that_takes_over_in_time() {
+    for (instances, flag, expected) in [
+        (3, "--leader-elect-lease-duration=60s", ""),
+        (3, "--leader-elect-lease-duration=61s", "slow-failover cp1 cp2 cp3"),
+        (3, "--leader-elect=false", "leader-election cp1 cp2 cp3"),
+        (1, "--leader-elect=true", "single-node cp1"),
+    ] {
+        let mut facts = cluster("", "");
+        for host in facts.hosts.values_mut().take(instances) {
+            host.add(&format!("\n@@ process kube-scheduler\n100\n{flag}"));
+        }
+        assert_eq!(risks(&facts), expected, "{flag}");
+    }
+}
+
+#[test]
+fn no_zone_may_hold_the_quorum_of_etcd() {
+    for (zones, expected) in
+        [(["a", "b", "c"], ""), (["a", "a", "a"], ""), (["a", "b", "b"], "single-zone cp2 cp3")]
+    {
+        let mut facts = cluster("", "");
+        for (node, zone) in facts.nodes.iter_mut().zip(zones) {
+            node.zone = Some(zone.into());
+            facts.hosts.get_mut(&node.name).unwrap().add("\n@@ process etcd\n100");
+        }
+        assert_eq!(risks(&facts), expected, "{zones:?}");
     }
 }
