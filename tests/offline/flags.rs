@@ -227,6 +227,37 @@ async fn a_failed_flag_change_aborts_the_experiment_and_restores_the_other_nodes
     bed.assert_flags_restored().await;
 }
 
+/// Collects the patches of Leases, which the simulation rejects.
+#[derive(Default)]
+struct LeasePatches(Mutex<Vec<serde_json::Value>>);
+
+#[async_trait]
+impl Interceptor for LeasePatches {
+    async fn request(&self, api: &dyn Objects, action: &ApiAction) -> Result<ApiReport, Failure> {
+        if let ApiAction::Patch { object, patch, .. } = action {
+            assert_eq!(object.name, "kube-controller-manager");
+            self.0.lock().unwrap().push(patch.clone());
+        }
+        api.request(action).await
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_the_restarted_holder_has_its_lease_released() {
+    let mut bed = TestBed::new(None);
+    let patches = Arc::new(LeasePatches::default());
+    bed.environment.provider = Some(FaultyProvider::with(bed.environment.sim.clone(), patches.clone()));
+    let ran = bed.run(&short(), |_, _| false).await;
+    assert_eq!(ran.run.experiments[0].verdict, Verdict::Pass, "a rejected release must not matter");
+    let patches = patches.0.lock().unwrap();
+    assert_eq!(patches.len(), 2, "one to set the flags, and one to restore them: {patches:?}");
+    for patch in patches.iter() {
+        assert_eq!(patch[0]["op"], "test", "a new holder must keep the Lease");
+        assert!(patch[0]["value"].as_str().unwrap().starts_with("recoup-ha-control-plane"), "{patch}");
+        assert_eq!(patch[1]["value"], "");
+    }
+}
+
 /// Adds kube-proxy mode changes, which the simulation lacks.
 #[derive(Default)]
 struct Proxies(Mutex<Option<KubeProxyMode>>);

@@ -2,17 +2,21 @@
 
 use std::{
     fs::{self, File},
-    sync::Arc,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
 use async_trait::async_trait;
-use recoup_clusters::{Attempt, Cluster, ReadBack};
+use recoup_clusters::{Attempt, Cluster, ClusterError, Fixture, ReadBack};
 use recoup_engine::{EVENTS, reader::read_run};
 use recoup_model::{
     cluster::observation::{Endpoint, Failure, FailureClass, Observation, Observed},
     record::event::Event,
     result::{ExperimentResult, Verdict},
+    suite::WorkloadSpec,
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
@@ -206,4 +210,42 @@ fn a_rejudged_attempt_with_a_verdict_is_reported_separately(ran: &FinishedRun) {
     let judged: Vec<_> =
         reading.judged.experiments.iter().map(|one| (one.verdict, one.earlier.len())).collect();
     assert_eq!(judged, [(Verdict::Pass, 0), (Verdict::Pass, 1)]);
+}
+
+/// The echo pods take ten seconds to prepare, and the cluster is unhealthy afterwards.
+#[derive(Default)]
+struct SlowPreparation {
+    is_done: AtomicBool,
+}
+
+#[async_trait]
+impl Interceptor for SlowPreparation {
+    async fn fixture(
+        &self,
+        cluster: &Arc<dyn Cluster>,
+        workload: &WorkloadSpec,
+    ) -> Result<Fixture, ClusterError> {
+        tokio::time::sleep(Duration::from_secs(10)).await;
+        self.is_done.store(true, Ordering::Relaxed);
+        cluster.fixture(workload).await
+    }
+
+    async fn health(&self, cluster: &Arc<dyn Cluster>) -> Vec<String> {
+        if self.is_done.load(Ordering::Relaxed) {
+            vec!["unhealthy on purpose".into()]
+        } else {
+            cluster.health().await
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_health_check_is_repeated_after_a_slow_preparation() {
+    let mut environment = TestEnvironment::new().unwrap();
+    environment.provider =
+        Some(FaultyProvider::with(environment.sim.clone(), Arc::new(SlowPreparation::default())));
+    let ran = environment.run(&[plan("controller-manager/lease-expiry/kill").unwrap()], 1).await.unwrap();
+    let result = only(&ran);
+    assert_eq!((result.verdict, result.faults.len()), (Verdict::Inconclusive, 0), "{:?}", result.reasons);
+    assert!(result.reasons[0].contains("unhealthy on purpose"), "{:?}", result.reasons);
 }
