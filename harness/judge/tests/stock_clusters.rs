@@ -22,6 +22,20 @@ fn a_kubelet_may_stay_with_an_api_server_without_etcd_but_not_with_a_stopped_one
 }
 
 #[test]
+fn a_kubelet_may_be_slow_to_leave_a_frozen_api_server_but_not_a_stopped_one() {
+    let mut experiment = load(&stored("kubelet-on-frozen-server")).remove(0);
+    let result = experiment.judged();
+    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
+    assert!(result.bystanders.iter().any(|effect| effect.who == "recoup-ha-worker2"));
+    let step = json!({"staticPod": {"pod": "kube-apiserver", "on": "controlPlane", "for": "75s"}});
+    experiment.plan.steps[0] = serde_json::from_value(step).unwrap();
+    let effects = experiment.judged().bystanders;
+    assert!(
+        effects.iter().any(|effect| effect.who == "recoup-ha-worker2" && effect.verdict == Verdict::Fail)
+    );
+}
+
+#[test]
 fn a_scheduler_that_writes_after_its_release_has_timed_out_fails() {
     let mut experiment = load(&stored("two-schedulers")).remove(0);
     for record in &mut experiment.records {

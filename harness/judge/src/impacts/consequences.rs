@@ -50,6 +50,10 @@ struct Period {
 }
 
 impl Period {
+    fn of(impact: &Impact<'_>, timeline: &Timeline) -> Period {
+        Period { origin: impact.origin, from: impact.from, to: impact.ended.min(timeline.ended()) }
+    }
+
     fn lasts(&self, least: Duration) -> bool {
         self.to.since(self.from) >= least
     }
@@ -90,6 +94,7 @@ pub(super) fn add<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
         }
     }
     of_api_outages(timeline, impacts);
+    of_silent_servers(timeline, impacts);
     of_lost_nodes(timeline, impacts);
     of_elections(timeline, impacts);
     of_stale_routes(impacts);
@@ -122,13 +127,7 @@ fn of_api_outages<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
                 && types.contains(&impact.impact_type)
                 && impact.nodes.contains(node)
         });
-        own.map(|impact| Period {
-            origin: impact.origin,
-            from: impact.from,
-            to: impact.ended.min(timeline.ended()),
-        })
-        .chain(without_quorum.iter().copied())
-        .collect()
+        own.map(|impact| Period::of(impact, timeline)).chain(without_quorum.iter().copied()).collect()
     };
     for loss in &without_quorum {
         // <https://etcd.io/docs/v3.5/op-guide/failures/#network-partition>
@@ -246,6 +245,24 @@ fn explained(timeline: &Timeline, series: &Series, faults: &[Period]) -> Vec<Per
         Some(Period { from, to: to.min(fault.to.plus(MAX_RESTART_BACKOFF)), ..*fault })
     });
     explained.collect()
+}
+
+/// An API server that stalls or loses power does not close its connections. A kubelet reconnects after 45 s, and its
+/// last heartbeat may be 10 s older, which exceeds the grace period of 50 s.
+fn of_silent_servers<'t>(timeline: &'t Timeline, impacts: &mut Vec<Impact<'t>>) {
+    for node in &timeline.control_planes {
+        let faults = impacts.iter().filter(|impact| {
+            let stalls =
+                impact.component == Component::Process(KubeApiserver) && impact.impact_type == StaleCache;
+            let is_off = impact.component == Component::Node && impact.impact_type == Restart;
+            (stalls || is_off) && impact.nodes.contains(node)
+        });
+        let faults: Vec<Period> = faults.map(|impact| Period::of(impact, timeline)).collect();
+        for outage in write_outages(timeline, node, faults).iter().filter(|outage| outage.lasts(HEARTBEAT)) {
+            let reason = "by design: a kubelet needs 45 s to leave an unresponsive API server";
+            outage.causes(impacts, Nodes::All, Component::Node, &[BrieflyNotReady], reason);
+        }
+    }
 }
 
 /// Kubernetes keeps the endpoints of a lost node until the node is NotReady.
