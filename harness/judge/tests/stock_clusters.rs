@@ -10,29 +10,23 @@ use serde_json::json;
 use crate::real::{load, stored};
 
 #[test]
-fn a_kubelet_may_stay_with_an_api_server_without_etcd_but_not_with_a_stopped_one() {
-    let mut experiment = load(&stored("kubelet-without-etcd")).remove(0);
-    let result = experiment.judged();
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
-    assert!(result.bystanders.iter().any(|effect| effect.who == "recoup-ha-worker"));
-    let step = json!({"staticPod": {"pod": "kube-apiserver", "on": "controlPlane", "for": "30s"}});
-    experiment.plan.steps[0] = serde_json::from_value(step).unwrap();
-    let effects = experiment.judged().bystanders;
-    assert!(effects.iter().any(|effect| effect.who == "recoup-ha-worker" && effect.verdict == Verdict::Fail));
-}
-
-#[test]
-fn a_kubelet_may_be_slow_to_leave_a_frozen_api_server_but_not_a_stopped_one() {
-    let mut experiment = load(&stored("kubelet-on-frozen-server")).remove(0);
-    let result = experiment.judged();
-    assert_eq!(result.verdict, Verdict::Pass, "{:?}", result.reasons);
-    assert!(result.bystanders.iter().any(|effect| effect.who == "recoup-ha-worker2"));
-    let step = json!({"staticPod": {"pod": "kube-apiserver", "on": "controlPlane", "for": "75s"}});
-    experiment.plan.steps[0] = serde_json::from_value(step).unwrap();
-    let effects = experiment.judged().bystanders;
-    assert!(
-        effects.iter().any(|effect| effect.who == "recoup-ha-worker2" && effect.verdict == Verdict::Fail)
-    );
+fn a_kubelet_may_stay_with_an_unresponsive_api_server_but_not_with_a_stopped_one() {
+    for (record, worker, duration) in [
+        ("kubelet-without-etcd", "recoup-ha-worker", "30s"),
+        ("kubelet-on-frozen-server", "recoup-ha-worker2", "75s"),
+    ] {
+        let mut experiment = load(&stored(record)).remove(0);
+        let result = experiment.judged();
+        assert_eq!(result.verdict, Verdict::Pass, "{record}: {:?}", result.reasons);
+        assert!(result.bystanders.iter().any(|effect| effect.who == worker), "{record}");
+        let step = json!({"staticPod": {"pod": "kube-apiserver", "on": "controlPlane", "for": duration}});
+        experiment.plan.steps[0] = serde_json::from_value(step).unwrap();
+        let effects = experiment.judged().bystanders;
+        assert!(
+            effects.iter().any(|effect| effect.who == worker && effect.verdict == Verdict::Fail),
+            "{record}"
+        );
+    }
 }
 
 #[test]
