@@ -36,9 +36,9 @@ use crate::{
 
 const PROXY: &str = "/api/v1/namespaces/kube-system/configmaps/kube-proxy";
 /// HAProxy's configuration in the load balancer's container.
-const HAPROXY: &str = "/usr/local/etc/haproxy/haproxy.cfg";
+pub const HAPROXY: &str = "/usr/local/etc/haproxy/haproxy.cfg";
 /// The files that may describe Envoy's clusters.
-const ENVOY: [&str; 2] = ["/home/envoy/cds.yaml", "/home/envoy/envoy.yaml"];
+pub const ENVOY: [&str; 2] = ["/home/envoy/cds.yaml", "/home/envoy/envoy.yaml"];
 
 /// The reason why kube-proxy's configuration cannot be read.
 #[derive(Debug, thiserror::Error)]

@@ -1,5 +1,7 @@
 //! Creates and replaces kind clusters, and cleans up if a creation fails.
 
+use std::time::Duration;
+
 use recoup_model::{humanize, remedy::Remedy};
 use tempfile::TempDir;
 use tokio::sync::oneshot;
@@ -7,9 +9,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     audit,
+    balancer::{self, OnUnhealthy},
     command::{KindCli, scratch},
     config,
-    containers::token,
+    containers::{load_balancer, token},
     crash_loop,
     docker::Docker,
     doctor::resource_warnings,
@@ -18,6 +21,9 @@ use super::{
     ready,
 };
 use crate::{ClusterError, ClusterRequest, Progress};
+
+/// The time for the load balancer to read the configuration that kind has just written.
+const BALANCER_RELOAD: Duration = Duration::from_secs(2);
 
 /// Saves the node logs of a broken cluster, deletes it and creates it again. Returns the new node image.
 pub async fn replace(
@@ -112,13 +118,22 @@ async fn try_create(
     let (prepared, are_prepared) = oneshot::channel();
     let kind = KindCli::default();
     let has_started = CancellationToken::new();
+    let has_balancer = CancellationToken::new();
     let follow = |step: String| {
+        if step.ends_with("external load balancer") {
+            has_balancer.cancel();
+        }
         if step.ends_with("Starting control-plane") {
             has_started.cancel();
         }
         progress(step);
     };
-    let creating = kind.create(&requested.name, folder.path(), &follow, prepared);
+    let creating = async {
+        let created = kind.create(&requested.name, folder.path(), &follow, prepared).await;
+        // kind may have failed before that step.
+        has_balancer.cancel();
+        created
+    };
     // Watch only the first control plane node. On the others, API servers crash until their etcd members
     // join.
     let first = format!("{}-control-plane", requested.name);
@@ -130,6 +145,12 @@ async fn try_create(
             ClusterOwner::of(&requested.profile, false, &containers).write(docker, &containers).await?;
             if audit::unsupported_reason(&requested.profile).is_none() {
                 audit::install_policy(docker, &containers).await?;
+            }
+            // This must happen before the first kubelet connects.
+            if let Some(container) = load_balancer(&containers) {
+                has_balancer.cancelled().await;
+                tokio::time::sleep(BALANCER_RELOAD).await;
+                balancer::configure(docker, container, OnUnhealthy::Close).await?;
             }
         }
         Ok::<(), ClusterError>(())

@@ -1,6 +1,7 @@
 //! kind clusters, which recoup manages through the `kind` binary and the Docker API.
 
 mod audit;
+mod balancer;
 mod balancer_image;
 mod cleanup_partial;
 mod command;

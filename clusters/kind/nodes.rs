@@ -12,7 +12,8 @@ use recoup_model::{
 use recoup_node::{Response, SHARED};
 
 use super::{
-    containers::{load_balancer, nodes},
+    balancer::{self, OnUnhealthy, is_envoy},
+    containers::{Container, load_balancer, nodes},
     deadlines::HostDeadlines,
     docker::{ContainerRun, Docker, EXEC_LIMIT, failed},
     release,
@@ -31,8 +32,7 @@ const FRESH_CHECKS: &str = r"grep -q reuse_connection cds.yaml || sed -i 's/^\( 
 pub struct KindNodes {
     docker: Docker,
     names: BTreeSet<String>,
-    /// The load balancer's container, if that is Envoy.
-    envoy: Option<String>,
+    balancer: Option<Container>,
 }
 
 impl KindNodes {
@@ -43,9 +43,7 @@ impl KindNodes {
         if names.is_empty() {
             return Err(ClusterError::NoSuchCluster(cluster.to_owned()));
         }
-        let envoy =
-            load_balancer(&containers).filter(|one| one.image.contains("envoy")).map(|one| one.name.clone());
-        Ok(KindNodes { docker, names, envoy })
+        Ok(KindNodes { docker, names, balancer: load_balancer(&containers).cloned() })
     }
 
     /// Returns the capabilities that all nodes share. Each node's agent detects them without side effects.
@@ -195,13 +193,23 @@ impl Nodes for KindNodes {
             }
             NodeAction::Maintain { task: Task::CloseApi } => {
                 // This change needs no undo, because an upgraded cluster is never reused.
-                if let Some(envoy) = &self.envoy {
-                    self.docker.shell(envoy, &format!("cd /home/envoy/ || exit; {FRESH_CHECKS}")).await?;
+                if let Some(envoy) = self.balancer.as_ref().filter(|one| is_envoy(one)) {
+                    self.docker
+                        .shell(&envoy.name, &format!("cd /home/envoy/ || exit; {FRESH_CHECKS}"))
+                        .await?;
+                }
+                self.ask_agent(node, action).await
+            }
+            NodeAction::Maintain { task: Task::StartKubeadm { first: true } } => {
+                // A load balancer that moves the clients would hide an upgrade procedure that does not.
+                if let Some(container) = &self.balancer {
+                    balancer::configure(&self.docker, container, OnUnhealthy::Keep).await?;
                 }
                 self.ask_agent(node, action).await
             }
             NodeAction::Maintain { task: Task::FetchRelease { image } } => {
                 release::copy(&self.docker, image, &self.names).await?;
+
                 Ok(ActionReport { changed: true, ..ActionReport::default() })
             }
             _ => self.ask_agent(node, action).await,

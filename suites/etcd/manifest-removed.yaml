@@ -21,7 +21,7 @@ spec:
     - {name: member answers, when: {stable: etcd/put/@target}, since: undo}
     - {name: caught up, when: caughtUp, since: undo}
     - {name: its API server writes, when: {stable: api/write/@target/reused}, since: undo}
-    # Connections to that API server fail for as long, unless its liveness probe restarts it first.
+    # Connections to that API server fail for as long, unless the load balancer closes them or the server restarts.
     - {name: kept connections through the load balancer, when: {stable: api/*/lb/reused}}
   assertions:
     - gap: {of: api/write/@others/reused, max: 3s}

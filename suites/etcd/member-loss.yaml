@@ -19,7 +19,7 @@ spec:
     # The API server on the same node fails with its etcd member, and the load balancer must notice.
     - {name: new connections through the load balancer, when: {stable: api/read/lb/new}, beforeUndo: true}
     # Kubelets and controllers use such connections. An API server without etcd responds only to HTTP/2 pings, so
-    # neither side closes the connection until the member is back or the liveness probe restarts the server.
+    # unless the load balancer closes them, they hang until the member is back or the liveness probe restarts the server.
     - {name: kept connections through the load balancer, when: {stable: api/*/lb/reused}}
     - {name: member answers, when: {stable: etcd/put/@target}, since: undo}
     - {name: caught up, when: caughtUp, since: undo}

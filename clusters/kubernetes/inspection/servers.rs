@@ -315,6 +315,15 @@ fn load_balancer(facts: &Facts, risks: &mut Risks) {
     let checks_all = lines.iter().any(|words| {
         words.contains(&"health_checks") || (words.contains(&"default-server") && words.contains(&"check"))
     });
+    let closes = lines.iter().any(|words| {
+        words.contains(&"shutdown-sessions")
+            || words[..] == ["close_connections_on_host_health_failure", "true"]
+    });
+    if !closes && !used.is_empty() {
+        risks.add(risk("stale-connections", RiskTrigger::ApiServerLoss(vec![Api, Heartbeats, ServiceRouting]), facts.plane_names(),
+format!("The load balancer keeps kubelets connected to an unhealthy API server ({})", file.place),
+"Set `on-marked-down shutdown-sessions` in HAProxy, or `close_connections_on_host_health_failure` in Envoy"));
+    }
     for node in used
         .into_iter()
         .filter(|node| !checks_all && server_line(node).is_some_and(|words| !words.contains(&"check")))

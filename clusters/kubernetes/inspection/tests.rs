@@ -141,9 +141,28 @@ fn the_load_balancer_must_list_and_check_every_server() {
         ("server a cp1:6443 check\nserver b cp2:6443\nserver c cp3:6443 check", "load-balancer cp2"),
         ("health_checks:\n address: cp1\n address: cp2\n address: cp3", ""),
     ] {
-        let balancer = Some(BalancerFile { place: String::new(), text: text.into() });
-        assert_eq!(risks(&Facts { balancer, ..cluster("", "") }), expected, "{text}");
+        assert_eq!(
+            balancer_risks(format!("default-server on-marked-down shutdown-sessions\n{text}")),
+            expected,
+            "{text}"
+        );
     }
+}
+
+#[test]
+fn the_load_balancer_must_close_connections_to_an_unhealthy_server() {
+    for (line, expected) in [
+        ("close_connections_on_host_health_failure: true", ""),
+        ("close_connections_on_host_health_failure: false", "stale-connections cp1 cp2 cp3"),
+        ("# default-server on-marked-down shutdown-sessions", "stale-connections cp1 cp2 cp3"),
+    ] {
+        let text = format!("{line}\nhealth_checks:\n address: cp1\n address: cp2\n address: cp3");
+        assert_eq!(balancer_risks(text), expected, "{line}");
+    }
+}
+
+fn balancer_risks(text: String) -> String {
+    risks(&Facts { balancer: Some(BalancerFile { place: String::new(), text }), ..cluster("", "") })
 }
 
 #[test]

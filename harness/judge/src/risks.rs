@@ -12,7 +12,7 @@ use recoup_model::{
 use crate::analysis::{leftovers::boot_changes, timeline::Timeline};
 
 /// These rules find something unusual that is often harmless. They are a likely cause only if no other rule matches.
-const WEAK_RULES: [&str; 2] = ["changed-file", "nodes-differ"];
+const WEAK_RULES: [&str; 3] = ["changed-file", "nodes-differ", "stale-connections"];
 
 /// Returns a fix for each risk whose trigger was injected, if the experiment failed as the risk predicts.
 pub(crate) fn matching(timeline: &Timeline, result: &ExperimentResult) -> Vec<SuggestedFix> {

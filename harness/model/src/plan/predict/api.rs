@@ -123,8 +123,8 @@ fn keep_alive(
 /// The time until a keep-alive connection through the load balancer works again after its API server has lost
 /// its etcd member.
 ///
-/// The API server still responds to HTTP/2 pings, so the connection stays open. Health checks affect only new
-/// connections. Requests succeed again when the server reconnects to etcd, or when the kubelet restarts it
+/// The API server still responds to HTTP/2 pings, so the connection stays open unless the load balancer
+/// closes it. Requests succeed again when the server reconnects to etcd, or when the kubelet restarts it
 /// because its liveness probe fails.
 fn keep_alive_without_etcd(
     context: &PredictionContext<'_>,
