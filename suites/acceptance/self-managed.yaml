@@ -22,9 +22,9 @@ spec:
     - question: Does the cluster start by itself after a power cut?
       experiments: [failover/power-cut]
       needs: a cluster that recoup has created (--kind-config)
-    - question: Does kubectl still work with an etcd member down?
+    - question: Do kubectl and running applications still work with an etcd member down?
       experiments: [etcd/member-loss, etcd/manifest-removed, etcd/leader-loss]
-    - question: Does kubectl still work with an API server down?
+    - question: Do kubectl and running applications still work with an API server down?
       experiments: [apiserver/instance-loss]
     - question: Are pods still scheduled, scaled and healed when the active controller-manager or scheduler dies?
       experiments: [controller-manager/lease-expiry, scheduler/lease-expiry]

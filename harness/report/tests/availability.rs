@@ -101,3 +101,11 @@ fn isolated_nodes_and_a_protected_quorum_are_in_the_conclusion() {
         .add(ReasonKind::Quorum.of("").failed("etcd would lose its quorum; that is the result"));
     expect(&run, &["Not highly available: etcd would lose its quorum."]);
 }
+
+#[test]
+fn a_run_with_another_failure_is_not_called_highly_available() {
+    let mut run = failover(&[]);
+    run.experiments.push(bare("etcd/manifest-removed", "h", Verdict::Fail, 0.0, 9.0));
+    expect(&run, &["1 other experiment failed, but no function depends on a single tested node"]);
+    assert!(!recoup_report::summary(&run).contains("Highly available"));
+}

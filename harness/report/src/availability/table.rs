@@ -17,6 +17,8 @@ pub(super) struct Table<'r> {
     /// The failover experiments that took no node away.
     pub not_run: Vec<&'r str>,
     risks: usize,
+    /// The number of failed experiments in the whole run.
+    failed: usize,
     /// Why recoup did not take some nodes away: the cluster would not have survived.
     quorum_losses: Vec<&'r str>,
 }
@@ -164,6 +166,8 @@ impl<'r> Table<'r> {
             run.inspections.iter().flat_map(|inspection| &inspection.risks).map(|risk| (&risk.evidence, ())),
         )
         .len();
+        let failed = run.experiments.iter().filter(|result| result.verdict == Verdict::Fail);
+        let failed = group(failed.map(|result| (&result.id, ()))).len();
         let mut tables = Vec::new();
         let protected = run
             .experiments
@@ -188,13 +192,14 @@ impl<'r> Table<'r> {
                 rows: rows.collect(),
                 not_run: not_run.clone(),
                 risks,
+                failed,
                 quorum_losses: quorum_losses.clone(),
             });
         }
         if tables.is_empty()
             && let Some(cluster) = protected.filter_map(|result| run.cluster_of(result)).next()
         {
-            tables.push(Table { cluster, rows: Vec::new(), not_run, risks, quorum_losses });
+            tables.push(Table { cluster, rows: Vec::new(), not_run, risks, failed, quorum_losses });
         }
         tables
     }
@@ -248,8 +253,13 @@ impl<'r> Table<'r> {
             0 => String::new(),
             count => format!(" However, the inspection found {}.", humanize::count(count, "risk")),
         };
-        format!(
-            "Highly available: no function depends on a single tested node, and every node came back.{reboots}{risks}"
-        )
+        let result = "no function depends on a single tested node, and every node came back";
+        match self.failed {
+            0 => format!("Highly available: {result}.{reboots}{risks}"),
+            count => format!(
+                "{} failed, but {result}.{reboots}{risks}",
+                humanize::count(count, "other experiment")
+            ),
+        }
     }
 }
