@@ -9,11 +9,12 @@ spec:
   on: [kind]
   defect:
     script: |
+      # HAProxy's image has no shell.
+      balancer=$CLUSTER-external-load-balancer file=/usr/local/etc/haproxy/haproxy.cfg
+      text=$(docker cp "$balancer:$file" - | tar xO | grep -v 'option httpchk')
       for n in control-plane control-plane2 control-plane3; do
-        ip=$(address "$n")
-        on external-load-balancer "f=/usr/local/etc/haproxy/haproxy.cfg
-          sed -i 's/server $CLUSTER-$n .*/server $CLUSTER-$n $ip:6443/; /option httpchk/d' \$f
-          grep -q ' $ip:6443' \$f"
+        text=$(echo "$text" | sed "s/server $CLUSTER-$n .*/server $CLUSTER-$n $(address "$n"):6443/")
       done
-      docker kill -s HUP "$CLUSTER-external-load-balancer" >/dev/null
+      echo "$text" | docker exec -i "$balancer" cp /dev/stdin "$file"
+      docker exec "$balancer" kill -s HUP 1
   expect: {verdict: fail, because: "has no health check"}
