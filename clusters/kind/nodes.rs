@@ -209,7 +209,6 @@ impl Nodes for KindNodes {
             }
             NodeAction::Maintain { task: Task::FetchRelease { image } } => {
                 release::copy(&self.docker, image, &self.names).await?;
-
                 Ok(ActionReport { changed: true, ..ActionReport::default() })
             }
             _ => self.ask_agent(node, action).await,

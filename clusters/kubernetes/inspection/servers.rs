@@ -320,9 +320,13 @@ fn load_balancer(facts: &Facts, risks: &mut Risks) {
             || words[..] == ["close_connections_on_host_health_failure", "true"]
     });
     if !closes && !used.is_empty() {
-        risks.add(risk("stale-connections", RiskTrigger::ApiServerLoss(vec![Api, Heartbeats, ServiceRouting]), facts.plane_names(),
-format!("The load balancer keeps kubelets connected to an unhealthy API server ({})", file.place),
-"Set `on-marked-down shutdown-sessions` in HAProxy, or `close_connections_on_host_health_failure` in Envoy"));
+        risks.add(risk(
+            "stale-connections",
+            RiskTrigger::ApiServerLoss(vec![Api, Heartbeats, ServiceRouting]),
+            facts.plane_names(),
+            format!("The load balancer keeps kubelets connected to an unhealthy API server ({})", file.place),
+            "Set `on-marked-down shutdown-sessions` in HAProxy, or `close_connections_on_host_health_failure` in Envoy",
+        ));
     }
     for node in used
         .into_iter()
