@@ -7,8 +7,9 @@ pub(super) const RULE: Rule = Rule {
     statement: "The pods and the status of a Deployment, ReplicaSet, StatefulSet or DaemonSet converge to \
         its spec, and a workload that has enough pods creates no more.",
     case: "a ReplicaSet, or a canary with replicas",
-    exceptions: "A StatefulSet or rollout that waits for a pod. Of your own workloads, only ReplicaSets are \
-        compared with their pods, unless the API server rejects those.",
+    exceptions: "A StatefulSet or rollout that waits for a pod. A DaemonSet's pod on a node with a NoSchedule \
+        taint. Of your own workloads, only ReplicaSets are compared with their pods, unless the API server \
+        rejects those.",
     symptoms: &["count-differs", "status-differs", "extra-pod"],
     reads: &[Resource::Pod, Resource::ReplicaSet],
     requires: Requires::Nothing,
@@ -55,7 +56,11 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
         let active = pods.iter().filter(|pod| pod.is_active()).count() as u32;
         let ready = pods.iter().filter(|pod| pod.is_serving()).count() as u32;
         let Controller { replicas, ready_replicas, updated_replicas, is_unobserved, .. } = *controller;
-        let case = if active != replicas {
+        let uncounted = match resource {
+            Resource::DaemonSet => misscheduled(cx, &pods, replicas, now),
+            _ => 0,
+        };
+        let case = if active != replicas + uncounted {
             let cause = if controller.has_replica_failure {
                 "; the API server rejects its pods, as its events show"
             } else {
@@ -65,7 +70,7 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
                 "count-differs",
                 format!("the workload has {active} pods, but should have {replicas}{cause}"),
             )
-        } else if ready != ready_replicas {
+        } else if ready != ready_replicas + uncounted {
             controller.violated(
                 "status-differs",
                 format!("`status` shows {ready_replicas} ready pods, but the workload has {ready}"),
@@ -79,6 +84,15 @@ fn differences<'h>(cx: &Context<'h>, now: Offset) -> Vec<Case<'h>> {
         cases.push(Case { key: format!("{active} {ready} {ready_replicas} {replicas}"), ..case });
     }
     cases
+}
+
+/// The number of pods that a DaemonSet's status may omit. A pod stays on a node that gets a NoSchedule taint, but the
+/// next status counts it only in `numberMisscheduled`.
+fn misscheduled(cx: &Context<'_>, pods: &[Object<'_, Pod>], desired: u32, now: Offset) -> u32 {
+    let is_tainted = |node: Object<'_, Node>| node.taints.iter().any(|taint| taint.ends_with(":NoSchedule"));
+    let nodes: BTreeSet<&str> = pods.iter().map(|pod| pod.node.as_str()).collect();
+    let tainted = nodes.iter().filter(|name| cx.node(name, now).is_some_and(is_tainted)).count() as u32;
+    tainted.min((nodes.len() as u32).saturating_sub(desired))
 }
 
 fn transitions<'h>(cx: &Context<'h>) -> Vec<Case<'h>> {

@@ -152,3 +152,24 @@ fn the_row_of_a_violating_pod_shows_changes_and_marks_the_violation() {
     control.pod(0, "a", json!({})).patch(30, "a", app("running", 1, true));
     assert_eq!(control.judge().rows[0].spans[1].value, "✗ container app running (restart 1)");
 }
+
+#[test]
+fn a_daemon_set_may_leave_one_pod_per_tainted_node_out_of_its_status() {
+    let holds = |effect: &str, pods: &[&str], count: u32| {
+        let mut control = Control::new();
+        let status =
+            json!({"desiredNumberScheduled": count, "numberReady": count, "updatedNumberScheduled": count});
+        control.add(0, Resource::DaemonSet, "set", json!({"status": status}));
+        control.patch(10, "n1", json!({"spec": {"taints": [{"key": "closed", "effect": effect}]}}));
+        for pod in pods {
+            control.pod(0, pod, owned_by(Resource::DaemonSet, "set"));
+        }
+        violations(&mut control, RuleName::Replicas).is_empty()
+    };
+    assert!(holds("NoSchedule", &["a"], 0));
+    assert!(holds("NoSchedule", &["a"], 1));
+    assert!(!holds("NoSchedule", &["a"], 2));
+    assert!(!holds("NoSchedule", &["a", "b"], 0));
+    assert!(!holds("NoSchedule", &["a", "b"], 1));
+    assert!(!holds("PreferNoSchedule", &["a"], 0));
+}
