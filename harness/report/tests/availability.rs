@@ -109,3 +109,18 @@ fn a_run_with_another_failure_is_not_called_highly_available() {
     expect(&run, &["1 other experiment failed, but no function depends on a single tested node"]);
     assert!(!recoup_report::summary(&run).contains("Highly available"));
 }
+
+#[test]
+fn a_merged_run_has_a_separate_conclusion_for_each_version() {
+    let mut run = failover(&[]);
+    let mut cluster = fingerprint();
+    cluster.instance = "other".into();
+    cluster.kubernetes = "v1.99.0".into();
+    let mut refused = bare("failover/control-plane/1", "h", Verdict::Pass, 0.0, 9.0);
+    refused.instance = cluster.instance.clone();
+    refused.add(ReasonKind::Quorum.of("").failed("etcd would lose its quorum"));
+    run.clusters.push(cluster);
+    run.experiments.push(refused);
+    expect(&run, &["): Highly available:", "(v1.99.0): Not highly available: etcd would lose its quorum."]);
+    assert!(!recoup_report::summary(&run).contains("Not run"));
+}

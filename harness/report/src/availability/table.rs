@@ -17,7 +17,7 @@ pub(super) struct Table<'r> {
     /// The failover experiments that took no node away.
     pub not_run: Vec<&'r str>,
     risks: usize,
-    /// The number of failed experiments in the whole run.
+    /// The number of failed experiments, including those of other areas.
     failed: usize,
     /// Why recoup did not take some nodes away: the cluster would not have survived.
     quorum_losses: Vec<&'r str>,
@@ -45,6 +45,11 @@ pub(super) fn lost_nodes(result: &ExperimentResult) -> Option<&[String]> {
         .iter()
         .find(|fault| ["stopNode", "pause", "isolate", "powerCut"].contains(&&*fault.key))?;
     result.assertions.iter().any(|assertion| assertion.topic() == rejoin).then_some(&fault.targets)
+}
+
+/// Whether recoup refused the experiment's fault because etcd would have lost its quorum.
+fn protects_quorum(result: &ExperimentResult) -> bool {
+    result.grounds.iter().any(|ground| ground.topic.kind == ReasonKind::Quorum)
 }
 
 pub(super) fn seconds(assertion: &AssertionResult) -> f64 {
@@ -150,58 +155,51 @@ fn short_name<'a>(cluster: &Fingerprint, node: &'a str) -> &'a str {
 }
 
 impl<'r> Table<'r> {
-    /// A table for each cluster on which nodes were taken away. Shards use equal clusters, and share a table.
+    /// A table for each cluster on which nodes were, or should have been, taken away. Shards use equal clusters, and
+    /// share a table.
     pub fn all(run: &'r RunResult) -> Vec<Table<'r>> {
-        let tested = run.experiments.iter().filter_map(|result| {
-            let cluster = run.cluster_of(result)?;
-            Some(((&cluster.cluster, &cluster.kubernetes), (cluster, lost_nodes(result)?, result)))
+        let key = |cluster: &'r Fingerprint| (&cluster.cluster, &cluster.kubernetes);
+        let tested =
+            run.experiments.iter().filter(|result| lost_nodes(result).is_some() || protects_quorum(result));
+        let clusters =
+            group(tested.filter_map(|result| run.cluster_of(result)).map(|cluster| (key(cluster), cluster)));
+        let tables = clusters.iter().map(|(own, equal)| {
+            // A result from a cluster without a table counts for every table.
+            let belongs_to_another = |cluster: &'r Fingerprint| {
+                key(cluster) != *own && clusters.iter().any(|(other, _)| *other == key(cluster))
+            };
+            let results = run
+                .experiments
+                .iter()
+                .filter(|result| !run.cluster_of(result).is_some_and(belongs_to_another));
+            Table::new(run, equal[0], &Vec::from_iter(results))
         });
-        let not_run = run
-            .experiments
-            .iter()
-            .filter(|result| result.id.starts_with("failover/") && result.faults.is_empty());
-        let not_run: Vec<&str> =
-            group(not_run.map(|result| (&*result.id, ()))).into_iter().map(|(id, _)| id).collect();
-        let risks = group(
-            run.inspections.iter().flat_map(|inspection| &inspection.risks).map(|risk| (&risk.evidence, ())),
-        )
-        .len();
-        let failed = run.experiments.iter().filter(|result| result.verdict == Verdict::Fail);
-        let failed = group(failed.map(|result| (&result.id, ()))).len();
-        let mut tables = Vec::new();
-        let protected = run
-            .experiments
-            .iter()
-            .filter(|result| result.grounds.iter().any(|ground| ground.topic.kind == ReasonKind::Quorum));
-        let quorum_losses: Vec<&str> =
-            protected.clone().filter_map(|result| result.reasons.first()?.split("; ").next()).collect();
-        for (_, results) in group(tested) {
-            let cluster = results[0].0;
-            let rows = group(results.into_iter().map(|(_, nodes, result)| (nodes, result))).into_iter().map(
-                |(nodes, results)| {
-                    let row = Row {
-                        label: humanize::list(nodes.iter().map(|node| short_name(cluster, node))),
-                        nodes,
-                        results,
-                    };
-                    if row.is_power_cut() { Row { label: "all (power cut)".to_owned(), ..row } } else { row }
-                },
-            );
-            tables.push(Table {
-                cluster,
-                rows: rows.collect(),
-                not_run: not_run.clone(),
-                risks,
-                failed,
-                quorum_losses: quorum_losses.clone(),
-            });
+        tables.collect()
+    }
+
+    fn new(run: &'r RunResult, cluster: &'r Fingerprint, results: &[&'r ExperimentResult]) -> Table<'r> {
+        let results = || results.iter().copied();
+        let rows = group(results().filter_map(|result| Some((lost_nodes(result)?, result))));
+        let rows = rows.into_iter().map(|(nodes, results)| {
+            let label = humanize::list(nodes.iter().map(|node| short_name(cluster, node)));
+            let row = Row { label, nodes, results };
+            if row.is_power_cut() { Row { label: "all (power cut)".to_owned(), ..row } } else { row }
+        });
+        let not_run =
+            results().filter(|result| result.id.starts_with("failover/") && result.faults.is_empty());
+        let failed = results().filter(|result| result.verdict == Verdict::Fail);
+        let protected = results().filter(|result| protects_quorum(result));
+        let risks = run.inspections.iter().flat_map(|inspection| &inspection.risks);
+        Table {
+            cluster,
+            rows: rows.collect(),
+            not_run: group(not_run.map(|result| (&*result.id, ()))).into_iter().map(|(id, _)| id).collect(),
+            risks: group(risks.map(|risk| (&risk.evidence, ()))).len(),
+            failed: group(failed.map(|result| (&result.id, ()))).len(),
+            quorum_losses: protected
+                .filter_map(|result| result.reasons.first()?.split("; ").next())
+                .collect(),
         }
-        if tables.is_empty()
-            && let Some(cluster) = protected.filter_map(|result| run.cluster_of(result)).next()
-        {
-            tables.push(Table { cluster, rows: Vec::new(), not_run, risks, failed, quorum_losses });
-        }
-        tables
     }
 
     /// Whether nodes were cut off the network instead of powered off.
