@@ -12,7 +12,7 @@ use recoup_model::{
 use recoup_node::{Response, SHARED};
 
 use super::{
-    balancer::{self, OnUnhealthy, is_envoy},
+    balancer::{self, OnUnhealthy},
     containers::{Container, load_balancer, nodes},
     deadlines::HostDeadlines,
     docker::{ContainerRun, Docker, EXEC_LIMIT, failed},
@@ -22,10 +22,6 @@ use crate::{ClusterError, Nodes};
 
 /// The resolution of /proc/uptime.
 const UPTIME_RESOLUTION: Duration = Duration::from_millis(10);
-/// Makes Envoy open a new connection for each health check. On a keep-alive connection, Envoy does not notice
-/// that a server rejects new connections. `sed -i` replaces the file by renaming, which makes Envoy reload
-/// it.
-const FRESH_CHECKS: &str = r"grep -q reuse_connection cds.yaml || sed -i 's/^\( *\)http_health_check:/\1reuse_connection: false\n&/' cds.yaml";
 
 /// The nodes of one kind cluster. Cheap to clone.
 #[derive(Clone)]
@@ -191,19 +187,14 @@ impl Nodes for KindNodes {
                 self.docker.pipe((from, &["cat", SHARED]), (node, &receive)).await?;
                 Ok(ActionReport { changed: true, ..ActionReport::default() })
             }
-            NodeAction::Maintain { task: Task::CloseApi } => {
-                // This change needs no undo, because an upgraded cluster is never reused.
-                if let Some(envoy) = self.balancer.as_ref().filter(|one| is_envoy(one)) {
-                    self.docker
-                        .shell(&envoy.name, &format!("cd /home/envoy/ || exit; {FRESH_CHECKS}"))
-                        .await?;
-                }
-                self.ask_agent(node, action).await
-            }
-            NodeAction::Maintain { task: Task::StartKubeadm { first: true } } => {
-                // A load balancer that moves the clients would hide an upgrade procedure that does not.
+            NodeAction::Maintain { task: task @ (Task::CloseApi | Task::StartKubeadm { first: true }) } => {
+                // These changes need no undo, because an upgraded cluster is never reused.
                 if let Some(container) = &self.balancer {
+                    // A load balancer that moves the clients would hide an upgrade procedure that does not.
                     balancer::configure(&self.docker, container, OnUnhealthy::Keep).await?;
+                    if matches!(task, Task::CloseApi) {
+                        balancer::check_on_new_connections(&self.docker, container).await?;
+                    }
                 }
                 self.ask_agent(node, action).await
             }
@@ -244,22 +235,5 @@ mod tests {
             assert_eq!(widened(asked, answered, seen), (Span::millis(400), seen));
         }
         assert_eq!(widened(Some(10_000), Some(10_600), None).1, None, "the process never appeared");
-    }
-
-    #[test]
-    #[cfg(target_os = "linux")]
-    fn envoy_is_told_once_not_to_keep_the_connection_of_its_health_check() {
-        let dir = tempfile::tempdir().unwrap();
-        let text = |more| {
-            format!("  health_checks:\n  - timeout: 3s\n{more}    http_health_check:\n      path: /healthz\n")
-        };
-        std::fs::write(dir.path().join("cds.yaml"), text("")).unwrap();
-        for _ in 0..2 {
-            std::process::Command::new("sh").args(["-c", FRESH_CHECKS]).current_dir(&dir).status().unwrap();
-            assert_eq!(
-                std::fs::read_to_string(dir.path().join("cds.yaml")).unwrap(),
-                text("    reuse_connection: false\n")
-            );
-        }
     }
 }
