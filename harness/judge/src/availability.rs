@@ -258,7 +258,8 @@ fn judge(timeline: &Timeline, settings: &Availability, mut window: Window) -> Ju
     let start =
         if window.is_during_fault || !timeline.has_sustained_fault() { "the fault" } else { "the undo" };
     let elapsed = Span(window.to.since(window.from));
-    let period = worst.series.stream.shortest_period();
+    // The start of an outage is seen at the stream's slow rate.
+    let period = worst.series.stream.rate.period;
     let about = |value: Duration| Measure::Measured {
         value: Span(value),
         low: Span(value.saturating_sub(period.0)),

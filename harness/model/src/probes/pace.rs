@@ -4,6 +4,7 @@
 use crate::{
     action::{Process, StaticPod},
     cluster::{
+        function::ClusterFunction,
         observation::{Conn, Endpoint, Freshness, Observation, Route},
         topology::{Node, NodeRole},
     },
@@ -31,7 +32,8 @@ impl ResolvedPlan {
         let written = self.probes;
         let control_planes = nodes.iter().filter(|node| node.role == NodeRole::ControlPlane).count();
         // Probing three control plane nodes at the full rate saturates two CPUs.
-        if processors.is_some_and(|number| (number as usize) < control_planes) {
+        let is_small_host = processors.is_some_and(|number| (number as usize) < control_planes);
+        if is_small_host {
             self.probes = written.halved();
         }
         self.baseline = self.probes.baseline(self.baseline, nodes);
@@ -43,6 +45,12 @@ impl ResolvedPlan {
             unchanged.for_each(|stream| needs.slow_down(stream));
         }
         streams.extend(super::functions::streams(&self.probed_functions(), nodes, unrouted));
+        // A booting node needs CPU time too. Without it, the other API servers fail their health checks.
+        if is_small_host && self.tests_rejoin() && !needs.everything() {
+            let unchanged =
+                streams.iter_mut().filter(|one| written.probe_of(&one.name).1 == RateSpec::default());
+            unchanged.for_each(|stream| needs.leave_cpu_for_boot(stream));
+        }
         self.streams = streams;
     }
 }
@@ -68,8 +76,28 @@ impl Needs<'_> {
         if !stream.reads_metrics() {
             period = period.min(Span(self.plan.baseline.0 / 2));
         }
-        if period > stream.rate.period && !self.names(&stream.name) {
+        if period > stream.rate.period && !self.names(&stream.name, |_| true) {
             stream.period_in_outage = Some(std::mem::replace(&mut stream.rate.period, period));
+        }
+    }
+
+    /// Halves the rate of a working stream, unless something other than `available` and `recovers` times it.
+    fn leave_cpu_for_boot(&self, stream: &mut Stream) {
+        use ClusterFunction::{NewNames, NewPods, Rejoin, ServiceRouting};
+        let doubled = Span(stream.rate.period.0 * 2);
+        let period = match stream.observation {
+            Observation::Metrics { component: StaticPod::KubeApiserver, .. } => METRICS,
+            Observation::Function { function: NewPods | ServiceRouting | NewNames, .. } => doubled,
+            // These streams are cheap, or need many attempts to find a partial outage.
+            Observation::Function { function, .. } if function != Rejoin => return,
+            Observation::Workload { .. } | Observation::Nodes => return,
+            // The leadership invariant needs the slow rate.
+            Observation::Lease { .. } => doubled.min(STATE),
+            _ => doubled.min(Span(self.plan.baseline.0 / 2)),
+        };
+        if period > stream.rate.period && !self.names(&stream.name, |one| one.availability().is_none()) {
+            stream.period_in_outage = Some(stream.shortest_period());
+            stream.rate.period = period;
         }
     }
 
@@ -123,9 +151,13 @@ impl Needs<'_> {
         }
     }
 
-    /// Whether a milestone or an assertion may select the stream. `noLostWrites` measures no time.
-    fn names(&self, stream: &str) -> bool {
-        let asserted = self.plan.assertions.iter().filter(|one| !matches!(one, Assertion::NoLostWrites(_)));
+    /// Whether a milestone or an assertion that `counts` may select the stream. `noLostWrites` measures no time.
+    fn names(&self, stream: &str, counts: fn(&Assertion) -> bool) -> bool {
+        let asserted = self
+            .plan
+            .assertions
+            .iter()
+            .filter(|one| counts(one) && !matches!(one, Assertion::NoLostWrites(_)));
         let timed = self.plan.milestones.iter().filter_map(Milestone::pattern);
         let in_name = self.nodes.iter().filter(|node| stream.contains(&node.name));
         let targets: Vec<String> = in_name.map(|node| node.name.clone()).collect();
@@ -262,6 +294,23 @@ mod tests {
                 "{stream}"
             );
         }
+    }
+
+    #[test]
+    fn a_failover_on_a_small_host_probes_less_while_everything_works() {
+        let failover =
+            builtin().unwrap().into_iter().find(|plan| plan.id == "failover/control-plane").unwrap();
+        let periods = |processors, name: &str| {
+            let mut plan = ResolvedPlan::from(failover.clone());
+            plan.resolve_probes(&nodes(), &[], Some(processors));
+            let stream = plan.streams.iter().find(|one| one.name == name).unwrap();
+            [stream.rate.period, stream.shortest_period()].map(|period| period.0.as_millis())
+        };
+        assert_eq!(periods(4, "health/new-pods/w1"), [5000, 5000]);
+        assert_eq!(periods(2, "health/new-pods/w1"), [10_000, 5000]);
+        assert_eq!(periods(2, "api/write/cp1/reused"), [1000, 500]);
+        assert_eq!(periods(2, "metrics/kube-apiserver/cp1"), [30_000, 5000]);
+        assert_eq!(periods(2, "health/dns/w1"), [333, 333]);
     }
 
     #[test]

@@ -66,9 +66,9 @@ impl Schedule {
             let period = stream.rate.period.0;
             let shortest = stream.shortest_period().0;
             let phase = (f64::from(index) * 0.618_033_988_75).fract();
-            // Read metrics early: their period may be longer than the baseline, which needs at least one
-            // reading.
-            let first = if stream.reads_metrics() { shortest } else { period };
+            // Start metrics and operations early: their period may exceed the baseline, which needs one result.
+            let first =
+                if stream.reads_metrics() || stream.observation.is_sequential() { shortest } else { period };
             let due = now + first.mul_f64(phase);
             let earliest = now + shortest.mul_f64(phase);
             Schedule {
