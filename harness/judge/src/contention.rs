@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use recoup_model::{
+    faults::Effect,
     record::processors::Processors,
     result::{Cause, HostCpuUsage, Measure, MilestoneResult, Verdict},
     streams::is_declared,
@@ -55,12 +56,18 @@ pub(crate) fn host_use(timeline: &Timeline) -> (Option<HostCpuUsage>, Option<Con
     (used, contention(used.as_ref(), &under_contention, timeline))
 }
 
-/// Whether the cluster and recoup alone saturated the host's CPUs before the fault. If the cluster saturates
-/// them only after the fault, that does not count as contention.
+/// Whether the cluster and recoup alone saturated the host's CPUs before the fault, or left too little for a
+/// node to boot. Otherwise, a cluster that saturates them after the fault does not count as contention.
 fn too_small(timeline: &Timeline) -> bool {
+    let used = baseline_usage(timeline);
+    let boots_node = timeline.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::NodeStops));
+    let lacks_half_a_cpu = used.idle_ms.saturating_mul(2 * u64::from(used.count)) < used.all_ms();
+    (used.exhausted() || (boots_node && lacks_half_a_cpu)) && !used.contended()
+}
+
+fn baseline_usage(timeline: &Timeline) -> Processors {
     let baseline = usage(timeline, timeline.started(), timeline.baseline_end());
-    let used = baseline.fold(Processors::default(), |sum, (between, ..)| sum.plus(&between));
-    used.exhausted() && !used.contended()
+    baseline.fold(Processors::default(), |sum, (between, ..)| sum.plus(&between))
 }
 
 /// Contention since the fault, which may have delayed the cluster.
@@ -101,10 +108,14 @@ fn contention(
     // The first and last readings extend beyond the observed time.
     let contended = used.contended.min(Span(observed));
     let description = if used.too_small {
+        let idle = if baseline_usage(timeline).exhausted() {
+            "less than 10 % of its CPU time was idle in the baseline, and"
+        } else {
+            "less than half a CPU was free for the booting node, and less than 10 % of the CPU time was idle"
+        };
         format!(
-            "this host is too small or too slow for the cluster and its probes: less than 10 % of its CPU \
-             time was idle in the baseline, and for {} of the {} {since}; the experiment may pass on a \
-             larger host",
+            "this host is too small or too slow for the cluster and its probes: {idle} for {} of the {} \
+             {since}; the experiment may pass on a larger host",
             contended,
             Span(observed),
         )

@@ -50,3 +50,17 @@ fn the_known_scheduler_crash_also_follows_a_replacement_that_is_still_unschedule
     let mut known = result.violations().iter().filter_map(|violation| violation.known_issue.as_ref());
     assert!(known.any(|issue| issue.id == "kubernetes#141255"));
 }
+
+#[test]
+fn timeouts_after_a_boot_fail_only_if_the_host_had_cpu_time_for_it() {
+    let mut experiment = load(&stored("starved-after-boot")).remove(0);
+    let result = experiment.judged();
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
+    assert!(result.reasons[0].contains("less than half a CPU"), "{:?}", result.reasons);
+    for record in &mut experiment.records {
+        if let Event::Processors(used) = &mut record.event {
+            used.count = 8;
+        }
+    }
+    assert_eq!(experiment.judged().verdict, Verdict::Fail);
+}
