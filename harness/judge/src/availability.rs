@@ -51,8 +51,7 @@ struct Window {
 pub(crate) fn available(timeline: &Timeline, settings: &Availability) -> Judged {
     let fault = timeline.fault().ok_or(MissingData::NoFault)?;
     let from = fault.low;
-    let stops_node = timeline.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::NodeStops));
-    let injection = if stops_node { fault.at.since(from) } else { Duration::ZERO };
+    let injection = if timeline.powers_off_node() { fault.at.since(from) } else { Duration::ZERO };
     let to = timeline.first_undo().unwrap_or(timeline.ended());
     judge(
         timeline,
@@ -231,9 +230,7 @@ fn judge(timeline: &Timeline, settings: &Availability, mut window: Window) -> Ju
         .map(|series| Course::of(series, window, budget))
         .collect();
     // A booting node's sender pod records no failures until it runs, so the outage counts from power-on.
-    if !window.is_during_fault
-        && timeline.faults().any(|(_, step, _)| step.has(|effect| matches!(effect, Effect::NodeStops)))
-    {
+    if !window.is_during_fault && timeline.powers_off_node() {
         let booted = timeline.targets();
         for course in &mut courses {
             if let (Some(node), Some(recovered)) = (node_of(course.series), course.recovered)

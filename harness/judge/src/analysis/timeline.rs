@@ -476,6 +476,11 @@ impl Timeline {
         self.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::Operation))
     }
 
+    /// Whether any fault powers off a node, which boots when the fault is undone.
+    pub(crate) fn powers_off_node(&self) -> bool {
+        self.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::NodeStops))
+    }
+
     /// The steps that inject faults, with their numbers, and with their traces if they have started.
     pub(crate) fn faults(&self) -> impl Iterator<Item = (u32, &Step, Option<&StepTrace>)> {
         let numbered = (1..).zip(&self.plan.steps);

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use recoup_model::{
     history::{Container, Fields, GroupFields, ObjectState, RunState},
+    humanize::count,
     result::{StateRow, StateSpan, Transition, VIOLATING_OBJECT, VIOLATING_STATE},
     time::Offset,
 };
@@ -52,7 +53,7 @@ fn phrases(state: &ObjectState) -> Vec<String> {
             vec![format!("ready {}", list(&all.ready)), format!("not ready {}", list(&all.not_ready))]
         }
         Fields::Controller(one) => {
-            vec![format!("{} replicas", one.replicas), format!("{} ready", one.ready_replicas)]
+            vec![count(one.replicas as usize, "replica"), format!("{} ready", one.ready_replicas)]
         }
         Fields::Job(job) => {
             let counters = format!("{} succeeded, {} failed", job.succeeded, job.failed);
