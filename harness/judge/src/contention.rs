@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use recoup_model::{
-    faults::Effect,
     record::processors::Processors,
     result::{Cause, HostCpuUsage, Measure, MilestoneResult, Verdict},
     streams::is_declared,
@@ -13,7 +12,7 @@ use recoup_model::{
 };
 
 use super::outcome::AssertionOutcome;
-use crate::analysis::timeline::Timeline;
+use crate::analysis::{timeline::Timeline, windows::windows};
 
 /// The CPU usage, start and end of each interval between two readings that overlaps `from..to`.
 fn usage(
@@ -56,18 +55,31 @@ pub(crate) fn host_use(timeline: &Timeline) -> (Option<HostCpuUsage>, Option<Con
     (used, contention(used.as_ref(), &under_contention, timeline))
 }
 
-/// Whether the cluster and recoup alone saturated the host's CPUs before the fault, or left too little for a
-/// node to boot. Otherwise, a cluster that saturates them after the fault does not count as contention.
+/// Whether the cluster and recoup alone saturated the host's CPUs before the fault, or left too little to boot a
+/// node or to compare response times. Otherwise, saturation after the fault does not count as contention.
 fn too_small(timeline: &Timeline) -> bool {
     let used = baseline_usage(timeline);
-    let boots_node = timeline.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::NodeStops));
     let lacks_half_a_cpu = used.idle_ms.saturating_mul(2 * u64::from(used.count)) < used.all_ms();
-    (used.exhausted() || (boots_node && lacks_half_a_cpu)) && !used.contended()
+    let needs_idle_cpu = timeline.powers_off_node() || has_saturated_slowdown(timeline);
+    (used.exhausted() || (needs_idle_cpu && lacks_half_a_cpu)) && !used.contended()
+}
+
+/// Whether the host was saturated on average in the window of a `slowdown` assertion. Near saturation, a
+/// little more load multiplies the response times.
+fn has_saturated_slowdown(timeline: &Timeline) -> bool {
+    windows(timeline).iter().any(|window| {
+        let compares = |one: &Assertion| matches!(one, Assertion::Slowdown(it) if it.during == window.part);
+        timeline.plan.assertions.iter().any(compares)
+            && total_usage(timeline, window.from, window.to).exhausted()
+    })
 }
 
 fn baseline_usage(timeline: &Timeline) -> Processors {
-    let baseline = usage(timeline, timeline.started(), timeline.baseline_end());
-    baseline.fold(Processors::default(), |sum, (between, ..)| sum.plus(&between))
+    total_usage(timeline, timeline.started(), timeline.baseline_end())
+}
+
+fn total_usage(timeline: &Timeline, from: Offset, to: Offset) -> Processors {
+    usage(timeline, from, to).fold(Processors::default(), |sum, (between, ..)| sum.plus(&between))
 }
 
 /// Contention since the fault, which may have delayed the cluster.
@@ -111,7 +123,7 @@ fn contention(
         let idle = if baseline_usage(timeline).exhausted() {
             "less than 10 % of its CPU time was idle in the baseline, and"
         } else {
-            "less than half a CPU was free for the booting node, and less than 10 % of the CPU time was idle"
+            "less than half a CPU was idle in the baseline, and less than 10 % of the CPU time"
         };
         format!(
             "this host is too small or too slow for the cluster and its probes: {idle} for {} of the {} \

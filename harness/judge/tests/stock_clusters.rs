@@ -64,3 +64,18 @@ fn timeouts_after_a_boot_fail_only_if_the_host_had_cpu_time_for_it() {
     }
     assert_eq!(experiment.judged().verdict, Verdict::Fail);
 }
+
+#[test]
+fn slow_responses_are_a_finding_only_if_the_host_had_idle_cpu_time() {
+    let mut experiment = load(&stored("slow-on-saturated-host")).remove(0);
+    let result = experiment.judged();
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
+    assert!(result.findings.is_empty(), "{:?}", result.findings);
+    assert!(result.reasons[0].contains("less than half a CPU"), "{:?}", result.reasons);
+    for record in &mut experiment.records {
+        if let Event::Processors(used) = &mut record.event {
+            used.count = 8;
+        }
+    }
+    assert_eq!(experiment.judged().findings.len(), 2);
+}
