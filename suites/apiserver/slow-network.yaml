@@ -10,7 +10,8 @@ spec:
     # Longer than the default of 1 s, as for real clients: a late response is not an error.
     api: {timeout: 5s}
     workload: {period: 50ms}
-    convergence: {enabled: true}
+    # At the default rate, the new pods saturate a host with two cores, which distorts the response times.
+    convergence: {enabled: true, period: 5s}
   observe: 60s
   assertions:
     # Responses are late, but they arrive.

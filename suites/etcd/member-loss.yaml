@@ -8,8 +8,9 @@ spec:
   profile: ha
   probes:
     workload: {period: 50ms}
-    convergence: {enabled: true}
-    scheduling: {enabled: true}
+    # At the default rate, the new pods saturate a host with two cores.
+    convergence: {enabled: true, period: 5s}
+    scheduling: {enabled: true, period: 5s}
   # Only every third new connection through the load balancer reaches the failed server. With the default of 3 s, there
   # could be none by chance.
   stable: 5s

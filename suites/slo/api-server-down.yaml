@@ -8,8 +8,9 @@ spec:
   profile: ha
   workload: {replicas: 6}
   probes:
-    convergence: {enabled: true}
-    scheduling: {enabled: true}
+    # At the default rate, the new pods saturate a host with two cores.
+    convergence: {enabled: true, period: 5s}
+    scheduling: {enabled: true, period: 5s}
   observe: 60s
   untilReached: true
   milestones:

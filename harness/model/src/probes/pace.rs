@@ -38,18 +38,18 @@ impl ResolvedPlan {
         }
         self.baseline = self.probes.baseline(self.baseline, nodes);
         let mut streams = self.probes.streams(nodes, unrouted);
-        let needs = Needs { plan: self, nodes };
-        if !needs.everything() {
-            let unchanged =
-                streams.iter_mut().filter(|one| written.probe_of(&one.name).1 == RateSpec::default());
-            unchanged.for_each(|stream| needs.slow_down(stream));
-        }
         streams.extend(super::functions::streams(&self.probed_functions(), nodes, unrouted));
-        // A booting node needs CPU time too. Without it, the other API servers fail their health checks.
-        if is_small_host && self.tests_rejoin() && !needs.everything() {
-            let unchanged =
-                streams.iter_mut().filter(|one| written.probe_of(&one.name).1 == RateSpec::default());
-            unchanged.for_each(|stream| needs.leave_cpu_for_boot(stream));
+        let needs = Needs { plan: self, nodes };
+        let would_saturate = is_small_host && needs.much_cpu(&streams);
+        if !needs.everything() {
+            for stream in
+                streams.iter_mut().filter(|one| written.probe_of(&one.name).1 == RateSpec::default())
+            {
+                needs.slow_down(stream);
+                if would_saturate {
+                    needs.halve(stream);
+                }
+            }
         }
         self.streams = streams;
     }
@@ -71,6 +71,14 @@ impl Needs<'_> {
             || self.causes(|one| matches!(one, Operation | Short { .. } | Impaired { .. } | EtcdFull))
     }
 
+    /// Whether the plan tests the cluster's functions while a node rejoins, or while two probes create pods.
+    /// Either saturates two CPUs, and sound API servers then time out.
+    fn much_cpu(&self, streams: &[Stream]) -> bool {
+        let has = |observation: Observation| streams.iter().any(|stream| stream.observation == observation);
+        let creates_pods = has(Observation::Converge) && has(Observation::Schedule);
+        self.plan.tests_rejoin() || (creates_pods && !self.plan.probed_functions().is_empty())
+    }
+
     fn slow_down(&self, stream: &mut Stream) {
         let Some(mut period) = self.slow_period(&stream.observation) else { return };
         if !stream.reads_metrics() {
@@ -82,7 +90,7 @@ impl Needs<'_> {
     }
 
     /// Halves the rate of a working stream, unless something other than `available` and `recovers` times it.
-    fn leave_cpu_for_boot(&self, stream: &mut Stream) {
+    fn halve(&self, stream: &mut Stream) {
         use ClusterFunction::{NewNames, NewPods, Rejoin, ServiceRouting};
         let doubled = Span(stream.rate.period.0 * 2);
         let period = match stream.observation {
@@ -311,6 +319,21 @@ mod tests {
         assert_eq!(periods(2, "api/write/cp1/reused"), [1000, 500]);
         assert_eq!(periods(2, "metrics/kube-apiserver/cp1"), [30_000, 5000]);
         assert_eq!(periods(2, "health/dns/w1"), [333, 333]);
+    }
+
+    #[test]
+    fn two_probes_that_create_pods_slow_the_others_only_on_a_small_host() {
+        let period = |id: &str, processors, name: &str| {
+            let mut plan =
+                ResolvedPlan::from(builtin().unwrap().into_iter().find(|one| one.id == id).unwrap());
+            plan.resolve_probes(&nodes(), &[], Some(processors));
+            plan.streams.iter().find(|one| one.name == name).unwrap().rate.period.0.as_millis()
+        };
+        let routing = "health/service-routing/w1";
+        assert_eq!(period("slo/api-server-down", 2, routing), 8000);
+        assert_eq!(period("slo/api-server-down", 4, routing), 4000);
+        assert_eq!(period("slo/api-server-down", 2, "api/write/cp1/reused"), 500, "a `gap` measures it");
+        assert_eq!(period("controller-manager/lease-expiry/kill", 2, routing), 4000);
     }
 
     #[test]
