@@ -15,6 +15,7 @@ spec:
       for n in control-plane control-plane2 control-plane3; do
         text=$(echo "$text" | sed "s/server $CLUSTER-$n .*/server $CLUSTER-$n $(address "$n"):6443/")
       done
+      [ "$(echo "$text" | grep -c 'server .*:6443$')" = 3 ]
       echo "$text" | docker exec -i "$balancer" cp /dev/stdin "$file"
       docker exec "$balancer" kill -s HUP 1
   expect: {verdict: fail, because: "has no health check"}
