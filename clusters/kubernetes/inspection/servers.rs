@@ -235,10 +235,22 @@ fn etcd_servers(facts: &Facts, risks: &mut Risks) {
     }
 }
 
+/// Whether an API server on another node than `server` adds its own address to the Service `kubernetes`. Its
+/// endpoint is then missing only while it restarts or cannot renew its lease in etcd.
+fn has_other_advertiser(facts: &Facts, server: &Node) -> bool {
+    facts.flags("kube-apiserver").into_iter().any(|(node, flags)| {
+        node != server
+            && flags.get("advertise-address").is_some_and(|address| address.parse() == Ok(node.address))
+            && flags.get("endpoint-reconciler-type").is_none_or(|name| name == "lease")
+    })
+}
+
 /// Checks the Service `kubernetes`. An endpoint that is not a node's address may be a load balancer.
 fn service_endpoints(facts: &Facts, risks: &mut Risks) {
     let trigger = || RiskTrigger::ApiServerLoss(vec![InClusterApi]);
-    if let Some(server) = only_server(facts, "", &facts.api_endpoints) {
+    if let Some(server) = only_server(facts, "", &facts.api_endpoints)
+        && !has_other_advertiser(facts, server)
+    {
         let evidence = format!(
             "The Service kubernetes has only the endpoint {}, the API server of {}",
             server.address, server.name

@@ -126,9 +126,23 @@ fn replicas_and_endpoints_must_not_share_a_node() {
         [(["cp1", "cp2"], "10.0.0.9", ""), (["cp2", "cp2"], "10.0.0.1", "api-endpoints cp1, single-node cp2")]
     {
         let mut facts = cluster("", "");
+        facts.hosts.clear();
         facts.api_endpoints = vec![endpoint.into()];
         facts.dns_services = vec![json!({"metadata": {"namespace": "kube-system", "name": "kube-dns"}})];
         facts.backends.insert(("kube-system".into(), "kube-dns".into()), dns.map(String::from).to_vec());
+        assert_eq!(risks(&facts), expected);
+    }
+}
+
+#[test]
+fn an_endpoint_that_is_missing_only_temporarily_is_not_a_risk() {
+    for (flag, expected) in [
+        ("=SELF", ""),
+        ("=SELF\n--endpoint-reconciler-type=none", "api-endpoints cp1, nodes-differ cp1 cp2 cp3"),
+    ] {
+        let mut facts = cluster("=SELF", flag);
+        facts.hosts.remove("cp2");
+        facts.api_endpoints.truncate(1);
         assert_eq!(risks(&facts), expected);
     }
 }
