@@ -29,6 +29,7 @@ use crate::{
         client::{
             api::{Api, Server},
             http::{authority, host_and_port},
+            outage::retrying_reads,
         },
         objects::{
             states::{ZONE, internal_addresses, label, name, role},
@@ -101,6 +102,21 @@ pub(super) async fn connect(
     options: &KubeconfigOptions,
     namespace: Option<String>,
 ) -> Result<ConnectedCluster, ClusterError> {
+    Ok(contact(options, namespace).await?.await)
+}
+
+/// Like [`connect`], but waits out a short outage that begins after the first response. An undo must not wait.
+pub(super) async fn connect_with_retries(
+    options: &KubeconfigOptions,
+) -> Result<ConnectedCluster, ClusterError> {
+    Ok(retrying_reads(contact(options, None).await?).await)
+}
+
+/// Checks that the server responds. The returned future reads the rest.
+async fn contact(
+    options: &KubeconfigOptions,
+    namespace: Option<String>,
+) -> Result<impl Future<Output = ConnectedCluster>, ClusterError> {
     let target = options.read().await?;
     let client = Arc::new(ApiClient::for_target(&target).await?);
     let lb = Server { endpoint: Endpoint::Lb, requests: client.clone(), period: PERIOD };
@@ -121,9 +137,11 @@ pub(super) async fn connect(
         Err(failure) if failure.class == FailureClass::Rejected => {}
         Err(failure) => return Err(target.unreachable(&failure)),
     }
-    found.describe().await;
-    found.add_servers(&target, &client).await;
-    Ok(found)
+    Ok(async move {
+        found.describe().await;
+        found.add_servers(&target, &client).await;
+        found
+    })
 }
 
 fn fingerprint(context: &str) -> Fingerprint {

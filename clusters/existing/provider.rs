@@ -25,7 +25,10 @@ use crate::{
     driver::Drivers,
     error::while_doing,
     kubernetes::{
-        client::api::{REQUEST_TIMEOUT, Server},
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            outage::retrying_reads,
+        },
         host::Hosts,
         objects::{
             api::ObjectApi,
@@ -125,10 +128,10 @@ impl ExistingProvider {
     }
 
     async fn connect(&self, progress: Progress<'_>) -> Result<KubernetesCluster, ClusterError> {
-        let reached = access::connect(&self.kubeconfig, None).await?;
+        let reached = access::connect_with_retries(&self.kubeconfig).await?;
         reached.warn_of_architecture().filter(|_| self.image.is_some()).into_iter().for_each(progress);
         let agents = self.agents(&reached).await?;
-        let mut cluster = self.open(reached, agents, progress).await?;
+        let mut cluster = retrying_reads(self.open(reached, agents, progress)).await?;
         certificates::add_served(&cluster.fingerprint.nodes, &mut cluster.configuration).await;
         Ok(cluster)
     }
@@ -230,8 +233,8 @@ impl Provider for ExistingProvider {
         cluster.capabilities.extend(cluster.power.is_some().then_some(Capability::StopNode));
         cluster.objects = objects.patching_as(requested.field_manager).into();
         check_alarms(&cluster.members).await?;
-        let (ingress, unused) =
-            ingress_class::find(&cluster.api.lb, requested.ingress_class.as_deref(), None).await?;
+        let class = requested.ingress_class.as_deref();
+        let (ingress, unused) = retrying_reads(ingress_class::find(&cluster.api.lb, class, None)).await?;
         cluster.ingress = ingress;
         unused.iter().cloned().for_each(progress);
         cluster.configuration.warnings.extend(unused);

@@ -22,10 +22,13 @@ use crate::{
     Cluster, ClusterAccess, ClusterError, ClusterLock, ClusterRequest, Holder, ListedCluster, Nodes,
     Progress, Provider,
     driver::Drivers,
-    kubernetes::objects::{
-        api::ObjectApi,
-        diagnosis::check_alarms,
-        helm::{Kubeconfig, KubeconfigSource},
+    kubernetes::{
+        client::outage::retrying_reads,
+        objects::{
+            api::ObjectApi,
+            diagnosis::check_alarms,
+            helm::{Kubeconfig, KubeconfigSource},
+        },
     },
 };
 
@@ -127,7 +130,8 @@ impl Provider for KindProvider {
         // An adopted cluster has no profile, and is used with whatever nodes it has.
         let profile = if requested.adopt { "" } else { &*requested.profile.name };
         let class = requested.ingress_class.as_deref();
-        let mut cluster = connect::connect(docker, &requested.name, profile, &image, &version, class).await?;
+        let connecting = connect::connect(docker, &requested.name, profile, &image, &version, class);
+        let mut cluster = retrying_reads(connecting).await?;
         cluster.drivers = self.drivers();
         cluster.objects = ObjectApi::new(&cluster.api.lb)
             .with_kubeconfig(Administrator(requested.name.clone()))

@@ -17,6 +17,7 @@ use super::{
     failure::{observer, timed_out},
     h2_connection::H2Connection,
     http::{AGENT, Call, Http1Client, parse, read, successful},
+    outage,
     resend::resend_if_unprocessed,
     retry_after::{RetryBudget, retry_delay},
 };
@@ -141,7 +142,7 @@ impl Server {
     /// Sends a request with the timeout `limit`, and returns the body of a successful response.
     ///
     /// If the server sends `Retry-After`, the request is retried with a fresh timeout. A
-    /// [`measured`](super::retry_after::measured) request is never retried.
+    /// [`measured`](super::retry_after::measured) request is never retried. See also [`outage`].
     pub async fn call(&self, conn: Conn, call: Call, limit: Duration) -> Result<Bytes, Failure> {
         let mut retry_budget = RetryBudget::new(MAX_RETRY_WAIT);
         loop {
@@ -152,6 +153,12 @@ impl Server {
                 read(successful(response).await?).await
             };
             let body = timeout(limit, exchange).await.unwrap_or_else(|_| Err(timed_out(limit)));
+            if let Err(failure) = &body
+                && self.endpoint == Endpoint::Lb
+                && outage::wait(&call.method, failure).await
+            {
+                continue;
+            }
             if !retry_budget.wait(delay).await {
                 return body;
             }

@@ -5,6 +5,7 @@ pub mod application;
 pub mod kube;
 pub mod lists;
 pub mod node_pods;
+pub mod outage;
 pub mod remote_command;
 pub mod retry_after;
 #[cfg(test)]
