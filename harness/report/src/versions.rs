@@ -100,6 +100,16 @@ pub(crate) fn markdown(table: &Versions) -> String {
     format!("{text}\n{LEGEND}\n")
 }
 
+/// One line for each experiment and version with a failed or inconclusive result, which a long table would hide.
+fn problems(table: &Versions) -> impl Iterator<Item = String> {
+    table.experiments.iter().flat_map(|experiment| {
+        let cells = table.versions.iter().zip(&experiment.verdicts);
+        cells
+            .filter(|(_, counts)| counts.fail + counts.inconclusive > 0)
+            .map(|(version, counts)| format!("{} on {version}: {counts}", experiment.id))
+    })
+}
+
 /// The table in columns, for a terminal.
 pub fn versions_terminal(table: &Versions) -> String {
     let mut lines =
@@ -118,6 +128,7 @@ pub fn versions_terminal(table: &Versions) -> String {
     }
     text += &section("\n", issue_titles(table).map(|line| clean(&line) + "\n"), "");
     text += &format!("\n{}", wrap_at(LEGEND, "", 120));
+    text += &section("\n", problems(table).map(|line| clean(&line) + "\n"), "");
     text.extend(cautions(table).iter().map(|caution| format!("{}\n", clean(caution))));
     text
 }

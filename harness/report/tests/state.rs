@@ -57,6 +57,9 @@ fn the_version_table_shows_which_version_has_which_issue() {
     let row = table.lines().find(|line| line.contains("k#1")).unwrap();
     let row = Vec::from_iter(row.split_whitespace()).join(" ");
     assert!(row.ends_with("known issue not seen VIOLATED not tested"), "{table}");
+    let problems =
+        Vec::from_iter(table.lines().filter_map(|line| line.strip_prefix("state/kubelet/restart on ")));
+    assert_eq!(problems, ["v1.35.0: 1 failed", "v1.36.0: 1 inconclusive"]);
 }
 
 #[test]
