@@ -56,12 +56,14 @@ pub(crate) fn host_use(timeline: &Timeline) -> (Option<HostCpuUsage>, Option<Con
 }
 
 /// Whether the cluster and recoup alone saturated the host's CPUs before the fault, or left too little to boot a
-/// node or to compare response times. Otherwise, saturation after the fault does not count as contention.
+/// node, to compare response times, or for an observation without faults. Otherwise, saturation after the fault does
+/// not count as contention, because the fault may have caused it.
 fn too_small(timeline: &Timeline) -> bool {
     let used = baseline_usage(timeline);
     let lacks_half_a_cpu = used.idle_ms.saturating_mul(2 * u64::from(used.count)) < used.all_ms();
-    let needs_idle_cpu = timeline.powers_off_node() || has_saturated_slowdown(timeline);
-    (used.exhausted() || (needs_idle_cpu && lacks_half_a_cpu)) && !used.contended()
+    let needs_idle_cpu =
+        || timeline.observation().is_some() || timeline.powers_off_node() || has_saturated_slowdown(timeline);
+    (used.exhausted() || (lacks_half_a_cpu && needs_idle_cpu())) && !used.contended()
 }
 
 /// Whether the host was saturated on average in the window of a `slowdown` assertion. Near saturation, a
@@ -86,6 +88,8 @@ fn total_usage(timeline: &Timeline, from: Offset, to: Offset) -> Processors {
 pub(crate) struct Contention {
     /// The periods of contention. Their total duration is the longest delay that contention can explain.
     spans: Vec<(Offset, Offset)>,
+    /// The time of the fault. `spans` omits earlier contention.
+    since: Offset,
     /// Whether contention covered at least half of the time since the fault. Shorter contention does not
     /// explain a cluster that is still unhealthy after minutes.
     pub(crate) sustained: bool,
@@ -142,7 +146,7 @@ fn contention(
     };
     let readings = usage(timeline, fault, ended).filter(|(one, ..)| one.delays_cluster(used.too_small));
     let spans = readings.map(|(_, began, ended)| (began, ended)).collect();
-    Some(Contention { spans, sustained: used.contended.0 * 2 >= observed, description })
+    Some(Contention { spans, since: fault, sustained: used.contended.0 * 2 >= observed, description })
 }
 
 /// Describes what competed for CPU time. Mentions steal time if it dominates, because a process list does not
@@ -160,9 +164,11 @@ fn contenders(used: &Processors) -> String {
 }
 
 impl Contention {
-    /// Whether contention covered at least half of the [`LEAD`] before `moment`.
+    /// Whether contention covered at least half of the [`LEAD`] before `moment`. Soon after the fault, half of the
+    /// time since then suffices, if that is at least [`RENEWING`].
     pub(crate) fn led_to(&self, moment: Offset) -> bool {
-        self.during(moment.minus(LEAD), moment) * 2 >= LEAD
+        let lead = moment.since(self.since).clamp(RENEWING * 2, LEAD);
+        self.during(moment.minus(LEAD), moment) * 2 >= lead
     }
 
     /// Whether contention or its [`AFTERMATH`] overlaps `from..to`.

@@ -52,30 +52,25 @@ fn the_known_scheduler_crash_also_follows_a_replacement_that_is_still_unschedule
 }
 
 #[test]
-fn timeouts_after_a_boot_fail_only_if_the_host_had_cpu_time_for_it() {
-    let mut experiment = load(&stored("starved-after-boot")).remove(0);
-    let result = experiment.judged();
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
-    assert!(result.reasons[0].contains("less than half a CPU"), "{:?}", result.reasons);
-    for record in &mut experiment.records {
-        if let Event::Processors(used) = &mut record.event {
-            used.count = 8;
+fn delays_are_findings_only_if_the_host_had_idle_cpu_time() {
+    for (name, verdict) in [
+        ("starved-after-boot", Verdict::Fail),
+        ("slow-on-saturated-host", Verdict::Inconclusive),
+        ("starved-without-fault", Verdict::Fail),
+        ("starved-etcd-election", Verdict::Fail),
+    ] {
+        let mut experiment = load(&stored(name)).remove(0);
+        let result = experiment.judged();
+        assert_eq!(result.verdict, Verdict::Inconclusive, "{name}: {:?}", result.reasons);
+        assert!(result.findings.is_empty(), "{name}: {:?}", result.findings);
+        assert!(result.reasons[0].contains("this host is too small"), "{name}: {:?}", result.reasons);
+        for record in &mut experiment.records {
+            if let Event::Processors(used) = &mut record.event {
+                used.idle_ms += used.busy_ms;
+            }
         }
+        let result = experiment.judged();
+        assert_eq!(result.verdict, verdict, "{name}");
+        assert!(!result.findings.is_empty(), "{name}");
     }
-    assert_eq!(experiment.judged().verdict, Verdict::Fail);
-}
-
-#[test]
-fn slow_responses_are_a_finding_only_if_the_host_had_idle_cpu_time() {
-    let mut experiment = load(&stored("slow-on-saturated-host")).remove(0);
-    let result = experiment.judged();
-    assert_eq!(result.verdict, Verdict::Inconclusive, "{:?}", result.reasons);
-    assert!(result.findings.is_empty(), "{:?}", result.findings);
-    assert!(result.reasons[0].contains("less than half a CPU"), "{:?}", result.reasons);
-    for record in &mut experiment.records {
-        if let Event::Processors(used) = &mut record.event {
-            used.count = 8;
-        }
-    }
-    assert_eq!(experiment.judged().findings.len(), 2);
 }

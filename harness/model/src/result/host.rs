@@ -33,8 +33,8 @@ pub struct HostCpuUsage {
     #[serde(alias = "crowdPermille")]
     pub contention_permille: u32,
     /// Whether less than 10 % of the CPU time was idle before the fault, which means that the host is too
-    /// small or too slow for the cluster and its probes. So does less than half a CPU, if a node boots
-    /// or a `slowdown` assertion measures a saturated host.
+    /// small or too slow for the cluster and its probes. So does less than half a CPU, if a node boots,
+    /// there is no fault, or a `slowdown` assertion measures a saturated host.
     /// Periods after the fault with less than 10 % idle time then also count as contention.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub too_small: bool,
