@@ -7,7 +7,8 @@ spec:
     as on an idle cluster, and no acknowledged write is lost.
   profile: ha
   probes:
-    scheduling: {enabled: true}
+    # At the default rate, the new pods and the load saturate a host with two cores.
+    scheduling: {enabled: true, period: 4s}
   observe: 75s
   milestones:
     # The lease expires after a fixed time, whatever the load, so the prediction for an idle cluster applies.

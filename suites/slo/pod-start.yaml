@@ -7,8 +7,9 @@ spec:
     pod startup.
   profile: ha
   probes:
-    convergence: {enabled: true, slow: 5s}
-    scheduling: {enabled: true, slow: 5s}
+    # At the default rate, the new pods saturate a host with two cores.
+    convergence: {enabled: true, period: 4s, slow: 5s}
+    scheduling: {enabled: true, period: 4s, slow: 5s}
   assertions:
     # The SLO covers 99 % of pods, and excludes image pulls. Here, every pod must meet it. On two cores, a Deployment
     # takes up to 1.3 s. See

@@ -71,12 +71,13 @@ impl Needs<'_> {
             || self.causes(|one| matches!(one, Operation | Short { .. } | Impaired { .. } | EtcdFull))
     }
 
-    /// Whether the plan tests the cluster's functions while a node rejoins, or while two probes create pods.
-    /// Either saturates two CPUs, and sound API servers then time out.
+    /// Whether the plan has a `load` step, or tests the cluster's functions while a node rejoins or while two
+    /// probes create pods. Each saturates two CPUs, and sound API servers then time out.
     fn much_cpu(&self, streams: &[Stream]) -> bool {
         let has = |observation: Observation| streams.iter().any(|stream| stream.observation == observation);
         let creates_pods = has(Observation::Converge) && has(Observation::Schedule);
-        self.plan.tests_rejoin() || (creates_pods && !self.plan.probed_functions().is_empty())
+        let has_load = self.plan.steps.iter().any(|step| matches!(step, Step::Load(_)));
+        self.plan.tests_rejoin() || has_load || (creates_pods && !self.plan.probed_functions().is_empty())
     }
 
     fn slow_down(&self, stream: &mut Stream) {
@@ -322,7 +323,7 @@ mod tests {
     }
 
     #[test]
-    fn two_probes_that_create_pods_slow_the_others_only_on_a_small_host() {
+    fn heavy_experiments_slow_their_streams_only_on_a_small_host() {
         let period = |id: &str, processors, name: &str| {
             let mut plan =
                 ResolvedPlan::from(builtin().unwrap().into_iter().find(|one| one.id == id).unwrap());
@@ -331,6 +332,7 @@ mod tests {
         };
         let routing = "health/service-routing/w1";
         assert_eq!(period("slo/api-server-down", 2, routing), 8000);
+        assert_eq!(period("scheduler/under-load", 2, "etcd/status/cp1"), 4000);
         assert_eq!(period("slo/api-server-down", 4, routing), 4000);
         assert_eq!(period("slo/api-server-down", 2, "api/write/cp1/reused"), 500, "a `gap` measures it");
         assert_eq!(period("controller-manager/lease-expiry/kill", 2, routing), 4000);
