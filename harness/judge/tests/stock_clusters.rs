@@ -1,8 +1,8 @@
 //! Replays built-in experiments in which a sound cluster behaved unusually.
 
 use recoup_model::{
-    record::event::Event,
-    result::{ReasonKind, Verdict},
+    record::{event::Event, processors::Processors},
+    result::{ExperimentResult, ReasonKind, Verdict},
     time::Span,
 };
 use serde_json::json;
@@ -51,26 +51,42 @@ fn the_known_scheduler_crash_also_follows_a_replacement_that_is_still_unschedule
     assert!(known.any(|issue| issue.id == "kubernetes#141255"));
 }
 
-#[test]
-fn delays_are_findings_only_if_the_host_had_idle_cpu_time() {
-    for (name, verdict) in [
-        ("starved-after-boot", Verdict::Fail),
-        ("slow-on-saturated-host", Verdict::Inconclusive),
-        ("starved-without-fault", Verdict::Fail),
-        ("starved-etcd-election", Verdict::Fail),
-    ] {
-        let mut experiment = load(&stored(name)).remove(0);
-        let result = experiment.judged();
-        assert_eq!(result.verdict, Verdict::Inconclusive, "{name}: {:?}", result.reasons);
-        assert!(result.findings.is_empty(), "{name}: {:?}", result.findings);
-        assert!(result.reasons[0].contains("this host is too small"), "{name}: {:?}", result.reasons);
-        for record in &mut experiment.records {
-            if let Event::Processors(used) = &mut record.event {
-                used.idle_ms += used.busy_ms;
-            }
-        }
-        let result = experiment.judged();
-        assert_eq!(result.verdict, verdict, "{name}");
-        assert!(!result.findings.is_empty(), "{name}");
+/// Asserts that a record is inconclusive for `reason`. Returns its result after `relieve` has added CPU time.
+fn judge_with_idle_cpu(name: &str, reason: &str, relieve: fn(&mut Processors)) -> ExperimentResult {
+    let mut experiment = load(&stored(name)).remove(0);
+    let result = experiment.judged();
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{name}: {:?}", result.reasons);
+    assert!(result.findings.is_empty(), "{name}: {:?}", result.findings);
+    for expected in ["this host is too small", reason] {
+        assert!(result.reasons[0].contains(expected), "{name}: {:?}", result.reasons);
     }
+    for record in &mut experiment.records {
+        if let Event::Processors(used) = &mut record.event {
+            relieve(used);
+        }
+    }
+    let result = experiment.judged();
+    assert!(!result.findings.is_empty(), "{name}");
+    result
+}
+
+#[test]
+fn timeouts_after_a_boot_or_without_a_fault_fail_only_if_the_host_had_idle_cpu_time() {
+    for name in ["starved-after-boot", "starved-without-fault"] {
+        let result = judge_with_idle_cpu(name, "less than half a CPU", |used| used.count = 8);
+        assert_eq!(result.verdict, Verdict::Fail, "{name}");
+    }
+}
+
+#[test]
+fn slow_responses_are_a_finding_only_if_the_host_had_idle_cpu_time() {
+    let result = judge_with_idle_cpu("slow-on-saturated-host", "less than half a CPU", |used| used.count = 8);
+    assert_eq!((result.verdict, result.findings.len()), (Verdict::Inconclusive, 2));
+}
+
+#[test]
+fn an_early_etcd_election_fails_only_if_the_host_had_idle_cpu_time() {
+    let reason = "less than 10 % of its CPU time was idle";
+    let result = judge_with_idle_cpu("starved-etcd-election", reason, |used| used.idle_ms += used.busy_ms);
+    assert_eq!(result.verdict, Verdict::Fail);
 }
