@@ -40,8 +40,9 @@ spec:
         - comesBack: {within: 60s}
     - name: stop
       # Long enough that clients close a keep-alive connection before the server resumes (30 s of silence, then 15 s for
-      # a ping), and shorter than the 80 s after which the kubelet would kill the server. See `readIdleTimeoutSeconds`
-      # in <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>.
+      # a ping). See `readIdleTimeoutSeconds` in
+      # <https://github.com/kubernetes/apimachinery/blob/v0.35.0/pkg/util/net/http.go>. The eighth liveness probe may
+      # fail while the server resumes, and the kubelet then restarts it.
       steps:
         - signal: {process: kube-apiserver, on: controlPlane, signal: STOP, for: 75s}
       assertions:

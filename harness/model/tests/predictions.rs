@@ -273,6 +273,18 @@ fn new_connections_follow_the_load_balancers_health_checks() {
 }
 
 #[test]
+fn only_a_long_freeze_allows_for_a_restart_by_the_liveness_probe() {
+    let high = |seconds| {
+        let mut frozen = plan("apiserver/instance-loss/stop");
+        let Some(Step::Signal(fault)) = frozen.steps.first_mut() else { panic!("another fault") };
+        fault.duration = Some(Span::seconds(seconds));
+        predict(&frozen, &Configuration::documented(34, 3))["instance back"].high
+    };
+    assert!(high(55) < Span::seconds(15));
+    assert!(high(75) > Span::seconds(45));
+}
+
+#[test]
 fn keep_alive_connections_depend_on_how_the_api_server_failed() {
     let config = Configuration::documented(36, 3);
     let high = |id: &str| interval(id, "kept connections through the load balancer", &config).1;
@@ -386,7 +398,7 @@ const MEASURED: &[(&str, &str, &[f64])] = &[
     ("apiserver/instance-loss/kill", "instance back", &[4.6, 5.7]),
     ("apiserver/instance-loss/stop", "new connections through the load balancer", &[8.6, 10.3, 11.3, 10.3]),
     ("apiserver/instance-loss/stop", "kept connections through the load balancer", &[45.0, 45.0]),
-    ("apiserver/instance-loss/stop", "instance back", &[2.4, 1.0, 0.8, 1.3]),
+    ("apiserver/instance-loss/stop", "instance back", &[2.4, 1.0, 0.8, 1.3, 41.7]),
     ("kubelet/down", "kubelet silent", &[0.0, 0.0, 0.1]),
     ("kubelet/down", "node not ready", &[33.5, 35.8, 37.8]),
     ("kubelet/down", "node tainted", &[39.0, 41.7, 43.3]),

@@ -1,7 +1,12 @@
 //! Predictions for restarts of containers and static pods by the kubelet, and of units by systemd.
 
+use std::time::Duration;
+
 use super::{
-    allowance::{ACT, Allowance, BACK_OFF, CONTAINER_START, KUBELET_START, MIRROR_POD, NOTICE, RESUME},
+    allowance::{
+        ACT, Allowance, BACK_OFF, CONTAINER_START, KUBELET_START, MIRROR_POD, NOTICE, RESUME,
+        STATIC_POD_GRACE,
+    },
     context::{Disruption, FaultImpact, NoPrediction, PredictionContext},
     sum::Sum,
 };
@@ -15,6 +20,10 @@ use crate::{
 /// The first Kubernetes minor version in which kubeadm points the kubelet of a control plane node at the
 /// local API server.
 const LOCAL_KUBELETS: u32 = 33;
+
+/// The shortest freeze after which the kubelet may restart a static pod. The eighth liveness probe starts after at least
+/// 70 s, and can still fail while the process resumes.
+const FAILS_LIVENESS: Duration = Duration::from_secs(70).saturating_sub(RESUME.value);
 
 /// Adds the time for a container's first restart, which has no back-off.
 fn container(sum: Sum) -> Sum {
@@ -43,6 +52,11 @@ pub(super) fn static_pod(
     match impact.disruption {
         Disruption::Kill => container(Sum::new()).allow(starts),
         Disruption::Term => container(Sum::new().allow(ends)).allow(starts),
+        Disruption::Stop(duration) if duration >= FAILS_LIVENESS => {
+            let resumed = context.undone(duration).without_lower_bound().allow(&RESUME);
+            let stopped = "grace period, if the frozen container has failed its liveness probe";
+            container(resumed.high(STATIC_POD_GRACE.value, stopped, STATIC_POD_GRACE.source)).allow(starts)
+        }
         Disruption::Stop(duration) => context.undone(duration).allow(&RESUME),
         Disruption::Held(duration) => container(context.undone(duration)).allow(starts),
         Disruption::Removed(duration) => manifest(context.undone(duration), context.config).allow(starts),
