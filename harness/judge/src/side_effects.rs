@@ -307,19 +307,22 @@ fn restarts<'t>(
         let description = format!("{program} on {node} restarted (detected {})", after(timeline, at, fault));
         all.push(restart("", program, node, BoundedTime { low, at }, description));
     }
-    // The restart count of each pod, and when the pod was last ready.
-    let mut known: BTreeMap<&str, (u32, Offset)> = BTreeMap::new();
+    // The restart count of each pod, when it was first reported, and when the pod was last ready.
+    let mut known: BTreeMap<&str, (u32, Offset, Offset)> = BTreeMap::new();
     for (_, at, pods) in pod_lists(timeline) {
         for pod in pods {
             let Some(node) = &pod.node else { continue };
-            let (count, ready) = known.entry(&pod.name).or_insert((pod.restarts, at));
+            let (count, since, ready) = known.entry(&pod.name).or_insert((pod.restarts, at, at));
             if pod.restarts > *count && at > fault.low {
                 let description =
                     format!("pod {} on {node} restarted (detected {})", pod.name, after(timeline, at, fault));
-                let time = BoundedTime { low: impacts.earliest(node, *ready), at };
+                let running = impacts.power_off(node, *since, at).map_or(*ready, |off| off.from.min(*ready));
+                let time = BoundedTime { low: impacts.earliest(node, running), at };
                 all.push(restart(&pod.name, "workload", node, time, description));
             }
-            *count = pod.restarts;
+            if pod.restarts != *count {
+                (*count, *since) = (pod.restarts, at);
+            }
             if pod.ready {
                 *ready = at;
             }

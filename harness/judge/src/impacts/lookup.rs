@@ -164,6 +164,13 @@ impl<'t> Impacts<'t> {
         self.on(subject, types).into_iter().find(|impact| impact.overlaps(from, to))
     }
 
+    /// The power-off that has stopped a container, which was reported as running from `from` until `to`. A node that
+    /// boots slowly reports the exit after the end of the impact.
+    pub(crate) fn power_off(&self, node: &str, from: Offset, to: Offset) -> Option<&Impact<'t>> {
+        let boots = self.on(&Subject::new(Component::Node, node), &[ImpactType::Restart]);
+        boots.into_iter().find(|boot| (from..to).contains(&boot.from))
+    }
+
     /// The earliest time of an event that the API reported at the time `at`. A delayed kubelet reports it late.
     pub fn earliest(&self, node: &str, at: Offset) -> Offset {
         let mut delays = self.on(&Subject::processes(&[Process::Kubelet], node), &[ImpactType::Delay]);

@@ -82,6 +82,17 @@ impl Case<'_> {
             .find(|process| self.deviation == Deviation::Restart && process.is_named(&self.key))
     }
 
+    /// When the container that has exited in this case was first reported as running.
+    pub fn running_since(&self) -> Option<Offset> {
+        let earlier = self.track.all::<Pod>().filter(|pod| pod.at < self.at);
+        let mut reports = earlier.rev().map_while(|pod| {
+            let container = pod.containers.iter().find(|one| one.name == self.key && one.is_running())?;
+            Some((pod.at, container.id.clone()))
+        });
+        let (last, exited) = reports.next()?;
+        Some(reports.take_while(|(_, id)| *id == exited).last().map_or(last, |(at, _)| at))
+    }
+
     /// The object and the message.
     pub fn describe(&self) -> String {
         format!("{}: {}", self.track.meta().title(), self.message)

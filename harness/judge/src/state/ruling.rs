@@ -242,7 +242,8 @@ impl<'h> StateJudge<'h> {
         };
         let impact = match case.deviation {
             Deviation::Incorrect => None,
-            Deviation::Restart => find(&object, ImpactType::Restart, earliest),
+            Deviation::Restart => find(&object, ImpactType::Restart, earliest)
+                .or_else(|| self.impacts.power_off(case.node, case.running_since()?, case.at)),
             Deviation::NotReady => find(&object, ImpactType::NotReady, earliest),
             Deviation::RepeatedWrite => find(&controllers, ImpactType::RepeatedWrite, case.at),
             Deviation::Outdated => find(&controllers, ImpactType::Delay, case.at),

@@ -233,6 +233,23 @@ fn a_container_that_is_restarted_elsewhere_is_reported() {
     );
 }
 
+#[test]
+fn a_power_off_explains_the_first_restart_of_an_echo_pod_at_any_time() {
+    let side_effects = |target: &str, restarts: &'static [f64]| {
+        let mut scenario = Scenario::new("stopNode: {on: worker, for: 20s}", EXPECTS_NOTHING, target);
+        (scenario.undo, scenario.ends) = (Some(FAULT + 20.0), 160.0);
+        let scenario = scenario.expecting(EXPECTS_NOTHING).responding("pods", move |_, _, t| {
+            let mut pods = [pod("p1", "w1"), pod("p2", "w2")];
+            pods[0].restarts = restarts.iter().map(|restart| u32::from(t > *restart)).sum();
+            Ok(Observed::Pods(pods.into()))
+        });
+        scenario.judged().bystanders.len()
+    };
+    assert_eq!(side_effects("w1", &[150.0]), 0);
+    assert_eq!(side_effects("w1", &[40.0, 150.0]), 1);
+    assert_eq!(side_effects("w2", &[150.0]), 1);
+}
+
 /// Seen with Cilium: cilium-operator lost its Lease and exited, as kube-controller-manager does.
 #[test]
 fn a_controller_that_could_not_renew_its_lease_may_restart() {

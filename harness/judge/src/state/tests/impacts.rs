@@ -15,11 +15,18 @@ fn restart(time: u64) -> Control {
 fn a_restart_is_excused_only_by_the_right_fault_on_the_right_node_at_the_right_time() {
     assert_eq!(verdict(restart(30).fault(10, 20, on_worker("stopNode"))), Pass);
     assert_eq!(verdict(restart(5).fault(10, 20, on_worker("stopNode"))), Fail);
-    assert_eq!(verdict(restart(90).fault(10, 20, on_worker("stopNode"))), Fail);
     assert_eq!(verdict(restart(30).fault_on("n2", 10, 20, on_worker("stopNode"))), Fail);
     for fault in ["cordon", "drain", "pause", "drop"].map(on_worker).into_iter().chain([stop("etcd")]) {
         assert_eq!(verdict(restart(15).fault(10, 20, fault.clone())), Fail, "{fault}");
     }
+}
+
+#[test]
+fn a_power_off_excuses_a_late_report_but_not_the_exit_of_the_new_container() {
+    let powered_off =
+        |node: &str, control: &mut Control| verdict(control.fault_on(node, 10, 20, on_worker("stopNode")));
+    assert_eq!(["n1", "n2"].map(|node| powered_off(node, &mut restart(90))), [Pass, Fail]);
+    assert_eq!(powered_off("n1", restart(30).patch(90, "a", app("running", 2, true))), Fail);
 }
 
 #[test]
