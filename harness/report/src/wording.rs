@@ -382,7 +382,8 @@ pub fn summarize(experiment: &ExperimentResult) -> String {
         parts.extend(assertion.map(|one| one.detail.clone()));
     }
     if parts.is_empty() && failed(experiment.verdict) {
-        parts.push(reason.to_owned());
+        let failure = experiment.typed_reasons().into_iter().find(|one| failed(one.ground.verdict));
+        parts.push(failure.map_or_else(|| reason.to_owned(), |one| one.text));
     }
     parts.extend(experiment.loads.iter().filter_map(|load| Some(load.capacity.as_ref()?.words.clone())));
     let grown =

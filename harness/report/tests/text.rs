@@ -1,6 +1,7 @@
 //! JUnit, Markdown and terminal text, as snapshots.
 
 use quick_junit::{NonSuccessKind, Report, TestCaseStatus};
+use recoup_model::result::Verdict;
 use recoup_report::{junit, observation, summarize, summary, terminal};
 
 use crate::fixtures;
@@ -33,7 +34,7 @@ fn an_inconclusive_experiment_is_an_error_and_never_a_failure() {
     let mut run = fixtures::mixed();
     let experiment = &mut run.experiments[2];
     // Without evidence of the fault, a missed milestone is not the cluster's failure.
-    experiment.milestones[0].verdict = recoup_model::result::Verdict::Fail;
+    experiment.milestones[0].verdict = Verdict::Fail;
     let cases = statuses(&junit(&run).expect("a report"), "scheduler/lease-expiry/stop");
     assert!(
         cases.iter().any(|(name, status)| name == "fault took effect" && is(status, NonSuccessKind::Error))
@@ -44,7 +45,7 @@ fn an_inconclusive_experiment_is_an_error_and_never_a_failure() {
 #[test]
 fn a_failed_experiment_without_a_failed_condition_is_a_failure() {
     let mut run = fixtures::mixed();
-    run.experiments[0].verdict = recoup_model::result::Verdict::Fail;
+    run.experiments[0].verdict = Verdict::Fail;
     run.experiments[0].reasons = vec!["afterwards: node cp2 is not ready".into()];
     let cases = statuses(&junit(&run).expect("a report"), "etcd/leader-loss/kill");
     let failed: Vec<_> = cases.iter().filter(|(_, status)| is(status, NonSuccessKind::Failure)).collect();
@@ -96,7 +97,7 @@ fn the_summary_of_an_experiment_without_milestones_says_what_its_assertion_found
 #[test]
 fn a_summary_is_right_about_failed_requests() {
     let of = |broken: &str, decisive: &str, milestones: Vec<recoup_model::result::MilestoneResult>| {
-        let mut one = fixtures::bare("a/b", "", recoup_model::result::Verdict::Pass, 0.0, 60.0);
+        let mut one = fixtures::bare("a/b", "", Verdict::Pass, 0.0, 60.0);
         let out = |from: f64, failed: u64| fixtures::outage(from, Some(from + 2.0), failed, &[]);
         let outages = || vec![out(10.0, 4), out(20.0, 3), out(30.0, 3)];
         one.streams = fixtures::streams(|name| if name == broken { outages() } else { Vec::new() });
@@ -112,7 +113,7 @@ fn a_summary_is_right_about_failed_requests() {
     assert_eq!(of("api/read/recoup-ha-control-plane/new", api, Vec::new()), single);
     let served = "No writes for 2 s (10 failed in all); no echo request failed.";
     assert_eq!(of(api, service, Vec::new()), served);
-    let mut kept = fixtures::bare("a/b", "", recoup_model::result::Verdict::Pass, 0.0, 60.0);
+    let mut kept = fixtures::bare("a/b", "", Verdict::Pass, 0.0, 60.0);
     let out = || vec![fixtures::outage(10.0, Some(40.0), 60, &[])];
     let other = "api/write/recoup-ha-control-plane/reused";
     kept.streams = vec![fixtures::stream(api, out()), fixtures::stream(other, Vec::new())];
@@ -122,7 +123,7 @@ fn a_summary_is_right_about_failed_requests() {
     let replaced = fixtures::reached("pods replaced", recoup_model::suite::When::Replaced, 10.0, 5.0, 60.0);
     let text = of("workload/pod/recoup-ha-worker", service, vec![replaced]);
     assert!(text.ends_with("; no request to the API or the echo Service failed."), "{text}");
-    let mut slow = fixtures::bare("a/b", "", recoup_model::result::Verdict::Pass, 0.0, 60.0);
+    let mut slow = fixtures::bare("a/b", "", Verdict::Pass, 0.0, 60.0);
     slow.streams =
         vec![fixtures::stream("nodes", vec![fixtures::outage(10.0, Some(12.0), 4, &[("slow", 4)])])];
     assert_eq!(summarize(&slow), "Requests to individual API servers were slow for 2 s.");
@@ -146,12 +147,21 @@ fn the_summary_of_an_inconclusive_gap_is_a_sentence() {
 }
 
 #[test]
+fn the_summary_of_a_failure_begins_with_the_reason_that_failed() {
+    let mut one = fixtures::inconclusive();
+    one.reasons.push("side effect: etcd elected a leader".into());
+    one.grounds = one.typed_reasons().into_iter().map(|reason| reason.ground).collect();
+    (one.verdict, one.grounds[1].verdict) = (Verdict::Fail, Verdict::Fail);
+    assert!(summarize(&one).starts_with("Side effect: etcd elected a leader"), "{}", summarize(&one));
+}
+
+#[test]
 fn a_milestone_without_a_budget_is_no_test_case() {
     let mut run = fixtures::run(vec![fixtures::leader_loss()]);
     let first = &mut run.experiments[0].milestones[0];
     assert!(first.milestone.within.is_none());
     // The verdict of such a milestone if it was not reached.
-    first.verdict = recoup_model::result::Verdict::Inconclusive;
+    first.verdict = Verdict::Inconclusive;
     first.measure = recoup_model::result::Measure::Censored { more_than: fixtures::span(60.0) };
     let name = first.milestone.name.clone();
     let cases = statuses(&junit(&run).expect("a report"), "etcd/leader-loss/kill");
@@ -163,7 +173,7 @@ fn a_milestone_without_a_budget_is_no_test_case() {
 
 #[test]
 fn an_observation_compares_new_with_keep_alive_connections_after_an_outage() {
-    let mut result = fixtures::bare("observe", "", recoup_model::result::Verdict::Pass, 0.0, 60.0);
+    let mut result = fixtures::bare("observe", "", Verdict::Pass, 0.0, 60.0);
     let until = |end: f64, failed: u64| vec![fixtures::outage(10.0, Some(end), failed, &[])];
     result.streams = vec![
         fixtures::stream("api/read/lb/new", until(12.0, 10)),
@@ -182,7 +192,7 @@ fn an_observation_compares_new_with_keep_alive_connections_after_an_outage() {
 
 #[test]
 fn an_observation_shows_how_many_attempts_were_lost() {
-    let mut result = fixtures::bare("observe", "", recoup_model::result::Verdict::Pass, 0.0, 60.0);
+    let mut result = fixtures::bare("observe", "", Verdict::Pass, 0.0, 60.0);
     let mut stream = fixtures::stream("api/read/lb/new", Vec::new());
     stream.lost = 2000;
     result.streams = vec![stream];
