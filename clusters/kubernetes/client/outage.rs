@@ -6,6 +6,7 @@ use std::{cell::OnceCell, time::Duration};
 use hyper::Method;
 use recoup_model::cluster::observation::{Failure, FailureClass};
 
+use super::retry_after::is_measured;
 use crate::poll::Poll;
 
 const PERIOD: Duration = Duration::from_millis(500);
@@ -26,7 +27,7 @@ pub fn retrying_reads<F: Future>(requests: F) -> impl Future<Output = F::Output>
 pub(super) async fn wait(method: &Method, failure: &Failure) -> bool {
     let lacks_response =
         matches!(failure.class, FailureClass::Refused | FailureClass::Reset | FailureClass::Timeout);
-    if *method != Method::GET || !lacks_response {
+    if *method != Method::GET || !lacks_response || is_measured() {
         return false;
     }
     let Ok(poll) = RETRIES.try_with(|poll| *poll.get_or_init(|| Poll::new(PERIOD, LIMIT))) else {
@@ -43,7 +44,10 @@ mod tests {
     use wiremock::{Mock, MockServer, ResponseTemplate, matchers::any};
 
     use super::*;
-    use crate::kubernetes::{client::http::Call, example::server};
+    use crate::kubernetes::{
+        client::{http::Call, retry_after::measured},
+        example::server,
+    };
 
     #[tokio::test]
     async fn only_a_read_while_connecting_is_retried() {
@@ -68,6 +72,7 @@ mod tests {
         let began = Instant::now();
         retrying_reads(async {
             assert!(!wait(&Method::GET, &Failure::answered(404, "not found")).await);
+            assert!(!measured(wait(&Method::GET, &Failure::new(FailureClass::Reset, "reset"))).await);
             for class in [FailureClass::Reset, FailureClass::Refused] {
                 while wait(&Method::GET, &Failure::new(class, "no response")).await {}
                 assert_eq!(began.elapsed(), LIMIT);

@@ -18,10 +18,15 @@ tokio::task_local! {
     static MEASURED: ();
 }
 
-/// Disables `Retry-After` retries within `requests`. Use this for requests whose responses or latencies
+/// Disables retries within `requests`. Use this for requests whose responses or latencies
 /// affect the verdict.
 pub fn measured<F: Future>(requests: F) -> impl Future<Output = F::Output> {
     MEASURED.scope((), requests)
+}
+
+/// Whether the caller is within [`measured`].
+pub(super) fn is_measured() -> bool {
+    MEASURED.try_with(|()| ()).is_ok()
 }
 
 /// The remaining retry budget of one request: the time that it may still wait, and the number of retries.
@@ -33,8 +38,7 @@ pub struct RetryBudget {
 impl RetryBudget {
     /// Allows delays that add up to `total`. Within [`measured`], allows no retries.
     pub fn new(total: Duration) -> RetryBudget {
-        let is_measured = MEASURED.try_with(|()| ()).is_ok();
-        RetryBudget { left: total, retries: if is_measured { 0 } else { MAX_RETRIES } }
+        RetryBudget { left: total, retries: if is_measured() { 0 } else { MAX_RETRIES } }
     }
 
     /// Sleeps for the delay that [`retry_delay`] returned. Returns false immediately if the request must not
