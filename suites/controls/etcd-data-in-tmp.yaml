@@ -14,4 +14,10 @@ spec:
         cp -a /var/lib/etcd /tmp/
         sed -i "s| path: /var/lib/etcd| path: /tmp/etcd|" /etc/kubernetes/manifests/etcd.yaml
         systemctl start kubelet'
+      # The kubelet starts etcd only after its requests for the mirror pod time out, which takes minutes.
+      for attempt in $(seq 60); do
+        sleep 5
+        k --server "https://$(address control-plane3):6443" --request-timeout 3s get --raw /readyz 2>/dev/null && exit
+      done
+      exit 1
   expect: {verdict: fail, because: "keeps its data in /tmp/etcd"}

@@ -12,6 +12,6 @@ spec:
       first=$(address control-plane)
       for node in control-plane2 control-plane3; do
         on $node "sed -i 's|--advertise-address=.*|--advertise-address=$first|' /etc/kubernetes/manifests/kube-apiserver.yaml
-          timeout 120 sh -c 'until pgrep -f [a]dvertise-address=$first; do sleep 1; done'"
+          timeout 120 sh -c 'until pgrep -ax kube-apiserver | grep -qw advertise-address=$first; do sleep 1; done'"
       done
   expect: {verdict: fail, because: "--advertise-address"}
