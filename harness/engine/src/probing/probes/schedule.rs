@@ -17,6 +17,8 @@ use crate::sync::lock;
 /// How long the full rate lasts after a failure, so that a second outage is timed just as precisely and
 /// metrics are read again.
 const FULL_RATE_DURATION: Duration = Duration::from_secs(6);
+/// The latest start of the first scrape or operation: half of the default baseline.
+const LATEST_START: Duration = Duration::from_secs(5);
 
 /// The time of the last failure among the streams that share a [`Stream::subject`].
 ///
@@ -67,8 +69,8 @@ impl Schedule {
             let shortest = stream.shortest_period().0;
             let phase = (f64::from(index) * 0.618_033_988_75).fract();
             // Start metrics and operations early: their period may exceed the baseline, which needs one result.
-            let first =
-                if stream.reads_metrics() || stream.observation.is_sequential() { shortest } else { period };
+            let starts_early = stream.reads_metrics() || stream.observation.is_sequential();
+            let first = if starts_early { shortest.min(LATEST_START) } else { period };
             let due = now + first.mul_f64(phase);
             let earliest = now + shortest.mul_f64(phase);
             Schedule {
@@ -108,6 +110,16 @@ mod tests {
     use recoup_model::{cluster::observation::Observation, probes::Rate, time::Span};
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_slow_operation_starts_in_the_first_half_of_the_baseline() {
+        let rate = Rate { period: Span::seconds(10), ..Rate::default() };
+        let began = Instant::now();
+        let mut all = Schedule::of_all(&vec![Stream::new(Observation::Schedule, rate); 2]);
+        for second in [3, 13] {
+            assert_eq!((all[1].next().await - began).as_secs(), second);
+        }
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_slow_stream_has_its_full_rate_for_a_while_after_its_own_member_has_failed() {
