@@ -71,13 +71,18 @@ impl Needs<'_> {
             || self.causes(|one| matches!(one, Operation | Short { .. } | Impaired { .. } | EtcdFull))
     }
 
-    /// Whether the plan has a `load` step, or tests the cluster's functions while a node rejoins or while two
-    /// probes create pods. Each saturates two CPUs, and sound API servers then time out.
+    /// Whether the plan has a `load` step, or tests the cluster's functions while a node rejoins, while two probes
+    /// create pods, or while an API server is down. Each saturates two CPUs, and sound API servers then time out.
     fn much_cpu(&self, streams: &[Stream]) -> bool {
         let has = |observation: Observation| streams.iter().any(|stream| stream.observation == observation);
         let creates_pods = has(Observation::Converge) && has(Observation::Schedule);
         let has_load = self.plan.steps.iter().any(|step| matches!(step, Step::Load(_)));
-        self.plan.tests_rejoin() || has_load || (creates_pods && !self.plan.probed_functions().is_empty())
+        let tests_api_outage = self.silences(Process::KubeApiserver)
+            && self.asserts(|one| matches!(one, Assertion::Available(_)));
+        self.plan.tests_rejoin()
+            || has_load
+            || tests_api_outage
+            || (creates_pods && !self.plan.probed_functions().is_empty())
     }
 
     fn slow_down(&self, stream: &mut Stream) {
@@ -91,6 +96,9 @@ impl Needs<'_> {
     }
 
     /// Halves the rate of a working stream, unless something other than `available` and `recovers` times it.
+    ///
+    /// If a node boots, the rate after a failure is halved too. The boot makes requests time out, and at their full
+    /// rates, the streams would keep the host saturated and the node from rejoining.
     fn halve(&self, stream: &mut Stream) {
         use ClusterFunction::{NewNames, NewPods, Rejoin, ServiceRouting};
         let doubled = Span(stream.rate.period.0 * 2);
@@ -104,10 +112,12 @@ impl Needs<'_> {
             Observation::Lease { .. } => doubled.min(STATE),
             _ => doubled.min(Span(self.plan.baseline.0 / 2)),
         };
-        if period > stream.rate.period && !self.names(&stream.name, |one| one.availability().is_none()) {
-            stream.period_in_outage = Some(stream.shortest_period());
-            stream.rate.period = period;
+        if self.names(&stream.name, |one| one.availability().is_none()) {
+            return;
         }
+        let in_outage = Span(stream.shortest_period().0 * if self.plan.tests_rejoin() { 2 } else { 1 });
+        stream.rate.period = stream.rate.period.max(period);
+        stream.period_in_outage = (in_outage < stream.rate.period).then_some(in_outage);
     }
 
     /// The period that suffices for evidence, invariants and side effects, or `None` if they need the full
@@ -306,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn a_failover_on_a_small_host_probes_less_while_everything_works() {
+    fn a_failover_on_a_small_host_probes_less_even_after_a_failure() {
         let failover =
             builtin().unwrap().into_iter().find(|plan| plan.id == "failover/control-plane").unwrap();
         let periods = |processors, name: &str| {
@@ -316,9 +326,10 @@ mod tests {
             [stream.rate.period, stream.shortest_period()].map(|period| period.0.as_millis())
         };
         assert_eq!(periods(4, "health/new-pods/w1"), [5000, 5000]);
-        assert_eq!(periods(2, "health/new-pods/w1"), [10_000, 5000]);
-        assert_eq!(periods(2, "api/write/cp1/reused"), [1000, 500]);
-        assert_eq!(periods(2, "metrics/kube-apiserver/cp1"), [30_000, 5000]);
+        assert_eq!(periods(2, "health/new-pods/w1"), [10_000, 10_000]);
+        assert_eq!(periods(2, "api/write/cp1/reused"), [1000, 1000]);
+        assert_eq!(periods(2, "api/read/cp1/reused"), [5000, 1000]);
+        assert_eq!(periods(2, "metrics/kube-apiserver/cp1"), [30_000, 10_000]);
         assert_eq!(periods(2, "health/dns/w1"), [333, 333]);
     }
 
@@ -336,6 +347,9 @@ mod tests {
         assert_eq!(period("slo/api-server-down", 4, routing), 4000);
         assert_eq!(period("slo/api-server-down", 2, "api/write/cp1/reused"), 500, "a `gap` measures it");
         assert_eq!(period("controller-manager/lease-expiry/kill", 2, routing), 4000);
+        let metrics = "metrics/kube-apiserver/cp1";
+        assert_eq!([2, 4].map(|cpus| period("apiserver/instance-loss/stop", cpus, metrics)), [30_000, 5000]);
+        assert_eq!(period("apiserver/instance-loss/stop", 2, "api/write/cp1/reused"), 500);
     }
 
     #[test]
