@@ -19,8 +19,9 @@ use crate::{
 };
 
 // Measured on kind with two cores.
-/// The time for echo pods, health checks and snapshots before and after an experiment.
-const PREPARATION: Duration = Duration::from_secs(10);
+/// The mean time that an experiment needs besides its baseline, faults and recovery: for its setup, echo pods, health
+/// checks and snapshots, and for the wait until its objects converge.
+const PREPARATION: Duration = Duration::from_secs(30);
 /// The time to change and restore the flags of a static pod on three control plane nodes.
 const FLAGS: Duration = Duration::from_secs(200);
 /// The time to change and restore etcd's flags, which also disrupts the API servers.
