@@ -19,8 +19,9 @@ use crate::{
 /// the API of unrelated clusters.
 pub const OBJECTS: &str = "/kind/recoup-objects";
 /// The timeout of the cleanup. Deleting a namespace with a dozen pods takes about 20 s, or a minute in a new
-/// cluster on a busy host.
-const LIMIT: Duration = Duration::from_secs(120);
+/// cluster on a busy host. After a node was lost, its kubelet may need a minute to watch its pods again, and the
+/// namespace controller's back-off then adds another minute.
+const LIMIT: Duration = Duration::from_secs(180);
 
 impl KubernetesCluster {
     /// Creates the marker file [`OBJECTS`] if recoup did not create the cluster. Call this before creating
