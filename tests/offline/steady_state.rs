@@ -13,6 +13,7 @@ use async_trait::async_trait;
 use recoup_clusters::{Attempt, Cluster, ClusterError, Fixture, ReadBack};
 use recoup_engine::{EVENTS, reader::read_run};
 use recoup_model::{
+    action::Process,
     cluster::observation::{Endpoint, Failure, FailureClass, Observation, Observed},
     record::event::Event,
     result::{ExperimentResult, Verdict},
@@ -37,6 +38,8 @@ struct Unstable {
     straddles: bool,
     /// Pods take 6 s to start.
     starts_slowly: bool,
+    /// Every kubelet's health check fails, for this long after the first check.
+    kubelets_fail: Duration,
 }
 
 #[async_trait]
@@ -49,6 +52,12 @@ impl Interceptor for Unstable {
     ) -> Result<Observed, Failure> {
         if self.starts_slowly && *observation == Observation::Converge {
             tokio::time::sleep(Duration::from_secs(6)).await;
+        }
+        if matches!(observation, Observation::Health { component, .. } if component.process() == Process::Kubelet)
+            && !self.kubelets_fail.is_zero()
+            && self.first.get_or_init(|| async { Instant::now() }).await.elapsed() < self.kubelets_fail
+        {
+            return Err(Failure::new(FailureClass::Refused, "restarting on purpose"));
         }
         let write = matches!(observation, Observation::ApiWrite { .. });
         let through = matches!(observation, Observation::ApiWrite { via: Endpoint::Lb, .. });
@@ -101,18 +110,34 @@ fn only(ran: &FinishedRun) -> &ExperimentResult {
     one
 }
 
+fn repeated_baselines(environment: &TestEnvironment) -> usize {
+    let begun = |event: &Event| matches!(event, Event::ClusterProgress { message } if message.contains("restarting the baseline"));
+    environment.records().iter().filter(|record| begun(&record.event)).count()
+}
+
 #[tokio::test(start_paused = true)]
 async fn the_baseline_restarts_until_the_cluster_is_in_steady_state() {
     let (environment, ran) = run_unstable(70, 1).await;
     assert_eq!(only(&ran).verdict, Verdict::Pass, "{:?}", only(&ran).reasons);
-    let begun = |event: &Event| matches!(event, Event::ClusterProgress { message } if message.contains("restarting the baseline"));
-    let rounds = environment.records().iter().filter(|record| begun(&record.event)).count();
+    let rounds = repeated_baselines(&environment);
     assert!((3..=5).contains(&rounds), "{rounds}");
     let notes = only(&ran).notes.join("; ");
     assert!(
         notes.contains("reached a steady state") && notes.contains("the previous baseline was disturbed"),
         "{notes}"
     );
+}
+
+/// Regression: `@target` matched no stream before the first step, so the fault was injected into an unsteady node.
+#[tokio::test(start_paused = true)]
+async fn the_baseline_restarts_twice_at_most_for_a_node_that_may_become_the_target() {
+    for (seconds, verdict, repeats) in [(5, Verdict::Pass, 1), (60, Verdict::Inconclusive, 2)] {
+        let unstable = Unstable { kubelets_fail: Duration::from_secs(seconds), ..Unstable::default() };
+        let (environment, ran) = run("kubelet/crash-patterns/one", unstable, 1).await;
+        let one = only(&ran);
+        assert_eq!((one.verdict, one.faults.len()), (verdict, 1), "{:?}", one.reasons);
+        assert_eq!(repeated_baselines(&environment), repeats);
+    }
 }
 
 /// Regression: the result was inconclusive if the cluster never met the service level.

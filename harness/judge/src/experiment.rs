@@ -27,7 +27,7 @@ use super::{
     milestone::judge_milestone,
     outcome::{AssertionOutcome, Judged},
     parties,
-    precondition::{decisive, membership, missing, unsteady},
+    precondition::{decisive, membership, missing, unsteady, unsteady_if_targeted},
     requests::{awaits_resumption, awaits_watches},
     side_effects::side_effects,
     suggested_fixes::suggested_fixes,
@@ -100,6 +100,12 @@ impl LiveJudge {
     /// recoup may inject a fault. The target nodes are not selected yet, so `@target` matches nothing.
     pub fn disturbances(&self) -> Vec<String> {
         unsteady(&self.timeline).into_iter().map(|reason| reason.text).collect()
+    }
+
+    /// The disturbances that would prevent a verdict if their node became a target. For example,
+    /// `health/rejoin/cp3` fails, and an assertion selects `health/rejoin/@target`.
+    pub fn disturbances_of_possible_targets(&self) -> Vec<String> {
+        unsteady_if_targeted(&self.timeline).into_iter().map(|reason| reason.text).collect()
     }
 
     /// Whether observation can stop. All of these conditions must have held for the stability window:

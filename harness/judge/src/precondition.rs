@@ -99,8 +99,9 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     leadership(timeline, &mut reasons);
     nodes_changed(timeline, &mut reasons);
     unrouted(timeline, &mut reasons);
+    let targets: Vec<String> = timeline.targets();
     for series in decisive(timeline) {
-        baseline(timeline, series, &mut reasons);
+        baseline(timeline, series, &targets, &mut reasons);
     }
     reasons.extend(too_many_lost(timeline));
     reasons
@@ -214,10 +215,26 @@ fn pods_killed(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
 /// Why the baseline so far shows no steady state.
 pub(crate) fn unsteady(timeline: &Timeline) -> Vec<Reason> {
     let mut reasons = Vec::new();
+    let targets: Vec<String> = timeline.targets();
     for series in decisive(timeline) {
-        baseline(timeline, series, &mut reasons);
+        baseline(timeline, series, &targets, &mut reasons);
     }
     leadership(timeline, &mut reasons);
+    reasons
+}
+
+/// Why the streams that `@target` may select show no steady state. Before the first step, any node may become
+/// a target.
+pub(crate) fn unsteady_if_targeted(timeline: &Timeline) -> Vec<Reason> {
+    // Without targets, `@others` selects every node.
+    let patterns: Vec<Pattern> = (decisive_patterns(timeline).iter())
+        .filter(|pattern| pattern.0.contains("@target"))
+        .map(|pattern| Pattern(pattern.0.replace("@target", "@others")))
+        .collect();
+    let mut reasons: Vec<Reason> = Vec::new();
+    for series in matching(timeline, &patterns) {
+        baseline(timeline, series, &timeline.nodes, &mut reasons);
+    }
     reasons
 }
 
@@ -356,11 +373,10 @@ fn effect(timeline: &Timeline, reasons: &mut Vec<Reason>) {
 
 /// Whether the suite asserts a `gap` of `0s` for the stream. That cannot be judged if the stream already
 /// fails without a fault.
-fn may_lose_nothing(timeline: &Timeline, series: &Series) -> bool {
-    let targets = timeline.targets();
+fn may_lose_nothing(timeline: &Timeline, series: &Series, targets: &[String]) -> bool {
     timeline.plan.assertions.iter().any(|assertion| match assertion {
         Assertion::Gap(gap) if gap.max.0.is_zero() => {
-            gap.of.fits(&series.stream.name, &targets, &timeline.nodes)
+            gap.of.fits(&series.stream.name, targets, &timeline.nodes)
         }
         _ => false,
     })
@@ -369,7 +385,7 @@ fn may_lose_nothing(timeline: &Timeline, series: &Series) -> bool {
 /// The minimum number of attempts in a baseline, however short it is.
 const MIN_BASELINE_ATTEMPTS: u128 = 10;
 
-fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<Reason>) {
+fn baseline(timeline: &Timeline, series: &Series, targets: &[String], reasons: &mut Vec<Reason>) {
     let from = timeline.started();
     let to = timeline.baseline_end();
     let inside: Vec<_> =
@@ -398,7 +414,7 @@ fn baseline(timeline: &Timeline, series: &Series, reasons: &mut Vec<Reason>) {
         unsteady(format!(
             "{name}: only {counted} attempts before the fault, at least {requested} are needed"
         ));
-    } else if failed > 0 && may_lose_nothing(timeline, series) {
+    } else if failed > 0 && may_lose_nothing(timeline, series, targets) {
         unsteady(format!(
             "{name}: {failed} of {counted} attempts failed before the fault, so a `gap` of 0s cannot be \
              judged"

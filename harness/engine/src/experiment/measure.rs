@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use futures::future::join;
 use jiff::Timestamp;
 use recoup_clusters::Observer;
+use recoup_judge::LiveJudge;
 use recoup_model::{
     action::Capability,
     cluster::configuration::Configuration,
@@ -42,6 +43,9 @@ use crate::{
 /// How long to wait for a steady state. This can take minutes after etcd's leader was killed, or on a busy
 /// host. Without a steady state, no fault is injected, because the result would be inconclusive.
 const STEADY_LIMIT: Duration = Duration::from_secs(180);
+/// How often the baseline is repeated for a stream that matters only if its node becomes a target. After that,
+/// the fault is injected, because its target may be another node.
+const REPEATS_FOR_POSSIBLE_TARGETS: u32 = 2;
 
 /// Runs an experiment from the first health check to the last. Sets `has_snapshots` once the nodes' first
 /// snapshots are recorded.
@@ -191,10 +195,18 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan, subject: Sub
     let length = |round: u32| plan.baseline.0 * if round == 1 { 1 } else { 2 };
     let deadline = Instant::now() + STEADY_LIMIT.max(length(1) + 2 * length(2));
     let mut before = Vec::new();
+    let mut repeats_left: u32 = REPEATS_FOR_POSSIBLE_TARGETS;
     for round in 1.. {
         recorder.record(Event::PhaseStarted { phase: Phase::Baseline });
         sleep(length(round)).await;
-        let mut disturbances = RecordFollower::new(context, plan).judge().disturbances();
+        let mut follower: RecordFollower = RecordFollower::new(context, plan);
+        let live: &LiveJudge = follower.judge();
+        let mut disturbances: Vec<String> = live.disturbances();
+        let can_repeat: bool = Instant::now() + length(round + 1) <= deadline;
+        if disturbances.is_empty() && can_repeat && repeats_left > 0 {
+            disturbances = live.disturbances_of_possible_targets();
+            repeats_left -= 1;
+        }
         // The kubelet's event may have been delayed by an earlier experiment's fault.
         if subject == Subject::Cluster {
             disturbances.extend(context.cluster.stopping_containers().await);
@@ -214,7 +226,7 @@ async fn reach_steady_state(context: &Context, plan: &ResolvedPlan, subject: Sub
             }
             return true;
         }
-        if Instant::now() + length(round + 1) > deadline {
+        if !can_repeat {
             break;
         }
         recorder.progress(format!("restarting the baseline: {}", disturbances.join("; ")));

@@ -40,14 +40,15 @@ impl ResolvedPlan {
         let mut streams = self.probes.streams(nodes, unrouted);
         streams.extend(super::functions::streams(&self.probed_functions(), nodes, unrouted));
         let needs = Needs { plan: self, nodes };
-        let would_saturate = is_small_host && needs.much_cpu(&streams);
+        let tests_rejoin: bool = self.tests_rejoin();
+        let would_saturate = is_small_host && (tests_rejoin || needs.much_cpu(&streams));
         if !needs.everything() {
             for stream in
                 streams.iter_mut().filter(|one| written.probe_of(&one.name).1 == RateSpec::default())
             {
                 needs.slow_down(stream);
                 if would_saturate {
-                    needs.halve(stream);
+                    needs.halve(stream, tests_rejoin);
                 }
             }
         }
@@ -71,18 +72,15 @@ impl Needs<'_> {
             || self.causes(|one| matches!(one, Operation | Short { .. } | Impaired { .. } | EtcdFull))
     }
 
-    /// Whether the plan has a `load` step, or tests the cluster's functions while a node rejoins, while two probes
-    /// create pods, or while an API server is down. Each saturates two CPUs, and sound API servers then time out.
+    /// Whether the plan has a `load` step, or tests the cluster's functions while two probes create pods or while
+    /// an API server is down. Each saturates two CPUs, and sound API servers then time out.
     fn much_cpu(&self, streams: &[Stream]) -> bool {
         let has = |observation: Observation| streams.iter().any(|stream| stream.observation == observation);
         let creates_pods = has(Observation::Converge) && has(Observation::Schedule);
         let has_load = self.plan.steps.iter().any(|step| matches!(step, Step::Load(_)));
         let tests_api_outage = self.silences(Process::KubeApiserver)
             && self.asserts(|one| matches!(one, Assertion::Available(_)));
-        self.plan.tests_rejoin()
-            || has_load
-            || tests_api_outage
-            || (creates_pods && !self.plan.probed_functions().is_empty())
+        has_load || tests_api_outage || (creates_pods && !self.plan.probed_functions().is_empty())
     }
 
     fn slow_down(&self, stream: &mut Stream) {
@@ -99,7 +97,7 @@ impl Needs<'_> {
     ///
     /// If a node boots, the rate after a failure is halved too. The boot makes requests time out, and at their full
     /// rates, the streams would keep the host saturated and the node from rejoining.
-    fn halve(&self, stream: &mut Stream) {
+    fn halve(&self, stream: &mut Stream, tests_rejoin: bool) {
         use ClusterFunction::{NewNames, NewPods, Rejoin, ServiceRouting};
         let doubled = Span(stream.rate.period.0 * 2);
         let period = match stream.observation {
@@ -115,7 +113,7 @@ impl Needs<'_> {
         if self.names(&stream.name, |one| one.availability().is_none()) {
             return;
         }
-        let in_outage = Span(stream.shortest_period().0 * if self.plan.tests_rejoin() { 2 } else { 1 });
+        let in_outage = Span(stream.shortest_period().0 * if tests_rejoin { 2 } else { 1 });
         stream.rate.period = stream.rate.period.max(period);
         stream.period_in_outage = (in_outage < stream.rate.period).then_some(in_outage);
     }
