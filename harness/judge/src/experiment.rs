@@ -112,7 +112,7 @@ impl LiveJudge {
     ///
     /// - All faults are undone.
     /// - Every milestone was reached or cannot be reached.
-    /// - No stream is failing.
+    /// - No stream is failing, or waiting for an operation that the fault may have delayed.
     /// - The application has settled.
     ///
     /// This is cheap to call while faults are active.
@@ -130,13 +130,16 @@ impl LiveJudge {
         if !(application.is_settled(now) || (is_exercised && application.has_settled_pods(now))) {
             return false;
         }
+        let Some(undo) = timeline.undo() else { return false };
+        if timeline.series.iter().any(|series| awaits_operation(series, undo.at, now)) {
+            return false;
+        }
         // A hanging attempt is recorded at its timeout, which may be later than its `slow` threshold. Allow
         // for the difference.
         let scheduled = timeline.series.iter().filter(|series| !series.stream.observation.is_sequential());
         let waits =
             scheduled.map(|Series { stream, .. }| stream.rate.timeout.0 - stream.rate.outage_threshold());
         let now = now.minus(waits.max().unwrap_or_default());
-        let Some(undo) = timeline.undo() else { return false };
         let mut steps = (1..).zip(&plan.steps).filter(|(_, step)| !matches!(step, Step::Wait(_)));
         if now < undo.at.plus(plan.stable.0) || !steps.all(|(n, _)| timeline.steps.contains_key(&n)) {
             return false;
@@ -336,6 +339,17 @@ impl LiveJudge {
         result.verdicts = parties::verdicts(&result, plan);
         result
     }
+}
+
+/// Whether the stream has finished no operation since `undo`, or its current operation is overdue.
+///
+/// An operation is recorded only when it finishes, so the start of the current one follows from the previous one.
+/// Streams that never succeeded are ignored, as in [`recovered`].
+fn awaits_operation(series: &Series, undo: Offset, now: Offset) -> bool {
+    let Some(last) = series.attempts.last().filter(|last| last.operation) else { return false };
+    let started: Offset = last.done.max(last.sent.plus(series.stream.rate.period.0));
+    let is_overdue: bool = now >= started.plus(series.stream.rate.outage_threshold());
+    (last.done < undo || is_overdue) && series.attempts.iter().any(Attempt::good)
 }
 
 /// Whether the stream's last outage ended at least one stability window ago.

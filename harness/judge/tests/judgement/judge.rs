@@ -432,6 +432,25 @@ fn an_unfinished_operation_is_not_reported_as_not_seen() {
     assert_ne!(result.verdict, Verdict::Pass);
 }
 
+/// Regression: one operation succeeded after the fault began, so observation ended while the next was still pending.
+#[test]
+fn observation_waits_for_a_pending_operation() {
+    let lines =
+        format!("  probes: {{convergence: {{enabled: true}}}}\n{}", within("{stable: converge}", "50s"));
+    let undo = FAULT + 20.0;
+    let mut scenario = Scenario::new(STOP, &lines, "cp1");
+    scenario.undo = Some(undo);
+    let settled = |hangs_from: f64, now: f64| {
+        let records = scenario.records_without("converge", |sample| sample.sent >= at(hangs_from));
+        let mut live = LiveJudge::new(&scenario.plan, &cluster());
+        records.iter().filter(|record| record.at <= at(now)).for_each(|record| live.push(record));
+        live.settled(at(now))
+    };
+    assert!(settled(1000.0, undo + 7.5) && settled(1000.0, undo + 16.0));
+    assert!(!settled(undo - 1.0, undo + 7.5), "no operation has finished since the undo");
+    assert!(!settled(undo + 3.0, undo + 16.0), "the operation is overdue");
+}
+
 #[test]
 fn an_unsteady_baseline_restarts_and_the_last_one_counts() {
     let scenario = kill(&asserted("gap: {of: api/write/*/reused, max: 30s}")).down("api/write/cp2", 0.5, 2.0);
