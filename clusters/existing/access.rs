@@ -21,6 +21,7 @@ use recoup_model::{
 use super::{
     client::ApiClient,
     credentials::AnyError,
+    host::shared_cpus,
     kubeconfig::{KubeconfigOptions, Target},
 };
 use crate::{
@@ -218,6 +219,7 @@ impl ConnectedCluster {
                     fingerprint.runtime.clone_from(&info.container_runtime_version);
                     fingerprint.kernel.clone_from(&info.kernel_version);
                 }
+                fingerprint.cpus = shared_cpus(&nodes).unwrap_or_default();
                 fingerprint.nodes = nodes.iter().filter_map(node).collect();
                 fingerprint
                     .nodes

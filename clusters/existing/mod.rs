@@ -5,6 +5,7 @@ mod agent;
 mod client;
 mod credentials;
 pub mod deployment;
+mod host;
 mod identity;
 mod kubeconfig;
 mod lock;

@@ -167,7 +167,9 @@ fn resolve(
     if plan.first_pass.is_some() {
         return ResolvedPlan { streams: declared, ..plan };
     }
-    let processors = fingerprint.provider.shares_host().then_some(fingerprint.cpus);
+    // An existing cluster has a number of CPUs only if it runs on this host.
+    let processors: Option<u32> =
+        (fingerprint.provider.shares_host() || fingerprint.cpus > 0).then_some(fingerprint.cpus);
     plan.resolve_probes(&fingerprint.nodes, unrouted, processors);
     plan.streams.retain(|stream| cluster.observes(&stream.observation));
     plan.streams.extend(declared);
