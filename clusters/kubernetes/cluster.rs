@@ -14,7 +14,7 @@ use recoup_model::{
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
         quorum::Voters,
         risk::Inspection,
-        topology::{Fingerprint, NodeRole},
+        topology::{Fingerprint, NodeRole, ProviderKind},
     },
     plan::ImageNodes,
     probes::Stream,
@@ -269,6 +269,10 @@ impl ClusterHealth for KubernetesCluster {
     }
 
     async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
+        // An existing cluster has a number of CPUs only if it runs on this host.
+        if self.fingerprint.provider == ProviderKind::Existing && self.fingerprint.cpus > 0 {
+            return Ok(crate::kind::processors::total());
+        }
         match &self.hosts {
             Some(hosts) => hosts.processors().await,
             None => Ok(None),

@@ -3,7 +3,10 @@
 use std::{fmt::Display, sync::Arc, time::Duration};
 
 use recoup_clusters::Cluster;
-use recoup_model::record::{event::Event, processors::Processors};
+use recoup_model::{
+    cluster::topology::ProviderKind,
+    record::{event::Event, processors::Processors},
+};
 use tokio::{
     task::JoinSet,
     time::{MissedTickBehavior, interval, sleep},
@@ -46,6 +49,7 @@ pub(crate) fn watch_host(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_che
     let recorder = recorder.clone();
     // The simulation runs on virtual time, so this process' CPU time is meaningless there.
     let simulated = cluster.fingerprint().provider.simulated();
+    let is_existing: bool = cluster.fingerprint().provider == ProviderKind::Existing;
     tasks.spawn(async move {
         let mut ticks = interval(PERIOD);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -55,7 +59,9 @@ pub(crate) fn watch_host(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_che
                 Ok(Some(processors)) => {
                     let own = used().filter(|_| !simulated);
                     let harness_ms = own.map_or(0, |used| used.cpu_ms + used.children_ms);
-                    recorder.record(Event::Processors(Processors { harness_ms, is_check, ..processors }));
+                    let reading: Processors = Processors { harness_ms, is_check, ..processors };
+                    let reading: Processors = if is_existing { rest_as_cluster(reading) } else { reading };
+                    recorder.record(Event::Processors(reading));
                 }
                 Ok(None) => return,
                 // The next reading covers the time since the last one.
@@ -64,6 +70,12 @@ pub(crate) fn watch_host(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_che
         }
     });
     tasks
+}
+
+/// Counts all CPU time except recoup's as the cluster's, because recoup does not know which processes belong to an
+/// existing cluster. Otherwise, the cluster's own work would look like contention.
+fn rest_as_cluster(reading: Processors) -> Processors {
+    Processors { cluster_ms: reading.busy_ms.saturating_sub(reading.harness_ms), ..reading }
 }
 
 /// Returns the resource usage of this process so far, or `None` without /proc.
@@ -92,6 +104,15 @@ pub fn used_by(process: impl Display) -> Option<Used> {
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_work_of_an_existing_cluster_is_not_contention() {
+        let busy =
+            Processors { count: 2, busy_ms: 8000, idle_ms: 2000, harness_ms: 1000, ..Processors::default() };
+        assert!(busy.contended());
+        assert!(!rest_as_cluster(busy).contended());
+        assert_eq!(rest_as_cluster(busy).cluster_ms, 7000);
+    }
 
     #[test]
     fn reads_what_this_process_uses() {
