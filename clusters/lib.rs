@@ -18,6 +18,7 @@ pub mod manifests;
 pub mod operands;
 pub mod ownership;
 mod poll;
+mod proc_stat;
 pub mod profile;
 pub mod provider;
 pub mod select;

@@ -8,8 +8,8 @@ use std::{
     sync::{Mutex, PoisonError},
 };
 
-/// The kernel reports CPU time in ticks of 10 ms (`USER_HZ`).
-pub const TICK_MS: u64 = 10;
+use crate::proc_stat::TICK_MS;
+
 use crate::subprocess::{arguments, pids};
 
 /// The daemons that serve all containers, by `comm` name (at most 15 characters). Only their own CPU time

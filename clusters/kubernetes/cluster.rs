@@ -271,7 +271,7 @@ impl ClusterHealth for KubernetesCluster {
     async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
         // An existing cluster has a number of CPUs only if it runs on this host.
         if self.fingerprint.provider == ProviderKind::Existing && self.fingerprint.cpus > 0 {
-            return Ok(crate::kind::processors::total());
+            return Ok(crate::proc_stat::total());
         }
         match &self.hosts {
             Some(hosts) => hosts.processors().await,
