@@ -4,6 +4,10 @@ use std::fs;
 
 use recoup_model::record::processors::Processors;
 
+/// A random ID that Linux chooses at each boot. Containers see the ID of their host, so the ID shows whether
+/// the counters include a node.
+pub(crate) const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+
 /// The unit of CPU times in /proc (USER_HZ), in milliseconds.
 pub(crate) const TICK_MS: u64 = 10;
 

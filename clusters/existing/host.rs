@@ -1,16 +1,15 @@
 //! Detects that an existing cluster runs on recoup's own host, for example because it is a kind cluster.
 
-use std::{fs, thread};
+use std::fs;
 
 use k8s_openapi::api::core::v1::Node;
 
-/// A random ID that Linux chooses at each boot. Containers see the ID of their host.
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+use crate::proc_stat::{self, BOOT_ID};
 
 /// The number of this host's CPUs, if all nodes share them with recoup.
 pub(super) fn shared_cpus(nodes: &[Node]) -> Option<u32> {
     let boot_id: String = fs::read_to_string(BOOT_ID).ok()?;
-    let cpus: u32 = thread::available_parallelism().ok()?.get().try_into().ok()?;
+    let cpus: u32 = proc_stat::total()?.count;
     have_boot_id(nodes, boot_id.trim()).then_some(cpus)
 }
 

@@ -11,11 +11,8 @@ use super::{
     docker::{Docker, failed},
     runtime_use::RuntimeMeter,
 };
-use crate::ClusterError;
 pub use crate::proc_stat::total;
-
-/// Differs between boots of a kernel, and is the same in all its containers.
-const BOOT_ID: &str = "/proc/sys/kernel/random/boot_id";
+use crate::{ClusterError, proc_stat::BOOT_ID};
 
 /// Measures the CPU time of the containers that count as the cluster.
 pub struct ProcessorMeter {

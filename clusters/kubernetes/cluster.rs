@@ -14,7 +14,7 @@ use recoup_model::{
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
         quorum::Voters,
         risk::Inspection,
-        topology::{Fingerprint, NodeRole, ProviderKind},
+        topology::{Fingerprint, NodeRole},
     },
     plan::ImageNodes,
     probes::Stream,
@@ -269,8 +269,7 @@ impl ClusterHealth for KubernetesCluster {
     }
 
     async fn processors(&self) -> Result<Option<Processors>, ClusterError> {
-        // An existing cluster has a number of CPUs only if it runs on this host.
-        if self.fingerprint.provider == ProviderKind::Existing && self.fingerprint.cpus > 0 {
+        if self.fingerprint.is_existing_on_this_host() {
             return Ok(crate::proc_stat::total());
         }
         match &self.hosts {

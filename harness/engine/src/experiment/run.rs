@@ -167,9 +167,9 @@ fn resolve(
     if plan.first_pass.is_some() {
         return ResolvedPlan { streams: declared, ..plan };
     }
-    // An existing cluster has a number of CPUs only if it runs on this host.
-    let processors: Option<u32> =
-        (fingerprint.provider.shares_host() || fingerprint.cpus > 0).then_some(fingerprint.cpus);
+    let processors: Option<u32> = (fingerprint.provider.shares_host()
+        || fingerprint.is_existing_on_this_host())
+    .then_some(fingerprint.cpus);
     plan.resolve_probes(&fingerprint.nodes, unrouted, processors);
     plan.streams.retain(|stream| cluster.observes(&stream.observation));
     plan.streams.extend(declared);

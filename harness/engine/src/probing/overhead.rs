@@ -3,10 +3,7 @@
 use std::{fmt::Display, sync::Arc, time::Duration};
 
 use recoup_clusters::Cluster;
-use recoup_model::{
-    cluster::topology::ProviderKind,
-    record::{event::Event, processors::Processors},
-};
+use recoup_model::record::{event::Event, processors::Processors};
 use tokio::{
     task::JoinSet,
     time::{MissedTickBehavior, interval, sleep},
@@ -49,7 +46,7 @@ pub(crate) fn watch_host(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_che
     let recorder = recorder.clone();
     // The simulation runs on virtual time, so this process' CPU time is meaningless there.
     let simulated = cluster.fingerprint().provider.simulated();
-    let is_existing: bool = cluster.fingerprint().provider == ProviderKind::Existing;
+    let is_existing: bool = cluster.fingerprint().is_existing_on_this_host();
     tasks.spawn(async move {
         let mut ticks = interval(PERIOD);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -73,7 +70,8 @@ pub(crate) fn watch_host(cluster: &Arc<dyn Cluster>, recorder: &Recorder, is_che
 }
 
 /// Counts all CPU time except recoup's as the cluster's, because recoup does not know which processes belong to an
-/// existing cluster. Otherwise, the cluster's own work would look like contention.
+/// existing cluster. Otherwise, the cluster's own work would look like contention. As a result, a host that an
+/// unrelated process saturates is reported as too small.
 fn rest_as_cluster(reading: Processors) -> Processors {
     Processors { cluster_ms: reading.busy_ms.saturating_sub(reading.harness_ms), ..reading }
 }

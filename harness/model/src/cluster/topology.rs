@@ -136,6 +136,12 @@ pub struct Fingerprint {
 }
 
 impl Fingerprint {
+    /// Whether recoup reaches the cluster through a kubeconfig, but the nodes run on recoup's own host. No other
+    /// existing cluster has a number of CPUs.
+    pub fn is_existing_on_this_host(&self) -> bool {
+        self.provider == ProviderKind::Existing && self.cpus > 0
+    }
+
     /// The cluster's origin, for example `kind, profile ha`.
     pub fn origin(&self) -> String {
         match (self.provider, &*self.profile) {
