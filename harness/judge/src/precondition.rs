@@ -99,10 +99,7 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     leadership(timeline, &mut reasons);
     nodes_changed(timeline, &mut reasons);
     unrouted(timeline, &mut reasons);
-    let targets: Vec<String> = timeline.targets();
-    for series in decisive(timeline) {
-        baseline(timeline, series, &targets, &mut reasons);
-    }
+    reasons.extend(unsteady_streams(timeline, &decisive_patterns(timeline), &timeline.targets()));
     reasons.extend(too_many_lost(timeline));
     reasons
 }
@@ -214,11 +211,8 @@ fn pods_killed(timeline: &Timeline, series: &Series) -> Vec<(Offset, Offset)> {
 
 /// Why the baseline so far shows no steady state.
 pub(crate) fn unsteady(timeline: &Timeline) -> Vec<Reason> {
-    let mut reasons = Vec::new();
-    let targets: Vec<String> = timeline.targets();
-    for series in decisive(timeline) {
-        baseline(timeline, series, &targets, &mut reasons);
-    }
+    let mut reasons: Vec<Reason> =
+        unsteady_streams(timeline, &decisive_patterns(timeline), &timeline.targets());
     leadership(timeline, &mut reasons);
     reasons
 }
@@ -231,9 +225,14 @@ pub(crate) fn unsteady_if_targeted(timeline: &Timeline) -> Vec<Reason> {
         .filter(|pattern| pattern.0.contains("@target"))
         .map(|pattern| Pattern(pattern.0.replace("@target", "@others")))
         .collect();
+    unsteady_streams(timeline, &patterns, &timeline.nodes)
+}
+
+/// Why the streams that match `patterns` show no steady state in the baseline.
+fn unsteady_streams(timeline: &Timeline, patterns: &[Pattern], targets: &[String]) -> Vec<Reason> {
     let mut reasons: Vec<Reason> = Vec::new();
-    for series in matching(timeline, &patterns) {
-        baseline(timeline, series, &timeline.nodes, &mut reasons);
+    for series in matching(timeline, patterns) {
+        baseline(timeline, series, targets, &mut reasons);
     }
     reasons
 }
