@@ -20,6 +20,7 @@ use crate::{
         timeline::{Series, Timeline},
     },
     error::MissingData,
+    missing_etcd,
     outcome::{AssertionOutcome, Judged},
 };
 
@@ -302,6 +303,10 @@ fn judge(timeline: &Timeline, settings: &Availability, mut window: Window) -> Ju
             return Ok(AssertionOutcome::unknown(why));
         }
     };
-    Ok(AssertionOutcome { measure: Some(measure), ..AssertionOutcome::new(worst.verdict, detail) }
+    let is_wrong: bool = courses.iter().any(|course| {
+        course.verdict == Verdict::Fail
+            && missing_etcd::stays_down(timeline, course.series, window.from.plus(HEARTBEAT_LAG), window.to)
+    });
+    Ok(AssertionOutcome { measure: Some(measure), is_wrong, ..AssertionOutcome::new(worst.verdict, detail) }
         .about(window.from, window.to))
 }

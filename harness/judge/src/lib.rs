@@ -20,6 +20,7 @@ mod load;
 mod mesh;
 mod metric_changes;
 mod milestone;
+mod missing_etcd;
 mod outcome;
 mod partial_outage;
 mod parties;

@@ -25,8 +25,8 @@ pub(crate) struct AssertionOutcome {
     pub(crate) lasted: Option<(Offset, Offset)>,
     /// The time limit that applied, if it is not the assertion's usual one.
     pub(crate) limit: Option<Span>,
-    /// Whether the application behaved incorrectly rather than slowly, so that CPU contention cannot explain
-    /// the result.
+    /// Whether the cluster or the application behaved incorrectly rather than slowly, so that CPU contention
+    /// cannot explain the result.
     pub(crate) is_wrong: bool,
     /// The cause of the result. It is ignored unless the verdict is Fail or Inconclusive.
     pub(crate) cause: Cause,

@@ -8,6 +8,7 @@ use std::{
 
 use recoup_model::{
     cluster::{
+        function::ETCD_NOT_RUNNING,
         observation::Failure,
         topology::{Node, NodeRole},
     },
@@ -72,7 +73,7 @@ impl NodeChecks {
         {
             match cluster.runs_etcd(node).await {
                 Some(true) => {}
-                Some(false) => drop(problems.insert("etcd is not running".to_owned())),
+                Some(false) => drop(problems.insert(ETCD_NOT_RUNNING.to_owned())),
                 None => return Err(observer("the node's sender pod did not report whether etcd is running")),
             }
         }

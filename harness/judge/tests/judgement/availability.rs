@@ -7,11 +7,13 @@ use recoup_model::{
         risk::{Risk, RiskTrigger},
     },
     plan::{ResolvedPlan, builtin::builtin, from_suite::load},
-    result::Verdict,
+    record::{event::Event, processors::Processors},
+    result::{ReasonKind, Verdict},
     suite::{ApplicationFile, Assertion},
 };
 
 use super::common::*;
+use crate::real;
 
 const STOP: &str = "stopNode: {on: controlPlane, for: 60s}";
 const UNDO: f64 = 70.0;
@@ -87,6 +89,41 @@ fn the_lost_node_counts_only_after_its_return() {
         &asserting("recovers: {of: [rejoin], within: 30s}").down("etcd/put/cp2", FAULT, 999.0),
         Verdict::Fail,
     );
+}
+
+#[test]
+fn a_saturated_host_explains_a_slow_boot_but_not_a_node_that_runs_without_etcd() {
+    let boot = |kubelet_after: f64, port_after: f64| {
+        let mut scenario = asserting("recovers: {of: [rejoin, heartbeats], within: 150s}")
+            .down("health/heartbeats/cp2", FAULT, UNDO + kubelet_after)
+            .responding("etcd/put/cp2", move |stream, n, t| match t {
+                _ if t < FAULT => Ok(healthy_response(stream, n)),
+                _ if t < UNDO + port_after && n % 4 > 0 => Err(FailureClass::Refused),
+                _ => Err(FailureClass::Timeout),
+            });
+        scenario.ends = UNDO + 160.0;
+        scenario.more.extend((0..=46).map(|n| {
+            let busy_ms = n * 10_000;
+            let used = Processors { count: 2, busy_ms, cluster_ms: busy_ms, ..Processors::default() };
+            record(n as f64 * 5.0, Event::Processors(used))
+        }));
+        scenario
+    };
+    expect(&boot(30.0, 999.0), Verdict::Fail);
+    // etcd has started, but is too slow to respond.
+    expect(&boot(30.0, 120.0), Verdict::Inconclusive);
+    // The kubelet was late too, or never started.
+    expect(&boot(120.0, 999.0), Verdict::Inconclusive);
+    expect(&boot(999.0, 999.0), Verdict::Inconclusive);
+}
+
+/// The record is from a run without access to etcd, next to two busy loops.
+#[test]
+fn a_disabled_etcd_unit_fails_on_a_saturated_host() {
+    let result = real::load(&real::stored("etcd-unit-disabled"))[0].judged();
+    assert!(result.machine.unwrap().too_small);
+    assert_eq!(result.verdict, Verdict::Fail, "{:?}", result.reasons);
+    assert_eq!(result.failed_functions(ReasonKind::Recovers), [ClusterFunction::Rejoin]);
 }
 
 #[test]
