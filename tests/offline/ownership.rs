@@ -271,6 +271,25 @@ async fn a_run_waits_for_an_undo_in_progress() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_run_reports_only_a_long_wait_for_the_lock() {
+    for (seconds, messages) in [(1, 0), (20, 1)] {
+        let environment = TestEnvironment::new().unwrap();
+        environment.make(ClusterCreation::new("t-1", |_| async { Ok(()) })).await.unwrap();
+        let holder = Holder::this_process(Role::Reaper, environment.runs());
+        let held = environment.sim.lock(CLUSTER, &holder).await.unwrap();
+        let plan = plan("scheduler/lease-expiry/kill").unwrap();
+        let mut session = environment.session(std::slice::from_ref(&plan), 1, |_| ()).unwrap();
+        tokio::spawn(async move {
+            sleep(Duration::from_secs(seconds)).await;
+            drop(held);
+        });
+        session.cluster(&plan.profile).await.unwrap();
+        let is_wait = |record: &&Record| matches!(&record.event, Event::ClusterProgress { message } if message.contains("the lock"));
+        assert_eq!(environment.records().iter().filter(is_wait).count(), messages);
+    }
+}
+
 fn plan_of_run() -> String {
     plan("scheduler/lease-expiry/kill").unwrap().profile
 }

@@ -1,6 +1,6 @@
 //! Creates, adopts, locks and heals the clusters of a session.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, pin::pin, sync::Arc, time::Duration};
 
 use recoup_clusters::{
     Attempt, Cluster, ClusterCreation, ClusterError, ClusterLock, Holder, Profile, Provider, ownership::Role,
@@ -14,6 +14,7 @@ use recoup_model::{
     record::event::Event,
     remedy::Remedy,
 };
+use tokio::time::timeout;
 
 use super::state::{KnownCluster, Session};
 use crate::{
@@ -29,6 +30,8 @@ use crate::{
 /// Time between two attempts to lock a cluster that is being created.
 const LOCK_PERIOD: Duration = Duration::from_millis(500);
 const LIST_LIMIT: Duration = Duration::from_secs(5);
+/// How long recoup waits for a cluster's lock before it says so.
+const SILENT_LOCK_WAIT: Duration = Duration::from_secs(5);
 
 impl Session {
     /// The cluster of a profile, created or adopted on the first call. Faults left by dead runs are undone
@@ -267,7 +270,16 @@ impl Session {
             }
         }
         let holder = Holder::this_process(Role::Run, &self.dir);
-        let lock = heal::lock(&*self.provider, cluster, &holder).await?;
+        let mut locking = pin!(heal::lock(&*self.provider, cluster, &holder));
+        let lock: Option<Arc<dyn ClusterLock>> = match timeout(SILENT_LOCK_WAIT, &mut locking).await {
+            Ok(lock) => lock?,
+            Err(_) => {
+                self.recorder.progress(format!(
+                    "waiting for the lock of cluster {cluster}; after a killed run, this can take a minute"
+                ));
+                locking.await?
+            }
+        };
         self.locks.extend(lock.map(|lock| (cluster.to_owned(), lock)));
         Ok(())
     }
