@@ -2,6 +2,7 @@
 
 mod batches;
 pub(crate) mod clusters;
+mod informer_backoff;
 mod inspection;
 pub(crate) mod settings;
 pub(crate) mod state;

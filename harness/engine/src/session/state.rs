@@ -22,6 +22,7 @@ use recoup_proxy::Proxy;
 use tokio::{task::JoinSet, time::timeout};
 
 use super::{
+    informer_backoff::InformerBackoff,
     settings::{Settings, WorkerRole},
     teardown::{Locks, Teardown},
 };
@@ -65,6 +66,7 @@ pub struct Session {
     pub(super) risks: BTreeMap<String, Vec<Risk>>,
     /// The experiment after which a node did not recover, by the cluster's UID.
     pub(super) unrecovered: BTreeMap<String, String>,
+    pub(super) informer_backoff: InformerBackoff,
     pub(super) locks: Locks,
     /// The profile of the cluster that was recorded most recently.
     pub(super) current: Option<String>,
@@ -134,6 +136,7 @@ impl Session {
             setup_failures: BTreeMap::new(),
             risks: BTreeMap::new(),
             unrecovered: BTreeMap::new(),
+            informer_backoff: InformerBackoff::default(),
             locks: Locks::new(),
             current: None,
             retained_setup: None,

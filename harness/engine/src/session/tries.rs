@@ -7,6 +7,7 @@ use recoup_model::{
     plan::{EarlierAttempt, Plan},
     record::event::{Event, Stage},
     result::{ExperimentResult, Verdict},
+    time::Span,
     trials::repetition::trial_seed,
 };
 
@@ -159,11 +160,25 @@ impl Session {
         }
     }
 
+    /// Waits until the last vendor operation cannot affect this experiment's operation.
+    async fn wait_for_informers(&self, plan: &Plan) -> Result<(), EngineError> {
+        let Some(pause) = self.informer_backoff.remaining(plan, self.recorder.clock().now()) else {
+            return Ok(());
+        };
+        self.recorder.progress(format!(
+            "setup: waiting {}, so that the cluster's informers reset their back-off after the last operation",
+            Span(pause)
+        ));
+        let cancel = self.remote.as_ref().map_or(&self.settings.cancel, |remote| &remote.abort);
+        unless_cancelled(cancel, tokio::time::sleep(pause)).await
+    }
+
     async fn try_experiment(
         &mut self,
         plan: &Plan,
         earlier: &[EarlierAttempt],
     ) -> Result<ExperimentResult, EngineError> {
+        self.wait_for_informers(plan).await?;
         let cluster = self.cluster(&plan.profile).await?;
         let (plan, _) = &decide(plan, &*cluster, cluster.capabilities());
         self.check_pod_network(plan, &*cluster).await?;
@@ -183,6 +198,7 @@ impl Session {
             context.proxy = remote.proxy.clone().unwrap_or_default();
         }
         let result = experiment::run(&context, plan, earlier, &risks, &*self.provider, &self.shared).await;
+        self.informer_backoff.note(plan, || self.recorder.experiment());
         if context.setup.is_left_in_place() {
             self.retained_setup = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
         }

@@ -1,0 +1,83 @@
+//! Pauses between experiments with vendor operations, so that one operation does not fail the next.
+//!
+//! Each restart of an API server increases the back-off of its clients' informers, up to a minute. After three
+//! restarts in a row, the controller-manager can miss the node Leases for that long, and marks healthy nodes as not
+//! ready. recoup cannot restart a vendor's components to clear the back-off.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use recoup_model::{
+    faults::Effect,
+    plan::Plan,
+    record::event::{Event, Record},
+    time::Offset,
+};
+
+/// An informer resets its back-off after this time without errors. See `NewReflectorWithOptions` in
+/// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/cache/reflector.go>.
+const RESET: Duration = Duration::from_secs(120);
+
+/// When the last vendor operation ended, by profile name.
+#[derive(Default)]
+pub(super) struct InformerBackoff(BTreeMap<String, Offset>);
+
+impl InformerBackoff {
+    /// Remembers the end of the experiment's faults, if they include a vendor operation.
+    pub fn note(&mut self, plan: &Plan, records: impl FnOnce() -> Vec<Record>) {
+        let is_fault =
+            |record: &Record| matches!(record.event, Event::Injected { .. } | Event::Undone { .. });
+        if has_operation(plan)
+            && let Some(last) = records().into_iter().rfind(is_fault)
+        {
+            self.0.insert(plan.profile.clone(), last.at);
+        }
+    }
+
+    /// How long the experiment must wait before it starts, if at all.
+    pub fn remaining(&self, plan: &Plan, now: Offset) -> Option<Duration> {
+        let reset: Offset = self.0.get(&plan.profile)?.plus(RESET);
+        (has_operation(plan) && now < reset).then(|| reset.since(now))
+    }
+}
+
+fn has_operation(plan: &Plan) -> bool {
+    plan.steps.iter().any(|step| step.has(|effect| *effect == Effect::Operation))
+}
+
+#[cfg(test)]
+mod tests {
+    use recoup_model::{
+        action::{NodeAction, Unit},
+        plan::from_suite::load,
+    };
+
+    use super::*;
+
+    fn plan(step: &str) -> Plan {
+        let text = format!(
+            "apiVersion: recoup/v1\nkind: Experiment\nmetadata: {{name: a/b}}\nspec:\n  hypothesis: h\n  profile: ha\n  \
+             assertions: [noLostWrites]\n  variants: [{{name: v, steps: [{{{step}}}]}}]\n"
+        );
+        load("t.yaml", &text).unwrap().remove(0)
+    }
+
+    #[test]
+    fn only_an_operation_soon_after_another_operation_waits() {
+        let at = |seconds| Offset(0).plus(Duration::from_secs(seconds));
+        let records = || {
+            let action = NodeAction::UnitStart { unit: Unit::Kubelet }.into();
+            let event = Event::Undone { step: 1, node: "n".into(), action, began: at(10), ended: at(10) };
+            vec![Record { at: at(10), event }]
+        };
+        let roll = plan("operation: {name: roll}");
+        let kill = plan("signal: {process: kubelet, on: worker, signal: KILL}");
+        let mut backoff = InformerBackoff::default();
+        backoff.note(&kill, records);
+        backoff.note(&roll, Vec::new);
+        assert_eq!(backoff.remaining(&roll, at(40)), None);
+        backoff.note(&roll, records);
+        assert_eq!(backoff.remaining(&roll, at(40)), Some(Duration::from_secs(90)));
+        assert_eq!(backoff.remaining(&roll, at(130)), None);
+        assert_eq!(backoff.remaining(&kill, at(40)), None);
+    }
+}
