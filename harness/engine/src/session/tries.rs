@@ -166,8 +166,9 @@ impl Session {
             return Ok(());
         };
         self.recorder.progress(format!(
-            "setup: waiting {}, so that the cluster's informers reset their back-off after the last operation",
-            Span(pause)
+            "setup: waiting {} before {}, so that informers reset their back-off after the last operation",
+            Span(pause),
+            plan.id
         ));
         let cancel = self.remote.as_ref().map_or(&self.settings.cancel, |remote| &remote.abort);
         unless_cancelled(cancel, tokio::time::sleep(pause)).await
