@@ -98,9 +98,8 @@ fn node_of(series: &Series) -> Option<&str> {
 fn tested<'t>(timeline: &'t Timeline, settings: &Availability, window: Window) -> Vec<&'t Series> {
     let targets = timeline.targets();
     // The kubelet of a control plane node uses the local API server, so it shares the fate of any target there.
-    let takes_node = timeline
-        .faults()
-        .any(|(_, step, _)| step.has(|effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops)));
+    let takes_node: bool =
+        timeline.plan.causes(|effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops));
     let is_away = |node: &str| {
         window.is_during_fault
             && targets.iter().any(|target| target == node)

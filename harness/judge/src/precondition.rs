@@ -293,7 +293,7 @@ fn leadership(timeline: &Timeline, reasons: &mut Vec<Reason>) {
 pub(crate) fn nodes_changed(timeline: &Timeline, reasons: &mut Vec<Reason>) {
     let lists = node_lists(timeline);
     let (Some(&(.., first)), Some(&(.., last))) = (lists.first(), lists.last()) else { return };
-    if timeline.has_operation() && last.len() >= first.len() {
+    if timeline.plan.has_operation() && last.len() >= first.len() {
         return;
     }
     let targets = timeline.targets();

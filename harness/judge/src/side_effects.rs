@@ -150,7 +150,7 @@ impl<'t> ObservedChange<'t> {
     fn is_removal(&self, timeline: &Timeline) -> bool {
         self.change == Change::NodeNotReady
             && self.to.is_none()
-            && !timeline.has_operation()
+            && !timeline.plan.has_operation()
             && node_lists(timeline)
                 .last()
                 .is_some_and(|(.., list)| list.iter().all(|state| state.name != self.node))

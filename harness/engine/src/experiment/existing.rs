@@ -57,7 +57,7 @@ pub(super) fn skip_reason(plan: &Plan, cluster: &dyn Cluster) -> Option<String> 
         && plan.steps.iter().any(|step| step.on() == Some(&Target::WorkloadZone) && takes_node_away(step))
     {
         Some("the experiment needs workers in two zones (label topology.kubernetes.io/zone)".to_owned())
-    } else if cluster.has_private_nodes() && plan.steps.iter().any(|step| step.has(cuts_route)) {
+    } else if cluster.has_private_nodes() && plan.causes(cuts_route) {
         Some(
             "the fault could cut the API server's route to the node agent; run recoup in the nodes' network"
                 .to_owned(),

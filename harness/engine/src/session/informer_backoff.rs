@@ -7,7 +7,6 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use recoup_model::{
-    faults::Effect,
     plan::Plan,
     record::event::{Event, Record},
     time::Offset,
@@ -26,7 +25,7 @@ impl InformerBackoff {
     pub fn note(&mut self, plan: &Plan, records: impl FnOnce() -> Vec<Record>) {
         let is_fault =
             |record: &Record| matches!(record.event, Event::Injected { .. } | Event::Undone { .. });
-        if has_operation(plan)
+        if plan.has_operation()
             && let Some(last) = records().into_iter().rfind(is_fault)
         {
             self.0.insert(plan.profile.clone(), last.at);
@@ -36,12 +35,8 @@ impl InformerBackoff {
     /// How long the experiment must wait before it starts, if at all.
     pub fn remaining(&self, plan: &Plan, now: Offset) -> Option<Duration> {
         let reset: Offset = self.0.get(&plan.profile)?.plus(RESET);
-        (has_operation(plan) && now < reset).then(|| reset.since(now))
+        (plan.has_operation() && now < reset).then(|| reset.since(now))
     }
-}
-
-fn has_operation(plan: &Plan) -> bool {
-    plan.steps.iter().any(|step| step.has(|effect| *effect == Effect::Operation))
 }
 
 #[cfg(test)]

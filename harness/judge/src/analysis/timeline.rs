@@ -471,14 +471,9 @@ impl Timeline {
         self.steps.entry(step).or_default()
     }
 
-    /// Whether any fault is a vendor operation.
-    pub(crate) fn has_operation(&self) -> bool {
-        self.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::Operation))
-    }
-
     /// Whether any fault powers off a node, which boots when the fault is undone.
     pub(crate) fn powers_off_node(&self) -> bool {
-        self.faults().any(|(_, step, _)| step.has(|effect| *effect == Effect::NodeStops))
+        self.plan.causes(|effect| *effect == Effect::NodeStops)
     }
 
     /// The steps that inject faults, with their numbers, and with their traces if they have started.

@@ -40,7 +40,7 @@ use crate::{
     action::KubeProxyMode,
     cluster::{client::Client, observation::Observation},
     defaults::{is_one, number},
-    faults::{Apply, Count, Helm, ManifestFault, Rebuild, RequestsStep, Step, Upgrade},
+    faults::{Apply, Count, Effect, Helm, ManifestFault, Rebuild, RequestsStep, Step, Upgrade},
     plan::regression::RegressionCheck,
     probes::ProbeSpecs,
     state::StateChecks,
@@ -128,6 +128,16 @@ impl Plan {
             }
         }
         plan
+    }
+
+    /// Whether any step has an effect that matches the predicate.
+    pub fn causes(&self, expected: impl Fn(&Effect) -> bool) -> bool {
+        self.steps.iter().any(|step| step.has(&expected))
+    }
+
+    /// Whether any step is a vendor operation.
+    pub fn has_operation(&self) -> bool {
+        self.causes(|effect| *effect == Effect::Operation)
     }
 
     /// Every `apply` in the plan's setup and steps.

@@ -182,7 +182,7 @@ pub fn requirements(plan: &Plan) -> Requirements {
         } else if others(&pattern.0, "api/") || others(&pattern.0, "etcd/") {
             // With two members, the loss of one leaves no majority.
             let stops = |effect: &Effect| effect.process() == Some(Process::Etcd) || effect.takes_node();
-            let count = if plan.steps.iter().any(|step| step.has(stops)) { 3 } else { 2 };
+            let count = if plan.causes(stops) { 3 } else { 2 };
             needs.control_planes = needs.control_planes.max(count);
         }
     }
@@ -210,7 +210,7 @@ fn can_share_nodes(plan: &Plan) -> bool {
     };
     !targets_workers(plan)
         && matches!(plan.workload.routing, Routing::Even | Routing::SessionAffinity)
-        && (plan.tests_rejoin() || !plan.steps.iter().any(|step| step.has(affects_pods)))
+        && (plan.tests_rejoin() || !plan.causes(affects_pods))
 }
 
 fn targets_workers(plan: &Plan) -> bool {

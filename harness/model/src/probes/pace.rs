@@ -69,7 +69,7 @@ impl Needs<'_> {
         use Effect::{EtcdFull, Impaired, Operation, Short};
         self.plan.gameday.is_some()
             || self.asserts(|one| matches!(one, Assertion::MetricMoves(_)))
-            || self.causes(|one| matches!(one, Operation | Short { .. } | Impaired { .. } | EtcdFull))
+            || self.plan.causes(|one| matches!(one, Operation | Short { .. } | Impaired { .. } | EtcdFull))
     }
 
     /// Whether the plan has a `load` step, or tests the cluster's functions while two probes create pods or while
@@ -159,7 +159,7 @@ impl Needs<'_> {
             // Metrics also reveal restarts. Only the API server can be scraped slowly, because its other
             // streams always detect a restart.
             Observation::Metrics { component: StaticPod::KubeApiserver, .. } => {
-                let is_loaded = self.causes(|one| *one == Effect::RequestLoad);
+                let is_loaded = self.plan.causes(|one| *one == Effect::RequestLoad);
                 unless(is_loaded || self.silences(Process::KubeApiserver), METRICS)
             }
             // Requests to a node's local pod reveal whether the entire node stalled. The remaining probes are
@@ -200,7 +200,9 @@ impl Needs<'_> {
         let deletes =
             |step: &Step| matches!(step, Step::DeletePods(_) | Step::KillPods(KillPods { of: None, .. }));
         self.plan.steps.iter().any(deletes)
-            || self.causes(|one| matches!(one, Effect::ContainerEnds | Effect::PodUnready | Effect::Drained))
+            || self
+                .plan
+                .causes(|one| matches!(one, Effect::ContainerEnds | Effect::PodUnready | Effect::Drained))
             || [Process::Kubelet, Process::KubeProxy, Process::Containerd]
                 .into_iter()
                 .any(|one| self.hits(one))
@@ -216,16 +218,12 @@ impl Needs<'_> {
     }
 
     fn hits(&self, process: Process) -> bool {
-        self.causes(|one| one.hits(process.program()))
+        self.plan.causes(|one| one.hits(process.program()))
     }
 
     fn on_control_plane(&self, effect: impl Fn(&Effect) -> bool) -> bool {
         let is_on_worker = |step: &Step| matches!(step.on(), Some(Target::Worker | Target::WorkloadNode));
         self.plan.steps.iter().any(|step| !is_on_worker(step) && step.has(&effect))
-    }
-
-    fn causes(&self, effect: impl Fn(&Effect) -> bool) -> bool {
-        self.plan.steps.iter().any(|step| step.has(&effect))
     }
 
     fn aims_at(&self, target: impl Fn(&Target) -> bool) -> bool {
