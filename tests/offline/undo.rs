@@ -259,6 +259,32 @@ async fn pods_start_and_applications_serve_during_a_nondisruptive_operation() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_vendor_operation_waits_two_minutes_unless_the_cluster_was_replaced() {
+    let mut environment = TestEnvironment::new().unwrap();
+    let runs = environment.runs().to_owned();
+    let cancel = environment.cancel.clone();
+    let operating = OperatingVendor { runs, then: Then::Ends, cancel, done: Mutex::default() };
+    environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(operating)));
+    let plan = with_driver(include_str!("../../suites/acceptance/provider/operation.yaml"));
+    let (sender, receiver) = std::sync::mpsc::channel();
+    let mut session = environment
+        .session(std::slice::from_ref(&plan), 1, move |record| {
+            if matches!(record.event, Event::Injected { .. }) {
+                sender.send(record.at).unwrap();
+            }
+        })
+        .unwrap();
+    session.experiment(&plan).await.unwrap();
+    session.experiment(&plan).await.unwrap();
+    session.delete_cluster().await.unwrap();
+    session.experiment(&plan).await.unwrap();
+    let injected: Vec<_> = receiver.try_iter().collect();
+    let paused: Vec<bool> =
+        injected.windows(2).map(|pair| pair[1].since(pair[0]) >= Duration::from_secs(120)).collect();
+    assert_eq!(paused, [true, false], "{injected:?}");
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failed_or_interrupted_vendor_operation_is_undone_from_the_undo_log() {
     use DriverCommand::{Evidence, Inject, Undo};
     let plan = with_driver(include_str!("../../suites/acceptance/provider/operation.yaml"));

@@ -16,25 +16,25 @@ use recoup_model::{
 /// <https://github.com/kubernetes/client-go/blob/v0.34.3/tools/cache/reflector.go>.
 const RESET: Duration = Duration::from_secs(120);
 
-/// When the last vendor operation ended, by profile name.
+/// When the last vendor operation ended, by the cluster's UID. Several profiles can share an existing cluster.
 #[derive(Default)]
 pub(super) struct InformerBackoff(BTreeMap<String, Offset>);
 
 impl InformerBackoff {
     /// Remembers the end of the experiment's faults, if they include a vendor operation.
-    pub fn note(&mut self, plan: &Plan, records: impl FnOnce() -> Vec<Record>) {
+    pub fn note(&mut self, cluster: &str, plan: &Plan, records: impl FnOnce() -> Vec<Record>) {
         let is_fault =
             |record: &Record| matches!(record.event, Event::Injected { .. } | Event::Undone { .. });
         if plan.has_operation()
             && let Some(last) = records().into_iter().rfind(is_fault)
         {
-            self.0.insert(plan.profile.clone(), last.at);
+            self.0.insert(cluster.to_owned(), last.at);
         }
     }
 
     /// How long the experiment must wait before it starts, if at all.
-    pub fn remaining(&self, plan: &Plan, now: Offset) -> Option<Duration> {
-        let reset: Offset = self.0.get(&plan.profile)?.plus(RESET);
+    pub fn remaining(&self, cluster: &str, plan: &Plan, now: Offset) -> Option<Duration> {
+        let reset: Offset = self.0.get(cluster)?.plus(RESET);
         (plan.has_operation() && now < reset).then(|| reset.since(now))
     }
 }
@@ -67,12 +67,13 @@ mod tests {
         let roll = plan("operation: {name: roll}");
         let kill = plan("signal: {process: kubelet, on: worker, signal: KILL}");
         let mut backoff = InformerBackoff::default();
-        backoff.note(&kill, records);
-        backoff.note(&roll, Vec::new);
-        assert_eq!(backoff.remaining(&roll, at(40)), None);
-        backoff.note(&roll, records);
-        assert_eq!(backoff.remaining(&roll, at(40)), Some(Duration::from_secs(90)));
-        assert_eq!(backoff.remaining(&roll, at(130)), None);
-        assert_eq!(backoff.remaining(&kill, at(40)), None);
+        backoff.note("a", &kill, records);
+        backoff.note("a", &roll, Vec::new);
+        assert_eq!(backoff.remaining("a", &roll, at(40)), None);
+        backoff.note("a", &roll, records);
+        assert_eq!(backoff.remaining("a", &roll, at(40)), Some(Duration::from_secs(90)));
+        assert_eq!(backoff.remaining("a", &roll, at(130)), None);
+        assert_eq!(backoff.remaining("b", &roll, at(40)), None);
+        assert_eq!(backoff.remaining("a", &kill, at(40)), None);
     }
 }

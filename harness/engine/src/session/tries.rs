@@ -161,8 +161,8 @@ impl Session {
     }
 
     /// Waits until the last vendor operation cannot affect this experiment's operation.
-    async fn wait_for_informers(&self, plan: &Plan) -> Result<(), EngineError> {
-        let Some(pause) = self.informer_backoff.remaining(plan, self.recorder.clock().now()) else {
+    async fn wait_for_informers(&self, cluster: &str, plan: &Plan) -> Result<(), EngineError> {
+        let Some(pause) = self.informer_backoff.remaining(cluster, plan, self.recorder.clock().now()) else {
             return Ok(());
         };
         self.recorder.progress(format!(
@@ -179,8 +179,8 @@ impl Session {
         plan: &Plan,
         earlier: &[EarlierAttempt],
     ) -> Result<ExperimentResult, EngineError> {
-        self.wait_for_informers(plan).await?;
         let cluster = self.cluster(&plan.profile).await?;
+        self.wait_for_informers(&cluster.fingerprint().instance, plan).await?;
         let (plan, _) = &decide(plan, &*cluster, cluster.capabilities());
         self.check_pod_network(plan, &*cluster).await?;
         // The lock is lost if a node restarts or its connection breaks.
@@ -199,7 +199,8 @@ impl Session {
             context.proxy = remote.proxy.clone().unwrap_or_default();
         }
         let result = experiment::run(&context, plan, earlier, &risks, &*self.provider, &self.shared).await;
-        self.informer_backoff.note(plan, || self.recorder.experiment());
+        self.informer_backoff
+            .note(&context.cluster.fingerprint().instance, plan, || self.recorder.experiment());
         if context.setup.is_left_in_place() {
             self.retained_setup = Some((plan.id.clone(), self.heal_command(context.cluster.fingerprint())));
         }
