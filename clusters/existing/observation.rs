@@ -102,7 +102,7 @@ pub async fn observe(
             not_testable.push("pod startup time: --workload-image was not given".into());
             if options.urls.is_empty() && options.declared.is_empty() {
                 not_testable
-                    .push("requests to a workload: neither --url nor --workload-image was given".into());
+                    .push("requests to an application: neither --url nor --workload-image was given".into());
             }
             (KubernetesCluster::by_api(reached.api, reached.fingerprint, reached.skipped_nodes)?, None, None)
         }

@@ -162,7 +162,7 @@ async fn an_inconclusive_experiment_is_retried_and_both_attempts_are_reported() 
     let reading = read_run(&ran.dir, true).unwrap();
     assert_eq!(reading.recorded, ran.run);
     assert_eq!(reading.judged, ran.run);
-    let expected = "attempt 1 was inconclusive: no fault was injected";
+    let expected = "execution 1 was inconclusive: no fault was injected";
     let summary = recoup_report::summary(&ran.run);
     assert!(summary.contains(expected), "{summary}");
     let terminal = recoup_report::terminal(&ran.run).split_whitespace().collect::<Vec<_>>().join(" ");

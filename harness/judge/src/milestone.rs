@@ -176,11 +176,11 @@ fn compare_bounds(
             (Verdict::Fail, Some(format!("expected within {within}")))
         }
         (Measure::NotSeen { resolution }, Some(within), _) if resolution > within => {
-            unclear(format!("the probe's attempts are too far apart to verify a budget of {within}"))
+            unclear(format!("the stream's attempts are too far apart to verify a budget of {within}"))
         }
         (Measure::NotSeen { resolution }, _, Some(least)) if resolution < least => too_early(least),
         (Measure::NotSeen { .. }, _, Some(least)) => {
-            unclear(format!("the probe's attempts are too far apart to verify the minimum of {least}"))
+            unclear(format!("the stream's attempts are too far apart to verify the minimum of {least}"))
         }
         (Measure::Censored { .. }, None, _) | (Measure::Unknown, ..) => (Verdict::Inconclusive, None),
         (Measure::Measured { .. } | Measure::NotSeen { .. }, within, _) => {

@@ -103,7 +103,7 @@ impl Comparison<'_> {
             }
             Measure::NotSeen { resolution } if resolution > *limit => {
                 return unknown(format!(
-                    "no attempt failed, but the probes may miss an outage of {resolution}, which is above {baseline}"
+                    "no attempt failed, but the streams may miss an outage of {resolution}, which is above {baseline}"
                 ));
             }
             Measure::NotSeen { .. } if milestone.verdict != Verdict::Skipped => {

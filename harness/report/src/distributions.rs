@@ -58,14 +58,14 @@ pub(crate) fn slowdown(experiment: &ExperimentResult) -> Option<String> {
     let (worst, (before, during)) = slower.first()?;
     let others = match slower.len() - 1 {
         0 => String::new(),
-        1 => "; another probe was slower, too".to_owned(),
-        n => format!("; {n} other probes were slower, too"),
+        1 => "; another stream was slower, too".to_owned(),
+        n => format!("; {n} other streams were slower, too"),
     };
     let [was, is] = [Window::Before, Window::During].map(|window| p90(worst, window));
     let name = &worst.name;
     let ratio = during / before;
     Some(format!(
-        "Slower during the fault: probe {name} with a p90 of {} ({} before, {ratio:.1}x){others}.",
+        "Slower during the fault: stream {name} with a p90 of {} ({} before, {ratio:.1}x){others}.",
         is?, was?
     ))
 }

@@ -462,14 +462,14 @@ pub(crate) fn regressions(experiment: &ExperimentResult) -> Vec<String> {
     failed.filter(|one| one.kind() == ReasonKind::Baseline).map(|one| one.topic().subject).collect()
 }
 
-/// The earlier, inconclusive attempts, one line each.
+/// The earlier, inconclusive executions, one line each.
 pub(crate) fn earlier_attempts(experiment: &ExperimentResult) -> impl Iterator<Item = String> {
     (1..).zip(&experiment.earlier).map(|(number, earlier)| {
         let reasons = earlier.reasons.join("; ");
         let seen = earlier.seen.iter().map(String::as_str).filter(|seen| !reasons.contains(seen));
         let seen = seen.collect::<Vec<_>>().join("; ");
         let also = if seen.is_empty() { "" } else { "; it also showed: " };
-        format!("attempt {number} was inconclusive: {reasons}{also}{seen}")
+        format!("execution {number} was inconclusive: {reasons}{also}{seen}")
     })
 }
 

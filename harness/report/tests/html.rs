@@ -92,7 +92,7 @@ fn streams_without_an_outage_are_only_listed() {
     let calm = run.experiments[0].streams.iter().filter(|s| s.outages.is_empty()).count();
     let page = html(&run);
     // Writes through the load balancer are always drawn.
-    assert!(page.contains(&format!("{} more probes without an outage", calm - 1)));
+    assert!(page.contains(&format!("{} more streams without an outage", calm - 1)));
     assert!(page.contains(">Ready → Ready=Unknown → Ready<"));
 }
 

@@ -167,7 +167,7 @@ impl<'a, L: TestEnvironment> CheckWorker<'a, L> {
                     self.previous = Some(trial.clone());
                     let mut detail =
                         if *area == "check" { "" } else { "passed when it was retried" }.to_owned();
-                    detail.extend(seen.iter().map(|failure| format!("; in an invalid attempt, {failure}")));
+                    detail.extend(seen.iter().map(|failure| format!("; in an invalid execution, {failure}")));
                     self.conclude(trial, TrialOutcome::Passed, detail);
                     break;
                 }

@@ -35,7 +35,7 @@ fn run_options(options: &mut RunOptions) -> Result<(), CliError> {
         options.tries = Some(tries.filter(|tries| TRIES.contains(&i64::from(*tries))).ok_or_else(|| {
             let message =
                 format!("RECOUP_TRIES is {text:?}, but must be from {} to {}", TRIES.start(), TRIES.end());
-            CliError::new(Exit::Usage, message, "set it to the number of attempts, including the first")
+            CliError::new(Exit::Usage, message, "set it to the number of executions, including the first")
         })?);
     }
     options.retries = options.tries.map(|tries| tries - 1).or(options.retries);

@@ -184,7 +184,7 @@ pub struct RunOptions {
     /// effect. Failures are never retried. The default is 1, or 0 if --repeat is more than 1.
     #[arg(long, value_name = "N", env = "RECOUP_RETRIES", value_parser = clap::value_parser!(u32).range(0..100))]
     pub retries: Option<u32>,
-    /// The former spelling of --retries, which counts the first attempt too.
+    /// The former spelling of --retries, which counts the first execution too.
     #[arg(long, hide = true, value_parser = clap::value_parser!(u32).range(TRIES))]
     pub tries: Option<u32>,
     /// Afterwards, delete the clusters that this run created, even if the run is killed.

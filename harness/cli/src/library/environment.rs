@@ -56,7 +56,7 @@ pub fn is_nextest() -> bool {
     read("NEXTEST_RUN_ID").is_some()
 }
 
-/// Whether `RECOUP_BUSY=ignore` is set. A test then does not fail if CPU contention made every attempt
+/// Whether `RECOUP_BUSY=ignore` is set. A test then does not fail if CPU contention made every execution
 /// inconclusive.
 pub fn ignores_busy() -> Result<bool> {
     match read("RECOUP_BUSY").as_deref() {
@@ -109,7 +109,7 @@ pub fn options(
         keep_failed,
         tries: match parse::<u32>("RECOUP_RETRIES")? {
             Some(retries) => retries.saturating_add(1),
-            // The former variable counts the first attempt too.
+            // The former variable counts the first execution too.
             None => parse("RECOUP_TRIES")?.map_or(TRIES, NonZeroU32::get),
         },
         reaper: Some(Arc::new(reaper)),

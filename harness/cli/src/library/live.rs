@@ -132,7 +132,7 @@ impl TestSession {
             Verdict::Pass => TestStatus::Passed,
             _ if busy && self.ignore_busy => {
                 terminal().say(&explain(&result, dir));
-                TestStatus::Skipped("the host was too busy in every attempt".to_owned())
+                TestStatus::Skipped("the host was too busy in every execution".to_owned())
             }
             _ => TestStatus::Failed(explain(&result, dir)),
         }

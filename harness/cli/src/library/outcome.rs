@@ -47,8 +47,8 @@ pub fn explain(result: &ExperimentResult, dir: &Path) -> String {
         text += "SIMULATED: this says nothing about any real cluster\n";
     }
     for (number, earlier) in (1..).zip(&result.earlier) {
-        text += &format!("attempt {number} was inconclusive: {}\n", earlier.reasons.join("; "));
-        text.extend(earlier.seen.iter().map(|seen| format!("  observed in that attempt: {seen}\n")));
+        text += &format!("execution {number} was inconclusive: {}\n", earlier.reasons.join("; "));
+        text.extend(earlier.seen.iter().map(|seen| format!("  observed in that execution: {seen}\n")));
     }
     text.extend(result.faults.iter().map(|fault| format!("fault: {}\n", fault.description)));
     for reason in result.reasons.iter().chain(&result.causes()) {

@@ -189,9 +189,9 @@ impl Narrator {
         let line = match plan.earlier.len() {
             0 => format!("{title}: {}", join_lines(&plan.hypothesis)),
             earlier if plan.unconfirmed_regressions() > 0 => {
-                format!("{title}: attempt {}, because it was slower than its baseline", earlier + 1)
+                format!("{title}: execution {}, because it was slower than its baseline", earlier + 1)
             }
-            earlier => format!("{title}: attempt {}, after an inconclusive one", earlier + 1),
+            earlier => format!("{title}: execution {}, after an inconclusive one", earlier + 1),
         };
         let total = self.total;
         let number = self.number;

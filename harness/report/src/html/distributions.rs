@@ -56,13 +56,13 @@ pub(super) fn distributions(experiment: &ExperimentResult, names: &Names) -> Mar
                     // Keep the order of these numbers: `verify` compares it with the reports of older releases.
                     @if streams.len() > drawn.len() {
                         " These " (drawn.len()) " slowed down most, of the " (streams.len())
-                        " probes that the verdict depends on."
+                        " streams that the verdict depends on."
                     }
                 }
             }
             details {
-                summary { "Response times of all " (all.len()) " probes" }
-                (table("figures", &["probe", "phase", "attempts", "p50", "p90", "p99"], &rows))
+                summary { "Response times of all " (all.len()) " streams" }
+                (table("figures", &["stream", "phase", "attempts", "p50", "p90", "p99"], &rows))
                 p.note { (NOTE) " " (percentile::NOTE) }
             }
         }

@@ -31,5 +31,5 @@ for (const drawing of document.querySelectorAll(".drawing")) {
   label(false);
   drawing.before(button);
 }
-// Paper has no tooltips: the table of probes has the errors.
+// Paper has no tooltips: the table of streams has the errors.
 addEventListener("beforeprint", () => document.querySelectorAll(".probes").forEach((part) => (part.open = true)));

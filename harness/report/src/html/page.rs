@@ -358,11 +358,11 @@ fn foot() -> Markup {
                 li { "Times count from when the first fault took effect, or “after undo” from when the \
                     last fault was undone." }
                 li { "Milestones: a bar ends when the milestone was reached. The thin line at its end \
-                    shows the possible error, because probes send requests at intervals. The vertical tick \
+                    shows the possible error, because streams send requests at intervals. The vertical tick \
                     is the budget, and the shaded area the predicted time. A bar with an arrow means that \
                     the milestone was not reached." }
-                li { "Timeline: a red bar is a period in which every attempt of that probe failed. Hover \
-                    over it to see the errors; the table of all probes lists the most frequent error. A \
+                li { "Timeline: a red bar is a period in which every attempt of that stream failed. Hover \
+                    over it to see the errors; the table of all streams lists the most frequent error. A \
                     pale bar represents several short outages with longer gaps between them." }
                 li { "Streams are named after their requests: " code { "api/write/lb/reused" } " writes to the API through the load balancer (" code { "lb" } ") on a keep-alive connection (" code { "reused" } "), " code { "workload/service/NODE" } " sends a request from that node to the Service of recoup's echo pods." }
                 li { "Inconclusive means that nothing can be said about the cluster, for example because \

@@ -38,7 +38,7 @@ impl Group {
             Group::Nodes => "Nodes and pods in the API",
             Group::Workload => "Echo pods, probed from each node",
             Group::Health => "Health checks on the nodes",
-            Group::Other => "Other probes",
+            Group::Other => "Other streams",
         }
     }
 }

@@ -181,7 +181,7 @@ pub(super) fn metrics(experiment: &ExperimentResult, names: &Names) -> Markup {
 pub(super) fn streams(experiment: &ExperimentResult) -> Markup {
     let dash = || "–".to_owned();
     let columns =
-        ["probe", "every", "p50", "p99", "attempts", "failed", "missed", "outages", "longest outage"];
+        ["stream", "every", "p50", "p99", "attempts", "failed", "missed", "outages", "longest outage"];
     let rows = html! {
         @for stream in &experiment.streams {
             @let longest = wording::longest_outage(stream, experiment.ended);
@@ -201,7 +201,7 @@ pub(super) fn streams(experiment: &ExperimentResult) -> Markup {
     html! {
         @if !experiment.streams.is_empty() {
             details.probes {
-                summary { "All " (experiment.streams.len()) " probes" }
+                summary { "All " (experiment.streams.len()) " streams" }
                 (table("figures", &columns, &rows))
                 p.note {
                     "p50 and p99 are response times in the baseline. Missed attempts are recoup's own failures and do not count. \

@@ -57,7 +57,7 @@ pub(super) fn timeline(experiment: &ExperimentResult, scale: &Scale, names: &Nam
         rows.extend(streams.map(|(label, stream)| outages(label, stream, experiment, scale, place(ROW))));
     }
     let bottom = top + 6.0;
-    let label = format!("Timeline of {}: the table of probes lists the outages", experiment.id);
+    let label = format!("Timeline of {}: the table of streams lists the outages", experiment.id);
     html! {
         div.drawing {
             svg viewBox=(format!("0 0 {WIDTH} {}", n(bottom + 4.0))) role="img" aria-label=(label) data-axis=(scale.data()) {
@@ -259,7 +259,7 @@ fn not_drawn(experiment: &ExperimentResult, calm: &[&StreamResult], scale: &Scal
         @if let Some(omitted) = scale.omitted() { p.note { (omitted) } }
         @if !calm.is_empty() || !states.is_empty() {
             details.calm {
-                summary { (calm.len()) " more probes without an outage, " (states.len()) " states without a change" }
+                summary { (calm.len()) " more streams without an outage, " (states.len()) " states without a change" }
                 ul.columns {
                     @for stream in calm { li { code { (stream.name) } " " span.quiet { (stream.attempts) " attempts" } } }
                     @for row in states {

@@ -340,7 +340,7 @@ fn describe_plan(
         Routing::Local => ", internalTrafficPolicy: Local",
         Routing::External => ", externalTrafficPolicy: Local",
     };
-    line("workload", count(plan.workload.replicas as usize, "pod") + &tolerations + routing);
+    line("echo pods", count(plan.workload.replicas as usize, "pod") + &tolerations + routing);
     if let Some(app) = &plan.app {
         line("application", format!("{}, installed once for all experiments", app.name));
     }
