@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use recoup_model::{
     cluster::{
-        function::{ClusterFunction, ETCD_NOT_RUNNING},
-        observation::{FailureClass, Observation},
+        function::ClusterFunction,
+        observation::{FailureCause, FailureClass, Observation},
     },
     time::Offset,
 };
@@ -22,21 +22,22 @@ const CLOSED_FOR: Duration = Duration::from_secs(60);
 /// The port must still be closed this shortly before observation ends.
 const RECENT: Duration = Duration::from_secs(15);
 
-/// Whether `series` shows that etcd was still not running at `to`, long after its node had sent a heartbeat.
-/// Heartbeats before `from` are ignored.
+/// Whether `series` shows that etcd was still not running at `to`, long after its node's kubelet had resumed its work.
+/// Attempts and heartbeats before `from` are ignored.
 pub(crate) fn stays_down(timeline: &Timeline, series: &Series, from: Offset, to: Offset) -> bool {
-    let (node, is_closed): (&str, fn(&Attempt) -> bool) = match &series.stream.observation {
+    let (kubelet_works, is_closed): (Offset, fn(&Attempt) -> bool) = match &series.stream.observation {
         Observation::EtcdPut { member } => {
-            (member, |attempt| attempt.outcome == AttemptStatus::Bad(FailureClass::Refused))
+            let Some(heartbeat) = first_heartbeat(timeline, member, from, to) else { return false };
+            (heartbeat, |attempt| attempt.outcome == AttemptStatus::Bad(FailureClass::Refused))
         }
-        Observation::Function { function: ClusterFunction::Rejoin, node: Some(node) } => {
-            (node, |attempt| attempt.error.as_ref().is_some_and(|error| error.contains(ETCD_NOT_RUNNING)))
+        // The node's sender pod reports this cause, and only a working kubelet starts that pod.
+        Observation::Function { function: ClusterFunction::Rejoin, .. } => {
+            (from, |attempt| attempt.cause == Some(FailureCause::EtcdNotRunning))
         }
         _ => return false,
     };
-    let Some(heartbeat) = first_heartbeat(timeline, node, from, to) else { return false };
     let mut closed: Option<(Offset, Offset)> = None;
-    for attempt in during(&series.attempts, heartbeat, to) {
+    for attempt in during(&series.attempts, kubelet_works, to) {
         if is_closed(attempt) {
             closed = Some((closed.map_or(attempt.sent, |(first, _)| first), attempt.sent));
         } else if !matches!(attempt.outcome, AttemptStatus::Lost | AttemptStatus::Bad(FailureClass::Timeout))

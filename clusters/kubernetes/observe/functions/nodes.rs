@@ -8,8 +8,7 @@ use std::{
 
 use recoup_model::{
     cluster::{
-        function::ETCD_NOT_RUNNING,
-        observation::Failure,
+        observation::{Failure, FailureCause},
         topology::{Node, NodeRole},
     },
     humanize,
@@ -26,6 +25,7 @@ use crate::kubernetes::{
 };
 
 const NOT_READY: &str = "the node is not ready";
+const ETCD_NOT_RUNNING: &str = "etcd is not running";
 
 /// What earlier attempts saw, by node.
 #[derive(Default)]
@@ -80,7 +80,13 @@ impl NodeChecks {
         let mut known = self.known_problems.lock().unwrap_or_else(PoisonError::into_inner);
         let known = known.entry(node.name.clone()).or_insert_with(|| problems.clone());
         known.retain(|problem| problems.contains(problem));
-        if problems == *known { Ok(()) } else { Err(pending(humanize::list(problems.difference(known)))) }
+        let new_problems: Vec<&String> = problems.difference(known).collect();
+        if new_problems.is_empty() {
+            return Ok(());
+        }
+        let lacks_etcd: bool = new_problems.iter().any(|problem| *problem == ETCD_NOT_RUNNING);
+        let cause: Option<FailureCause> = lacks_etcd.then_some(FailureCause::EtcdNotRunning);
+        Err(Failure { cause, ..pending(humanize::list(new_problems)) })
     }
 }
 

@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use recoup_model::{
-    cluster::observation::{FailureClass, Observed},
+    cluster::observation::{FailureCause, FailureClass, Observed},
     time::Offset,
 };
 
@@ -39,6 +39,8 @@ pub struct Attempt {
     pub outcome: AttemptStatus,
     /// The error message. Only declared streams and the streams of functions keep it.
     pub error: Option<Arc<str>>,
+    /// The specific cause of a failure, if one is known.
+    pub cause: Option<FailureCause>,
 }
 
 impl Attempt {

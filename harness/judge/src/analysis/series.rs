@@ -3,7 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use recoup_model::{
-    cluster::observation::{Failure, FailureClass, Observation, Observed},
+    cluster::observation::{Failure, FailureCause, FailureClass, Observation, Observed},
     probes::Stream,
     record::event::Sample,
     time::Offset,
@@ -69,8 +69,9 @@ impl Series {
             matches!(self.stream.observation, Observation::Declared { .. } | Observation::Function { .. });
         let error =
             sample.failure.as_ref().filter(|_| keeps_errors).map(|failure| failure.message.as_str().into());
+        let cause: Option<FailureCause> = sample.failure.as_ref().and_then(|failure| failure.cause);
         let mut attempt =
-            Attempt { due, sent, done, late, stalled: Duration::ZERO, operation, outcome, error };
+            Attempt { due, sent, done, late, stalled: Duration::ZERO, operation, outcome, error, cause };
         stalls.apply(&mut attempt, &self.stream.rate);
         let at = self.attempts.iter().rposition(|other| other.sent <= attempt.sent).map_or(0, |n| n + 1);
         self.attempts.insert(at, attempt);

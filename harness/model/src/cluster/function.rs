@@ -5,10 +5,6 @@ use std::fmt;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The problem that a `rejoin` stream reports if nothing listens on etcd's peer port. The judge looks for this text in
-/// stored records.
-pub const ETCD_NOT_RUNNING: &str = "etcd is not running";
-
 /// Something that a cluster does for its users.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]

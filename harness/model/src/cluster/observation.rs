@@ -419,6 +419,8 @@ pub enum FailureCause {
     Replaced,
     /// The object is being deleted, and still had a finalizer when recoup's timeout expired.
     Terminating,
+    /// A pod on the node reports that nothing listens on the node's etcd peer port.
+    EtcdNotRunning,
 }
 
 /// A failed observation or request.
