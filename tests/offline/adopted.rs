@@ -11,7 +11,7 @@ use std::{
 
 use async_trait::async_trait;
 use recoup_clusters::{
-    Attempt, Cluster, ClusterError, ClusterLock,
+    Attempt, Cluster, ClusterCreation, ClusterError, ClusterLock,
     existing::{ExistingProvider, KubeconfigOptions},
 };
 use recoup_engine::{Session, Settings};
@@ -22,7 +22,7 @@ use recoup_model::{
 };
 use recoup_tests::{
     faulty::{FaultyProvider, Interceptor},
-    offline::{TestEnvironment, plan},
+    offline::{CLUSTER, TestEnvironment, plan},
 };
 use serde_json::json;
 use tokio::time::{self, Instant};
@@ -56,6 +56,21 @@ async fn own_objects_are_removed_and_leftovers_are_reported() {
     assert_eq!(withdrawn.0.load(Ordering::Relaxed), 1);
     let messages = messages.into_inner().unwrap();
     assert_eq!(messages[0], "cluster recoup-ha: the namespace recoup is still there", "{messages:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_profiles_share_an_existing_cluster_which_is_cleaned_up_once() {
+    let environment = TestEnvironment::new().unwrap();
+    environment.make(ClusterCreation::default()).await.unwrap();
+    let withdrawn = Arc::new(Withdrawn::default());
+    let provider = FaultyProvider::with(environment.sim.clone(), withdrawn.clone());
+    let runs = environment.runs().to_owned();
+    let settings = Settings { runs, name: Some(CLUSTER.into()), adopt: true, ..Settings::default() };
+    let mut session = Session::start(settings, provider, &[], Arc::new(|_| ())).unwrap();
+    let first = session.cluster("ha").await.unwrap();
+    assert!(Arc::ptr_eq(&first, &session.cluster("small").await.unwrap()));
+    session.finish().await.1.tear_down(&|_| (), pending()).await.unwrap();
+    assert_eq!(withdrawn.0.load(Ordering::Relaxed), 1);
 }
 
 /// Simulates another run taking the cluster's lock once the flag is set.

@@ -16,7 +16,10 @@ use recoup_model::{
 };
 use tokio::time::timeout;
 
-use super::state::{KnownCluster, Session};
+use super::{
+    settings::ClusterKey,
+    state::{KnownCluster, Session},
+};
 use crate::{
     error::EngineError,
     experiment::{leftovers::find_remaining_leftovers, setup_failures::SetupFailures},
@@ -37,23 +40,23 @@ impl Session {
     /// The cluster of a profile, created or adopted on the first call. Faults left by dead runs are undone
     /// first.
     pub async fn cluster(&mut self, profile: &str) -> Result<Arc<dyn Cluster>, EngineError> {
-        let profile = &*self.settings.profile(profile);
-        self.setup_failures_of(profile).check()?;
-        if self.current.as_deref() != Some(profile) {
+        let key: &ClusterKey = &self.settings.cluster_key(profile);
+        self.setup_failures_of(key).check()?;
+        if self.current.as_ref() != Some(key) {
             self.remove_shared().await;
             self.stop_relays().await;
         }
-        self.notice_changed_nodes(profile).await;
-        let known = self.clusters.get(profile).filter(|known| !known.reconnect);
+        self.notice_changed_nodes(key).await;
+        let known = self.clusters.get(key).filter(|known| !known.reconnect);
         let (cluster, created) = match known.map(|known| Arc::clone(&known.handle)) {
-            Some(cluster) if self.current.as_deref() == Some(profile) => return Ok(cluster),
+            Some(cluster) if self.current.as_ref() == Some(key) => return Ok(cluster),
             Some(cluster) => (cluster, false),
             None => self
                 .obtain(profile)
                 .await
-                .inspect_err(|error| self.setup_failures_of(profile).note_error(error))?,
+                .inspect_err(|error| self.setup_failures_of(key).note_error(error))?,
         };
-        let leftovers = self.clusters.get(profile).and_then(|known| known.leftovers.clone());
+        let leftovers = self.clusters.get(key).and_then(|known| known.leftovers.clone());
         if let Some(snapshots) = leftovers.filter(|_| !created) {
             let checking = find_remaining_leftovers(&cluster, snapshots);
             let left = unless_cancelled(&self.settings.cancel, checking).await?;
@@ -66,8 +69,8 @@ impl Session {
         }
         let nodes = self.list_nodes(&cluster).await;
         let known = KnownCluster { handle: Arc::clone(&cluster), reconnect: false, nodes, leftovers: None };
-        self.clusters.insert(profile.to_owned(), known);
-        self.current = Some(profile.to_owned());
+        self.clusters.insert(key.clone(), known);
+        self.current = Some(key.clone());
         let fingerprint = Box::new(cluster.fingerprint().clone());
         let configuration = Some(Box::new(cluster.configuration().clone()));
         self.recorder.record(Event::ClusterReady { fingerprint, created, configuration });
@@ -79,12 +82,11 @@ impl Session {
     /// # Errors
     /// If recoup did not create the cluster, or another run has locked it.
     pub async fn delete_cluster(&mut self) -> Result<(), EngineError> {
-        let Some((profile, known)) =
-            self.current.as_ref().and_then(|profile| self.clusters.get_key_value(profile))
+        let Some((key, known)) = self.current.as_ref().and_then(|key| self.clusters.get_key_value(key))
         else {
             return Ok(());
         };
-        let (profile, name) = (profile.clone(), known.handle.fingerprint().cluster.clone());
+        let (key, name) = (key.clone(), known.handle.fingerprint().cluster.clone());
         // A broken node may be unable to hold the lock.
         if let Err(error @ EngineError::Cluster(ClusterError::InUse { .. })) = self.lock(&name).await {
             return Err(error);
@@ -96,8 +98,8 @@ impl Session {
             Err(error) => return Err(error.into()),
         }
         self.current = None;
-        self.clusters.remove(&profile);
-        self.setup_failures.remove(&profile);
+        self.clusters.remove(&key);
+        self.setup_failures.remove(&key);
         self.locks.remove(&name);
         self.shared.forget();
         self.stand_ins.set_scope(Scope::Experiment);
@@ -148,13 +150,13 @@ impl Session {
         }
     }
 
-    fn setup_failures_of(&mut self, profile: &str) -> &mut SetupFailures {
-        self.setup_failures.entry(profile.to_owned()).or_default()
+    fn setup_failures_of(&mut self, key: &ClusterKey) -> &mut SetupFailures {
+        self.setup_failures.entry(key.clone()).or_default()
     }
 
     /// Marks the cluster for reconnection if nodes have joined or left.
-    async fn notice_changed_nodes(&mut self, profile: &str) {
-        let Some(known) = self.clusters.get(profile).filter(|known| !known.reconnect) else { return };
+    async fn notice_changed_nodes(&mut self, key: &ClusterKey) {
+        let Some(known) = self.clusters.get(key).filter(|known| !known.reconnect) else { return };
         let (Some(before), Some(now)) = (&known.nodes, self.list_nodes(&known.handle).await) else { return };
         let joined = now.difference(before).map(|node| format!("{node} joined"));
         let changes: Vec<String> =
@@ -163,7 +165,7 @@ impl Session {
             return;
         }
         self.recorder.note(format!("the cluster's nodes changed: {}", changes.join(", ")));
-        if let Some(known) = self.clusters.get_mut(profile) {
+        if let Some(known) = self.clusters.get_mut(key) {
             known.reconnect = true;
         }
     }

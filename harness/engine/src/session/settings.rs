@@ -79,6 +79,15 @@ pub fn profile_of_file(kind_config: &Path) -> String {
     suite::beside("", &kind_config.to_string_lossy())
 }
 
+/// Identifies one of a session's clusters, also before the cluster exists.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum ClusterKey {
+    /// The cluster of the effective profile with this name.
+    Profile(String),
+    /// The cluster or the kubeconfig context that the user named.
+    Existing(String),
+}
+
 impl Settings {
     /// Describes the cluster that the experiments of a profile need.
     pub fn cluster_request(&self, profile: &str) -> Result<ClusterRequest, ClusterError> {
@@ -96,6 +105,14 @@ impl Settings {
     /// Returns the effective profile name: `kind_config` if it is set, and otherwise `named`.
     pub(super) fn profile(&self, named: &str) -> String {
         self.kind_config.as_deref().map_or_else(|| named.to_owned(), profile_of_file)
+    }
+
+    /// Identifies the cluster that a session uses for a profile. All profiles share an existing cluster.
+    pub(super) fn cluster_key(&self, profile: &str) -> ClusterKey {
+        match &self.name {
+            Some(name) if self.adopt => ClusterKey::Existing(name.clone()),
+            _ => ClusterKey::Profile(self.profile(profile)),
+        }
     }
 
     pub(super) fn request(&self, profile: Profile) -> ClusterRequest {

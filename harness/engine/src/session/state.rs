@@ -23,7 +23,7 @@ use tokio::{task::JoinSet, time::timeout};
 
 use super::{
     informer_backoff::InformerBackoff,
-    settings::{Settings, WorkerRole},
+    settings::{ClusterKey, Settings, WorkerRole},
     teardown::{Locks, Teardown},
 };
 use crate::{
@@ -58,18 +58,18 @@ pub struct Session {
     pub(super) undo_log: UndoLog,
     /// Each profile is read only once, because the user may edit a kind configuration during the run.
     pub(super) profiles: BTreeMap<String, Profile>,
-    /// The clusters used so far, by profile name.
-    pub(super) clusters: BTreeMap<String, KnownCluster>,
-    /// The setup failures of each cluster, by profile name.
-    pub(super) setup_failures: BTreeMap<String, SetupFailures>,
+    /// The clusters used so far.
+    pub(super) clusters: BTreeMap<ClusterKey, KnownCluster>,
+    /// The setup failures of each cluster.
+    pub(super) setup_failures: BTreeMap<ClusterKey, SetupFailures>,
     /// The risks of each inspected cluster, by the cluster's UID.
     pub(super) risks: BTreeMap<String, Vec<Risk>>,
     /// The experiment after which a node did not recover, by the cluster's UID.
     pub(super) unrecovered: BTreeMap<String, String>,
     pub(super) informer_backoff: InformerBackoff,
     pub(super) locks: Locks,
-    /// The profile of the cluster that was recorded most recently.
-    pub(super) current: Option<String>,
+    /// The cluster that was recorded most recently.
+    pub(super) current: Option<ClusterKey>,
     /// The experiment whose setup stays in place, and the command that removes it.
     pub(super) retained_setup: Option<(String, Remedy)>,
     /// Set while a library user controls the experiment.

@@ -11,7 +11,7 @@ use recoup_model::{
     trials::repetition::trial_seed,
 };
 
-use super::state::Session;
+use super::{settings::ClusterKey, state::Session};
 use crate::{
     context::ActiveFaults,
     error::EngineError,
@@ -207,7 +207,8 @@ impl Session {
         if plan.app.is_none() || self.remote.is_some() {
             self.stop_relays().await;
         }
-        let failures = self.setup_failures.entry(plan.profile.clone()).or_default();
+        let key: ClusterKey = self.settings.cluster_key(&plan.profile);
+        let failures = self.setup_failures.entry(key.clone()).or_default();
         match &result {
             Ok(_) => failures.note_experiment(plan, &self.recorder.experiment()),
             Err(error) => failures.note_error(error),
@@ -215,14 +216,14 @@ impl Session {
         self.undo_the_rest().await;
         if result.as_ref().is_ok_and(|result| result.verdict == Verdict::Inconclusive)
             && plan.first_pass.is_none()
-            && let Some(known) = self.clusters.get_mut(&plan.profile)
+            && let Some(known) = self.clusters.get_mut(&key)
         {
             known.reconnect = true;
             known.leftovers = find_last_leftovers(&self.recorder);
         }
         // The provider replaces a cluster that is still marked as dirty.
         if plan.rebuilds().is_some()
-            && let Some(known) = self.clusters.get_mut(&plan.profile)
+            && let Some(known) = self.clusters.get_mut(&key)
         {
             known.reconnect = true;
         }

@@ -48,7 +48,7 @@ impl Session {
 
     /// Explains why the plan must not take a node away, if an earlier node has not recovered.
     pub(super) fn unrecovered_node(&self, plan: &Plan) -> Option<String> {
-        let cluster = &self.clusters.get(&self.settings.profile(&plan.profile))?.handle;
+        let cluster = &self.clusters.get(&self.settings.cluster_key(&plan.profile))?.handle;
         let earlier = self.unrecovered.get(&cluster.fingerprint().instance).filter(|_| takes_turns(plan))?;
         Some(format!("{UNRECOVERED_PREFIX} from {earlier}, so recoup takes no further node away"))
     }

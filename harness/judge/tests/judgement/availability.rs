@@ -117,7 +117,7 @@ fn a_saturated_host_explains_a_slow_boot_but_not_a_node_that_runs_without_etcd()
     expect(&boot(999.0, 999.0), Verdict::Inconclusive);
 }
 
-/// The record is from a run without access to etcd, next to two busy loops.
+/// The record is from a run without access to etcd, next to two busy loops. Its suite does not assert `heartbeats`.
 #[test]
 fn a_disabled_etcd_unit_fails_on_a_saturated_host() {
     let result = real::load(&real::stored("etcd-unit-disabled"))[0].judged();
