@@ -4,8 +4,11 @@
 use std::{
     collections::BTreeSet,
     env, fs,
+    panic::catch_unwind,
     path::{Path, PathBuf},
     process::Command,
+    sync::Mutex,
+    thread,
 };
 
 use recoup_engine::{EVENTS, undo_log};
@@ -36,6 +39,7 @@ fn command_lines_suites_records_undo_logs_and_bundles_of_all_releases_work() {
     let more = env::var_os("RECOUP_RELEASE_SAMPLES").unwrap_or_default();
     let folders = env::split_paths(&more).filter(|dir| *dir != Path::new("")).chain([SAMPLES.into()]);
     let mut kinds = BTreeSet::new();
+    let mut samples = Vec::new();
     for path in folders.flat_map(|dir| files(&dir)) {
         let (kind, check): (&str, fn(&Path, &Path)) = match path.file_name().unwrap().to_str().unwrap() {
             "commands.txt" => ("command lines", command_lines),
@@ -46,11 +50,23 @@ fn command_lines_suites_records_undo_logs_and_bundles_of_all_releases_work() {
             name if name.starts_with("ledger") => ("undo log", undo_log),
             _ => continue,
         };
-        println!("{kind}: {}", path.display());
-        check(&path, tempfile::tempdir().unwrap().path());
+        samples.push((path, check));
         kinds.insert(kind);
     }
     assert_eq!(kinds.len(), 6, "{kinds:?}");
+    // This is the longest test, so it uses all CPUs.
+    let samples = Mutex::new(samples);
+    let next = || samples.lock().unwrap().pop();
+    thread::scope(|scope| {
+        for _ in 0..thread::available_parallelism().unwrap().get() {
+            scope.spawn(|| {
+                while let Some((path, check)) = next() {
+                    let checked = catch_unwind(|| check(&path, tempfile::tempdir().unwrap().path()));
+                    assert!(checked.is_ok(), "the sample {} failed", path.display());
+                }
+            });
+        }
+    });
 }
 
 /// A bundle verifies, unless it passed an experiment despite a long partial outage.
