@@ -317,8 +317,8 @@ issues:
     within: 15s
   - &namespace-order
     id: namespace-order-after-error
-    title: After a failed request for its pods, a terminating namespace loses its other objects first.
-    link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/namespace/deletion/namespaced_resources_deleter.go
+    title: The details of this finding are withheld until it has been reported privately.
+    link: https://kubernetes.io/docs/reference/issues-security/security/
     rule: namespace-order
     symptom: pods-last
     trigger: [{requestFault: deletecollection pods}]
