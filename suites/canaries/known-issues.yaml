@@ -296,8 +296,8 @@ issues:
     object: ReplicaSet recoup-canaries/slow-*
     trigger: [{requestFault: create pods}]
 
-  # No public report is known for the remaining bugs, so each links to its source file. docs/internals/track-record.md
-  # explains the causes.
+  # The remaining bugs have no report of their own, so most link to their source file. docs/internals/track-record.md
+  # explains the causes, and names related reports.
   - id: rollout-stall
     title: A rollout stalls after a failed update of its old ReplicaSet.
     link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/deployment/rolling.go
