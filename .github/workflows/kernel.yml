@@ -19,7 +19,7 @@ env:
 jobs:
   runner:
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 20
+    timeout-minutes: 45
     strategy:
       fail-fast: false
       matrix:
@@ -37,6 +37,8 @@ jobs:
             sudo apt-get install -y -q --no-install-recommends "linux-modules-extra-$(uname -r)"
           fi
       - run: scripts/kernel-test/run --here
+      - run: ./scripts/setup
+      - run: scripts/kernel-test/run --nodes
 
   guest:
     runs-on: ubuntu-24.04

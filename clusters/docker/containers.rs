@@ -40,6 +40,12 @@ pub fn role_name(role: NodeRole) -> &'static str {
     }
 }
 
+/// Whether a container with these labels is a node of a kind cluster.
+pub(super) fn is_node(labels: &HashMap<String, String>) -> bool {
+    let role: Option<&str> = labels.get(ROLE_LABEL).map(String::as_str);
+    [NodeRole::ControlPlane, NodeRole::Worker].into_iter().any(|known| role == Some(role_name(known)))
+}
+
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Container {
     /// For a node, also the node's name.

@@ -24,6 +24,7 @@ use tokio::{
     time::timeout,
 };
 
+use super::boot::BOOT_LIMIT;
 use crate::{ClusterError, subprocess};
 
 /// Time limit of a command on a node. A healthy node responds in 0.1 s, and a node under load in seconds.
@@ -141,7 +142,7 @@ impl Docker {
     }
 
     /// Runs a command in a container. A command that exceeds the limit keeps running, because Docker cannot
-    /// kill an exec process.
+    /// kill an exec process. The limit does not include the time until a booting node accepts commands.
     ///
     /// # Errors
     /// Fails if the command cannot be started or times out. A non-zero exit code is not an error.
@@ -153,6 +154,8 @@ impl Docker {
         limit: Duration,
     ) -> Result<Output, ClusterError> {
         let command = command_line(container, argv, stdin != Stdin::Closed);
+        // `attach` waits too, and reports any error.
+        timeout(BOOT_LIMIT, self.await_boot(container)).await.ok();
         timeout(limit, self.exec_unlimited(container, argv, stdin))
             .await
             .map_err(|_| ClusterError::TimedOut {
@@ -163,7 +166,7 @@ impl Docker {
             .map_err(failed(format!("run `{command}`")))
     }
 
-    /// Starts a command in a container.
+    /// Starts a command in a container, but not before a node has [booted](super::boot). Every command starts here.
     pub async fn attach(&self, container: &str, argv: &[&str], stdin: bool) -> Result<Attached, Error> {
         let options = CreateExecOptions {
             attach_stdin: Some(stdin),
@@ -173,6 +176,8 @@ impl Docker {
             ..CreateExecOptions::default()
         };
         let exec_id = self.engine.create_exec(container, options).await?.id;
+        // If the node restarts after this check, Docker discards the command.
+        self.await_boot(container).await?;
         match self.engine.start_exec(&exec_id, None).await? {
             StartExecResults::Attached { output, input } => Ok(Attached { exec_id, output, input }),
             StartExecResults::Detached => Err(io::Error::other("the command is detached").into()),

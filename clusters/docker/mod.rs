@@ -1,6 +1,7 @@
 //! Access to nodes that are local Docker containers. Both the kind and the kubeconfig provider use it.
 
 mod agent;
+pub mod boot;
 pub mod containers;
 mod engine;
 pub mod lock;

@@ -15,11 +15,14 @@ use std::{
 use recoup_model::action::NodeAction;
 
 use super::agent;
-use crate::ClusterError;
+use crate::{
+    ClusterError,
+    docker::boot::{BOOT_LIMIT, BOOTED},
+};
 
-/// A script with the arguments `FILE TOKEN DUE NODE AGENT ACTION VERB`. At the time DUE, it unpauses or
+/// A script with the arguments `FILE TOKEN DUE NODE AGENT ACTION VERB BOOTED LIMIT`. At the time DUE, it unpauses or
 /// starts the node, and clears the node's note of the pending undo. It exits early if FILE is removed or gets
-/// another token.
+/// another token. Before it runs a command on a started node, it waits up to LIMIT seconds for a line of BOOTED.
 const WAKE: &str = r#"
 trap '' HUP INT
 while [ "$(date +%s)" -lt "$3" ]; do
@@ -31,6 +34,12 @@ while [ $tries -lt 30 ]; do
     docker "$7" "$4" > /dev/null 2>&1
     [ "$(docker inspect --format '{{.State.Running}} {{.State.Paused}}' "$4" 2> /dev/null)" != 'true false' ] || break
     tries=$((tries + 1))
+    sleep 1
+done
+waited=0
+while [ "$7" = start ] && [ $tries -lt 30 ] && [ $waited -lt "$9" ]; do
+    docker logs --since "$(docker inspect --format '{{.State.StartedAt}}' "$4")" "$4" 2>&1 | grep -qF "$8" && break
+    waited=$((waited + 1))
     sleep 1
 done
 [ $tries -ge 30 ] || docker exec "$4" "$5" act "$6" > /dev/null 2>&1
@@ -73,6 +82,7 @@ impl HostDeadlines {
             .args(["-c", WAKE, "recoup-wake"])
             .arg(&file)
             .args([token.as_str(), &due, node, agent::path()?, &clear, verb])
+            .args([BOOTED.join("\n"), BOOT_LIMIT.as_secs().to_string()])
             // Signals to recoup's process group must not reach the waiting process.
             .process_group(0)
             .stdin(Stdio::null())
@@ -156,5 +166,20 @@ mod tests {
         assert_eq!(fs::read_to_string(&woken).expect("woken"), "node-1\n");
         assert_eq!(fs::read_to_string(&cleared).expect("cleared"), "exec node-1 /an/agent act {}\n");
         assert!(!file.exists());
+    }
+
+    #[test]
+    fn the_waiting_process_runs_no_command_on_a_booting_node() {
+        let dir = tempfile::tempdir().expect("a directory");
+        // The node has booted when its log is read for the second time.
+        let fake = "#!/bin/sh\ncase $1 in\ninspect) echo true false; exit ;;\n\
+                    logs) ! grep -q logs calls || echo 'Reached target Multi-User System.' ;;\nesac\necho $1 >> calls\n";
+        crate::subprocess::write_program(&dir.path().join("docker"), fake);
+        let path = format!("{}:{}", dir.path().display(), std::env::var("PATH").unwrap_or_default());
+        let mut sh = std::process::Command::new("sh");
+        sh.args(["-c", WAKE, "t", "deadline", "token", "0", "node-1", "/an/agent", "{}", "start"]);
+        sh.args([&BOOTED.join("\n"), "9"]).env("PATH", path).current_dir(dir.path());
+        assert!(sh.status().expect("sh runs").success());
+        assert_eq!(fs::read_to_string(dir.path().join("calls")).expect("calls"), "start\nlogs\nlogs\nexec\n");
     }
 }
