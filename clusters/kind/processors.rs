@@ -1,6 +1,10 @@
 //! Measures the CPU usage of the host that runs a cluster's nodes, if this process runs on the same kernel.
 
-use std::{fs, path::Path};
+use std::{
+    fs,
+    path::Path,
+    sync::{Mutex, PoisonError},
+};
 
 use bollard::query_parameters::StatsOptionsBuilder;
 use futures::{StreamExt, future::try_join_all};
@@ -18,6 +22,25 @@ use crate::{ClusterError, proc_stat::BOOT_ID};
 pub struct ProcessorMeter {
     containers: Vec<String>,
     runtime: RuntimeMeter,
+    cluster: Mutex<ClusterTime>,
+}
+
+/// The CPU time of the containers. It never decreases, although the counter of a node starts again at each boot.
+#[derive(Default)]
+struct ClusterTime {
+    counters: Vec<u64>,
+    total_ms: u64,
+}
+
+impl ClusterTime {
+    fn add(&mut self, counters: Vec<u64>) -> u64 {
+        self.counters.resize(counters.len(), 0);
+        let growth =
+            counters.iter().zip(&self.counters).map(|(now, last)| now.checked_sub(*last).unwrap_or(*now));
+        self.total_ms += growth.sum::<u64>();
+        self.counters = counters;
+        self.total_ms
+    }
 }
 
 impl ProcessorMeter {
@@ -29,7 +52,7 @@ impl ProcessorMeter {
         }
         let ids = containers.iter().map(|container| container.id.clone()).collect();
         let containers = containers.iter().map(|container| container.name.clone()).collect();
-        Some(ProcessorMeter { containers, runtime: RuntimeMeter::new(ids) })
+        Some(ProcessorMeter { containers, runtime: RuntimeMeter::new(ids), cluster: Mutex::default() })
     }
 
     /// Reads all counters except recoup's own usage. Returns `None` if /proc/stat cannot be read.
@@ -37,7 +60,8 @@ impl ProcessorMeter {
         let Some(total) = total() else { return Ok(None) };
         let used = try_join_all(self.containers.iter().map(|name| docker.read_processor_ms(name))).await?;
         let runtime_ms = self.runtime.read(Path::new("/proc"));
-        Ok(Some(Processors { cluster_ms: used.iter().sum(), runtime_ms, ..total }))
+        let cluster_ms: u64 = self.cluster.lock().unwrap_or_else(PoisonError::into_inner).add(used);
+        Ok(Some(Processors { cluster_ms, runtime_ms, ..total }))
     }
 }
 
@@ -56,5 +80,17 @@ impl Docker {
             missing: format!("Docker reported no CPU usage for {container}"),
             remedy: "see `docker stats`".into(),
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_time_of_a_node_stays_counted_when_it_is_powered_off() {
+        let mut time = ClusterTime::default();
+        let totals = [[50, 70], [55, 0], [60, 3]].map(|counters| time.add(counters.into()));
+        assert_eq!(totals, [120, 125, 133]);
     }
 }
