@@ -3,7 +3,10 @@
 use std::{fs, path::Path};
 
 use bollard::models::SystemInfo;
-use recoup_model::{cluster::topology::NodeRole, remedy::Remedy};
+use recoup_model::{
+    cluster::{capacity::HostLoad, topology::NodeRole},
+    remedy::Remedy,
+};
 use serde::Serialize;
 
 use super::{
@@ -30,8 +33,6 @@ const OPEN_FILES: u64 = 1024;
 const MEMORY_PER_NODE: u64 = 512 << 20;
 /// Memory per node, with headroom for an application and for the host's other processes.
 const MEMORY_PER_WORKING_NODE: u64 = 1536 << 20;
-/// Three idle nodes use a third of a core.
-const NODES_PER_CORE: u64 = 3;
 /// A stock kernel's limit of inotify instances.
 const DEFAULT_INSTANCES: u64 = 128;
 /// The disk space for one node image and the data of five nodes.
@@ -146,7 +147,11 @@ pub async fn room_for(profile: &Profile) -> usize {
 
 fn room_for_nodes(cores: u64, memory: u64, inotify_instances: u64) -> u64 {
     let by_inotify = inotify_instances.saturating_sub(INSTANCES_FOR_HOST) / INSTANCES_PER_NODE;
-    by_inotify.min(cores * NODES_PER_CORE).min(memory / MEMORY_PER_WORKING_NODE)
+    let candidates = 1..=by_inotify.min(memory / MEMORY_PER_WORKING_NODE);
+    candidates
+        .take_while(|nodes| !HostLoad::estimated(cores, *nodes, 0).saturates())
+        .last()
+        .unwrap_or_default()
 }
 
 fn is_supported(version: &str) -> bool {

@@ -12,14 +12,20 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-use super::{contention::Contention, outcome::AssertionOutcome};
+use super::{
+    host::{Attribution, Failure},
+    outcome::AssertionOutcome,
+};
 use crate::analysis::{
     application::{History, Shortfall},
     timeline::Timeline,
 };
 
 /// Returns `None` if the experiment has no application, or stopped before recoup could check the application.
-pub(crate) fn application(timeline: &Timeline, contention: Option<&Contention>) -> Option<ApplicationResult> {
+pub(crate) fn application(
+    timeline: &Timeline,
+    attribution: &mut Attribution<'_>,
+) -> Option<ApplicationResult> {
     let history = &timeline.application;
     let checked = history.checked.filter(|_| history.now().is_none_or(|state| !state.parts.is_empty()))?;
     let pods = pods(history, checked);
@@ -32,7 +38,7 @@ pub(crate) fn application(timeline: &Timeline, contention: Option<&Contention>) 
                     format!("the application is healthy at the end, with {}", count(ready, "ready pod")),
                 )
             }
-            missing => broken(missing, contention),
+            missing => broken(timeline, missing),
         },
         (None, Some((why, true))) if !history.is_known() => AssertionOutcome::new(
             Verdict::Skipped,
@@ -46,21 +52,20 @@ pub(crate) fn application(timeline: &Timeline, contention: Option<&Contention>) 
     let mut seen = history.states.iter().filter_map(|(at, state)| Some((*at, state.as_ref()?)));
     let harmed = seen.find(|(at, state)| *at >= timeline.started() && !history.shortfalls(state).is_empty());
     Some(ApplicationResult {
-        whole: whole.named(ReasonKind::Application.of("")),
+        whole: attribution.apply(whole.with_failure(ReasonKind::Application.of(""))),
         harmed: harmed.map(|(at, _)| at),
         pods,
     })
 }
 
-fn broken(missing: &[Shortfall<'_>], contention: Option<&Contention>) -> AssertionOutcome {
+fn broken(timeline: &Timeline, missing: &[Shortfall<'_>]) -> AssertionOutcome {
     let detail = missing.iter().map(describe).collect::<Vec<_>>().join("; ");
-    // CPU contention can delay a pod's start, but it explains neither a crash loop nor an outdated pod.
+    let outcome = AssertionOutcome::new(Verdict::Fail, detail);
+    // A pod may start late, but a crash loop or an outdated pod is a wrong result.
     let is_stuck = |pod: &ApplicationPod| pod.outdated || pod.status == PodStatus::BackOff;
-    match contention.filter(|one| one.sustained && !missing.iter().filter_map(|one| one.pod).any(is_stuck)) {
-        Some(contention) => {
-            AssertionOutcome::new(Verdict::Inconclusive, format!("{detail}; {}", contention.description))
-        }
-        None => AssertionOutcome::new(Verdict::Fail, detail),
+    match missing.iter().filter_map(|shortfall| shortfall.pod).any(is_stuck) {
+        true => outcome,
+        false => outcome.late(Failure::unrecovered((timeline.baseline_end(), timeline.ended()))),
     }
 }
 

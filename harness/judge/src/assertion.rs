@@ -10,9 +10,7 @@ use recoup_model::{
 };
 
 use super::{
-    balance,
-    contention::{self, Contention},
-    drained, growth,
+    balance, drained, growth,
     invariants::writes,
     load, mesh, metric_changes,
     outcome::{AssertionOutcome, Judged, OUT_OF_REACH, WEAK_FAULT, fail, inconclusive, pass, undecided},
@@ -28,6 +26,7 @@ use crate::{
     },
     availability,
     error::MissingData,
+    host::Failure,
     partial_outage,
 };
 
@@ -39,14 +38,10 @@ const MAX_IGNORED_GAP: Duration = Duration::from_secs(1);
 const ATTEMPTS_PER_TOLERATED_LOSS: usize = 50;
 
 /// The shortest `gap` that leaves time for a restart or failover. With a shorter limit, an application's
-/// errors count as incorrect behaviour, which CPU contention cannot explain.
+/// errors are a wrong result instead of a late one.
 const RECOVERY: Span = Span::seconds(5);
 
-pub(crate) fn check(
-    timeline: &Timeline,
-    assertion: &Assertion,
-    contention: Option<&Contention>,
-) -> AssertionResult {
+pub(crate) fn check(timeline: &Timeline, assertion: &Assertion) -> (AssertionResult, Failure) {
     let fault = timeline.origin().ok_or(MissingData::NoFault);
     let judged = fault.and_then(|fault| match assertion {
         Assertion::Available(settings) => availability::available(timeline, settings),
@@ -81,14 +76,7 @@ pub(crate) fn check(
         Assertion::NoWritesWithoutLease(lease) => requests::no_writes_without_lease(timeline, lease),
     });
     let outcome = judged.unwrap_or_else(|missing| AssertionOutcome::unknown(missing.describe()));
-    // Contention explains nothing if too many attempts also failed while the host had free CPU.
-    let contention = contention.filter(|contention| {
-        let Assertion::Succeeds(settings) = assertion else { return true };
-        let is_good_or_contended = |one: &Attempt| one.good() || contention.touches(one.sent, one.known_at());
-        share(timeline, settings, is_good_or_contended, "")
-            .is_ok_and(|at_best| at_best.verdict == Verdict::Pass)
-    });
-    contention::attribute_to_contention(outcome, assertion, contention).named(topic(assertion))
+    outcome.with_failure(topic(assertion))
 }
 
 /// Makes a failed `fails` assertion inconclusive. Requests that succeed despite a fault show that the fault
@@ -143,6 +131,7 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
     let max = settings.max;
     let end = timeline.ended();
     let mut worst: Option<(AssertionOutcome, Span)> = None;
+    let mut failures: Vec<Failure> = Vec::new();
     for series in &matching {
         // With `max: 0s`, slow responses do not count as failures.
         let mut outages = if max.0.is_zero() {
@@ -154,6 +143,7 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
         for outage in outages {
             let (outcome, length) =
                 check_outage(timeline, &series.stream.observation, &outage, settings, fault);
+            failures.extend((outcome.verdict != Verdict::Pass).then(|| outcome.failure.clone()));
             let worse = |(known, longest): &(AssertionOutcome, Span)| {
                 (known.verdict, *longest) < (outcome.verdict, length)
             };
@@ -162,20 +152,23 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
             }
         }
     }
-    if worst.as_ref().is_some_and(|(outcome, _)| outcome.verdict != Verdict::Fail)
-        && let Some(partial) =
-            matching.iter().find_map(|series| partial_outage::check(timeline, series, settings, fault.low))
-    {
-        return Ok(partial);
+    if let Some((outcome, _)) = &worst {
+        let mut partial: Vec<AssertionOutcome> = (matching.iter())
+            .filter_map(|series| partial_outage::check(timeline, series, settings, fault.low))
+            .collect();
+        failures.extend(partial.iter().map(|outcome| outcome.failure.clone()));
+        if outcome.verdict != Verdict::Fail && !partial.is_empty() {
+            return Ok(partial.remove(0).late(Failure::all(failures)));
+        }
     }
     // If no request may fail, a lost attempt could hide a failure.
     let lost = if max.0.is_zero() { lost(&matching, fault, end) } else { Vec::new() };
     let unknown = unseen_longer(&matching, max, fault, end).or_else(|| too_many(&lost));
-    let allowed =
-        if max.0.is_zero() { "no failures allowed".to_owned() } else { format!("at most {max} allowed") };
+    let allowed: String = allowed(max);
+    let unmeasured: Failure = Failure::throughout((fault.low, end));
     let Some((mut outcome, _)) = worst else {
         if let Some(unknown) = unknown {
-            return undecided(format!("{unknown}; {allowed}"));
+            return Ok(AssertionOutcome::unknown(format!("{unknown}; {allowed}")).late(unmeasured));
         }
         let of = if matching.len() == 1 { "the stream" } else { "any of the streams" };
         let aside = match lost.iter().map(|(lost, ..)| lost).sum::<usize>() {
@@ -186,16 +179,18 @@ fn gap(timeline: &Timeline, settings: &Gap, fault: BoundedTime) -> Judged {
         let measure = Some(without_outage(&matching, fault, end));
         return Ok(AssertionOutcome { measure, ..AssertionOutcome::new(Verdict::Pass, detail) });
     };
-    outcome.detail += &match outcome.limit {
-        Some(limit) => format!("; at most {limit} allowed, because a pod restarted"),
-        None => format!("; {allowed}"),
-    };
+    outcome.failure = Failure::all(failures);
     if let Some(unknown) = unknown.filter(|_| outcome.verdict == Verdict::Pass) {
         outcome.detail += &format!("; {unknown}");
         outcome.verdict = Verdict::Inconclusive;
         outcome.cause = Cause::Spoiled;
+        outcome.failure = unmeasured;
     }
     Ok(outcome)
+}
+
+fn allowed(max: Span) -> String {
+    if max.0.is_zero() { "no failures allowed".to_owned() } else { format!("at most {max} allowed") }
 }
 
 /// The duration of the longest operation or, for requests, of the longest outage that the probes could have missed.
@@ -285,12 +280,19 @@ fn check_outage(
     };
     let mostly = if reasons.len() > 1 { "mostly " } else { "" };
     let why = outage.error.as_ref().map_or_else(|| reasons.join(", "), |error| format!("{mostly}{error}"));
-    let detail = format!("{what} {measure}, affecting {count} ({why}){sent}{stalled}");
-    let lasted = Some((outage.from, to));
+    let allowed: String = match limit {
+        Some(limit) => format!("at most {limit} allowed, because a pod restarted"),
+        None => allowed(max),
+    };
+    let detail = format!("{what} {measure}, affecting {count} ({why}){sent}{stalled}; {allowed}");
     let is_only_late =
         reasons.iter().all(|reason| *reason == Outage::SLOW || *reason == FailureClass::Timeout.to_string());
-    let is_wrong = matches!(observation, Observation::Declared { .. }) && !is_only_late && max < RECOVERY;
-    (AssertionOutcome { verdict, detail, measure: Some(measure), lasted, limit, is_wrong, cause }, value)
+    let failure: Failure = match observation {
+        Observation::Declared { .. } if !is_only_late && max < RECOVERY => Failure::WrongResult,
+        Observation::Declared { .. } => Failure::late_or_stuck(measure, max, (outage.from, to)),
+        _ => Failure::over_limit(measure, max, (outage.from, to)),
+    };
+    (AssertionOutcome { verdict, detail, measure: Some(measure), failure, cause }, value)
 }
 
 /// For each stream: the number of lost or cut-off attempts since the fault, the total number, and the stream
@@ -344,6 +346,7 @@ fn share(timeline: &Timeline, settings: &Share, counts: impl Fn(&Attempt) -> boo
     };
     let from = timeline.last_injection().unwrap_or_default().plus(settings.after.0);
     let mut least: Option<(f64, usize, usize, &str)> = None;
+    let mut failures: Vec<Failure> = Vec::new();
     for series in matching {
         let counted: Vec<&Attempt> =
             during(&series.attempts, from, undo).filter(|attempt| attempt.good() || attempt.bad()).collect();
@@ -354,6 +357,17 @@ fn share(timeline: &Timeline, settings: &Share, counts: impl Fn(&Attempt) -> boo
         }
         let hits = counted.iter().filter(|attempt| counts(attempt)).count();
         let share = hits as f64 / all as f64;
+        if share < settings.share {
+            let missed = counted.iter().filter(|attempt| !counts(attempt));
+            failures.push(Failure::Several {
+                failures: missed
+                    .map(|attempt| Failure::timeout((attempt.sent, attempt.known_at())))
+                    .collect(),
+                tolerated: (1..=all)
+                    .filter(|misses| (all - misses) as f64 / all as f64 >= settings.share)
+                    .count(),
+            });
+        }
         if least.is_none_or(|(least, ..)| share < least) {
             least = Some((share, hits, all, name));
         }
@@ -365,7 +379,11 @@ fn share(timeline: &Timeline, settings: &Share, counts: impl Fn(&Attempt) -> boo
         percent(share),
         percent(settings.share)
     );
-    if share >= settings.share { pass(detail) } else { fail(detail) }
+    if failures.is_empty() {
+        pass(detail)
+    } else {
+        fail(detail).map(|outcome| outcome.late(Failure::all(failures)))
+    }
 }
 
 fn same_leader(timeline: &Timeline, fault: BoundedTime) -> Judged {
@@ -379,7 +397,7 @@ fn same_leader(timeline: &Timeline, fault: BoundedTime) -> Judged {
         let after = Span(at.since(fault.at));
         let detail =
             format!("the etcd leader changed to member {other} (term {term}) {after} after the fault");
-        return fail(detail).map(|outcome| outcome.about(fault.low, *at));
+        return fail(detail).map(|outcome| outcome.late(Failure::timeout((fault.low, *at))));
     }
     if since.len() < MIN_ATTEMPTS {
         return Err(MissingData::TooFewStatuses { responses: since.len() });
@@ -410,8 +428,11 @@ fn same_holder(timeline: &Timeline, lease: &str, fault: BoundedTime) -> Judged {
         let other = if other.is_empty() { "nobody" } else { other };
         let after = Span(done.since(fault.at));
         let detail = format!("{before} lost the Lease: {other} held it {after} after the fault");
-        let is_wrong = timeline.plan.lease_named(lease).is_some() && !timeline.requests.hits.is_empty();
-        return fail(detail).map(|outcome| AssertionOutcome { is_wrong, ..outcome.about(fault.low, *done) });
+        // An application that gives up its Lease after a request fault is not merely late.
+        if timeline.plan.lease_named(lease).is_some() && !timeline.requests.hits.is_empty() {
+            return fail(detail);
+        }
+        return fail(detail).map(|outcome| outcome.late(Failure::timeout((fault.low, *done))));
     }
     if since.len() < MIN_ATTEMPTS {
         return Err(MissingData::TooFewLeaseReads { reads: since.len() });

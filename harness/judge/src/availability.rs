@@ -20,8 +20,9 @@ use crate::{
         timeline::{Series, Timeline},
     },
     error::MissingData,
-    missing_etcd,
+    host::Failure,
     outcome::{AssertionOutcome, Judged},
+    stays_down,
 };
 
 /// Failed requests that are closer together belong to one period of failures.
@@ -199,6 +200,28 @@ impl<'t> Course<'t> {
         Course { series, verdict, recovered, is_proven, outage, failed, attempts: measured.len() }
     }
 
+    /// Whether a function that has missed its budget was late, or stayed down.
+    fn failure(&self, timeline: &Timeline, window: Window, budget: Span) -> Failure {
+        // A node that is still booting is slower than the rest of the cluster.
+        let is_booting: bool =
+            node_of(self.series).is_some_and(|node| timeline.targets().iter().any(|target| target == node));
+        let is_broken: bool =
+            stays_down::etcd(timeline, self.series, window.from.plus(HEARTBEAT_LAG), window.to)
+                || control_plane_works_since(timeline, window)
+                    .is_some_and(|since| !is_booting && stays_down::function(self.series, since, window.to));
+        if is_broken {
+            return Failure::WrongResult;
+        }
+        let recovered: Option<Offset> = self.recovered.filter(|_| self.is_proven);
+        let end: Offset = recovered.unwrap_or(window.to);
+        let time = Span(end.since(window.from));
+        let measure = match recovered {
+            Some(_) => Measure::Measured { value: time, low: time, high: time },
+            None => Measure::Censored { more_than: time },
+        };
+        Failure::over_limit(measure, Span(budget.0 + window.injection), (window.from, end))
+    }
+
     /// The number of failures, and the last error.
     fn failures(&self) -> String {
         // The last attempt may have been cancelled when probing stopped, which explains nothing.
@@ -299,13 +322,22 @@ fn judge(timeline: &Timeline, settings: &Availability, mut window: Window) -> Ju
                 "recoup could not measure {what}{on} for long enough in the {elapsed} after {start}; {}",
                 worst.failures()
             );
-            return Ok(AssertionOutcome::unknown(why));
+            return Ok(AssertionOutcome::unknown(why).late(Failure::throughout((window.from, window.to))));
         }
     };
-    let is_wrong: bool = courses.iter().any(|course| {
-        course.verdict == Verdict::Fail
-            && missing_etcd::stays_down(timeline, course.series, window.from.plus(HEARTBEAT_LAG), window.to)
+    let failed = courses.iter().filter(|course| course.verdict == Verdict::Fail);
+    let failure = Failure::all(failed.map(|course| course.failure(timeline, window, budget)));
+    Ok(AssertionOutcome { measure: Some(measure), failure, ..AssertionOutcome::new(worst.verdict, detail) })
+}
+
+/// Since when the API and the controllers have worked without failures, if they did until the end of the window.
+fn control_plane_works_since(timeline: &Timeline, window: Window) -> Option<Offset> {
+    let [api, controllers] = [ClusterFunction::Api, ClusterFunction::Controllers].map(|function| {
+        let observation = Observation::Function { function, node: None };
+        let series: &Series =
+            timeline.series.iter().find(|series| series.stream.observation == observation)?;
+        let course = Course::of(series, window, Span::default());
+        course.recovered.filter(|_| course.is_proven)
     });
-    Ok(AssertionOutcome { measure: Some(measure), is_wrong, ..AssertionOutcome::new(worst.verdict, detail) }
-        .about(window.from, window.to))
+    Some(api?.max(controllers?))
 }

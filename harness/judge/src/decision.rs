@@ -4,15 +4,12 @@
 use recoup_model::{
     faults::Effect,
     plan::Plan,
-    result::{
-        AssertionResult, Cause, ExperimentResult, HostCpuUsage, Party, Reason, ReasonKind, SideEffect,
-        Verdict,
-    },
+    result::{AssertionResult, Cause, ExperimentResult, Party, Reason, ReasonKind, SideEffect, Verdict},
     time::Span,
 };
 
 use super::{
-    contention::Contention,
+    host::{Attribution, Failure},
     parties,
     precondition::{nodes_changed, unsteady},
 };
@@ -26,10 +23,12 @@ struct Conditions {
     invariants: Vec<Reason>,
     /// The health of the application's pods, and side effects.
     others: Vec<Reason>,
+    /// Why the cluster was not healthy afterwards.
+    health: Option<Reason>,
 }
 
 impl Conditions {
-    fn of(result: &ExperimentResult, plan: &Plan, state: Vec<Reason>) -> Conditions {
+    fn of(result: &ExperimentResult, plan: &Plan, state: Vec<Reason>, health: Option<Reason>) -> Conditions {
         let of_cluster = |reason: Reason| reason.against(parties::cluster(plan));
         let milestones = result.milestones.iter().filter(|one| one.milestone.decides());
         let milestones =
@@ -48,6 +47,7 @@ impl Conditions {
                 .collect(),
             invariants: result.invariants.iter().map(AssertionResult::reason).map(of_cluster).collect(),
             others: whole.chain(result.bystanders.iter().map(SideEffect::reason).map(of_cluster)).collect(),
+            health,
         }
     }
 }
@@ -62,38 +62,29 @@ pub(crate) fn decide(
     timeline: &Timeline,
     state: Vec<Reason>,
     mut unmet_preconditions: Vec<Reason>,
-    contention: Option<&Contention>,
+    attribution: &mut Attribution<'_>,
 ) {
     let plan = &timeline.plan;
-    let conditions = Conditions::of(result, plan, state);
-    let starved = contention.filter(|contention| contention.sustained);
+    let unrecovered = Failure::unrecovered((timeline.baseline_end(), timeline.ended()));
+    let health = unhealthy(timeline).map(|reason| attribution.apply((reason, unrecovered.clone())));
+    let conditions = Conditions::of(result, plan, state, health);
     // If an unsteady application prevented the injection, the cluster was not tested either.
     for unmet in unmet_preconditions.iter_mut().filter(|_| timeline.fault().is_some()) {
         unmet.ground.party = parties::of_precondition(plan, &unmet.ground.topic);
     }
     if unmet_preconditions.is_empty() {
-        return result.conclude(reasons_if_valid(&conditions, timeline, starved));
+        return result.conclude(reasons_if_valid(&conditions, timeline));
     }
     let is_application = |one: &Reason| one.ground.party == Some(Party::Application);
     let only_application = unmet_preconditions.iter().all(is_application);
     if only_application {
         let of_cluster =
-            reasons_if_valid(&conditions, timeline, starved).into_iter().filter(|one| !is_application(one));
+            reasons_if_valid(&conditions, timeline).into_iter().filter(|one| !is_application(one));
         let findings = findings(&conditions, timeline).filter(is_application).map(as_secondary_finding);
         result.conclude(of_cluster.chain(unmet_preconditions).chain(findings));
     } else {
-        // CPU contention can prevent a steady state, but it does not explain why recoup rejected a step.
-        if timeline.fault().is_none()
-            && unmet_preconditions
-                .iter()
-                .any(|one| matches!(one.kind(), ReasonKind::Unsteady | ReasonKind::LostAttempts))
-            && let Some(machine) = result.machine.filter(HostCpuUsage::was_contended)
-        {
-            unmet_preconditions.push(
-                ReasonKind::BusyMachine.of("").spoiled(format!("the host had no free CPU time: {machine}")),
-            );
-        }
-        result.conclude(reasons_if_invalid(&conditions, timeline, unmet_preconditions, starved));
+        let procedure = failed_procedure(timeline).map(|reason| attribution.apply((reason, unrecovered)));
+        result.conclude(reasons_if_invalid(&conditions, timeline, unmet_preconditions, procedure));
     }
     if result.verdict == Verdict::Fail {
         leave_undecided(result, plan, |party| !only_application || party == Some(Party::Application));
@@ -101,12 +92,8 @@ pub(crate) fn decide(
 }
 
 /// The reasons if all preconditions are met: every condition that did not hold.
-fn reasons_if_valid(
-    conditions: &Conditions,
-    timeline: &Timeline,
-    starved: Option<&Contention>,
-) -> Vec<Reason> {
-    let Conditions { own, steps, invariants, others } = conditions;
+fn reasons_if_valid(conditions: &Conditions, timeline: &Timeline) -> Vec<Reason> {
+    let Conditions { own, steps, invariants, others, health } = conditions;
     // A `noLostWrites` assertion in the suite replaces the equivalent invariant.
     let stated =
         own.iter().any(|one| one.kind() == ReasonKind::NoLostWrites && one.ground.concerns(Party::Cluster));
@@ -114,11 +101,10 @@ fn reasons_if_valid(
     let all = own.iter().chain(steps).chain(invariants).chain(others);
     let mut reasons: Vec<Reason> =
         all.filter(|one| one.ground.verdict >= Verdict::Inconclusive).cloned().collect();
-    if let Some(mut health) = unhealthy(timeline) {
-        if starved.is_some() || timeline.undo().is_none() {
+    if let Some(mut health) = health.clone() {
+        if timeline.undo().is_none() {
             health.ground.verdict = Verdict::Inconclusive;
         }
-        health.text.extend(starved.map(|contention| format!("; {}", contention.description)));
         reasons.push(health);
     }
     if !reasons.iter().any(|one| one.ground.party == Some(Party::Application)) {
@@ -139,15 +125,18 @@ fn reasons_if_invalid(
     conditions: &Conditions,
     timeline: &Timeline,
     mut unmet_preconditions: Vec<Reason>,
-    starved: Option<&Contention>,
+    procedure: Option<Reason>,
 ) -> Vec<Reason> {
     let failed = conditions.invariants.iter().filter(has_failed).cloned();
     let (mut broken, uncertain): (Vec<_>, Vec<_>) =
         failed.partition(|one| one.kind() != ReasonKind::Leadership || are_thaws_known(timeline));
-    if let Some(failure) = failed_procedure(timeline).filter(|_| starved.is_none()) {
-        // The unmet preconditions are consequences of the failed procedure.
-        unmet_preconditions.clear();
-        broken.push(failure);
+    match procedure {
+        Some(failure) if has_failed(&&failure) => {
+            // The unmet preconditions are consequences of the failed procedure.
+            unmet_preconditions.clear();
+            broken.push(failure);
+        }
+        explained => unmet_preconditions.extend(explained),
     }
     if !broken.is_empty() {
         unmet_preconditions
@@ -177,7 +166,7 @@ fn findings(conditions: &Conditions, timeline: &Timeline) -> impl Iterator<Item 
         _ => false,
     };
     let own = conditions.own.iter().chain(&conditions.steps).filter(stands);
-    conditions.others.iter().chain(own).filter(has_failed).cloned().chain(unhealthy(timeline))
+    conditions.others.iter().chain(own).chain(&conditions.health).filter(has_failed).cloned()
 }
 
 /// Downgrades a finding to inconclusive. Other crates match the prefix that this adds.

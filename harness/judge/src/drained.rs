@@ -13,7 +13,10 @@ use super::{
     mesh::FAILURES,
     outcome::{Judged, fail, inconclusive, pass, undecided},
 };
-use crate::analysis::{attempt::MIN_ATTEMPTS, states::pod_lists, timeline::Timeline};
+use crate::{
+    analysis::{attempt::MIN_ATTEMPTS, states::pod_lists, timeline::Timeline},
+    host::Failure,
+};
 
 pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
     let matching = timeline.require(&settings.of)?;
@@ -40,11 +43,13 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
                     match attempt.response() {
                         Some(Observed::Served { pod }) if pod == name => {
                             let after = Span(attempt.sent.since(since));
+                            let failure = Failure::timeout((since, attempt.sent));
                             return fail(format!(
                                 "{stream}: pod {name} received a new connection {after} after the API \
                                  reported it as not ready or terminating; at most {} allowed",
                                 settings.within
-                            ));
+                            ))
+                            .map(|outcome| outcome.late(failure));
                         }
                         Some(_) => answered += 1,
                         None => failed += u64::from(attempt.bad()),
@@ -52,10 +57,11 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
                 }
                 // An unready pod does not respond to its own node.
                 if failed >= FAILURES {
-                    unclear = Some(format!(
+                    let text = format!(
                         "{stream}: {failed} new connections failed, possibly because they were routed to \
                          pod {name}"
-                    ));
+                    );
+                    unclear = Some((text, Failure::timeout((since, until))));
                 }
             }
             if answered >= MIN_ATTEMPTS {
@@ -63,8 +69,8 @@ pub(crate) fn drained(timeline: &Timeline, settings: &Drained) -> Judged {
             }
         }
     }
-    if let Some(unclear) = unclear {
-        return inconclusive(unclear);
+    if let Some((text, failure)) = unclear {
+        return inconclusive(text).map(|outcome| outcome.late(failure));
     }
     let steps = timeline.plan.steps.iter();
     let steps = steps.filter(|step| matches!(step, Step::Unready(_) | Step::DeletePods(_))).count();

@@ -8,7 +8,7 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-use super::{contention::Contention, outcome::AssertionOutcome};
+use super::{host::Failure, outcome::AssertionOutcome};
 use crate::analysis::timeline::Timeline;
 
 /// The maximum number of differences that a message lists.
@@ -24,27 +24,26 @@ pub(crate) fn describe(differences: &[Difference]) -> String {
 }
 
 /// Judges the exercise in `step`. Returns `None` if the step never started.
-pub(crate) fn outcome(
-    timeline: &Timeline,
-    step: u32,
-    exercise: &Exercise,
-    contention: Option<&Contention>,
-) -> Option<AssertionOutcome> {
+pub(crate) fn outcome(timeline: &Timeline, step: u32, exercise: &Exercise) -> Option<AssertionOutcome> {
     timeline.steps.get(&step)?;
     if let Some((index, stage, differences)) = timeline.exercises.unmet(step, exercise) {
         let waited = Span(stage.ended.since(stage.began));
         let detail =
             format!("{waited} after {}, {}", exercise.actions[index].title(), describe(&differences));
-        let relevant_contention =
-            if differences.iter().all(Difference::may_be_lateness) { contention } else { None };
-        return Some(failure(detail, exercise.within, (stage.began, stage.ended), relevant_contention));
+        let outcome = timed_out(detail, exercise.within, (stage.began, stage.ended));
+        let is_late: bool = differences.iter().all(Difference::may_be_lateness);
+        return Some(if is_late {
+            outcome
+        } else {
+            AssertionOutcome { failure: Failure::WrongResult, ..outcome }
+        });
     }
     let done = timeline.exercises.actions(step).count();
     let Some(next) = exercise.actions.get(done) else { return Some(completed(timeline, step, exercise)) };
     Some(match timeline.blocked.get(&step) {
         Some((began, ended, why)) => {
             let detail = format!("{} failed for {}: {why}", next.title(), Span(ended.since(*began)));
-            failure(detail, exercise.within, (*began, *ended), contention)
+            timed_out(detail, exercise.within, (*began, *ended))
         }
         None => AssertionOutcome::unknown(format!(
             "recoup completed only {done} of the exercise's {} actions",
@@ -53,18 +52,9 @@ pub(crate) fn outcome(
     })
 }
 
-fn failure(
-    detail: String,
-    limit: Span,
-    wait: (Offset, Offset),
-    contention: Option<&Contention>,
-) -> AssertionOutcome {
+fn timed_out(detail: String, limit: Span, wait: (Offset, Offset)) -> AssertionOutcome {
     let measure = Measure::Censored { more_than: Span(wait.1.since(wait.0)) };
-    let outcome = match contention.filter(|contention| contention.explains_application(measure, limit, wait))
-    {
-        Some(contention) => AssertionOutcome::unknown(format!("{detail}; {}", contention.description)),
-        None => AssertionOutcome::new(Verdict::Fail, detail),
-    };
+    let outcome = AssertionOutcome::new(Verdict::Fail, detail).late(Failure::awaited(limit, wait));
     AssertionOutcome { measure: Some(measure), ..outcome }
 }
 

@@ -9,8 +9,8 @@ use recoup_model::{
     plan::{ResolvedPlan, regression::Layout},
     record::event::{Event, Record},
     result::{
-        AssertionResult, ExperimentResult, FaultWindow, LoadResult, ReasonKind, StreamResult, Topic, Verdict,
-        WindowSpan,
+        AssertionResult, ExperimentResult, FaultWindow, LoadResult, MilestoneResult, Reason, ReasonKind,
+        SideEffect, StreamResult, Topic, Verdict, WindowSpan,
     },
     suite::{Assertion, Milestone, Since, When, Window},
     time::{Offset, Span},
@@ -18,16 +18,16 @@ use recoup_model::{
 
 use super::{
     assertion,
-    contention::{attribute_milestone_to_contention, host_use},
     decision::decide,
     evidence::{gather, node_fault::Evidence},
     growth::service_growth,
+    host::{Attribution, Host},
     invariants::{leadership, members, reads, watch, writes},
     load::load_results,
-    milestone::judge_milestone,
+    milestone::{self, judge_milestone},
     outcome::{AssertionOutcome, Judged},
     parties,
-    precondition::{decisive, membership, missing, unsteady, unsteady_if_targeted},
+    precondition::{self, decisive, membership, missing, unsteady, unsteady_if_targeted},
     requests::{awaits_resumption, awaits_watches},
     side_effects::side_effects,
     suggested_fixes::suggested_fixes,
@@ -158,7 +158,7 @@ impl LiveJudge {
             return false;
         }
         let unfinished = plan.assertions.iter().any(|assertion| {
-            let verdict = || assertion::check(timeline, assertion, None).verdict;
+            let verdict = || assertion::check(timeline, assertion).0.verdict;
             match assertion {
                 Assertion::ComesBack(_) => verdict() != Verdict::Pass,
                 Assertion::Recovers(_) => verdict() >= Verdict::Inconclusive,
@@ -205,7 +205,7 @@ impl LiveJudge {
         let latest = || self.last_milestone(half, now, |one| one.since == Since::Fault);
         let is_pending = |assertion: &Assertion| {
             matches!(assertion, Assertion::Available(_))
-                && assertion::check(timeline, assertion, None).verdict >= Verdict::Inconclusive
+                && assertion::check(timeline, assertion).0.verdict >= Verdict::Inconclusive
         };
         now >= half
             && latest().is_some_and(|latest| now >= latest.plus(plan.stable.0))
@@ -259,26 +259,30 @@ impl LiveJudge {
                 ..ExperimentResult::because(reason.clone())
             };
         }
-        let (machine, contention) = host_use(timeline);
-        let contention = contention.as_ref();
+        let host = Host::of(timeline);
+        let mut attribution = Attribution::new(&host);
         // The team may repair a game day's fault at any time, so its effect need not persist for the planned
         // duration.
         let evidence = if plan.gameday.is_some() { Vec::new() } else { gather(timeline) };
         let windows = windows(timeline);
-        let milestones = plan.milestones.iter().map(|one| judge_milestone(timeline, one));
-        let assertions = plan.assertions.iter().map(|one| assertion::check(timeline, one, contention));
+        let milestones = plan.milestones.iter().map(|one| {
+            let result = judge_milestone(timeline, one);
+            let failure = milestone::failure(&result);
+            attribution.apply((result, failure))
+        });
+        let milestones: Vec<MilestoneResult> = milestones.collect();
+        let assertions = plan.assertions.iter().map(|one| assertion::check(timeline, one));
+        let assertions: Vec<AssertionResult> =
+            assertions.chain(super::steps::conditions(timeline)).map(|one| attribution.apply(one)).collect();
         let mut impacts = Impacts::of(timeline);
-        let mut state = crate::state::judge(timeline, &impacts, contention);
+        let mut state = crate::state::judge(timeline, &impacts, &mut attribution);
         for (process, node, at) in &state.known_exits {
             impacts.add_known_exit(*process, node, *at);
         }
-        let side_effects = side_effects(timeline, &impacts, contention);
-        state.reasons.extend(crate::unrelated_streams::failure(
-            timeline,
-            &impacts,
-            &side_effects,
-            contention,
-        ));
+        let side_effects: Vec<SideEffect> =
+            side_effects(timeline, &impacts).into_iter().map(|effect| attribution.apply(effect)).collect();
+        let unrelated = crate::unrelated_streams::failure(timeline, &impacts, &side_effects);
+        state.reasons.extend(unrelated.map(|outage| attribution.apply(outage)));
         let notes = timeline.notes.iter().cloned();
         let membership = membership(timeline).filter(|(_, matters)| !matters).map(|(members, _)| {
             format!("etcd's member list does not match the control plane nodes: {members}")
@@ -298,12 +302,12 @@ impl LiveJudge {
             started: timeline.started(),
             ended: timeline.ended(),
             faults: fault_windows(timeline, &evidence),
-            milestones: milestones.map(|one| attribute_milestone_to_contention(one, contention)).collect(),
-            assertions: assertions.chain(super::steps::conditions(timeline, contention)).collect(),
+            milestones,
+            assertions,
             invariants: invariants(timeline),
             state: state.result,
             bystanders: side_effects,
-            application: super::application::application(timeline, contention),
+            application: super::application::application(timeline, &mut attribution),
             diagnostics: None,
             streams: timeline.series.iter().map(|one| stream_result(timeline, one, &windows)).collect(),
             states: [state.rows, state_rows(timeline)].concat(),
@@ -317,7 +321,7 @@ impl LiveJudge {
             cures: suggested_fixes(timeline),
             debrief: None,
             suspect: None,
-            machine,
+            machine: host.usage,
             notes: notes
                 .chain(membership)
                 .chain(timeline.stalls.describe())
@@ -326,15 +330,27 @@ impl LiveJudge {
                 .chain(readings::describe_silent(timeline))
                 .collect(),
         };
-        decide(&mut result, timeline, state.reasons, missing(timeline, &evidence), contention);
+        let unmet = missing(timeline, &evidence).into_iter().map(|reason| {
+            let failure = precondition::failure(timeline, &evidence, &reason);
+            attribution.apply((reason, failure))
+        });
+        let unmet: Vec<Reason> = unmet.collect();
+        decide(&mut result, timeline, state.reasons, unmet, &mut attribution);
         plan.gameday.iter().for_each(|scenario| super::gameday::conclude(&mut result, timeline, scenario));
         let unmeasured = unmeasured(&result, timeline).filter(|_| result.verdict == Verdict::Pass);
         for reason in self.shortfall.iter().cloned().chain(unmeasured) {
             result.add(ReasonKind::Unmeasured.of("").spoiled(reason));
         }
         if let Some(check) = &plan.regression {
-            super::regression::compare(&mut result, check, self.layout, contention, parties::cluster(plan));
+            super::regression::compare(
+                &mut result,
+                check,
+                self.layout,
+                &mut attribution,
+                parties::cluster(plan),
+            );
         }
+        attribution.report(&mut result);
         result.cures.extend(crate::risks::matching(timeline, &result));
         result.verdicts = parties::verdicts(&result, plan);
         result

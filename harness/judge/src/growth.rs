@@ -28,6 +28,7 @@ use super::{
 use crate::{
     analysis::{timeline::Timeline, windows::response_times},
     error::MissingData,
+    host::Failure,
 };
 
 /// The number of consecutive unreachable Services that fails the assertion. A single one may be due to one
@@ -126,13 +127,14 @@ pub(crate) fn growth(timeline: &Timeline, settings: Growth) -> Judged {
     });
     let count = count.ok_or(MissingData::NoServicesStep)?;
     let nodes = service_growth(timeline);
+    let failure = Failure::timeout((timeline.baseline_end(), timeline.ended()));
     if let Some((service, services, on)) = &timeline.lost_service {
         let why = format!(
             "{}: service-{service} stopped responding when the cluster had {services} Services, although \
              its pod still responded",
             on.join(", ")
         );
-        return Ok(AssertionOutcome::new(Verdict::Fail, why));
+        return Ok(AssertionOutcome::new(Verdict::Fail, why).late(failure));
     }
     let measured = |name: &String| nodes.iter().any(|node| node.node == *name);
     if let Some(node) = timeline.topology.iter().find(|node| !measured(&node.name)) {
@@ -144,7 +146,7 @@ pub(crate) fn growth(timeline: &Timeline, settings: Growth) -> Judged {
         (judged, node.stages.last().map(|stage| stage.new.estimate.span()))
     });
     let worst = judged.max_by_key(|(outcome, longest)| (outcome.verdict, *longest));
-    Ok(worst.ok_or(MissingData::NoServiceMeasured)?.0)
+    Ok(worst.ok_or(MissingData::NoServiceMeasured)?.0.late(failure))
 }
 
 fn judge_node(

@@ -28,6 +28,7 @@ use crate::{
         timeline::{Series, Timeline, responses},
     },
     error::MissingData,
+    host::Failure,
 };
 
 /// The minimum share of requests that must be sent on time. Below it, the load generator failed, which says
@@ -141,7 +142,8 @@ pub(crate) fn holds_up_to(timeline: &Timeline, settings: &HoldsUpTo) -> Judged {
     };
     let gave_out = load.stages.iter().any(|stage| stage.state == StageState::GaveOut);
     let cause = if gave_out { Cause::Spoiled } else { Cause::Finding };
-    Ok(AssertionOutcome { cause, ..AssertionOutcome::new(verdict, detail) })
+    let failure = Failure::timeout((timeline.baseline_end(), timeline.ended()));
+    Ok(AssertionOutcome { cause, failure, ..AssertionOutcome::new(verdict, detail) })
 }
 
 /// A violated condition. The operation began at `from`, and had certainly failed at `sure`.

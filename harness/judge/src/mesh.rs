@@ -19,6 +19,7 @@ use crate::{
         windows::{response_times, windows},
     },
     error::MissingData,
+    host::Failure,
 };
 
 /// A connection counts as changed if its median response time grows by this factor over the baseline.
@@ -42,6 +43,7 @@ fn others_are_unchanged(timeline: &Timeline, may_change: &[String]) -> Judged {
     let (before, later) = span(Window::Before)
         .zip(span(Window::During))
         .ok_or(MissingData::EmptyWindow { window: "during" })?;
+    let failure = Failure::timeout((later.from, later.to));
     let mut count = 0;
     let mut changed = Vec::new();
     let mut few = Vec::new();
@@ -87,7 +89,8 @@ fn others_are_unchanged(timeline: &Timeline, may_change: &[String]) -> Judged {
         [] => pass(format!(
             "none of {count} connections lost more than 10 % of its requests or became three times slower"
         )),
-        changed => fail(format!("{} of {count} connections changed: {}", changed.len(), changed.join("; "))),
+        changed => fail(format!("{} of {count} connections changed: {}", changed.len(), changed.join("; ")))
+            .map(|outcome| outcome.late(failure)),
     }
 }
 

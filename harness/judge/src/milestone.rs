@@ -7,7 +7,10 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-use super::outcome::{OUT_OF_REACH, WEAK_FAULT};
+use super::{
+    host::Failure,
+    outcome::{OUT_OF_REACH, WEAK_FAULT},
+};
 use crate::analysis::{
     milestone_time::{describe_later_outage, find},
     timeline::{MilestoneOutcome, Timeline},
@@ -80,6 +83,18 @@ pub(crate) fn judge_milestone(timeline: &Timeline, milestone: &Milestone) -> Mil
         verdict,
         cause,
         detail,
+    }
+}
+
+/// How a milestone failed, if it did. One that came too early, or only after the undo, is a wrong result.
+pub(crate) fn failure(result: &MilestoneResult) -> Failure {
+    match (result.measure, result.budget()) {
+        (Measure::Measured { value: time, .. } | Measure::Censored { more_than: time }, Some(budget))
+            if time >= budget =>
+        {
+            Failure::over_limit(result.measure, budget, (result.from, result.from.plus(time.0)))
+        }
+        _ => Failure::WrongResult,
     }
 }
 

@@ -1,11 +1,8 @@
 //! The results of assertions and invariants, and helpers that build them.
 
-use recoup_model::{
-    result::{AssertionResult, Cause, Measure, Topic, Verdict},
-    time::{Offset, Span},
-};
+use recoup_model::result::{AssertionResult, Cause, Measure, Topic, Verdict};
 
-use crate::error::MissingData;
+use crate::{error::MissingData, host::Failure};
 
 /// The reason for skipping a condition that depends on requests from recoup's pods on the nodes.
 pub(crate) const OUT_OF_REACH: &str = "not testable: recoup could not reach its sender pods on the nodes";
@@ -21,28 +18,21 @@ pub(crate) struct AssertionOutcome {
     pub(crate) verdict: Verdict,
     pub(crate) detail: String,
     pub(crate) measure: Option<Measure>,
-    /// The start and end of the measured period, if the result is about one.
-    pub(crate) lasted: Option<(Offset, Offset)>,
-    /// The time limit that applied, if it is not the assertion's usual one.
-    pub(crate) limit: Option<Span>,
-    /// Whether the cluster or the application behaved incorrectly rather than slowly, so that CPU contention
-    /// cannot explain the result.
-    pub(crate) is_wrong: bool,
+    /// Whether the result is wrong or late. It is ignored unless the verdict is Fail or Inconclusive.
+    pub(crate) failure: Failure,
     /// The cause of the result. It is ignored unless the verdict is Fail or Inconclusive.
     pub(crate) cause: Cause,
 }
 
 impl AssertionOutcome {
-    /// A result that the cluster caused.
+    /// A result that the cluster caused. A failure counts as a wrong result, unless [`AssertionOutcome::late`] follows.
     pub(crate) fn new(verdict: Verdict, detail: impl Into<String>) -> AssertionOutcome {
         let detail = detail.into();
         AssertionOutcome {
             verdict,
             detail,
             measure: None,
-            lasted: None,
-            limit: None,
-            is_wrong: false,
+            failure: Failure::WrongResult,
             cause: Cause::Finding,
         }
     }
@@ -52,9 +42,15 @@ impl AssertionOutcome {
         AssertionOutcome { cause: Cause::Spoiled, ..AssertionOutcome::new(Verdict::Inconclusive, why) }
     }
 
-    /// Sets the period in which the cause of the result lies.
-    pub(crate) fn about(self, from: Offset, to: Offset) -> AssertionOutcome {
-        AssertionOutcome { lasted: Some((from, to)), ..self }
+    /// States that a delay can cause this result.
+    pub(crate) fn late(self, failure: Failure) -> AssertionOutcome {
+        AssertionOutcome { failure, ..self }
+    }
+
+    /// Like [`AssertionOutcome::named`], for a result that the host may explain.
+    pub(crate) fn with_failure(mut self, topic: Topic) -> (AssertionResult, Failure) {
+        let failure: Failure = std::mem::take(&mut self.failure);
+        (self.named(topic), failure)
     }
 
     pub(crate) fn named(self, topic: Topic) -> AssertionResult {

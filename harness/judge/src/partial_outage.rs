@@ -16,6 +16,7 @@ use crate::{
         observer_stall::sender_pod_node,
         timeline::{Series, Timeline},
     },
+    host::Failure,
     impacts::{Component, ImpactType, Impacts, Subject},
     outcome::AssertionOutcome,
 };
@@ -85,6 +86,11 @@ pub(crate) fn check(
         failures * 100 / attempts,
     );
     let measure = Measure::Measured { value: length, low: length, high: Span(length.0 + nearby) };
-    let outcome = AssertionOutcome::new(Verdict::Fail, detail).about(from, from.plus(length.0));
-    Some(AssertionOutcome { measure: Some(measure), limit: Some(limit), ..outcome })
+    let late = match series.stream.observation {
+        Observation::Declared { .. } => Failure::late_or_stuck,
+        _ => Failure::over_limit,
+    };
+    let outcome =
+        AssertionOutcome::new(Verdict::Fail, detail).late(late(measure, limit, (from, from.plus(length.0))));
+    Some(AssertionOutcome { measure: Some(measure), ..outcome })
 }

@@ -16,7 +16,7 @@ use recoup_model::{
     time::Offset,
 };
 
-use super::evidence::node_fault::Evidence;
+use super::{evidence::node_fault::Evidence, host::Failure};
 use crate::analysis::{
     attempt::{Attempt, AttemptStatus},
     leftovers::find_leftovers,
@@ -102,6 +102,20 @@ pub(crate) fn missing(timeline: &Timeline, evidence: &[Evidence]) -> Vec<Reason>
     reasons.extend(unsteady_streams(timeline, &decisive_patterns(timeline), &timeline.targets()));
     reasons.extend(too_many_lost(timeline));
     reasons
+}
+
+/// The delays that can leave a precondition unmet: those that make streams fail, or leave too few samples.
+pub(crate) fn failure(timeline: &Timeline, evidence: &[Evidence], unmet: &Reason) -> Failure {
+    let (started, fault, ended) = (timeline.started(), timeline.baseline_end(), timeline.ended());
+    match unmet.kind() {
+        ReasonKind::Unsteady => Failure::timeout((started, fault)),
+        ReasonKind::LostAttempts => Failure::timeout((started, ended)),
+        // Unlike the checks on a node, this evidence comes from samples.
+        ReasonKind::NoEffect if evidence.iter().any(|evidence| !evidence.held) => {
+            Failure::throughout((fault, ended))
+        }
+        _ => Failure::WrongResult,
+    }
 }
 
 /// Reports each stream that the verdict depends on, and in which recoup lost more than 10 % of the attempts.

@@ -10,6 +10,7 @@ use super::outcome::{AssertionOutcome, Judged, fail, pass};
 use crate::{
     analysis::timeline::{StepTrace, Timeline},
     error::MissingData,
+    host::Failure,
 };
 
 /// Checks that no targeted process is still running. Its replacement may still be in restart back-off.
@@ -23,7 +24,9 @@ pub(crate) fn old_process_gone(timeline: &Timeline) -> Judged {
             let (_, now) =
                 now.ok_or_else(|| MissingData::ProcessesNotListed { step: n, node: node.clone() })?;
             if let Some(old) = now.iter().find(|process| injection.processes.contains(&process.id)) {
-                return fail(format!("the targeted process {} on {node} is still running", old.id.pid));
+                let detail = format!("the targeted process {} on {node} is still running", old.id.pid);
+                let failure = Failure::unrecovered((injection.began, timeline.ended()));
+                return fail(detail).map(|outcome| outcome.late(failure));
             }
             checked += 1;
         }
@@ -61,7 +64,8 @@ pub(crate) fn comes_back(timeline: &Timeline, within: Span) -> Judged {
                 let detail = format!(
                     "step {n}: restarting the process on {node} took {measure}; at most {within} allowed"
                 );
-                let outcome = AssertionOutcome::new(verdict, detail);
+                let failure = Failure::over_limit(measure, within, (*ended, timeline.ended()));
+                let outcome = AssertionOutcome::new(verdict, detail).late(failure);
                 return Ok(AssertionOutcome { measure: Some(measure), ..outcome });
             };
             count += 1;
@@ -86,6 +90,6 @@ pub(crate) fn comes_back(timeline: &Timeline, within: Span) -> Judged {
     let restart =
         if count == 1 { "the restart".to_owned() } else { format!("the slowest of {count} restarts") };
     let detail = format!("{restart} took {measure} on {node}; at most {within} allowed");
-    let lasted = Some((seen.minus(value.0), seen));
-    Ok(AssertionOutcome { measure: Some(measure), lasted, ..AssertionOutcome::new(verdict, detail) })
+    let failure = Failure::over_limit(measure, within, (seen.minus(value.0), seen));
+    Ok(AssertionOutcome { measure: Some(measure), failure, ..AssertionOutcome::new(verdict, detail) })
 }

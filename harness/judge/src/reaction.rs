@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use recoup_model::{
     faults::{RequestFault, RequestsStep, WatchFault},
-    result::Measure,
     time::{Offset, Span},
 };
 
-use super::{LiveJudge, contention::host_use, requests};
+use super::{
+    LiveJudge,
+    host::{Failure, Host},
+    requests,
+};
 use crate::analysis::{application::History, exercise::Exercises};
 
 /// The kubelet reports a terminated container within this time.
@@ -96,9 +99,6 @@ impl LiveJudge {
 
     /// Whether CPU contention would explain that a wait from `from` to `now` exceeded `limit`.
     pub fn contention_explains_wait(&self, from: Offset, now: Offset, limit: Span) -> bool {
-        let waited = Measure::Censored { more_than: Span(now.since(from)) };
-        host_use(&self.timeline)
-            .1
-            .is_some_and(|contention| contention.explains_application(waited, limit, (from, now)))
+        Host::of(&self.timeline).explains(&Failure::awaited(limit, (from, now)))
     }
 }

@@ -9,7 +9,10 @@ use recoup_model::{
     time::Span,
 };
 
-use super::{contention::Contention, outcome::AssertionOutcome};
+use super::{
+    host::{Attribution, Failure, Host},
+    outcome::AssertionOutcome,
+};
 
 /// The host counts as slower than the baseline's host if writes before the fault take this many times as
 /// long. The limits already allow for smaller differences.
@@ -20,7 +23,7 @@ pub(crate) fn compare(
     result: &mut ExperimentResult,
     check: &RegressionCheck,
     cluster: Layout,
-    contention: Option<&Contention>,
+    attribution: &mut Attribution<'_>,
     party: Option<Party>,
 ) {
     if result.verdict_on(Party::Cluster) != Verdict::Pass {
@@ -35,6 +38,7 @@ pub(crate) fn compare(
             ReasonKind::Baseline.of(""),
             AssertionOutcome::new(Verdict::Inconclusive, why),
             party,
+            attribution,
         );
     }
     let write = result.write_time();
@@ -43,7 +47,7 @@ pub(crate) fn compare(
     for one in &result.milestones {
         let name = &one.milestone.name;
         let Some(limit) = check.limits.milestones.get(name) else { continue };
-        let outcome = match (Comparison { milestone: one, limit, check, write }).outcome(contention) {
+        let outcome = match (Comparison { milestone: one, limit, check, write }).outcome(attribution.host) {
             Compared::Decided(outcome) => outcome,
             Compared::UnconfirmedRegression(time, why) => {
                 unconfirmed_regressions.insert(name.clone(), time);
@@ -61,11 +65,17 @@ pub(crate) fn compare(
         outcomes.iter().filter(|(_, one)| is_open(one)).count() == unconfirmed_regressions.len();
     result.suspect = (only_unconfirmed && !unconfirmed_regressions.is_empty())
         .then_some(UnconfirmedRegression { milestones: unconfirmed_regressions, write });
-    outcomes.into_iter().for_each(|(topic, outcome)| add(result, topic, outcome, party));
+    outcomes.into_iter().for_each(|(topic, outcome)| add(result, topic, outcome, party, attribution));
 }
 
-fn add(result: &mut ExperimentResult, topic: Topic, outcome: AssertionOutcome, party: Option<Party>) {
-    let condition = outcome.named(topic);
+fn add(
+    result: &mut ExperimentResult,
+    topic: Topic,
+    outcome: AssertionOutcome,
+    party: Option<Party>,
+    attribution: &mut Attribution<'_>,
+) {
+    let condition = attribution.apply(outcome.with_failure(topic));
     if condition.cause.is_some() {
         result.add(condition.reason().against(party));
     }
@@ -87,7 +97,7 @@ struct Comparison<'a> {
 }
 
 impl Comparison<'_> {
-    fn outcome(&self, contention: Option<&Contention>) -> Compared {
+    fn outcome(&self, host: &Host) -> Compared {
         let Comparison { milestone, limit: Limit { limit, median, .. }, check, .. } = *self;
         let name = &milestone.milestone.name;
         let decided = |verdict, detail: String| Compared::Decided(AssertionOutcome::new(verdict, detail));
@@ -116,9 +126,13 @@ impl Comparison<'_> {
         let Some(mut times) = earlier else {
             return decided(Verdict::Pass, format!("{time}, but an earlier execution was within {baseline}"));
         };
-        let lasted = (milestone.from, milestone.from.plus(time.0));
-        if let Some(contention) = contention.filter(|one| one.explains(milestone.measure, *limit, lasted)) {
-            return unknown(format!("{time} is above {baseline}; {}", contention.description));
+        let failure =
+            Failure::over_limit(milestone.measure, *limit, (milestone.from, milestone.from.plus(time.0)));
+        // A time that the host explains does not count towards confirming a regression.
+        if host.explains(&failure) {
+            return Compared::Decided(
+                AssertionOutcome::unknown(format!("{time} is above {baseline}")).late(failure),
+            );
         }
         times.push(time);
         if times.len() < CONFIRMATION_ATTEMPTS {
@@ -211,7 +225,7 @@ mod tests {
                 streams: vec![stream],
                 ..ExperimentResult::default()
             };
-            compare(&mut result, &check, cluster, None, None);
+            compare(&mut result, &check, cluster, &mut Attribution::new(&Host::default()), None);
             let suspect = result.suspect.clone();
             all.push(result);
             let Some(suspect) = suspect else { break };

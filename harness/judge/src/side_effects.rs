@@ -3,7 +3,7 @@
 //! A change that the table of impacts declares is not reported. A change that another impact covers is reported as
 //! expected. Any other change after the first injection fails the experiment.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, time::Duration};
 
 use recoup_model::{
     action::Process,
@@ -21,9 +21,18 @@ use crate::{
         },
         timeline::{BoundedTime, Timeline, responses},
     },
-    contention::{Contention, RENEWING},
-    impacts::{Component, ImpactType, Impacts, Origin, STATUS_REPORT, Subject, leaderless},
+    host::Failure,
+    impacts::{Component, ImpactType, Impacts, Origin, STATUS_REPORT, Subject},
 };
+
+/// How far back a delay counts as a possible cause of a side effect. This exceeds both a node's grace period and a
+/// Lease's duration.
+const LEAD: Duration = Duration::from_secs(60);
+/// No timer of Kubernetes expires after a shorter delay, except that of an etcd election.
+const SHORTEST_DELAY: Duration = Duration::from_secs(9);
+/// An etcd member starts an election after at most twice its `--election-timeout` of 1 s without a heartbeat. See
+/// <https://etcd.io/docs/v3.6/tuning/#time-parameters>.
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An observed change, before it is compared with the impacts.
 struct ObservedChange<'t> {
@@ -38,11 +47,7 @@ struct ObservedChange<'t> {
 }
 
 /// All side effects after the first injection, in chronological order.
-pub(crate) fn side_effects(
-    timeline: &Timeline,
-    impacts: &Impacts<'_>,
-    contention: Option<&Contention>,
-) -> Vec<SideEffect> {
+pub(crate) fn side_effects(timeline: &Timeline, impacts: &Impacts<'_>) -> Vec<(SideEffect, Failure)> {
     // A plan without faults and without `expects` does not judge side effects.
     let observation = timeline.observation().filter(|_| timeline.plan.expects.is_some());
     let Some(fault) = timeline.fault().or(observation) else { return Vec::new() };
@@ -51,19 +56,27 @@ pub(crate) fn side_effects(
     seen.extend(elections(timeline, fault));
     seen.extend(restarts(timeline, impacts, fault));
     seen.sort_by_key(|change| change.time.at);
-    seen.into_iter().filter_map(|change| change.judge(timeline, impacts, contention)).collect()
+    let judged = seen.into_iter().filter_map(|change| {
+        let failure: Failure = change.failure(timeline, fault);
+        Some((change.judge(timeline, impacts)?, failure))
+    });
+    judged.collect()
 }
 
 impl<'t> ObservedChange<'t> {
-    /// Whether the change follows a time in which contention kept a leader from renewing its Lease.
-    fn is_starved_leader(&self, timeline: &Timeline, contention: &Contention) -> bool {
+    /// The delays that can cause this change. Each change follows the expiry of a timer, such as a grace period.
+    fn failure(&self, timeline: &Timeline, fault: BoundedTime) -> Failure {
+        let BoundedTime { low, at } = self.time;
+        let from: Offset = at.minus(LEAD).max(fault.low);
+        let mut causes = vec![Failure::delayed_by((at.since(from) / 2).max(SHORTEST_DELAY), (from, at))];
+        if self.change == Change::LeaderMoves {
+            causes.push(Failure::delayed_by(Duration::ZERO, (low.minus(ELECTION_TIMEOUT), at)));
+        }
         let leaders = [Process::KubeControllerManager, Process::KubeScheduler]
             .into_iter()
             .filter(|process| self.subject.includes(Component::Process(*process)));
-        leaders.flat_map(|process| leaderless(timeline, process)).any(|(from, to)| {
-            (from..to.plus(STATUS_REPORT)).contains(&self.time.at)
-                && contention.during(from, to.min(self.time.at)) >= RENEWING
-        })
+        causes.extend(leaders.map(|process| Failure::of_leader(timeline, process, at)));
+        Failure::AnyOf(causes)
     }
 
     fn new(
@@ -98,12 +111,7 @@ impl<'t> ObservedChange<'t> {
         impacts.covering(&self.subject, types, self.time.low, self.time.at).map(|impact| impact.origin)
     }
 
-    fn judge(
-        self,
-        timeline: &Timeline,
-        impacts: &Impacts<'_>,
-        contention: Option<&Contention>,
-    ) -> Option<SideEffect> {
+    fn judge(self, timeline: &Timeline, impacts: &Impacts<'_>) -> Option<SideEffect> {
         let side = if timeline.targets().contains(&self.node) { Side::Target } else { Side::Others };
         let justification = match self.origin(impacts) {
             Some(Origin::Step(_)) => return None,
@@ -116,15 +124,10 @@ impl<'t> ObservedChange<'t> {
             }
             Some(Origin::Observation) | None => None,
         };
-        let contention = contention.filter(|contention| {
-            contention.led_to(self.time.at) || self.is_starved_leader(timeline, contention)
-        });
         let (verdict, cause, why) = if timeline.plan.expects.is_none() {
             (Verdict::Skipped, None, "the record does not say whether the suite expected this change")
         } else if let Some(justification) = justification {
             (Verdict::Pass, None, justification)
-        } else if let Some(contention) = contention {
-            (Verdict::Inconclusive, Some(Cause::Spoiled), contention.description.as_str())
         } else {
             (
                 Verdict::Fail,

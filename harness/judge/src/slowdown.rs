@@ -27,6 +27,7 @@ use crate::{
         windows::{response_times, windows},
     },
     error::MissingData,
+    host::Failure,
 };
 
 /// The smallest increase that counts. On an idle host, garbage collection or a missed time slice can raise a
@@ -45,18 +46,22 @@ pub(crate) fn slowdown(timeline: &Timeline, settings: &Slowdown) -> Judged {
         return Err(MissingData::EmptyWindow { window: name(settings.during) });
     };
     let mut worst: Option<(AssertionOutcome, f64)> = None;
+    let (interval, mut failures) = ((later.from, later.to), Vec::new());
     for series in matching {
         let before = response_times(series, before);
         let later = response_times(series, later);
         for (percent, most) in [(50, settings.p50), (90, settings.p90), (99, settings.p99)] {
             let Some(most) = most else { continue };
             let (outcome, ratio) = check_percentile(series, percent, most, &before, &later);
+            // To raise the 90th percentile, a tenth of the attempts must be delayed.
+            let delay: Duration = interval.1.since(interval.0) * u32::from(100 - percent) / 100;
+            failures.extend((outcome.verdict != Verdict::Pass).then(|| Failure::delayed_by(delay, interval)));
             if worst.as_ref().is_none_or(|(known, last)| (outcome.verdict, ratio) > (known.verdict, *last)) {
                 worst = Some((outcome, ratio));
             }
         }
     }
-    Ok(worst.ok_or(MissingData::NoPercentile)?.0.about(later.from, later.to))
+    Ok(worst.ok_or(MissingData::NoPercentile)?.0.late(Failure::all(failures)))
 }
 
 fn name(window: Window) -> &'static str {

@@ -7,22 +7,22 @@ use recoup_model::{
     result::{AssertionResult, ReasonKind, Verdict},
 };
 
-use super::{contention::Contention, exercise, outcome::AssertionOutcome};
+use super::{exercise, host::Failure, outcome::AssertionOutcome};
 use crate::analysis::timeline::{MilestoneOutcome, StepTrace, Timeline};
 
 /// Returns a result for each `drain` that requested evictions, each `exercise`, each `waitFor` that timed
 /// out, and each step whose pods did not terminate.
-pub(crate) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -> Vec<AssertionResult> {
+pub(crate) fn conditions(timeline: &Timeline) -> Vec<(AssertionResult, Failure)> {
     let mut all = Vec::new();
     for (number, step) in (1..).zip(&timeline.plan.steps) {
         match (step, timeline.steps.get(&number)) {
             (Step::Drain(drain), Some(trace)) if !trace.deletions.is_empty() => {
-                all.push(drained(drain, trace).named(ReasonKind::Drain.of(trace.targets.join(", "))));
+                all.push(drained(drain, trace).with_failure(ReasonKind::Drain.of(trace.targets.join(", "))));
             }
             (Step::Exercise(settings), _) => {
-                let outcome = exercise::outcome(timeline, number, settings, contention);
+                let outcome = exercise::outcome(timeline, number, settings);
                 all.extend(
-                    outcome.map(|one| one.named(ReasonKind::Exercise.of(format!("in step {number}")))),
+                    outcome.map(|one| one.with_failure(ReasonKind::Exercise.of(format!("in step {number}")))),
                 );
             }
             (Step::WaitFor(wait), _) if timeline.expired_wait == Some(number) => {
@@ -32,7 +32,7 @@ pub(crate) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -
                 );
                 all.push(
                     AssertionOutcome::new(Verdict::Inconclusive, detail)
-                        .named(ReasonKind::Step.of(format!("{number} (waitFor)"))),
+                        .with_failure(ReasonKind::Step.of(format!("{number} (waitFor)"))),
                 );
             }
             _ => {}
@@ -42,7 +42,7 @@ pub(crate) fn conditions(timeline: &Timeline, contention: Option<&Contention>) -
                           have missed a later outage";
             all.push(
                 AssertionOutcome::new(Verdict::Inconclusive, detail)
-                    .named(ReasonKind::Step.of(format!("{number} ({})", step.key()))),
+                    .with_failure(ReasonKind::Step.of(format!("{number} ({})", step.key()))),
             );
         }
     }

@@ -14,7 +14,7 @@ use crate::{
         attempt::{Attempt, AttemptStatus},
         timeline::{Series, Timeline},
     },
-    contention::Contention,
+    host::Failure,
     impacts::{Component, INFORMER_BACKOFF, ImpactType, Impacts, MAX_RESTART_BACKOFF, OPEN, Subject},
     parties,
     precondition::with_outage_limit,
@@ -31,8 +31,7 @@ pub(crate) fn failure(
     timeline: &Timeline,
     impacts: &Impacts<'_>,
     side_effects: &[SideEffect],
-    contention: Option<&Contention>,
-) -> Option<Reason> {
+) -> Option<(Reason, Failure)> {
     let plan = &timeline.plan;
     let fault = timeline.fault()?.low;
     if plan.expects.is_none() || plan.gameday.is_some() {
@@ -43,10 +42,12 @@ pub(crate) fn failure(
         .series
         .iter()
         .filter(|series| judged_by_suite.iter().all(|judged| judged.stream.name != series.stream.name));
-    let outages = others.filter_map(|series| {
-        Some((&series.stream.name, unexplained_outage(timeline, series, impacts, side_effects)?))
+    let outages = others.flat_map(|series| {
+        let outages = unexplained_outages(timeline, series, impacts, side_effects);
+        outages.into_iter().flatten().map(|attempts| (&series.stream.name, attempts))
     });
-    let (name, attempts) = outages.min_by_key(|(_, attempts)| attempts[0].sent)?;
+    let outages: Vec<(&String, Vec<&Attempt>)> = outages.collect();
+    let (name, attempts) = outages.iter().min_by_key(|(_, attempts)| attempts[0].sent)?;
     let (from, to) = (attempts[0].sent, attempts.last()?.sent);
     let text = format!(
         "{SIDE_EFFECT}: {} of {} attempts of the stream {name} failed within {}, starting {} after the fault; the \
@@ -56,20 +57,22 @@ pub(crate) fn failure(
         Span(to.since(from)),
         Span(from.since(fault)),
     );
-    let reason = match contention.filter(|contention| contention.touches(from, to)) {
-        Some(contention) => ReasonKind::Gap.of(name).spoiled(format!("{text}; {}", contention.description)),
-        None => ReasonKind::Gap.of(name).failed(text),
-    };
-    Some(reason.against(parties::cluster(plan)))
+    let failures = outages.iter().map(|(_, attempts)| {
+        let failed = attempts.iter().filter(|attempt| attempt.response().is_none());
+        let failures = failed.map(|attempt| Failure::timeout((attempt.sent, attempt.known_at()))).collect();
+        Failure::Several { failures, tolerated: MIN_FAILURES - 1 }
+    });
+    Some((ReasonKind::Gap.of(*name).failed(text).against(parties::cluster(plan)), Failure::all(failures)))
 }
 
-/// The attempts of the first full or partial outage that begins outside all impacts and side effects.
-fn unexplained_outage<'t>(
+/// The attempts of each full or partial outage that begins outside all impacts and side effects. `None` for the
+/// streams that only the suite judges.
+fn unexplained_outages<'t>(
     timeline: &Timeline,
     series: &'t Series,
     impacts: &Impacts<'_>,
     side_effects: &[SideEffect],
-) -> Option<Vec<&'t Attempt>> {
+) -> Option<Vec<Vec<&'t Attempt>>> {
     let observation = &series.stream.observation;
     // The address of a single pod does not come back after the pod has been replaced.
     let is_to_pod =
@@ -93,7 +96,7 @@ fn unexplained_outage<'t>(
     let failed: Vec<usize> =
         (0..measured.len()).filter(|index| measured[*index].response().is_none()).collect();
     let baseline_end = timeline.baseline_end();
-    failed.chunk_by(|earlier, later| later - earlier <= RECOVERED).find_map(|failures| {
+    let outages = failed.chunk_by(|earlier, later| later - earlier <= RECOVERED).filter_map(|failures| {
         let attempts = &measured[failures[0]..=*failures.last()?];
         let (first, last) = (attempts[0], attempts.last()?);
         let inside = |since: Offset, until: Offset| {
@@ -112,7 +115,8 @@ fn unexplained_outage<'t>(
             && last.sent.since(first.sent) >= MIN_DURATION
             && outside.count() >= MIN_FAILURES)
             .then(|| attempts.to_vec())
-    })
+    });
+    Some(outages.collect())
 }
 
 /// The component that a side effect may make unavailable.

@@ -1,5 +1,6 @@
 //! Tests of the judge through its public interface.
 
+mod contention;
 mod damage;
 mod judgement;
 mod outages;

@@ -24,7 +24,7 @@ use crate::{
 const ROUNDS: usize = 5;
 
 /// Failing records with their failures: real bugs, and one of each type of planted damage.
-static FAILING: LazyLock<Vec<(Experiment, BTreeSet<Topic>)>> = LazyLock::new(|| {
+pub static FAILING: LazyLock<Vec<(Experiment, BTreeSet<Topic>)>> = LazyLock::new(|| {
     let mut all = [WITH_BUGS.clone(), load(&stored("crash-under-errors"))].concat();
     all.iter_mut().for_each(|experiment| experiment.plan.state.known_issues.clear());
     let sound = Sound::new(WITH_BUGS[1].clone()).expect("a passing record");

@@ -51,15 +51,13 @@ fn the_known_scheduler_crash_also_follows_a_replacement_that_is_still_unschedule
     assert!(known.any(|issue| issue.id == "kubernetes#141255"));
 }
 
-/// Asserts that a record is inconclusive for `reason`. Returns its result after `relieve` has added CPU time.
-fn judge_with_idle_cpu(name: &str, reason: &str, relieve: fn(&mut Processors)) -> ExperimentResult {
+/// Asserts that a record is inconclusive because its host was too small. Returns its result after `relieve` has added CPU time.
+fn judge_with_idle_cpu(name: &str, relieve: fn(&mut Processors)) -> ExperimentResult {
     let mut experiment = load(&stored(name)).remove(0);
     let result = experiment.judged();
     assert_eq!(result.verdict, Verdict::Inconclusive, "{name}: {:?}", result.reasons);
     assert!(result.findings.is_empty(), "{name}: {:?}", result.findings);
-    for expected in ["this host is too small", reason] {
-        assert!(result.reasons[0].contains(expected), "{name}: {:?}", result.reasons);
-    }
+    assert!(result.reasons[0].starts_with("the host is too small"), "{name}: {:?}", result.reasons);
     for record in &mut experiment.records {
         if let Event::Processors(used) = &mut record.event {
             relieve(used);
@@ -73,20 +71,32 @@ fn judge_with_idle_cpu(name: &str, reason: &str, relieve: fn(&mut Processors)) -
 #[test]
 fn timeouts_after_a_boot_or_without_a_fault_fail_only_if_the_host_had_idle_cpu_time() {
     for name in ["starved-after-boot", "starved-without-fault"] {
-        let result = judge_with_idle_cpu(name, "less than half a CPU", |used| used.count = 8);
+        let result = judge_with_idle_cpu(name, |used| used.count = 64);
         assert_eq!(result.verdict, Verdict::Fail, "{name}");
     }
 }
 
 #[test]
 fn slow_responses_are_a_finding_only_if_the_host_had_idle_cpu_time() {
-    let result = judge_with_idle_cpu("slow-on-saturated-host", "less than half a CPU", |used| used.count = 8);
+    let result = judge_with_idle_cpu("slow-on-saturated-host", |used| used.count = 64);
     assert_eq!((result.verdict, result.findings.len()), (Verdict::Inconclusive, 2));
 }
 
 #[test]
-fn an_early_etcd_election_fails_only_if_the_host_had_idle_cpu_time() {
-    let reason = "less than 10 % of its CPU time was idle";
-    let result = judge_with_idle_cpu("starved-etcd-election", reason, |used| used.idle_ms += used.busy_ms);
-    assert_eq!(result.verdict, Verdict::Fail);
+fn an_etcd_election_fails_only_if_the_host_had_idle_cpu_time() {
+    for name in ["starved-etcd-election", "election-during-boot"] {
+        let result = judge_with_idle_cpu(name, |used| used.idle_ms += used.busy_ms);
+        assert_eq!(result.verdict, Verdict::Fail, "{name}");
+    }
+}
+
+#[test]
+fn a_busy_host_is_the_first_reason_and_explains_the_restarts_after_it() {
+    let result = load(&stored("busy-host"))[0].judged();
+    assert!(
+        result.reasons[0].starts_with("the host was busy: other processes used 47 %"),
+        "{:?}",
+        result.reasons
+    );
+    assert!(result.spoiled(), "{:?}", result.findings);
 }

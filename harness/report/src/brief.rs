@@ -29,7 +29,7 @@ const SHORTEST_CAUSE: usize = 20;
 
 /// Returns the short summary for stdout. [`terminal`](crate::terminal()) returns all details.
 ///
-/// A passed experiment takes two lines and an inconclusive one at most four. A cause that several experiments
+/// A passed experiment takes two lines and an inconclusive one at most six. A cause that several experiments
 /// share is printed once. Warnings are never omitted.
 pub fn brief(run: &RunResult) -> String {
     if let Some(search) = &run.exploration {
@@ -120,7 +120,7 @@ impl<'a> Blocks<'a> {
         };
         self.causes.push((&first.id, reason));
         let further = first.reasons.iter().skip(1).map(|reason| format!("- {reason}"));
-        self.body(std::iter::once(summary).chain(further), OPEN_LINES);
+        self.body(std::iter::once(summary).chain(further), open_lines(first));
     }
 
     fn trials(&mut self, one: &Group<'a>) {
@@ -163,7 +163,7 @@ impl<'a> Blocks<'a> {
             // The reason for a regression already includes the times of all attempts.
             let confirming = !wording::regressions(experiment).is_empty();
             let texts = std::iter::once(summary).chain(reasons).chain(earlier.filter(|_| !confirming));
-            self.body(texts, if failed { FAILED_LINES } else { OPEN_LINES });
+            self.body(texts, if failed { FAILED_LINES } else { open_lines(experiment) });
         }
         self.warnings(experiment);
     }
@@ -172,6 +172,11 @@ impl<'a> Blocks<'a> {
         self.out += &crate::state::text(experiment, INDENT, WIDTH, &mut self.issues);
         self.out.extend(wording::warnings(experiment).iter().map(|text| wrap_at(text, INDENT, WIDTH)));
     }
+}
+
+/// The sentence about the host takes two lines, which must not displace what went wrong.
+fn open_lines(experiment: &ExperimentResult) -> usize {
+    OPEN_LINES + if experiment.blames_host() { 2 } else { 0 }
 }
 
 /// Lists the first three experiment ids, preceded by the total if there are several.

@@ -16,7 +16,15 @@ pub(crate) fn with_verdict(body: &str, next: &str, verdict: &str) -> String {
 
 /// What to do after a run of experiments that did not pass.
 pub(crate) fn next_after_run(run: &RunResult) -> Option<&'static str> {
+    let mut inconclusive = run.experiments.iter().filter(|result| result.verdict == Verdict::Inconclusive);
     match run.verdict() {
+        Verdict::Inconclusive
+            if inconclusive.clone().next().is_some() && inconclusive.all(|result| result.blames_host()) =>
+        {
+            Some(
+                "The host was busy or too small. Stop other processes or use more CPUs, then run the experiments again.",
+            )
+        }
         Verdict::Fail => Some("Open the run's report.html to see the timeline of each failure."),
         Verdict::Inconclusive if !run.incomplete => Some(
             "Fix the cause of each inconclusive experiment, then run \

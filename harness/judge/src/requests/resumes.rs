@@ -17,8 +17,8 @@ use recoup_model::{
 use super::{last_release, require_all, watches::MIN_WATCH_LIFETIME};
 use crate::{
     analysis::timeline::Timeline,
-    contention::host_use,
     error::MissingData,
+    host::{Failure, Host},
     outcome::{AssertionOutcome, Judged, pass, undecided},
 };
 
@@ -166,15 +166,8 @@ pub(crate) fn awaits_resumption_since(
     if last.to != NEVER {
         return settings.is_of_watches() && now.since(last.to) < MIN_WATCH_LIFETIME;
     }
-    let waited = Span(now.since(last.from));
-    waited <= settings.within
-        || host_use(timeline).1.is_some_and(|contention| {
-            contention.explains_application(
-                Measure::Censored { more_than: waited },
-                settings.within,
-                (last.from, now),
-            )
-        })
+    let is_late: bool = now.since(last.from) > settings.within.0;
+    !is_late || Host::of(timeline).explains(&Failure::awaited(settings.within, (last.from, now)))
 }
 
 /// Judges `resumes` by the longest interruption.
@@ -212,5 +205,6 @@ pub(crate) fn resumes(timeline: &Timeline, settings: &Resumes) -> Judged {
     }
     let verdict = if time > within { Verdict::Fail } else { Verdict::Pass };
     let outcome = AssertionOutcome::new(verdict, format!("{detail}; at most {within} allowed"));
-    Ok(AssertionOutcome { measure: Some(measure), ..outcome.about(worst.from, worst.to.min(end)) })
+    let failure = Failure::late_or_stuck(measure, within, (worst.from, worst.to.min(end)));
+    Ok(AssertionOutcome { measure: Some(measure), failure, ..outcome })
 }

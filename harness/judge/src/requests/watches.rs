@@ -18,6 +18,7 @@ use super::require_all;
 use crate::{
     analysis::timeline::Timeline,
     error::MissingData,
+    host::Failure,
     outcome::{AssertionOutcome, Judged, inconclusive, undecided},
 };
 
@@ -145,5 +146,6 @@ pub(crate) fn watches_return(timeline: &Timeline, settings: &WatchesReturn, faul
         None => return undecided(format!("{detail}, when observation ended; {within} allowed")),
     };
     let outcome = AssertionOutcome::new(verdict, format!("{detail}; at most {within} allowed"));
-    Ok(AssertionOutcome { measure: Some(measure), ..outcome.about(undo, undo.plus(time.0)) })
+    let failure = Failure::over_limit(measure, within, (undo, undo.plus(time.0)));
+    Ok(AssertionOutcome { measure: Some(measure), failure, ..outcome })
 }

@@ -22,7 +22,7 @@ pub use serde_json::{Value, json};
 use super::verdict::{Judgement, judge};
 use crate::{
     analysis::timeline::{Series, Timeline},
-    contention::host_use,
+    host::{Attribution, Host},
     impacts::Impacts,
 };
 
@@ -256,7 +256,7 @@ impl Control {
 
     pub fn judge(&mut self) -> Judgement {
         let timeline = self.until(END);
-        judge(&timeline, &Impacts::of(&timeline), host_use(&timeline).1.as_ref())
+        judge(&timeline, &Impacts::of(&timeline), &mut Attribution::new(&Host::of(&timeline)))
     }
 
     /// The first second after `from` at which a run would stop observing.

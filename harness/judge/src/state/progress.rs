@@ -13,7 +13,7 @@ use super::{History, RULES, gaps::unobserved, ruling::StateJudge};
 use crate::{
     LiveJudge,
     analysis::timeline::Timeline,
-    contention::host_use,
+    host::Host,
     impacts::{ImpactType, Impacts},
     requests::watches_reopened,
 };
@@ -31,8 +31,8 @@ impl LiveJudge {
 
     /// Why the canaries are not ready for a fault, or `None` if they are.
     pub fn canary_problem(&self, now: Offset) -> Option<String> {
-        let impacts = Impacts::of(&self.timeline);
-        let cx = StateJudge::new(&self.timeline, &impacts, None, now).cx;
+        let (host, impacts) = (Host::default(), Impacts::of(&self.timeline));
+        let cx = StateJudge::new(&self.timeline, &impacts, &host, now).cx;
         let mut cases =
             RULES.iter().flat_map(|rule| rule.convergences()).flat_map(|check| (check.differences)(&cx, now));
         let difference =
@@ -55,8 +55,8 @@ pub(super) fn awaited(timeline: &Timeline, now: Offset) -> Option<String> {
     if let Some(reason) = unobserved(timeline, now) {
         return Some(reason);
     }
-    let ((_, contention), impacts) = (host_use(timeline), Impacts::of(timeline));
-    let judge = StateJudge::new(timeline, &impacts, contention.as_ref(), now);
+    let (host, impacts) = (Host::of(timeline), Impacts::of(timeline));
+    let judge = StateJudge::new(timeline, &impacts, &host, now);
     for rule in RULES {
         for (case, ruling) in judge.evaluate(rule, now) {
             if judge.is_enforced(rule, &case) && judge.needs_time(&case, &ruling) {

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, time::Duration};
 use recoup_model::{
     action::Process,
     history::{Ownership, Resource},
+    result::Measure,
     state::{RuleName, canaries::MAY_STAY_PENDING},
     suite::Assertion,
     time::{Offset, Span},
@@ -20,9 +21,9 @@ use super::{
 };
 use crate::{
     analysis::timeline::Timeline,
-    contention::{Contention, RENEWING},
+    host::{Failure, Host},
     impacts::{
-        Component, INFORMER_BACKOFF, Impact, ImpactType, Impacts, OPEN, STATUS_REPORT, Subject, leaderless,
+        Component, INFORMER_BACKOFF, Impact, ImpactType, Impacts, OPEN, STATUS_REPORT, Subject,
         longest_without,
     },
 };
@@ -35,6 +36,8 @@ pub(super) enum Ruling<'h> {
     Pending,
     /// The case cannot be decided, for this reason.
     Unobserved(String),
+    /// The rule was violated, but possibly only because of CPU contention.
+    ExplainedByHost(Failure),
     Violated(Match<'h>),
 }
 
@@ -43,7 +46,7 @@ pub(super) struct StateJudge<'h> {
     pub cx: Context<'h>,
     pub timeline: &'h Timeline,
     pub impacts: &'h Impacts<'h>,
-    contention: Option<&'h Contention>,
+    host: &'h Host,
     /// Whether every remaining difference counts as overdue.
     pub is_final: bool,
 }
@@ -53,7 +56,7 @@ impl<'h> StateJudge<'h> {
     pub fn new(
         timeline: &'h Timeline,
         impacts: &'h Impacts<'h>,
-        contention: Option<&'h Contention>,
+        host: &'h Host,
         ended: Offset,
     ) -> StateJudge<'h> {
         let nodes = timeline.history.tracks_of(Resource::Node).map(|track| track.meta().name.as_str());
@@ -77,7 +80,7 @@ impl<'h> StateJudge<'h> {
             former_schedulers: crate::requests::former_schedulers(timeline),
             stale_caches: Vec::new(),
         };
-        StateJudge { cx, timeline, impacts, contention, is_final: false }
+        StateJudge { cx, timeline, impacts, host, is_final: false }
     }
 
     /// Whether the verdict depends on a case.
@@ -99,6 +102,7 @@ impl<'h> StateJudge<'h> {
     pub fn needs_time(&self, case: &Case<'_>, ruling: &Ruling<'_>) -> bool {
         match ruling {
             Ruling::Pending => true,
+            Ruling::ExplainedByHost(_) => case.until.is_none(),
             Ruling::Violated(matched) => matched.is_provisional(case) && !self.timeline.plan.state.strict,
             Ruling::Held | Ruling::Excused(_) | Ruling::Unobserved(_) => false,
         }
@@ -186,6 +190,15 @@ impl<'h> StateJudge<'h> {
                     _ => delay.map_or(Ruling::Held, Ruling::Excused),
                 };
             }
+            let time = Span(lasted);
+            let measure = match case.until {
+                Some(_) => Measure::Measured { value: time, low: time, high: time },
+                None => Measure::Censored { more_than: time },
+            };
+            let failure = Failure::late_or_stuck(measure, Span(limit), (case.at, end));
+            if self.host.explains(&failure) {
+                return Ruling::ExplainedByHost(failure);
+            }
         }
         if let Some(pod) = self.pod_without_room(case) {
             return Ruling::Unobserved(format!(
@@ -210,12 +223,9 @@ impl<'h> StateJudge<'h> {
         {
             return if case.until.is_some() { Ruling::Excused(impact) } else { Ruling::Pending };
         }
-        match self.contention.filter(|contention| self.may_be_starved(case, contention)) {
-            Some(contention) => {
-                Ruling::Unobserved(format!("{}; {}", case.describe(), contention.description))
-            }
-            None => Ruling::Violated(matched),
-        }
+        let exit = case.exited_process().map(|process| Failure::of_leader(self.timeline, process, case.at));
+        exit.filter(|exit| self.host.explains(exit))
+            .map_or(Ruling::Violated(matched), Ruling::ExplainedByHost)
     }
 
     /// A canary pod that may have kept a case from converging. Canaries are pinned to their nodes, which others may
@@ -302,22 +312,9 @@ impl<'h> StateJudge<'h> {
             return None;
         }
         let mut limit = usual + case.extra_time;
-        if self.contention.is_some_and(|contention| contention.touches(case.at, self.end(case))) {
-            limit += usual;
-        }
         if self.cx.is_observation {
             limit += INFORMER_BACKOFF;
         }
         Some(limit)
-    }
-
-    /// Whether a leader has exited because it could not renew its Lease on a busy host.
-    fn may_be_starved(&self, case: &Case<'_>, contention: &Contention) -> bool {
-        let mut unrenewed =
-            case.exited_process().into_iter().flat_map(|process| leaderless(self.timeline, process));
-        unrenewed.any(|(from, to)| {
-            (from.plus(RENEWING)..to.plus(STATUS_REPORT)).contains(&case.at)
-                && contention.touches(from, case.at)
-        })
     }
 }

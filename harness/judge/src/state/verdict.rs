@@ -24,7 +24,7 @@ use super::{
 };
 use crate::{
     analysis::timeline::Timeline,
-    contention::Contention,
+    host::{Attribution, Failure, Host},
     impacts::{ImpactType, Impacts, Origin},
     outcome::AssertionOutcome,
     parties,
@@ -47,9 +47,9 @@ pub(crate) struct Judgement {
 pub(crate) fn judge(
     timeline: &Timeline,
     impacts: &Impacts<'_>,
-    contention: Option<&Contention>,
+    attribution: &mut Attribution<'_>,
 ) -> Judgement {
-    let judge = StateJudge::new(timeline, impacts, contention, timeline.ended());
+    let judge = StateJudge::new(timeline, impacts, attribution.host, timeline.ended());
     let checks = &timeline.plan.state;
     let party = parties::cluster(&timeline.plan);
     let unknown = |subject: &str, why: String| {
@@ -77,9 +77,10 @@ pub(crate) fn judge(
         if counts.held + counts.violated > 0 {
             result.checked.push(rule.name);
         } else if checks.rules.contains(&rule.name) {
-            problem.get_or_insert_with(|| not_exercised(timeline, rule, counts));
+            problem.get_or_insert_with(|| (not_exercised(timeline, rule, counts), Failure::WrongResult));
         }
-        judgement.reasons.extend(problem.map(|why| unknown(&rule.name.to_string(), why)));
+        let reason = problem.map(|(why, failure)| (unknown(&rule.name.to_string(), why), failure));
+        judgement.reasons.extend(reason.map(|reason| attribution.apply(reason)));
         result.cases.push(counts);
         result.excused.extend(excused(timeline, rule, &cases));
         result.violations.extend(judgement.add_violations(&judge, rule, &cases));
@@ -109,8 +110,8 @@ pub(crate) fn judge(
 
 /// The violations in a trial that has stopped waiting at the time `now`.
 pub(super) fn final_violations(timeline: &Timeline, now: Offset) -> Vec<Violation> {
-    let impacts = Impacts::of(timeline);
-    let mut judge = StateJudge::new(timeline, &impacts, None, now);
+    let (host, impacts) = (Host::default(), Impacts::of(timeline));
+    let mut judge = StateJudge::new(timeline, &impacts, &host, now);
     judge.is_final = true;
     RULES
         .iter()
@@ -131,7 +132,7 @@ fn count(rule: &Rule, cases: &[(Case<'_>, Ruling<'_>)]) -> CaseCounts {
                 0
             }
             Ruling::Excused(_) => 1,
-            Ruling::Pending | Ruling::Unobserved(_) => 2,
+            Ruling::Pending | Ruling::Unobserved(_) | Ruling::ExplainedByHost(_) => 2,
             Ruling::Violated(_) => 3,
         };
         worst.entry(case.track).and_modify(|worst| *worst = rank.max(*worst)).or_insert(rank);
@@ -142,15 +143,22 @@ fn count(rule: &Rule, cases: &[(Case<'_>, Ruling<'_>)]) -> CaseCounts {
 }
 
 /// Describes the first enforced case that is neither held, excused nor certainly violated.
-fn undecided(judge: &StateJudge<'_>, rule: &Rule, cases: &[(Case<'_>, Ruling<'_>)]) -> Option<String> {
+fn undecided(
+    judge: &StateJudge<'_>,
+    rule: &Rule,
+    cases: &[(Case<'_>, Ruling<'_>)],
+) -> Option<(String, Failure)> {
     cases.iter().filter(|(case, _)| judge.is_enforced(rule, case)).find_map(|(case, ruling)| match ruling {
-        Ruling::Unobserved(why) => Some(why.clone()),
+        Ruling::Unobserved(why) => Some((why.clone(), Failure::WrongResult)),
+        Ruling::ExplainedByHost(failure) => Some((case.describe(), failure.clone())),
         // An observation stops at a fixed time, when a live cluster always has some changes in progress.
-        _ if judge.needs_time(case, ruling) && !judge.cx.is_observation => Some(format!(
-            "the experiment ended before {} converged: {}",
-            case.track.meta().title(),
-            case.message
-        )),
+        _ if judge.needs_time(case, ruling) && !judge.cx.is_observation => {
+            let object: String = case.track.meta().title();
+            Some((
+                format!("the experiment ended before {object} converged: {}", case.message),
+                Failure::WrongResult,
+            ))
+        }
         _ => None,
     })
 }

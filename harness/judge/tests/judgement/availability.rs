@@ -117,6 +117,26 @@ fn a_saturated_host_explains_a_slow_boot_but_not_a_node_that_runs_without_etcd()
     expect(&boot(999.0, 999.0), Verdict::Inconclusive);
 }
 
+#[test]
+fn a_busy_host_explains_a_missing_function_only_if_the_control_plane_was_failing_too() {
+    let judged = |controllers_until: f64, is_partial: bool| {
+        let lines = "  assertions: [{available: {of: [api, controllers, service-routing], within: 120s}}]";
+        let mut scenario = away("stopNode: {on: controlPlane, for: 130s}", lines, "cp2")
+            .down("health/controllers", FAULT, controllers_until)
+            .fails("health/service-routing/w1", FailureClass::Timeout, move |n, t| {
+                (FAULT..141.0).contains(&t) && !(is_partial && n % 8 == 0 && t < 120.0)
+            });
+        (scenario.undo, scenario.ends) = (Some(140.0), 160.0);
+        scenario.more.extend((0..=32).map(|n| {
+            let used = Processors { count: 2, busy_ms: n * 10_000, ..Processors::default() };
+            record(n as f64 * 5.0, Event::Processors(used))
+        }));
+        scenario.judged().verdict
+    };
+    assert_eq!(judged(35.0, false), Verdict::Fail);
+    assert_eq!([judged(80.0, false), judged(35.0, true)], [Verdict::Inconclusive; 2]);
+}
+
 /// The record is from a run without access to etcd, next to two busy loops. Its suite does not assert `heartbeats`.
 #[test]
 fn a_disabled_etcd_unit_fails_on_a_saturated_host() {

@@ -59,9 +59,13 @@ fn a_stream_that_allows_no_loss_needs_a_lossless_baseline() {
 }
 
 /// CPU readings of a host with two CPUs, every 5 s. `spend` adds the milliseconds used in each interval.
-fn readings(mut spend: impl FnMut(f64, &mut Processors)) -> Vec<Record> {
+fn readings(spend: impl FnMut(f64, &mut Processors)) -> Vec<Record> {
+    readings_until(60, spend)
+}
+
+fn readings_until(end: u32, mut spend: impl FnMut(f64, &mut Processors)) -> Vec<Record> {
     let mut sum = Processors { count: 2, ..Processors::default() };
-    let seconds = (0..=12).map(|n| f64::from(n) * 5.0);
+    let seconds = (0..=end / 5).map(|n| f64::from(n) * 5.0);
     let readings = seconds.map(|second| {
         let reading = record(second, Event::Processors(sum));
         spend(second, &mut sum);
@@ -95,7 +99,8 @@ fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
     let contended = late(|second| if second < FAULT { 0 } else { 600 }, 8.0);
     assert_eq!(contended.verdict, Verdict::Inconclusive, "{:?}", contended.reasons);
     assert!(
-        contended.reasons[0].contains("used 60 % of this host's CPU time for 50 s of the"),
+        contended.reasons[0]
+            .starts_with("the host was busy: other processes used 60 % of its CPU time for 50 s of the"),
         "{:?}",
         contended.reasons
     );
@@ -118,8 +123,8 @@ fn lateness_under_cpu_contention_is_not_a_cluster_failure() {
 #[test]
 fn contention_names_the_hypervisor_if_it_took_the_most() {
     for (stolen, busy, blamed) in [
-        (4_000, 2_000, "other virtual machines (steal time) used 40 % and other processes 20 %"),
-        (2_000, 4_000, "; other processes used 60 %"),
+        (4_000, 2_000, "mostly other virtual machines (steal time) used 60 %"),
+        (2_000, 4_000, ": other processes used 60 %"),
     ] {
         let more = readings(|second, sum| {
             let (stolen, busy) = if second < FAULT { (0, 0) } else { (stolen, busy) };
@@ -392,6 +397,28 @@ fn brief_contention_does_not_explain_a_recovery_that_never_came() {
         let verdicts = briefly_and_always_busy(|| kill(&lines).down("api/write/cp2", FAULT, 1000.0));
         assert_eq!(verdicts, [Verdict::Fail, Verdict::Inconclusive], "{lines}");
     }
+}
+
+#[test]
+fn contention_does_not_explain_a_function_that_stays_down_after_it() {
+    let verdicts = [90.0, 120.0].map(|until| {
+        let mut scenario = kill(&writes_within("120s")).down("api/write/cp2", FAULT, 1000.0);
+        let more = readings_until(140, |second, sum| match second < until {
+            true => sum.busy_ms += 10_000,
+            false => sum.idle_ms += 10_000,
+        });
+        scenario.ends = 140.0;
+        Scenario { more, ..scenario }.judged().verdict
+    });
+    assert_eq!(verdicts, [Verdict::Fail, Verdict::Inconclusive]);
+}
+
+#[test]
+fn contention_during_the_worst_outage_does_not_hide_another_one() {
+    let scenario = kill(&asserted("gap: {of: api/write/*/reused, max: 3s}"));
+    let scenario = scenario.down("api/write/cp2", FAULT, FAULT + 9.0).down("api/write/cp3", 40.0, 46.0);
+    let more = used(|second| if (FAULT..FAULT + 10.0).contains(&second) { 650 } else { 0 });
+    assert_eq!(Scenario { more, ..scenario }.judged().verdict, Verdict::Fail);
 }
 
 /// Three of four requests failed for two minutes, and recoup blamed ten seconds of steal time.

@@ -1,6 +1,7 @@
 //! The cluster under test: its nodes, its settings, and the observations that probes can make.
 
 pub mod application;
+pub mod capacity;
 pub mod client;
 pub mod configuration;
 mod data_hash;

@@ -4,6 +4,7 @@
 use crate::{
     action::{Process, StaticPod},
     cluster::{
+        capacity::HostLoad,
         function::ClusterFunction,
         observation::{Conn, Endpoint, Freshness, Observation, Route},
         topology::{Node, NodeRole},
@@ -31,8 +32,9 @@ impl ResolvedPlan {
     pub fn resolve_probes(&mut self, nodes: &[Node], unrouted: &[String], processors: Option<u32>) {
         let written = self.probes;
         let control_planes = nodes.iter().filter(|node| node.role == NodeRole::ControlPlane).count();
-        // Probing three control plane nodes at the full rate saturates two CPUs.
-        let is_small_host = processors.is_some_and(|number| (number as usize) < control_planes);
+        let is_small_host: bool = processors.is_some_and(|cpus| {
+            HostLoad::estimated(cpus.into(), nodes.len() as u64, control_planes as u64).saturates()
+        });
         if is_small_host {
             self.probes = written.halved();
         }

@@ -106,9 +106,9 @@ impl Processors {
 
 /// The threshold for CPU contention, in thousandths. Other processes use 0 to 30 on an idle host with five
 /// nodes. A compiler on a host with two CPUs uses 500.
-const CONTENTION_PERMILLE: u32 = 200;
+pub(crate) const CONTENTION_PERMILLE: u32 = 200;
 
 /// The idle share, in thousandths, below which the host is saturated and processes wait as long as they run.
 /// Before a fault, five nodes and recoup's probes leave 150 to 450 idle on two CPUs, and nothing on a host
 /// half as fast.
-const SATURATION_IDLE_PERMILLE: u32 = 100;
+pub(crate) const SATURATION_IDLE_PERMILLE: u32 = 100;

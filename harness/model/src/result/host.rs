@@ -32,10 +32,9 @@ pub struct HostCpuUsage {
     /// The share of other processes during CPU contention.
     #[serde(alias = "crowdPermille")]
     pub contention_permille: u32,
-    /// Whether less than 10 % of the CPU time was idle before the fault, which means that the host is too
-    /// small or too slow for the cluster and its probes. So does less than half a CPU, if a node boots,
-    /// there is no fault, or a `slowdown` assertion measures a saturated host.
-    /// Periods after the fault with less than 10 % idle time then also count as contention.
+    /// Whether the host is too small or too slow for the experiment: the load before the fault left less than 10 % of
+    /// its CPU time idle. One CPU is added to that load if a node boots, there is no fault, or a `slowdown` assertion
+    /// compares response times. Periods with less than 10 % idle time then also count as contention.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub too_small: bool,
 }

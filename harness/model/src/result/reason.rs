@@ -84,7 +84,7 @@ pub enum ReasonKind {
     NodeChanged,
     /// recoup lost too many attempts of a stream.
     LostAttempts,
-    /// The host had no free CPU time.
+    /// CPU contention on the host explains other reasons.
     BusyMachine,
     /// The record lacks other data that the verdict needs.
     Unrecorded,
@@ -114,15 +114,7 @@ impl ReasonKind {
         use ReasonKind::*;
         matches!(
             self,
-            Aborted
-                | Membership
-                | Unsteady
-                | NoEffect
-                | Leftover
-                | NodeChanged
-                | LostAttempts
-                | BusyMachine
-                | Unrecorded
+            Aborted | Membership | Unsteady | NoEffect | Leftover | NodeChanged | LostAttempts | Unrecorded
         )
     }
 

@@ -18,6 +18,12 @@ impl ExperimentResult {
         self.verdict == Verdict::Inconclusive && self.findings.is_empty()
     }
 
+    /// Whether the experiment is inconclusive because its host was busy or too small.
+    #[doc(hidden)]
+    pub fn blames_host(&self) -> bool {
+        self.grounds.first().is_some_and(|ground| ground.topic.kind == super::ReasonKind::BusyMachine)
+    }
+
     /// The reasons that the cluster or the application caused.
     #[doc(hidden)]
     pub fn standing_failures(&self) -> Vec<Reason> {

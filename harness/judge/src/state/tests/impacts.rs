@@ -123,9 +123,13 @@ fn a_time_limit_waits_for_an_election_only_after_a_fault() {
 }
 
 #[test]
-fn contention_and_an_observation_extend_a_time_limit() {
+fn contention_explains_up_to_twice_a_time_limit_and_an_observation_extends_it() {
     assert_eq!([75, 76].map(|time| verdict(&mut garbage(time))), [Pass, Fail]);
-    assert_eq!([140, 141].map(|time| verdict(garbage(time).busy(20, 30))), [Pass, Fail]);
+    assert_eq!(
+        [76, 140, 141].map(|time| verdict(garbage(time).busy(20, 100))),
+        [Inconclusive, Inconclusive, Fail]
+    );
+    assert_eq!([85, 90].map(|time| verdict(garbage(time).busy(20, 30))), [Inconclusive, Fail]);
     assert_eq!(verdict(garbage(100).busy(300, 310)), Fail);
     let observed = |time: u64| {
         let mut control = garbage(time);

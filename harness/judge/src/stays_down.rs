@@ -1,5 +1,5 @@
-//! Detects that a node is back, but does not start its etcd member. CPU contention cannot explain that, because etcd
-//! opens its ports before it loads its data, and so needs far less CPU time than the kubelet.
+//! Detects a function that stays down while the work that it depends on gets done. The host then has enough CPU time
+//! for the function too, so the failure is a wrong result instead of a late one.
 
 use std::time::Duration;
 
@@ -21,10 +21,28 @@ use crate::analysis::{
 const CLOSED_FOR: Duration = Duration::from_secs(60);
 /// The port must still be closed this shortly before observation ends.
 const RECENT: Duration = Duration::from_secs(15);
+/// For how long a function must be down while the control plane works. A new controller-manager needs 55 s to notice
+/// a lost node, and the routes follow a few seconds later.
+const DOWN_FOR: Duration = Duration::from_secs(75);
+/// The slowest stream completes three attempts in that time.
+const MIN_FAILURES: usize = 3;
+
+/// Whether every attempt of `series` failed in the last [`DOWN_FOR`] before `to`, although the API and the controllers
+/// have worked since the time `since`.
+pub(crate) fn function(series: &Series, since: Offset, to: Offset) -> bool {
+    let from: Offset = to.minus(DOWN_FOR);
+    let measured: Vec<&Attempt> = during(&series.attempts, from, to)
+        .filter(|attempt| attempt.done <= to && attempt.outcome != AttemptStatus::Lost)
+        .collect();
+    since <= from
+        && measured.len() >= MIN_FAILURES
+        && measured.iter().all(|attempt| attempt.response().is_none())
+}
 
 /// Whether `series` shows that etcd was still not running at `to`, long after its node's kubelet had resumed its work.
-/// Attempts and heartbeats before `from` are ignored.
-pub(crate) fn stays_down(timeline: &Timeline, series: &Series, from: Offset, to: Offset) -> bool {
+/// etcd opens its ports before it loads its data, and so needs far less CPU time than the kubelet. Attempts and
+/// heartbeats before `from` are ignored.
+pub(crate) fn etcd(timeline: &Timeline, series: &Series, from: Offset, to: Offset) -> bool {
     let (kubelet_works, is_closed): (Offset, fn(&Attempt) -> bool) = match &series.stream.observation {
         Observation::EtcdPut { member } => {
             let Some(heartbeat) = first_heartbeat(timeline, member, from, to) else { return false };
