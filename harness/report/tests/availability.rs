@@ -65,7 +65,30 @@ fn every_report_names_the_functions_that_depend_on_a_node() {
         &failover(&["available dns", "available service-routing"]),
         &["Not highly available: Service routing and DNS depend on control-plane2."],
     );
-    expect(&failover(&["recovers new-pods"]), &["does not recover when control-plane2 returns"]);
+    expect(
+        &failover(&["recovers new-pods"]),
+        &["Not highly available: pod startup does not recover when control-plane2 returns."],
+    );
+    expect(
+        &failover(&["recovers rejoin"]),
+        &["Not highly available: control-plane2 does not rejoin the cluster."],
+    );
+}
+
+#[test]
+fn a_side_effect_or_a_busy_host_is_reported_as_what_it_is() {
+    let mut run = failover(&[]);
+    run.experiments[1].add(
+        ReasonKind::LeaderMoves.of("").failed("side effect: etcd elected a leader; no fault explains it"),
+    );
+    expect(
+        &run,
+        &["no function failed, but failover/control-plane/2 failed (side effect: etcd elected a leader)."],
+    );
+    assert!(!recoup_report::summary(&run).contains("Not highly available"));
+    run.experiments[1].conclude([ReasonKind::BusyMachine.of("").spoiled("the host was busy")]);
+    expect(&run, &["not confirmed: the host was busy or too small, and there is no complete result"]);
+    assert!(recoup_report::brief(&run).contains("Next: The host was busy or too small."));
 }
 
 #[test]

@@ -112,41 +112,55 @@ impl<'r> Row<'r> {
         Cell { verdict, text, detail }
     }
 
-    /// The clauses of the conclusion about this row's failures.
+    /// The clauses of the conclusion about the functions that failed in this row.
     fn failures(&self) -> Vec<String> {
         let label = &self.label;
-        let mut failed = Vec::from_iter(
-            ClusterFunction::ALL.into_iter().filter(|function| self.cell(*function).verdict == Verdict::Fail),
-        );
-        let mut clauses = Vec::new();
-        if failed.is_empty() {
-            let others = self.results.iter().find(|result| result.verdict == Verdict::Fail);
-            clauses.extend(
-                others
-                    .map(|result| format!("{} failed for a reason that the table does not show", result.id)),
-            );
-        } else if self.is_power_cut() {
-            clauses.push("the cluster does not recover from a power cut".to_owned());
-        } else {
-            let stays_broken = failed.pop_if(|function| *function == ClusterFunction::Rejoin).is_some();
-            // Every other function may be a consequence.
-            if failed.contains(&ClusterFunction::Api) {
-                failed.truncate(1);
-            }
-            let verb = if failed.len() == 1 { "depends" } else { "depend" };
-            clauses.extend(
-                (!failed.is_empty()).then(|| format!("{} {verb} on {label}", humanize::list(failed))),
-            );
-            clauses
-                .extend(stays_broken.then(|| format!("the cluster does not recover when {label} returns")));
+        let failed = |function: &ClusterFunction| self.cell(*function).verdict == Verdict::Fail;
+        let mut during: Vec<ClusterFunction> = ClusterFunction::ALL.into_iter().filter(failed).collect();
+        if self.is_power_cut() {
+            return Vec::from_iter(clause(during, ["does", "do"], "not recover from a power cut"));
         }
-        clauses
+        let mut after: Vec<ClusterFunction> = Vec::new();
+        if during.pop_if(|function| *function == ClusterFunction::Rejoin).is_some() {
+            after
+                .extend(self.results.iter().flat_map(|result| result.failed_functions(ReasonKind::Recovers)));
+            after.sort();
+            after.dedup();
+            // The user's own streams have no function of their own.
+            after.extend(after.is_empty().then_some(ClusterFunction::Applications));
+        }
+        let stays_away: bool = after.pop_if(|function| *function == ClusterFunction::Rejoin).is_some();
+        let clauses = [
+            clause(during, ["depends", "depend"], &format!("on {label}")),
+            stays_away.then(|| format!("{label} does not rejoin the cluster")),
+            clause(after, ["does", "do"], &format!("not recover when {label} returns")),
+        ];
+        clauses.into_iter().flatten().collect()
+    }
+
+    /// Describes an experiment that failed although all its functions worked, for example because of a side effect.
+    fn other_failure(&self) -> Option<String> {
+        let result = self.results.iter().find(|result| result.verdict == Verdict::Fail)?;
+        let reason =
+            result.typed_reasons().into_iter().find(|reason| reason.ground.verdict == Verdict::Fail)?;
+        let what: &str = reason.text.split("; ").next()?;
+        self.failures().is_empty().then(|| format!("{} failed ({what})", result.id))
     }
 
     fn has_passed(&self) -> bool {
         self.results.iter().all(|result| result.verdict == Verdict::Pass)
             && ClusterFunction::ALL.into_iter().all(|function| self.cell(function).verdict == Verdict::Pass)
     }
+}
+
+/// Says something about some functions, with the verb in the singular or the plural.
+fn clause(mut functions: Vec<ClusterFunction>, verb: [&str; 2], rest: &str) -> Option<String> {
+    // Every other function may be a consequence.
+    if functions.contains(&ClusterFunction::Api) {
+        functions.truncate(1);
+    }
+    let verb: &str = verb[usize::from(functions.len() > 1)];
+    (!functions.is_empty()).then(|| format!("{} {verb} {rest}", humanize::list(functions)))
 }
 
 /// A node's name without the cluster's name, which kind puts in front.
@@ -216,8 +230,14 @@ impl<'r> Table<'r> {
     pub fn conclusion(&self) -> String {
         let losses = self.quorum_losses.iter().map(ToString::to_string);
         let failures: Vec<String> = losses.chain(self.rows.iter().flat_map(Row::failures)).collect();
-        if !failures.is_empty() {
-            return format!("Not highly available: {}.", failures.join("; "));
+        let others: String = Vec::from_iter(self.rows.iter().filter_map(Row::other_failure)).join("; ");
+        match (failures.join("; ").as_str(), others.as_str()) {
+            ("", "") => {}
+            ("", _) => {
+                return format!("High availability is not confirmed: no function failed, but {others}.");
+            }
+            (failures, "") => return format!("Not highly available: {failures}."),
+            (failures, _) => return format!("Not highly available: {failures}. In addition, {others}."),
         }
         let planes = self.cluster.with_role(NodeRole::ControlPlane);
         let untested = planes.filter(|node| {
@@ -241,8 +261,11 @@ impl<'r> Table<'r> {
             open.push("a worker");
         }
         if !open.is_empty() {
+            let blames_host =
+                self.rows.iter().flat_map(|row| &row.results).any(|result| result.blames_host());
+            let host: &str = if blames_host { "the host was busy or too small, and " } else { "" };
             return format!(
-                "High availability is not confirmed: there is no complete result for {}.",
+                "High availability is not confirmed: {host}there is no complete result for {}.",
                 humanize::list(open)
             );
         }
