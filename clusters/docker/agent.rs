@@ -13,7 +13,7 @@ use crate::{
 /// The exit codes of a command that Docker cannot start. The agent itself never uses them.
 pub const NOT_STARTED: [i64; 2] = [126, 127];
 /// The maximum number of times that one request copies the agent. Another process may remove it concurrently.
-const COPIES: usize = 3;
+pub const COPIES: usize = 3;
 /// A script with the arguments `PATH SIZE` that atomically writes stdin to PATH. It checks the size, because
 /// Docker closes stdin early if the caller dies. It removes other agent versions, unless a pending undo may
 /// need them.

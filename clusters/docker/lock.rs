@@ -23,7 +23,7 @@ use tokio::{
 };
 
 use super::{
-    agent::NOT_STARTED,
+    agent::{COPIES, NOT_STARTED},
     containers::{Container, nodes},
     engine::{Attached, Docker, EXEC_LIMIT, failed},
 };
@@ -143,10 +143,12 @@ impl Lock {
     }
 
     async fn lock_node(&self, node: &str) -> Result<NodeLock, ClusterError> {
-        if let Some(held) = self.ask_agent(node).await? {
-            return Ok(held);
+        for _ in 0..COPIES {
+            if let Some(held) = self.ask_agent(node).await? {
+                return Ok(held);
+            }
+            self.docker.copy_agent(node).await?;
         }
-        self.docker.copy_agent(node).await?;
         self.ask_agent(node).await?.ok_or_else(|| unexpected_response(node, b"nothing"))
     }
 
