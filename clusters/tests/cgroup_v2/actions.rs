@@ -11,8 +11,9 @@ use recoup_model::{
 
 use super::node::{KUBELET_PORT, TestNode, handshake, inspect, root_cgroup, shell, succeeds, until};
 
+/// Empty if etcd does not run. A frozen shim leaves it behind as a zombie.
 fn etcd_pid() -> String {
-    shell("pgrep -x etcd || true")
+    shell("ps -o pid=,state= -C etcd | awk '$2 != \"Z\" { print $1 }'")
 }
 
 fn is_etcd_frozen() -> bool {
