@@ -8,4 +8,4 @@ spec:
   on: [sim]
   defect: {harness: busyMachine}
   budgets: {new holder: 1s}
-  expect: {verdict: inconclusive, without: fail, because: "used 75 % of this host"}
+  expect: {verdict: inconclusive, without: fail, because: "the host was busy: other processes used 75 %"}

@@ -267,7 +267,7 @@ impl LiveJudge {
         let windows = windows(timeline);
         let milestones = plan.milestones.iter().map(|one| {
             let result = judge_milestone(timeline, one);
-            let failure = milestone::failure(&result);
+            let failure = milestone::failure(timeline, &result);
             attribution.apply((result, failure))
         });
         let milestones: Vec<MilestoneResult> = milestones.collect();

@@ -86,13 +86,15 @@ pub(crate) fn judge_milestone(timeline: &Timeline, milestone: &Milestone) -> Mil
     }
 }
 
-/// How a milestone failed, if it did. One that came too early, or only after the undo, is a wrong result.
-pub(crate) fn failure(result: &MilestoneResult) -> Failure {
-    match (result.measure, result.budget()) {
-        (Measure::Measured { value: time, .. } | Measure::Censored { more_than: time }, Some(budget))
-            if time >= budget =>
+/// How a milestone failed, if it did. One that came too early is a wrong result.
+pub(crate) fn failure(timeline: &Timeline, result: &MilestoneResult) -> Failure {
+    let undo = timeline.first_undo().ok().filter(|_| result.milestone.before_undo);
+    let limits = result.budget().into_iter().chain(undo.map(|undo| Span(undo.since(result.from))));
+    match (result.measure, limits.min()) {
+        (Measure::Measured { value: time, .. } | Measure::Censored { more_than: time }, Some(limit))
+            if time >= limit =>
         {
-            Failure::over_limit(result.measure, budget, (result.from, result.from.plus(time.0)))
+            Failure::over_limit(result.measure, limit, (result.from, result.from.plus(time.0)))
         }
         _ => Failure::WrongResult,
     }

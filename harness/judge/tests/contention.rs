@@ -86,7 +86,7 @@ fn contention_hides_no_wrong_result_and_turns_no_failure_into_a_pass() {
 #[test]
 fn contention_never_explains_a_function_that_stays_down_while_the_cluster_works() {
     let mut random = SplitMix64(5);
-    for name in ["etcd-unit-disabled"] {
+    for name in ["etcd-unit-disabled", "pinned-proxy"] {
         for (context, result) in with_contention(&load(&stored(name))[0], &mut random) {
             assert_eq!(result.verdict, Verdict::Fail, "{context}: {:?}", result.reasons);
         }

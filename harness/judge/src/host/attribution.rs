@@ -79,8 +79,14 @@ impl<'h> Attribution<'h> {
         let parties: Vec<Option<Party>> = explained.map(|ground| ground.party).collect();
         let Some(first) = parties.first() else { return };
         let party: Option<Party> = first.filter(|_| parties.iter().all(|party| party == first));
-        let position: usize = if result.verdict == Verdict::Fail { reasons.len() } else { 0 };
-        reasons.insert(position, ReasonKind::BusyMachine.of("").spoiled(self.host.describe()).against(party));
+        let host: String = self.host.describe();
+        let (position, text) = match result.verdict {
+            Verdict::Fail => {
+                (reasons.len(), format!("some other conditions are inconclusive because {host}"))
+            }
+            _ => (0, host),
+        };
+        reasons.insert(position, ReasonKind::BusyMachine.of("").spoiled(text).against(party));
         result.conclude(reasons);
     }
 }
