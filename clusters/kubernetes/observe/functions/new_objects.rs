@@ -42,7 +42,14 @@ pub(super) async fn change_deployment(api: &AttemptApi) -> Result<(), Failure> {
 
 /// Waits until the scheduler binds a new pod.
 pub(super) async fn schedule_pod(cluster: &KubernetesCluster, api: &AttemptApi) -> Result<(), Failure> {
-    let created = api.retry(|| api.create("pods", cluster.schedule_pod())).await?;
+    let mut manifest = cluster.schedule_pod();
+    // Starting the pod would take CPU time from the other nodes. The scheduler ignores this label, but the kubelet
+    // rejects the pod. See `rejectPodAdmissionBasedOnOSSelector` in
+    // <https://github.com/kubernetes/kubernetes/blob/v1.34.3/pkg/kubelet/lifecycle/predicate.go>.
+    if cluster.fingerprint.provider.shares_host() {
+        manifest["metadata"]["labels"]["kubernetes.io/os"] = json!("none");
+    }
+    let created = api.retry(|| api.create("pods", manifest.clone())).await?;
     api.retry(|| async {
         let pod = api.read(&created.path).await?;
         if pod["spec"]["nodeName"].is_string() {

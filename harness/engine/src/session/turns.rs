@@ -62,7 +62,11 @@ fn takes_turns(plan: &Plan) -> bool {
 pub(super) fn choose_node(plan: &Plan, cluster: &Fingerprint, risks: &[Risk]) -> Option<ChosenNode> {
     if let Some(turns) = &plan.turns {
         let why = format!("node {} of {}", turns.number?, cluster.with_role(turns.role).count());
-        return Some(ChosenNode { target: turns.target(), node: turns.node(cluster)?.name.clone(), why });
+        return Some(ChosenNode {
+            target: turns.target(),
+            node: turns.node(&cluster.nodes)?.name.clone(),
+            why,
+        });
     }
     let workers = cluster.with_role(NodeRole::Worker).filter(|_| plan.tests_rejoin());
     let counted: Vec<(usize, &String)> = workers

@@ -9,7 +9,7 @@ use super::{
     regression::{Limits, RegressionCheck},
 };
 use crate::{
-    cluster::topology::{Fingerprint, Node, NodeRole},
+    cluster::topology::{Node, NodeRole},
     faults::Target,
     suite::Variant,
     yaml::ProblemCollector,
@@ -43,8 +43,8 @@ impl Turns {
     }
 
     /// The node of this turn.
-    pub fn node<'a>(&self, cluster: &'a Fingerprint) -> Option<&'a Node> {
-        cluster.with_role(self.role).nth(self.number?.get() - 1)
+    pub fn node<'a>(&self, nodes: &'a [Node]) -> Option<&'a Node> {
+        nodes.iter().filter(|node| node.role == self.role).nth(self.number?.get() - 1)
     }
 }
 

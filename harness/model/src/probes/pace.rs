@@ -42,6 +42,7 @@ impl ResolvedPlan {
         let mut streams = self.probes.streams(nodes, unrouted);
         streams.extend(super::functions::streams(&self.probed_functions(), nodes, unrouted));
         let needs = Needs { plan: self, nodes };
+        streams.retain(|stream| needs.stream(stream));
         let tests_rejoin: bool = self.tests_rejoin();
         let would_saturate = is_small_host && (tests_rejoin || needs.much_cpu(&streams));
         if !needs.everything() {
@@ -65,6 +66,24 @@ struct Needs<'a> {
 }
 
 impl Needs<'_> {
+    /// Whether anything can use the stream. `rejoin` judges only the targets of a fault.
+    fn stream(&self, stream: &Stream) -> bool {
+        let Observation::Function { function: ClusterFunction::Rejoin, node: Some(node) } =
+            &stream.observation
+        else {
+            return true;
+        };
+        let turn = self.plan.turns.as_ref().and_then(|turns| Some((turns.target(), turns.node(self.nodes)?)));
+        let may_be_target = |step: &Step| match (step.on(), &turn) {
+            (Some(on), Some((target, chosen))) if on == target && step.fault().count() == 1 => {
+                chosen.name == *node
+            }
+            _ => true,
+        };
+        self.plan.steps.iter().filter(|step| step.is_fault()).any(may_be_target)
+            || self.names(&stream.name, |one| one.availability().is_none())
+    }
+
     /// Whether all streams need the full rate. They do if the effects are unpredictable, or if the probes
     /// also provide the load that makes throttling or a metric change visible.
     fn everything(&self) -> bool {
@@ -107,7 +126,9 @@ impl Needs<'_> {
             Observation::Function { function: NewPods | ServiceRouting | NewNames, .. } => doubled,
             // These streams are cheap, or need many attempts to find a partial outage.
             Observation::Function { function, .. } if function != Rejoin => return,
-            Observation::Workload { .. } | Observation::Nodes => return,
+            Observation::Workload { .. } => return,
+            // A node may be NotReady only briefly.
+            Observation::Nodes => doubled.min(EXPOSED),
             // The leadership invariant needs the slow rate.
             Observation::Lease { .. } => doubled.min(STATE),
             _ => doubled.min(Span(self.plan.baseline.0 / 2)),
@@ -329,6 +350,23 @@ mod tests {
         assert_eq!(periods(2, "api/read/cp1/reused"), [5000, 1000]);
         assert_eq!(periods(2, "metrics/kube-apiserver/cp1"), [30_000, 10_000]);
         assert_eq!(periods(2, "health/dns/w1"), [333, 333]);
+    }
+
+    #[test]
+    fn a_turn_tests_the_return_of_only_its_own_node() {
+        let failover =
+            builtin().unwrap().into_iter().find(|plan| plan.id == "failover/control-plane").unwrap();
+        let rejoining = |plan: Plan| {
+            let mut plan = ResolvedPlan::from(plan);
+            plan.resolve_probes(&nodes(), &[], None);
+            Vec::from_iter(
+                plan.streams
+                    .iter()
+                    .filter_map(|one| Some(one.name.strip_prefix("health/rejoin/")?.to_owned())),
+            )
+        };
+        assert_eq!(rejoining(failover.turn(2).unwrap()), ["cp2"]);
+        assert_eq!(rejoining(failover).len(), 5);
     }
 
     #[test]
