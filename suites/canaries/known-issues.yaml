@@ -295,6 +295,13 @@ issues:
     symptom: surplus
     object: ReplicaSet recoup-canaries/slow-*
     trigger: [{requestFault: create pods}]
+  - id: kubernetes#105543
+    title: A restarted kubelet does not stop a removed static pod until it reaches the API.
+    link: https://github.com/kubernetes/kubernetes/issues/105543
+    rule: kubelet-without-api
+    symptom: static-pod-stays
+    trigger: [{restart: kubelet}, {staleCache: kubelet}]
+    reproducedBy: [state/kubelet/without-api]
 
   # The remaining bugs have no report of their own, so most link to their source file. docs/internals/track-record.md
   # explains the causes, and names related reports.

@@ -27,6 +27,14 @@ spec:
         - signal: {process: kubelet, on: worker, signal: KILL}
         - wait: 8s
         - change: [init-containers/crash, sidecar/crash, static-pod/crash]
+    # The kubelet cannot reach the API, and has restarted in the meantime.
+    - name: without-api
+      canaries: [static-pod]
+      steps:
+        - drop: {on: worker, ports: [6443], for: 70s}
+        - signal: {process: kubelet, on: worker, signal: KILL}
+        - wait: 12s
+        - change: [static-pod/remove]
     - name: delayed-watch
       canaries: [pod, daemonset, job]
       steps:

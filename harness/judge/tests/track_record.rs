@@ -23,6 +23,7 @@ const BUGS: &[(&str, &str, &[&str])] = &[
     ("state-1.34.3", "state/controller-manager/recreated-owner", &["120862"]),
     ("state-1.34.3", "state/scheduler/second-fault", &["137308"]),
     ("state-1.34.3", "state/node/second-fault", &["108268"]),
+    ("static-pod-stays", "state/kubelet/without-api", &["105543"]),
     ("two-schedulers", "requests/scheduler/throttled", &["139991"]),
     ("search-1.34.3", "search/bug/several-completions", &["130103-several-completions"]),
     ("search-1.32.3", "search/bug/never-started", &["118321"]),

@@ -76,9 +76,14 @@ impl<'t> Declaration<'_, 't> {
                 };
                 self.process_restarts(process, recovery);
             }
-            Effect::Hangs { process } | Effect::Disconnected { process } => self.process_stalls(process),
+            Effect::Disconnected { process } => self.process_stalls(process),
+            Effect::Hangs { process } => {
+                self.process_stalls(process);
+                self.runtime_waits_for(process, STARTUP);
+            }
             Effect::Short { process } => {
                 self.process_stalls(process);
+                self.runtime_waits_for(process, STARTUP);
                 self.everywhere(Component::Streams, &[PartialLoss], Duration::ZERO);
             }
             Effect::Maintained { process } => self.process_restarts(process, MAINTENANCE),
@@ -213,6 +218,14 @@ impl<'t> Declaration<'_, 't> {
             self.here(Component::Node, &[BrieflyNotReady], recovery);
         }
         self.process_is_out(process, recovery);
+        self.runtime_waits_for(process, recovery);
+    }
+
+    /// The container runtime starts and stops containers only if the kubelet runs. It needs no API for that.
+    fn runtime_waits_for(&mut self, process: Process, recovery: Duration) {
+        if process == Kubelet {
+            self.here(Component::Process(Containerd), &[Delay], recovery);
+        }
     }
 
     fn process_stalls(&mut self, process: Process) {
@@ -309,6 +322,7 @@ impl<'t> Declaration<'_, 't> {
             self.here(Component::Process(process), &[Errors], MAINTENANCE);
         }
         self.here(Component::Canaries, &[Restart, NotReady], MAINTENANCE);
+        self.runtime_waits_for(Kubelet, MAINTENANCE);
         self.here(Component::Objects, &[UnseenRollback], MAINTENANCE);
         let origin = self.origin.because("the vendor operation may restart the node");
         Declaration { origin, ..self.on(Nodes::Only(timeline.control_planes.clone())) }.here(

@@ -23,6 +23,13 @@ pub(super) const SKEW: Duration = Duration::from_secs(3);
 /// <https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/kubelet/prober/prober_manager.go>.
 const NEW_CONTAINER: Duration = Duration::from_secs(12);
 
+/// A step that has removed or rewritten the manifest of the static canary pod.
+#[derive(Clone, Copy)]
+pub(super) struct ManifestChange {
+    pub at: Offset,
+    pub is_removal: bool,
+}
+
 /// The history, and the facts that rules need to interpret it. It dereferences to the history.
 #[derive(Clone)]
 pub(super) struct Context<'h> {
@@ -40,6 +47,8 @@ pub(super) struct Context<'h> {
     pub final_state: &'h FinalState,
     /// The node and the time of each known start of a kubelet.
     pub kubelet_starts: Vec<(&'h str, Offset)>,
+    /// In chronological order.
+    pub manifest_changes: Vec<ManifestChange>,
     /// See [`crate::requests::former_schedulers`].
     pub former_schedulers: Vec<(&'h str, Option<LateWrite<'h>>)>,
     /// The intervals during which the controller-manager's cache is assumed to stand still.

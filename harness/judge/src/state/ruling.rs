@@ -4,16 +4,20 @@ use std::{collections::BTreeSet, time::Duration};
 
 use recoup_model::{
     action::Process,
+    faults::Step,
     history::{Ownership, Resource},
     result::Measure,
-    state::{RuleName, canaries::MAY_STAY_PENDING},
+    state::{
+        RuleName,
+        canaries::{self, MAY_STAY_PENDING, Operation},
+    },
     suite::Assertion,
     time::{Offset, Span},
 };
 
 use super::{
     case::{Case, CaseOutcome, Deviation},
-    context::Context,
+    context::{Context, ManifestChange},
     convergence,
     history::Gap,
     known_issues::{self, Match, Occurrence},
@@ -51,6 +55,19 @@ pub(super) struct StateJudge<'h> {
     pub is_final: bool,
 }
 
+fn manifest_changes(timeline: &Timeline) -> Vec<ManifestChange> {
+    let mut all: Vec<ManifestChange> = Vec::new();
+    for (number, step) in (1..).zip(&timeline.plan.steps) {
+        let (Step::Change(names), Some(trace)) = (step, timeline.steps.get(&number)) else { continue };
+        for operation in names.0.iter().filter_map(|name| canaries::change(name)).flatten() {
+            if let Operation::StaticPod(manifest) = operation {
+                all.push(ManifestChange { at: trace.started, is_removal: manifest.is_none() });
+            }
+        }
+    }
+    all
+}
+
 impl<'h> StateJudge<'h> {
     /// A judge for the history until the time `ended`.
     pub fn new(
@@ -77,6 +94,7 @@ impl<'h> StateJudge<'h> {
             has_canaries: !timeline.plan.state.canaries.is_empty(),
             final_state: &timeline.plan.state.final_state,
             kubelet_starts: kubelet_starts.collect(),
+            manifest_changes: manifest_changes(timeline),
             former_schedulers: crate::requests::former_schedulers(timeline),
             stale_caches: Vec::new(),
         };

@@ -48,6 +48,7 @@ pub enum RuleName {
     ComponentsKeepRunning,
     FinalState,
     LeaseRelease,
+    KubeletWithoutApi,
 }
 
 impl fmt::Display for RuleName {

@@ -12,6 +12,7 @@ mod init_order;
 mod job_conditions;
 mod job_counters;
 mod job_pods;
+mod kubelet_without_api;
 mod lease_release;
 mod lost_node_pods;
 mod namespace_order;
@@ -84,6 +85,7 @@ pub const RULES: &[Rule] = &[
     components_keep_running::RULE,
     final_state::RULE,
     lease_release::RULE,
+    kubelet_without_api::RULE,
 ];
 
 /// The symptoms of a rule.

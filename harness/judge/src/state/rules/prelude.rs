@@ -21,7 +21,7 @@ pub(super) use recoup_model::{
 pub(super) use crate::state::control::*;
 pub(super) use crate::state::{
     case::{Case, Deviation},
-    context::{Context, SKEW},
+    context::{Context, ManifestChange, SKEW},
     rule::{Check, Convergence, Requires, Rule},
     track::Object,
 };
