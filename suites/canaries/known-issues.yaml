@@ -366,6 +366,7 @@ issues:
     symptom: missing
     object: Pod recoup-canaries/victim
     trigger: [recreated]
+    reproducedBy: [state/scheduler/replaced-victim]
   - id: finished-job-suspended
     title: A resumed Job keeps the condition Suspended if its pods finish before the controller has updated its status.
     link: https://github.com/kubernetes/kubernetes/blob/v1.36.2/pkg/controller/job/job_controller.go
@@ -392,3 +393,4 @@ issues:
     rule: replicas
     symptom: count-differs
     object: StatefulSet recoup-canaries/cache
+    reproducedBy: [state/controller-manager/stale-pvc]

@@ -76,3 +76,9 @@ spec:
             answer: 500
             for: 8s
         - change: [deployment/roll-out]
+    # No fault: the StatefulSet is scaled up while the PVC of its old pod is still being deleted.
+    - name: stale-pvc
+      canaries: [pvc-retention]
+      steps:
+        - change: [pvc-retention/scale-down]
+        - change: [pvc-retention/scale-back]

@@ -34,3 +34,17 @@ spec:
       steps:
         - requests: {of: kube-scheduler, watches: expired, for: 8s}
         - change: [deployment/scale-up, pod/compete, pod/move]
+    # While the deletion of a preemption's victim is delayed, a pod that is no valid victim takes over its name.
+    - name: replaced-victim
+      canaries: [preemption]
+      steps:
+        - requests:
+            of: kube-scheduler
+            match: {verb: delete, resource: pods, subresource: "", namespace: recoup-canaries}
+            within: 30s
+            delay: 8s
+        - change: [preemption/preempt]
+        - wait: 4s
+        - change: [preemption/replace]
+      finalState:
+        Pod/victim: {count: 1}
