@@ -196,17 +196,24 @@ async fn power(node: &TestNode) {
     }
 }
 
+/// Everything that a fault may leave behind, except the time of the node's boot.
+async fn snapshot(node: &TestNode) -> Vec<String> {
+    let mut lines = node.act(NodeAction::Snapshot).await.snapshot;
+    lines.retain(|line| !line.starts_with("started at "));
+    lines
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs Docker and kind on a host with cgroup v2: use scripts/kernel-test/run --nodes"]
 async fn every_action_takes_effect_and_is_undone() {
     let node = TestNode::create().await;
     await_etcd();
-    let before = node.act(NodeAction::Snapshot).await.snapshot;
+    let before = snapshot(&node).await;
     macro_rules! check {
         ($($part:ident),*) => {$(
             println!("{}", stringify!($part));
             $part(&node).await;
-            assert_eq!(node.act(NodeAction::Snapshot).await.snapshot, before);
+            assert_eq!(snapshot(&node).await, before);
         )*};
     }
     // A restart of the kubelet or the node resets the restart back-off of the parts before it.
