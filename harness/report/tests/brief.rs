@@ -18,7 +18,7 @@ fn a_run_with_every_verdict() {
 
 /// The progress takes one more line for a passed experiment, and two for an inconclusive one.
 #[test]
-fn a_passed_experiment_takes_two_lines_and_an_inconclusive_one_four() {
+fn a_passed_experiment_takes_two_lines_and_an_inconclusive_one_four_or_six_with_the_host() {
     let recorded: Vec<_> = runs::all_judged().into_values().filter(|one| one.earlier.is_empty()).collect();
     assert!(recorded.len() > 30);
     for one in recorded {
@@ -29,8 +29,9 @@ fn a_passed_experiment_takes_two_lines_and_an_inconclusive_one_four() {
         let (passed, text) = lines(ExperimentResult { verdict: Verdict::Pass, ..one.clone() });
         assert_eq!(passed, 2, "{text}");
         let reasons = vec!["a long reason ".repeat(30); 5];
+        let expected = if one.blames_host() { 6 } else { 4 };
         let (open, text) = lines(ExperimentResult { verdict: Verdict::Inconclusive, reasons, ..one });
-        assert!(open == 4 && text.contains("(more with --verbose)"), "{text}");
+        assert!(open == expected && text.contains("(more with --verbose)"), "{text}");
     }
 }
 
