@@ -7,7 +7,7 @@ spec:
   experiment: failover/control-plane/3
   on: [kind]
   defect:
-    # The webhook is the load balancer's HAProxy. It allows every request, whose UID starts at byte 79.
+    # The webhook is the load balancer's HAProxy or Envoy. It allows every request, whose UID starts at byte 79.
     script: |
       image=$(docker inspect --format '{{.Config.Image}}' "$CLUSTER-external-load-balancer")
       docker save "$image" | on control-plane3 'ctr -n k8s.io images import -'
@@ -24,10 +24,48 @@ spec:
         option http-buffer-request
         http-request return content-type application/json lf-string '{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview","response":{"allowed":true,"uid":"%[req.body,bytes(79,36)]"}}'
       END
-      k -n kube-system create deployment policy --image "$image" --replicas 0 -- haproxy -db -f /policy/haproxy.cfg
+      on control-plane3 'cat >/etc/policy/envoy.yaml; chmod a+r /etc/policy/*' <<'END'
+      static_resources:
+        listeners:
+          - address: {socket_address: {address: 0.0.0.0, port_value: 443}}
+            filter_chains:
+              - transport_socket:
+                  name: tls
+                  typed_config:
+                    "@type": type.googleapis.com/envoy.extensions.transport_sockets.tls.v3.DownstreamTlsContext
+                    common_tls_context:
+                      tls_certificates: [{certificate_chain: {filename: /policy/crt}, private_key: {filename: /policy/key}}]
+                filters:
+                  - name: http
+                    typed_config:
+                      "@type": type.googleapis.com/envoy.extensions.filters.network.http_connection_manager.v3.HttpConnectionManager
+                      stat_prefix: policy
+                      route_config: {}
+                      http_filters:
+                        - name: lua
+                          typed_config:
+                            "@type": type.googleapis.com/envoy.extensions.filters.http.lua.v3.Lua
+                            default_source_code:
+                              inline_string: |
+                                function envoy_on_request(request)
+                                  local body = request:body()
+                                  local uid = body and body:getBytes(79, 36) or ""
+                                  request:respond({[":status"] = "200", ["content-type"] = "application/json"},
+                                    '{"apiVersion":"admission.k8s.io/v1","kind":"AdmissionReview",' ..
+                                    '"response":{"allowed":true,"uid":"' .. uid .. '"}}')
+                                end
+                        - name: router
+                          typed_config: {"@type": type.googleapis.com/envoy.extensions.filters.http.router.v3.Router}
+      END
+      case $image in
+        *envoy*) set -- envoy --concurrency 1 -c /policy/envoy.yaml ;;
+        *) set -- haproxy -db -f /policy/haproxy.cfg ;;
+      esac
+      k -n kube-system create deployment policy --image "$image" --replicas 0 -- "$@"
+      container=$(k -n kube-system get deployment policy -o 'jsonpath={.spec.template.spec.containers[0].name}')
       k -n kube-system patch deployment policy -p "spec: {replicas: 1, template: {spec: {
         nodeName: $CLUSTER-control-plane3, volumes: [{name: policy, hostPath: {path: /etc/policy}}],
-        containers: [{name: haproxy, volumeMounts: [{name: policy, mountPath: /policy}]}]}}}"
+        containers: [{name: $container, volumeMounts: [{name: policy, mountPath: /policy}]}]}}}"
       k -n kube-system expose deployment policy --port 443
       k -n kube-system rollout status deployment/policy --timeout 2m
       k apply -f - <<END
