@@ -36,8 +36,12 @@ fn main() -> io::Result<()> {
         targets.insert(0, (&host, &[]));
     }
     let mut failures = Vec::new();
-    for (target, flags) in targets {
-        match compile(&workspace, target, flags) {
+    // TLS needs a C compiler for the target. Without one, client pods test only that an API server responds.
+    let builds = ["--features=tls", "--no-default-features"]
+        .into_iter()
+        .flat_map(|features| targets.iter().map(move |(target, flags)| (target, flags, features)));
+    for (target, flags, features) in builds {
+        match compile(&workspace, target, flags, features) {
             Ok(program) => return fs::copy(program, embedded).map(drop),
             Err(failure) => failures.push(format!("{target}: {failure}")),
         }
@@ -48,6 +52,7 @@ fn main() -> io::Result<()> {
     {
         return fs::write(embedded, program);
     }
+    failures.dedup();
     for failure in failures {
         println!("cargo::error={failure}");
     }
@@ -100,7 +105,7 @@ fn mirror(from: &Path, to: &Path) -> io::Result<()> {
 }
 
 /// Returns the path of the compiled agent, or cargo's first error.
-fn compile(workspace: &Path, target: &str, flags: &[&str]) -> io::Result<PathBuf> {
+fn compile(workspace: &Path, target: &str, flags: &[&str], features: &str) -> io::Result<PathBuf> {
     let mut flags: Vec<String> = flags.iter().map(ToString::to_string).collect();
     flags.push("-Ctarget-feature=+crt-static".into());
     // The agent's file name on a node contains its hash, which must not depend on local paths.
@@ -114,7 +119,7 @@ fn compile(workspace: &Path, target: &str, flags: &[&str]) -> io::Result<PathBuf
             cargo.env_remove(name);
         }
         cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f")).env("CARGO_BUILD_BUILD_DIR", &to);
-        cargo.args(["build", "--release", "--color=never", "--target", target]).args(options);
+        cargo.args(["build", "--release", "--color=never", "--target", target, features]).args(options);
         let output = cargo
             .arg("--target-dir")
             .arg(&to)

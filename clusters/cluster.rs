@@ -9,6 +9,7 @@ use recoup_model::{
     cluster::{
         application::Scope,
         configuration::Configuration,
+        discovery::Discovery,
         function::ClusterFunction,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
@@ -185,10 +186,10 @@ pub trait Fixtures: Send + Sync {
         declared.keys().next().map_or(Ok(()), |name| Err(ClusterError::Stream { name: name.clone(), why }))
     }
 
-    /// Prepares the streams that test these functions. Returns the functions that recoup cannot measure, each
-    /// with the reason. Call this after [`Self::fixture`]. It can take a minute.
-    async fn open_functions(&self, _functions: &[ClusterFunction]) -> Vec<(ClusterFunction, Failure)> {
-        Vec::new()
+    /// Prepares the `streams` that test these functions, and finds the objects that provide them. The result also
+    /// says what is absent, already broken or not measurable. Call this after [`Self::fixture`]. It can take a minute.
+    async fn open_functions(&self, _functions: &[ClusterFunction], _streams: &[Stream]) -> Discovery {
+        Discovery::default()
     }
 
     /// Returns a Pod manifest with recoup's image that the cluster admits. Call this after [`Self::fixture`].

@@ -14,6 +14,7 @@ suites![
     "etcd/slow-member",
     "failover/control-plane",
     "failover/worker",
+    "failover/overlap",
     "failover/power-cut",
     "etcd/member-loss",
     "etcd/manifest-removed",

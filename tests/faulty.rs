@@ -17,6 +17,7 @@ use recoup_model::{
     cluster::{
         application::Scope,
         configuration::Configuration,
+        discovery::Discovery,
         function::ClusterFunction,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
@@ -405,8 +406,8 @@ impl Cluster for Faulty {
 
 #[async_trait]
 impl Fixtures for Faulty {
-    async fn open_functions(&self, functions: &[ClusterFunction]) -> Vec<(ClusterFunction, Failure)> {
-        self.inner.open_functions(functions).await
+    async fn open_functions(&self, functions: &[ClusterFunction], streams: &[Stream]) -> Discovery {
+        self.inner.open_functions(functions, streams).await
     }
 
     async fn fixture(&self, workload: &WorkloadSpec) -> Result<Fixture, ClusterError> {

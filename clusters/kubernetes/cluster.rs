@@ -9,6 +9,7 @@ use recoup_model::{
     cluster::{
         application::Scope,
         configuration::Configuration,
+        discovery::Discovery,
         function::ClusterFunction,
         membership::ListedMember,
         observation::{ContainerState, Endpoint, Failure, Observation, Observed},
@@ -147,7 +148,7 @@ impl Cluster for KubernetesCluster {
             | Observation::Declared { from: Some(_), .. }
             | Observation::Health { .. } => self.placed().is_some(),
             Observation::Declared { from: None, .. } => true,
-            Observation::Function { function, .. } => self.measures(*function),
+            Observation::Function { .. } | Observation::Offering { .. } => self.measures(observation),
             Observation::Ingress { .. } => self.placed().is_some_and(|placed| placed.ingress.get().is_some()),
             Observation::Pods | Observation::Converge | Observation::Schedule => self.image.is_some(),
             Observation::Nodes => !self.fingerprint.nodes.is_empty(),
@@ -195,8 +196,8 @@ impl Fixtures for KubernetesCluster {
         self.open_streams(declared, streams).await
     }
 
-    async fn open_functions(&self, functions: &[ClusterFunction]) -> Vec<(ClusterFunction, Failure)> {
-        self.open_function_probes(functions).await
+    async fn open_functions(&self, functions: &[ClusterFunction], streams: &[Stream]) -> Discovery {
+        Box::pin(self.open_function_probes(functions, streams)).await
     }
 
     fn pod_template(&self) -> serde_json::Value {

@@ -5,6 +5,7 @@ mod application;
 mod cleanup;
 pub(crate) mod client;
 mod cluster;
+mod discovery;
 pub(crate) mod etcd;
 #[cfg(test)]
 pub(crate) mod example;
@@ -26,6 +27,7 @@ pub use client::{
     resend::noting_resends,
     target::{HttpLoad, HttpTarget},
 };
+pub use inspection::{RISK_RULES, RiskRule, inspect_profile};
 pub use objects::api::is_rejection;
 pub use observe::{
     declared::{DeclaredStream, HttpStream, check_local_inputs},

@@ -190,6 +190,22 @@ impl Permissions {
                 self.add(SYSTEM, "services", None, &["list"]);
                 self.add(SYSTEM, "configmaps", Some("coredns"), &["get"]);
             }
+            ClusterFunction::AddOns | ClusterFunction::Workloads => self.add(None, "pods", None, &["list"]),
+            ClusterFunction::AggregatedApis => {
+                self.add(None, "apiservices.apiregistration.k8s.io", None, &["list"])
+            }
+            ClusterFunction::LogsAndExec => self.add(OWN, "pods/exec", None, &["get", "create"]),
+            ClusterFunction::Volumes => {
+                self.add(None, "storageclasses.storage.k8s.io", None, &["list"]);
+                self.add(OWN, "persistentvolumeclaims", None, MANAGE);
+            }
+            ClusterFunction::Ingress => {
+                self.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
+                self.add(None, "ingressclasses.networking.k8s.io", None, &["get"]);
+                self.add(None, "services", None, &["list"]);
+            }
+            // Approving certificates, deleting any namespace and using the proxy to any Service come close to
+            // cluster-admin. Without these permissions, recoup reports that it cannot measure the functions.
             _ => {}
         }
     }

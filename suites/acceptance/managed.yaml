@@ -34,7 +34,7 @@ spec:
       experiments: [provider/pods]
     - question: Do running applications keep serving while all control plane nodes are rolled?
       experiments: [provider/applications]
-    - question: Do DNS, in-cluster API access and Service routing work while all control plane nodes are rolled?
+    - question: Do DNS, in-cluster API access and Service routing work while all control plane nodes are rolled, and add-ons afterwards?
       experiments: [provider/functions]
     - question: Can a slow etcd member be seen in metrics?
       level: should

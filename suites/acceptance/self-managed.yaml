@@ -19,6 +19,10 @@ spec:
       experiments: [failover/control-plane]
     - question: Does the cluster do its job without a worker, and does that worker come back?
       experiments: [failover/worker]
+    - question: Can a worker reboot while a control plane node is off?
+      experiments: [failover/overlap]
+      level: should
+      needs: a cluster that recoup has created, or --full-failover
     - question: Does the cluster start by itself after a power cut?
       experiments: [failover/power-cut]
       needs: a cluster that recoup has created (--kind-config)

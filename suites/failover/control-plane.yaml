@@ -18,11 +18,22 @@ spec:
     # Running pods and their routes do not depend on the control plane. On a cluster without workers, recoup uses the
     # budget of `dns`, because the lost node runs some of the pods.
     - available: {of: [applications], within: 5s}
+    # What this cluster offers in addition. Any of it may have a pod on the lost node, so the budget is that of `dns`.
+    - available:
+        of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
+          node-ports, volumes, ingress, workloads]
+        within: 2m
+        optional: true
     # An API server that starts before its etcd member exits after 20 s, and restarts after a back-off.
     - recovers:
         of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
           applications, rejoin]
         within: 150s
+    - recovers:
+        of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
+          node-ports, volumes, ingress, workloads]
+        within: 150s
+        optional: true
     - noLostWrites: {}
   variants:
     - name: default

@@ -12,6 +12,11 @@ spec:
         of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
           applications, rejoin]
         within: 4m
+    - recovers:
+        of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
+          node-ports, volumes, ingress, workloads]
+        within: 4m
+        optional: true
     - noLostWrites: {}
   variants:
     - name: default

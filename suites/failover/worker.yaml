@@ -14,11 +14,21 @@ spec:
         of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
           applications]
         within: 90s
+    - available:
+        of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
+          node-ports, volumes, ingress, workloads]
+        within: 90s
+        optional: true
     # See failover/control-plane.
     - recovers:
         of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
           applications, rejoin]
         within: 150s
+    - recovers:
+        of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
+          node-ports, volumes, ingress, workloads]
+        within: 150s
+        optional: true
   variants:
     - name: default
       steps:

@@ -10,7 +10,7 @@ use recoup_model::{
     cluster::{
         configuration::Certificate,
         membership::ListedMember,
-        observation::Failure,
+        observation::{Failure, LEASES, holder_node},
         topology::{Node, NodeRole},
     },
     humanize,
@@ -18,16 +18,27 @@ use recoup_model::{
 use serde_json::Value;
 use tokio::time::timeout;
 
-use super::host::{Host, container_flags};
+use super::host::{Host, NeededFile, container_flags};
 use crate::{
     ClusterHealth,
     kubernetes::{
         client::{api::REQUEST_TIMEOUT, failure::timed_out},
+        discovery::{
+            extensions::{Extension, admission_webhooks, aggregated_apis, conversion_webhooks},
+            workloads::{self, ALL_PODS, Replica, Workloads},
+        },
         host::BalancerFile,
-        objects::json::{items, text},
+        objects::{
+            json::{items, text},
+            states::node_state,
+        },
         settings::node::Flags,
         state::KubernetesCluster,
-        workload::manifests::pods_in,
+        workload::{
+            ingress::APPLICATION,
+            ingress_class::{CLASSES, IngressController},
+            manifests::{lease_path, pods_in},
+        },
     },
 };
 
@@ -55,11 +66,17 @@ pub(super) struct Facts {
     /// The endpoints of the Service `kubernetes`.
     pub api_endpoints: Vec<String>,
     pub dns_services: Vec<Value>,
-    /// The entries of all admission webhook configurations.
-    pub webhooks: Vec<Value>,
-    pub api_services: Vec<Value>,
-    /// For the Services of DNS, webhooks and aggregated APIs: the node of each ready endpoint.
-    pub backends: BTreeMap<Key, Vec<String>>,
+    /// The Services of the ingress controller.
+    pub ingress_services: Vec<Value>,
+    /// The aggregated APIs, and the webhooks that fail closed.
+    pub extensions: Vec<Extension>,
+    /// The ready endpoints of the Services of DNS, the ingress controller and the extensions.
+    pub backends: BTreeMap<Key, Vec<Replica>>,
+    pub workloads: Workloads,
+    /// The nodes that are not Ready.
+    pub unready_nodes: Vec<String>,
+    /// The node that holds each component's Lease.
+    pub leaders: BTreeMap<String, String>,
     pub members: Vec<ListedMember>,
     pub balancer: Option<BalancerFile>,
     pub certificates: Vec<Certificate>,
@@ -92,8 +109,23 @@ async fn get(cluster: &KubernetesCluster, paths: Vec<String>) -> Result<Vec<Valu
         paths.into_iter().map(|path| cluster.api.lb.read::<Value>(path, REQUEST_TIMEOUT)).collect();
     let responses =
         timeout(REQUEST_TIMEOUT, join_all(reads)).await.map_err(|_| timed_out(REQUEST_TIMEOUT))?;
-    let or_null = |failure: Failure| if failure.status == Some(404) { Ok(Value::Null) } else { Err(failure) };
-    responses.into_iter().map(|response| response.or_else(or_null)).collect()
+
+    responses.into_iter().map(|response| response.or_else(none_if_unserved)).collect()
+}
+
+fn none_if_unserved<T: Default>(failure: Failure) -> Result<T, Failure> {
+    if failure.status == Some(404) { Ok(T::default()) } else { Err(failure) }
+}
+
+/// The HTTP Services that have the same application label as the IngressClass.
+async fn ingress_services(cluster: &KubernetesCluster) -> Result<Vec<Value>, Failure> {
+    let Some(IngressController::Class(class)) = &cluster.ingress else { return Ok(Vec::new()) };
+    let class: Value = cluster.api.lb.read(format!("{CLASSES}/{class}"), REQUEST_TIMEOUT).await?;
+    let Some(application) = class["metadata"]["labels"][APPLICATION].as_str() else { return Ok(Vec::new()) };
+    let path = format!("/api/v1/services?labelSelector={}%3D{application}", APPLICATION.replace('/', "%2F"));
+    let mut services: Vec<Value> = cluster.api.lb.list(path, REQUEST_TIMEOUT).await?;
+    services.retain(|service| items(&service["spec"]["ports"]).any(|port| port["port"] == 80));
+    Ok(services)
 }
 
 /// Concatenates the lists in one field of several objects.
@@ -109,6 +141,7 @@ impl Facts {
             ..Facts::default()
         };
         facts.read_objects(cluster).await;
+        facts.read_offerings(cluster).await;
         facts.read_references(cluster).await;
         facts.read_hosts(cluster).await;
         if cluster.members.is_empty() {
@@ -139,15 +172,21 @@ impl Facts {
 
     async fn read_objects(&mut self, cluster: &KubernetesCluster) {
         let one = |path: &str| get(cluster, vec![path.to_owned()]);
-        let webhooks = ["mutating", "validating"]
-            .map(|phase| format!("/apis/admissionregistration.k8s.io/v1/{phase}webhookconfigurations"));
-        let (pods, endpoints, dns, webhooks, api_services) = tokio::join!(
+        let (pods, endpoints, dns, nodes, leases) = tokio::join!(
             cluster.api.lb.list::<Value>(pods_in("kube-system"), REQUEST_TIMEOUT),
             one("/api/v1/namespaces/default/endpoints/kubernetes"),
             one("/api/v1/namespaces/kube-system/services?labelSelector=k8s-app%3Dkube-dns"),
-            get(cluster, webhooks.to_vec()),
-            one("/apis/apiregistration.k8s.io/v1/apiservices"),
+            cluster.list_nodes(),
+            get(cluster, LEASES.map(lease_path).to_vec()),
         );
+        let states = nodes.iter().flatten().map(node_state);
+        self.unready_nodes = states.filter(|node| node.ready != "True").map(|node| node.name).collect();
+        for (component, lease) in LEASES.iter().zip(leases.unwrap_or_default()) {
+            self.leaders.insert(
+                (*component).to_owned(),
+                holder_node(text(&lease["spec"]["holderIdentity"])).to_owned(),
+            );
+        }
         self.pods = self.or_note("the pods in kube-system", pods);
         self.pods.retain(|pod| {
             pod["metadata"]["deletionTimestamp"].is_null() && pod["status"]["phase"] == "Running"
@@ -156,18 +195,41 @@ impl Facts {
             flatten(&flatten(&self.or_note("the Service kubernetes", endpoints), "subsets"), "addresses");
         self.api_endpoints = addresses.iter().map(|address| text(&address["ip"]).to_owned()).collect();
         self.dns_services = flatten(&self.or_note("the DNS Service", dns), "items");
-        self.webhooks = flatten(&flatten(&self.or_note("admission webhooks", webhooks), "items"), "webhooks");
-        self.api_services = flatten(&self.or_note("aggregated APIs", api_services), "items");
+    }
+
+    async fn read_offerings(&mut self, cluster: &KubernetesCluster) {
+        let lb = &cluster.api.lb;
+        let all_pods = [ALL_PODS.to_owned()];
+        let (apis, admission, conversion, workloads, ingress) = tokio::join!(
+            aggregated_apis(lb),
+            admission_webhooks(lb),
+            conversion_webhooks(lb),
+            workloads::list(lb, &all_pods, REQUEST_TIMEOUT),
+            ingress_services(cluster),
+        );
+        for (what, found) in [
+            ("aggregated APIs", apis),
+            ("admission webhooks", admission),
+            ("conversion webhooks", conversion),
+        ] {
+            let found: Vec<Extension> = self.or_note(what, found.or_else(none_if_unserved));
+            self.extensions.extend(found);
+        }
+        self.workloads = self.or_note("the placement of add-ons", workloads.or_else(none_if_unserved));
+        self.ingress_services = self.or_note("the ingress controller", ingress);
     }
 
     /// Reads the ConfigMaps and EndpointSlices that the other objects refer to.
     async fn read_references(&mut self, cluster: &KubernetesCluster) {
         let mut maps: BTreeSet<Key> = self.pods.iter().flat_map(config_maps_of).collect();
         maps.extend(JOIN_CONFIG.map(|(namespace, name)| (namespace.to_owned(), name.to_owned())));
-        let mut services: BTreeSet<Key> =
-            self.dns_services.iter().map(|service| key(&service["metadata"])).collect();
-        services.extend(self.webhooks.iter().map(|webhook| key(&webhook["clientConfig"]["service"])));
-        services.extend(self.api_services.iter().map(|api| key(&api["spec"]["service"])));
+        let mut services: BTreeSet<Key> = self
+            .dns_services
+            .iter()
+            .chain(&self.ingress_services)
+            .map(|service| key(&service["metadata"]))
+            .collect();
+        services.extend(self.extensions.iter().map(|extension| key(extension.service())));
         services.remove(&Key::default());
         let map_paths = maps
             .iter()
@@ -184,8 +246,12 @@ impl Facts {
         {
             let endpoints = flatten(&flatten(&[slices], "items"), "endpoints");
             let ready = endpoints.iter().filter(|endpoint| endpoint["conditions"]["ready"] != false);
-            self.backends
-                .insert(service, ready.map(|endpoint| text(&endpoint["nodeName"]).to_owned()).collect());
+            let replicas = ready.map(|endpoint| Replica {
+                name: text(&endpoint["targetRef"]["name"]).to_owned(),
+                node: text(&endpoint["nodeName"]).to_owned(),
+                is_ready: true,
+            });
+            self.backends.insert(service, replicas.collect());
         }
     }
 
@@ -234,6 +300,39 @@ impl Facts {
     /// The names of the control plane nodes.
     pub fn plane_names(&self) -> Vec<&str> {
         self.control_planes().map(|node| &*node.name).collect()
+    }
+
+    /// The node of each ready endpoint of a Service.
+    pub fn backend_nodes(&self, service: &Value) -> impl Iterator<Item = &String> {
+        self.backends.get(&key(service)).into_iter().flatten().map(|pod| &pod.node)
+    }
+
+    /// The mandatory admission webhooks.
+    pub fn admission_webhooks(&self) -> impl Iterator<Item = (&Extension, &Value)> {
+        self.extensions.iter().filter_map(|extension| match extension {
+            Extension::Admission(webhook) => Some((extension, webhook)),
+            _ => None,
+        })
+    }
+
+    /// Each file that a component needs, with its node and what was read there. A component's file is listed once.
+    pub fn needed_files(&self) -> impl Iterator<Item = (&String, &Host, NeededFile)> {
+        self.hosts.iter().flat_map(|(node, host)| {
+            let mut files: Vec<NeededFile> = host.needed_files();
+            files.sort_by(|a, b| (&a.component, &a.path).cmp(&(&b.component, &b.path)));
+            files.dedup_by(|a, b| a.component == b.component && a.path.is_some() && a.path == b.path);
+            files.into_iter().map(move |file| (node, host, file))
+        })
+    }
+
+    /// The containers of the static pod manifests, each with its node and its file.
+    pub fn static_containers(&self) -> impl Iterator<Item = (&String, &String, &Value)> {
+        self.hosts.iter().flat_map(|(node, host)| {
+            let pods = host.manifests.iter();
+            pods.flat_map(move |(path, pod)| {
+                items(&pod["spec"]["containers"]).map(move |container| (node, path, container))
+            })
+        })
     }
 
     /// The container of a control plane component on a node, as the API shows it.

@@ -36,6 +36,8 @@ pub(super) struct Host {
     pub images: Vec<String>,
     /// Whether /etc/fstab enables swap, although the kubelet's configuration file does not allow swap.
     pub enables_swap: bool,
+    /// Whether an enabled service of the node's image starts the kubelet and the container runtime at boot.
+    pub has_bootstrapper: bool,
 }
 
 pub(super) struct RunningProcess {
@@ -67,6 +69,11 @@ pub(super) struct NeededFile {
     pub path: Option<String>,
     /// Whether the component fails to start without the file.
     pub is_required: bool,
+}
+
+/// A path without its extension, which the two files of a key pair share.
+pub(super) fn stem(path: &str) -> &str {
+    [".key", ".pub", ".crt"].iter().find_map(|extension| path.strip_suffix(extension)).unwrap_or(path)
 }
 
 /// The flags in a container's `command` and `args`.
@@ -145,10 +152,24 @@ impl Host {
                         .insert(name, body.split_whitespace().filter_map(|word| word.parse().ok()).collect());
                 }
                 "images" => self.images = body.lines().map(str::to_owned).collect(),
+                "bootstrapper" => self.has_bootstrapper = true,
                 "swap" => self.enables_swap = !body.trim().is_empty(),
                 _ => {}
             }
         }
+    }
+
+    /// Whether a component's file has changed since the component started, and the component does not reload it.
+    pub fn has_changed(&self, file: &NeededFile) -> bool {
+        /// Installers write some files up to this many seconds after they start a component.
+        const NEWER: i64 = 5;
+        let Some(path) = &file.path else { return false };
+        // Components reload certificates and their keys while they run.
+        let is_reloaded = [".crt", ".key", ".pem"].iter().any(|suffix| path.ends_with(suffix))
+            && !file.setting.contains("service-account");
+        let age: Option<i64> = self.files.get(path).and_then(|found| found.get("age").parse().ok());
+        let process = self.processes.get(&file.component);
+        !is_reloaded && age.zip(process).is_some_and(|(age, process)| (0..process.age - NEWER).contains(&age))
     }
 
     /// The files that the static pods and the systemd units need at their next start.

@@ -14,6 +14,10 @@ for name in kubelet containerd etcd kube-apiserver kube-controller-manager kube-
   systemctl show $name.service -p LoadState,UnitFileState,Restart,BindsTo,WantedBy,RequiredBy,UpheldBy \
     -p FragmentPath,DropInPaths,EnvironmentFiles,ExecStart
 done
+# The images of EKS and GKE leave the kubelet's unit disabled, and start it from a service of their own.
+for name in nodeadm-run kube-node-configuration; do
+  systemctl -q is-enabled $name.service 2>/dev/null && section bootstrapper $name
+done
 for file in /etc/kubernetes/manifests/*; do
   [ -f "$file" ] && section manifest "$file" && head -c 65536 "$file"
 done

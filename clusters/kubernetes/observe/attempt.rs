@@ -43,8 +43,13 @@ impl KubernetesCluster {
             Observation::Pods => self.pod_states(attempt).await,
             Observation::ControlPlane => self.control_plane_containers(timeout).await,
             Observation::Function { function, node } => {
-                Box::pin(self.test_function(*function, node.as_deref().unwrap_or_default(), attempt)).await
+                let result =
+                    Box::pin(self.test_function(*function, node.as_deref().unwrap_or_default(), attempt))
+                        .await;
+                self.observer.outcomes.note(observation, &result);
+                result
             }
+            Observation::Offering { object, .. } => Box::pin(self.test_offering(object, attempt)).await,
             Observation::Converge => self.converge(attempt).await,
             Observation::Schedule => self.schedule(attempt).await,
             Observation::Workload { .. }

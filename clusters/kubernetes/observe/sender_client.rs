@@ -89,6 +89,11 @@ impl SenderClient {
         hash_token(&self.token)
     }
 
+    /// The value of [`recoup_node::TOKEN_HASH`] for client pods.
+    pub(crate) fn client_token_hash(&self) -> String {
+        hash_token(&recoup_node::client_token(&self.token))
+    }
+
     /// Appends the token and the sender pod's timeout to the query of a request.
     pub(super) fn with_limit(&self, query: &str, limit: Duration) -> String {
         format!("{query}&timeoutMs={}&token={}", (limit * 9 / 10).as_millis(), self.token)

@@ -19,6 +19,8 @@ pub struct ObserverState {
     pub(super) watches: LongLivedWatches,
     /// The probes for the functions that the current experiment tests.
     pub(super) functions: std::sync::RwLock<Option<std::sync::Arc<super::functions::FunctionProbes>>>,
+    /// How the streams of functions ended in earlier experiments.
+    pub(super) outcomes: super::functions::Outcomes,
     /// The watches of objects, which are created on first use.
     pub object_watches: std::sync::OnceLock<std::sync::Arc<crate::kubernetes::watches::Watches>>,
 }

@@ -117,7 +117,7 @@ impl KubernetesCluster {
                 ExpectedResponse::Any,
             ),
             Observation::Function { function, node: Some(node) } => {
-                (node, self.function_query(*function)?, ExpectedResponse::Any)
+                (node, self.function_query(*function, node)?, ExpectedResponse::Any)
             }
             _ => return Err(observer("a sender pod cannot make this observation by itself")),
         };

@@ -189,8 +189,8 @@ impl KubernetesCluster {
         if self.sender_pod.client.is_proxied() {
             fixture.preconditions.push((
                 "direct connections to the nodes: this host cannot open them".to_owned(),
-                "recoup collects the sender pods' results through the API server, and they test in-cluster API \
-                 access only with a TLS handshake"
+                "recoup collects the sender pods' results through the API server, and only client pods test in-cluster \
+                 API access with more than a TLS handshake"
                     .to_owned(),
             ));
         }

@@ -44,7 +44,7 @@ use crate::{
 /// to the controller's address.
 pub const HOST: &str = "workload.recoup.local";
 /// Helm charts set this label on both the IngressClass and the controller's Service.
-const APPLICATION: &str = "app.kubernetes.io/name";
+pub const APPLICATION: &str = "app.kubernetes.io/name";
 /// The HTTP port of ingress controllers.
 const HTTP: u16 = 80;
 

@@ -34,6 +34,8 @@ pub const CONVERGE: &str = "converge";
 pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "recoup");
 /// The sender pods' DaemonSet.
 pub const SENDER_POD: &str = "prober";
+/// The DaemonSet of the client pods, which use the cluster as ordinary pods do.
+pub const CLIENT: &str = "client";
 /// The DaemonSet of the node agents, on clusters that recoup accesses only through a kubeconfig.
 pub const AGENT: &str = "agent";
 /// The DaemonSet of recoup's stand-in for an ingress controller.
@@ -232,6 +234,20 @@ fn daemon_set(name: &str, container: Value) -> Manifest {
         },
     });
     Manifest { path: apps("daemonsets", name), object }
+}
+
+/// The DaemonSet of the client pods. They have the default DNS policy and a ServiceAccount token.
+pub fn client_pods(image: &Image, sender_pod: &SenderClient) -> Manifest {
+    let mut container = container("client", CLIENT, image);
+    if let Some(variables) = container["env"].as_array_mut() {
+        variables.push(json!({ "name": TOKEN_HASH, "value": sender_pod.client_token_hash() }));
+    }
+    let mut clients = daemon_set(CLIENT, container);
+    let spec = &mut clients.object["spec"]["template"]["spec"];
+    spec["hostNetwork"] = json!(false);
+    spec["dnsPolicy"] = json!("ClusterFirst");
+    spec["automountServiceAccountToken"] = json!(true);
+    clients
 }
 
 /// The Secret with the key that authenticates requests to the agents.

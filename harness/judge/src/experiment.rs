@@ -11,6 +11,7 @@ use recoup_model::{
     result::{
         AssertionResult, ExperimentResult, FaultWindow, LoadResult, MilestoneResult, Reason, ReasonKind,
         SideEffect, StreamResult, Topic, Verdict, WindowSpan,
+        coverage::{Coverage, RiskResult},
     },
     suite::{Assertion, Milestone, Since, When, Window},
     time::{Offset, Span},
@@ -244,6 +245,25 @@ impl LiveJudge {
         Some(latest)
     }
 
+    /// What `result`, which is this experiment's, shows about the cluster's functions, workloads and risks. `None` if
+    /// there is nothing to report.
+    pub fn coverage(
+        &self,
+        result: &ExperimentResult,
+        cluster: &Fingerprint,
+    ) -> Option<(Coverage, Vec<RiskResult>)> {
+        let timeline = &self.timeline;
+        let coverage = Coverage {
+            experiment: result.id.clone(),
+            instance: self.instance.clone(),
+            gaps: timeline.plan.discovery.gaps.clone(),
+            workloads: crate::availability::workload_outages(timeline),
+        };
+        let risks: Vec<RiskResult> = crate::risks::results(timeline, result, cluster);
+        (!(coverage.gaps.is_empty() && coverage.workloads.is_empty() && risks.is_empty()))
+            .then_some((coverage, risks))
+    }
+
     /// Judges the experiment from the records so far.
     pub fn result(&self) -> ExperimentResult {
         let timeline = &self.timeline;
@@ -350,8 +370,11 @@ impl LiveJudge {
                 parties::cluster(plan),
             );
         }
+        if result.verdict != Verdict::Fail {
+            crate::availability::untested_parts(timeline).into_iter().for_each(|reason| result.add(reason));
+        }
         attribution.report(&mut result);
-        result.cures.extend(crate::risks::matching(timeline, &result));
+        result.cures.extend(crate::risks::causes(timeline, &result));
         result.verdicts = parties::verdicts(&result, plan);
         result
     }
@@ -362,6 +385,10 @@ impl LiveJudge {
 /// An operation is recorded only when it finishes, so the start of the current one follows from the previous one.
 /// Streams that never succeeded are ignored, as in [`recovered`].
 fn awaits_operation(series: &Series, undo: Offset, now: Offset) -> bool {
+    // `recovers` waits for these operations itself. Some of them have a long period.
+    if series.stream.observation.tested_function().is_some_and(|(function, _)| function.is_discovered()) {
+        return false;
+    }
     let Some(last) = series.attempts.last().filter(|last| last.operation) else { return false };
     let started: Offset = last.done.max(last.sent.plus(series.stream.rate.period.0));
     let is_overdue: bool = now >= started.plus(series.stream.rate.outage_threshold());

@@ -409,6 +409,12 @@ fn baseline(timeline: &Timeline, series: &Series, targets: &[String], reasons: &
     let expected = to.since(from).as_micros() / series.stream.rate.period.0.as_micros().max(1);
     // At one attempt per second, a baseline of 10 s has ten attempts, but the first and the last may fall
     // outside it.
+    let is_discovered: bool =
+        series.stream.observation.tested_function().is_some_and(|(function, _)| function.is_discovered());
+    // Such an operation has succeeded just before the baseline, and may take longer than the baseline.
+    if is_discovered && series.stream.observation.is_sequential() && bad == 0 {
+        return;
+    }
     let requested = if series.stream.observation.is_sequential() {
         1
     } else {

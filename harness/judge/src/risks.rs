@@ -1,75 +1,278 @@
-//! Finds the risks that explain a failed experiment.
+//! Tests the cluster's risks. Each risk says which event on which nodes should break which functions.
 
 use recoup_model::{
     cluster::{
         function::ClusterFunction,
+        observation::holder_node,
         risk::{Risk, RiskTrigger},
+        topology::Fingerprint,
     },
     faults::Effect,
-    result::{ExperimentResult, ReasonKind, SuggestedFix, Verdict},
+    result::{
+        ExperimentResult, ReasonKind, SuggestedFix, Verdict,
+        coverage::{FunctionOutage, OutagePhase, RiskResult},
+    },
+    suite::Assertion,
+    time::Span,
 };
 
-use crate::analysis::{leftovers::boot_changes, timeline::Timeline};
+use crate::{
+    analysis::{
+        leftovers::boot_changes,
+        states::{lease_holders, leases},
+        timeline::Timeline,
+    },
+    availability,
+};
 
-/// These rules find something unusual that is often harmless. They are a likely cause only if no other rule matches.
-const WEAK_RULES: [&str; 3] = ["changed-file", "nodes-differ", "stale-connections"];
+/// The outage of one stream of a function.
+#[derive(Clone)]
+pub(crate) struct StreamOutage {
+    pub function: ClusterFunction,
+    pub phase: OutagePhase,
+    /// The node for which the stream tests the function.
+    pub node: Option<String>,
+    /// The add-on, aggregated API or webhook that the stream tests.
+    pub object: Option<String>,
+    pub duration: Span,
+    pub recovered: bool,
+}
 
-/// Returns a fix for each risk whose trigger was injected, if the experiment failed as the risk predicts.
-pub(crate) fn matching(timeline: &Timeline, result: &ExperimentResult) -> Vec<SuggestedFix> {
-    let after_boot = Vec::from_iter(boot_changes(&timeline.snapshots).into_iter().map(|evidence| Risk {
+/// The nodes on which the experiment has caused the risk's event.
+fn triggered_on<'r>(risk: &'r Risk, timeline: &Timeline) -> Vec<&'r String> {
+    let ends = |effect: &Effect, component: &str| {
+        matches!(effect, Effect::Ends { .. } | Effect::StaysDown { .. }) && effect.hits(component)
+    };
+    let triggers = |effect: &Effect| match &risk.trigger {
+        RiskTrigger::NodeLoss(_) | RiskTrigger::ZoneLoss => effect.takes_node(),
+        RiskTrigger::ApiServerLoss(_) => effect.hits("kube-apiserver") || effect.hits("etcd"),
+        RiskTrigger::EtcdMemberLoss => effect.hits("etcd") && !effect.takes_node(),
+        RiskTrigger::Boot => *effect == Effect::NodeStops,
+        RiskTrigger::Restart(component) => *effect == Effect::NodeStops || ends(effect, component),
+        RiskTrigger::Crash(component) => ends(effect, component),
+        RiskTrigger::Takeover(_) | RiskTrigger::Unknown => false,
+    };
+    // Nothing is required while a step with `afterStep` is in effect, so it tests the node's return but not its loss.
+    let is_too_brief = |number: u32| {
+        let mut assertions = timeline.plan.assertions.iter().filter_map(Assertion::availability);
+        applies_in(risk, OutagePhase::DuringFault)
+            && assertions.any(|settings| settings.after_step == Some(number))
+    };
+    let is_triggered = |node: &&String| match (&risk.trigger, timeline.fault()) {
+        (RiskTrigger::Takeover(component), Some(fault)) => {
+            let mut holders = leases(timeline)
+                .filter(|(name, _)| name == component)
+                .flat_map(|(_, series)| lease_holders(series));
+            holders.any(|(sent, _, holder)| sent > fault.at && holder_node(holder) == *node)
+        }
+        _ => timeline.faults().any(|(number, step, trace)| {
+            trace.is_some_and(|trace| trace.targets.contains(node))
+                && step.has(triggers)
+                && !is_too_brief(number)
+        }),
+    };
+    let nodes: Vec<&String> = risk.nodes.iter().filter(is_triggered).collect();
+    if risk.trigger == RiskTrigger::ZoneLoss && nodes.len() < risk.nodes.len() { Vec::new() } else { nodes }
+}
+
+/// Whether the risk's event can break a function in this phase.
+fn applies_in(risk: &Risk, phase: OutagePhase) -> bool {
+    match risk.trigger {
+        RiskTrigger::Takeover(_) => true,
+        RiskTrigger::Boot | RiskTrigger::Restart(_) | RiskTrigger::Crash(_) => {
+            phase != OutagePhase::DuringFault
+        }
+        _ => phase != OutagePhase::AfterUndo,
+    }
+}
+
+/// Whether the risk, whose event has happened on `nodes`, predicts the outage.
+fn predicts(risk: &Risk, nodes: &[&String], outage: &StreamOutage) -> bool {
+    let is_listed: bool = risk.predicted().contains(&outage.function)
+        && outage
+            .object
+            .as_ref()
+            .is_none_or(|object| risk.affects.is_empty() || risk.affects.contains(object));
+    let is_there: Option<bool> = outage.node.as_ref().map(|node| nodes.contains(&node));
+    let is_predicted: bool = match &risk.trigger {
+        // A control plane component serves all nodes.
+        RiskTrigger::Restart(component) if component.starts_with("kube-") || component == "etcd" => {
+            is_listed && (outage.function != ClusterFunction::Rejoin || is_there != Some(false))
+        }
+        // A node that starts with a wrong setting may fail in any way, but other nodes do not.
+        RiskTrigger::Boot | RiskTrigger::Restart(_) | RiskTrigger::Crash(_) if risk.affects.is_empty() => {
+            is_there.unwrap_or(is_listed || risk.predicted().is_empty())
+        }
+        _ => is_listed,
+    };
+    is_predicted && !nodes.is_empty() && applies_in(risk, outage.phase)
+}
+
+/// The accepted risk that predicts the outage.
+pub(crate) fn accepting<'t>(timeline: &'t Timeline, outage: &StreamOutage) -> Option<&'t Risk> {
+    let mut accepted = timeline.plan.risks.iter().filter(|risk| risk.accepted.is_some());
+    accepted.find(|risk| predicts(risk, &triggered_on(risk, timeline), outage))
+}
+
+/// The outages that have failed the experiment, and those that are accepted.
+fn outages(timeline: &Timeline, result: &ExperimentResult) -> Vec<StreamOutage> {
+    let has_failed: bool = result.verdict == Verdict::Fail;
+    let assertions = timeline.plan.assertions.iter().zip(&result.assertions);
+    let mut all: Vec<StreamOutage> = assertions
+        .flat_map(|(assertion, judged)| {
+            availability::outages(timeline, assertion, has_failed && judged.verdict == Verdict::Fail)
+        })
+        .collect();
+    // Other conditions also show that a function has failed.
+    let duration = Span(timeline.ended().since(timeline.baseline_end()));
+    for topic in result.failures().into_iter().filter(|_| has_failed) {
+        let (function, phase) = match topic.kind {
+            ReasonKind::Gap if topic.subject.starts_with("workload/service/") => {
+                (ClusterFunction::ServiceRouting, OutagePhase::DuringFault)
+            }
+            ReasonKind::Health | ReasonKind::ComesBack => (ClusterFunction::Rejoin, OutagePhase::AfterUndo),
+            _ => continue,
+        };
+        if !all.iter().any(|known| known.phase == phase) {
+            all.push(StreamOutage { function, phase, node: None, object: None, duration, recovered: false });
+        }
+    }
+    all
+}
+
+/// Whether the experiment would have noticed what the risk predicts. An error has the reason if it had such a test.
+fn was_measured(risk: &Risk, timeline: &Timeline, result: &ExperimentResult) -> Result<(), Option<String>> {
+    let function: ClusterFunction = risk.predicted().first().copied().unwrap_or(ClusterFunction::Rejoin);
+    let assertions = timeline.plan.assertions.iter().zip(&result.assertions);
+    let own: Vec<Verdict> = assertions
+        .filter(|(assertion, _)| {
+            let phase = if matches!(assertion, Assertion::Recovers(_)) {
+                OutagePhase::AfterUndo
+            } else {
+                OutagePhase::DuringFault
+            };
+            assertion.availability().is_some_and(|settings| settings.function() == function)
+                && applies_in(risk, phase)
+        })
+        .map(|(_, judged)| judged.verdict)
+        .collect();
+    if own.is_empty() {
+        return Err(None);
+    }
+    let gaps =
+        risk.predicted().iter().take(1).flat_map(|function| timeline.plan.discovery.gaps_of(*function));
+    let mut relevant = gaps.filter(|gap| {
+        gap.subject.as_ref().is_none_or(|subject| !function.is_per_object() || risk.affects.contains(subject))
+    });
+    if let Some(gap) = relevant.next() {
+        return Err(Some(gap.to_string()));
+    }
+    let is_valid: bool = !result.grounds.iter().any(|ground| ground.topic.kind.is_doubt());
+    match is_valid && own.iter().all(|verdict| *verdict == Verdict::Pass) {
+        true => Ok(()),
+        false if is_valid && own.contains(&Verdict::Fail) => {
+            Err(Some(format!("{function} failed for another reason in {}", result.id)))
+        }
+        false => Err(Some(format!("{} has no valid result for {function}", result.id))),
+    }
+}
+
+/// The risks of the inspection, and the packet filters that a boot has changed.
+fn candidates(timeline: &Timeline) -> Vec<Risk> {
+    let after_boot = boot_changes(&timeline.snapshots).into_iter().map(|evidence| Risk {
         rule: "changed-at-boot".to_owned(),
+        object: "packet filter".to_owned(),
         trigger: RiskTrigger::Boot,
         nodes: timeline.snapshots.keys().cloned().collect(),
         evidence,
         fix: "Make the settings that the node applies at boot match those that worked".to_owned(),
-    }));
-    let (weak, strong): (Vec<&Risk>, Vec<&Risk>) = timeline
-        .plan
-        .risks
-        .iter()
-        .chain(&after_boot)
-        .filter(|risk| result.verdict == Verdict::Fail && explains(risk, timeline, result))
-        .partition(|risk| WEAK_RULES.contains(&&*risk.rule));
-    let fix = |risk: &Risk| SuggestedFix {
-        outage: risk.evidence.clone(),
-        setting: risk.fix.clone(),
-        experiment: String::new(),
-        risk: Some(risk.rule.clone()),
-    };
-    if strong.is_empty() { weak } else { strong }.into_iter().map(fix).collect()
+        ..Risk::default()
+    });
+    timeline.plan.risks.iter().cloned().chain(after_boot).collect()
 }
 
-fn explains(risk: &Risk, timeline: &Timeline, result: &ExperimentResult) -> bool {
-    let faults = timeline.faults().filter(|(.., trace)| {
-        trace.is_some_and(|trace| trace.targets.iter().any(|node| risk.nodes.contains(node)))
-    });
-    let mut effects = faults.flat_map(|(_, step, _)| step.fault().effects());
-    let failures = result.failures();
-    let mut unavailable = result.failed_functions(ReasonKind::Available);
-    if failures
-        .iter()
-        .any(|topic| topic.kind == ReasonKind::Gap && topic.subject.starts_with("workload/service/"))
-    {
-        unavailable.push(ClusterFunction::ServiceRouting);
+/// Each risk with the outages that it has caused, with the most severe outage first.
+fn attribute(timeline: &Timeline, result: &ExperimentResult) -> Vec<(Risk, Vec<StreamOutage>)> {
+    let mut open: Vec<StreamOutage> = outages(timeline, result);
+    let mut risks: Vec<(Risk, Vec<StreamOutage>)> =
+        candidates(timeline).into_iter().map(|risk| (risk, Vec::new())).collect();
+    // Each round explains what the earlier ones have left, so that a speculative risk does not claim the outage of
+    // another risk, or a consequence of it.
+    let round_of =
+        |risk: &Risk| if risk.accepted.is_some() { 0 } else { 1 + u8::from(risk.is_speculative()) };
+    for round in 0..=2 {
+        let mut is_explained: Vec<bool> = vec![false; open.len()];
+        for (risk, caused) in risks.iter_mut().filter(|(risk, _)| round_of(risk) == round) {
+            let nodes: Vec<&String> = triggered_on(risk, timeline);
+            let direct: Vec<&StreamOutage> =
+                open.iter().filter(|outage| predicts(risk, &nodes, outage)).collect();
+            // An accepted risk excuses only what it predicts.
+            let follows = |outage: &StreamOutage| {
+                risk.accepted.is_none()
+                    && direct.iter().any(|cause| {
+                        let continues: bool = outage.function == cause.function
+                            && outage.phase > cause.phase
+                            && !cause.recovered;
+                        continues || outage.function.depends_on(cause.function) && outage.phase >= cause.phase
+                    })
+            };
+            for (outage, is_explained) in open.iter().zip(&mut is_explained) {
+                if predicts(risk, &nodes, outage) || follows(outage) {
+                    *is_explained = true;
+                    caused.push(outage.clone());
+                }
+            }
+        }
+        let mut flags = is_explained.into_iter();
+        open.retain(|_| flags.next() == Some(false));
     }
-    let is_lost =
-        |functions: &[ClusterFunction]| functions.iter().any(|function| unavailable.contains(function));
-    let stayed_down = failures
-        .iter()
-        .any(|topic| matches!(topic.kind, ReasonKind::Recovers | ReasonKind::Health | ReasonKind::ComesBack));
-    let ends = |effect: &Effect, component: &str| {
-        matches!(effect, Effect::Ends { .. } | Effect::StaysDown { .. }) && effect.hits(component)
+    risks.sort_by_key(|(_, caused)| caused.iter().map(|outage| outage.function.severity_rank()).min());
+    risks
+}
+
+/// Returns a fix for each risk that has failed the experiment.
+pub(crate) fn causes(timeline: &Timeline, result: &ExperimentResult) -> Vec<SuggestedFix> {
+    if result.verdict != Verdict::Fail {
+        return Vec::new();
+    }
+    let confirmed = attribute(timeline, result)
+        .into_iter()
+        .filter(|(risk, caused)| risk.accepted.is_none() && !caused.is_empty());
+    let fix = |(risk, _): (Risk, Vec<StreamOutage>)| SuggestedFix {
+        outage: risk.evidence,
+        setting: risk.fix,
+        experiment: String::new(),
+        risk: Some(risk.rule),
     };
-    match &risk.trigger {
-        RiskTrigger::NodeLoss(functions) => is_lost(functions) && effects.any(|effect| effect.takes_node()),
-        RiskTrigger::ApiServerLoss(functions) => {
-            is_lost(functions) && effects.any(|effect| effect.hits("kube-apiserver") || effect.hits("etcd"))
+    confirmed.map(fix).collect()
+}
+
+/// What the experiment shows about each risk whose event it has caused.
+pub(crate) fn results(
+    timeline: &Timeline,
+    result: &ExperimentResult,
+    cluster: &Fingerprint,
+) -> Vec<RiskResult> {
+    let mut all: Vec<RiskResult> = Vec::new();
+    for (risk, mut caused) in attribute(timeline, result) {
+        let nodes: Vec<String> = triggered_on(&risk, timeline).into_iter().cloned().collect();
+        if nodes.is_empty() || (caused.is_empty() && !timeline.plan.risks.contains(&risk)) {
+            continue;
         }
-        RiskTrigger::Boot => stayed_down && effects.any(|effect| effect == Effect::NodeStops),
-        RiskTrigger::Restart(component) => {
-            stayed_down && effects.any(|effect| effect == Effect::NodeStops || ends(&effect, component))
+        // Of the streams of one function, the one with the longest outage counts.
+        caused.sort_by_key(|outage| {
+            (outage.phase, outage.function, outage.recovered, std::cmp::Reverse(outage.duration))
+        });
+        caused.dedup_by_key(|outage| (outage.phase, outage.function));
+        let outages = caused.iter().map(|&StreamOutage { function, phase, duration, recovered, .. }| {
+            FunctionOutage { experiment: result.id.clone(), function, phase, duration, recovered }
+        });
+        let mut tested = RiskResult { outages: outages.collect(), ..RiskResult::untested(&risk, cluster) };
+        match if caused.is_empty() { was_measured(&risk, timeline, result) } else { Ok(()) } {
+            Ok(()) => tested.tested_on = nodes,
+            Err(why) => tested.undecided = why,
         }
-        RiskTrigger::Crash(component) => stayed_down && effects.any(|effect| ends(&effect, component)),
-        RiskTrigger::Unknown => false,
+        tested.add_to(&mut all);
     }
+    all
 }

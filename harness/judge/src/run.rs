@@ -5,7 +5,11 @@ use std::collections::BTreeMap;
 use recoup_model::{
     cluster::topology::Fingerprint,
     record::event::{Event, FORMAT, Phase, Record},
-    result::{ExperimentResult, Overhead, ReasonKind, RunResult, former_reasons},
+    result::{
+        ExperimentResult, Overhead, ReasonKind, RunResult,
+        coverage::{Coverage, RiskResult},
+        former_reasons,
+    },
     time::Offset,
     trials::repetition::repetitions,
 };
@@ -15,6 +19,9 @@ use super::LiveJudge;
 /// The maximum number of repetitions of one experiment that are listed as not run. A run that repeats until
 /// Ctrl-C plans thousands.
 const LISTED_TRIALS: u32 = 100;
+
+/// Earlier records have no [`Event::CoverageJudged`].
+const FIRST_FORMAT_WITH_COVERAGE: u32 = 15;
 
 /// Why a record cannot be judged.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -132,8 +139,21 @@ impl ResultCollector {
                 self.live = Some(open);
             }
             Event::ExperimentFinished { result } => {
-                let judged = self.live.take().filter(|_| self.again).map(|open| open.result());
-                run.experiments.push(judged.unwrap_or_else(|| (**result).clone()));
+                let open: Option<LiveJudge> = self.live.take();
+                let result: ExperimentResult = open
+                    .as_ref()
+                    .filter(|_| self.again)
+                    .map_or_else(|| (**result).clone(), LiveJudge::result);
+                if let Some((open, cluster)) = open.zip(self.cluster.as_ref())
+                    && (self.again || self.format < FIRST_FORMAT_WITH_COVERAGE)
+                    && let Some((coverage, risks)) = open.coverage(&result, cluster)
+                {
+                    add_coverage(run, coverage, risks);
+                }
+                run.experiments.push(result);
+            }
+            Event::CoverageJudged { coverage, risks } if !self.again => {
+                add_coverage(run, (**coverage).clone(), risks.clone())
             }
             Event::ExperimentSkipped { id, hypothesis, reason } => {
                 run.experiments.extend(self.live.take().map(cut));
@@ -153,7 +173,12 @@ impl ResultCollector {
             }
             Event::Checked { check } => run.check = Some((**check).clone()),
             Event::Explored { exploration } => run.exploration = Some((**exploration).clone()),
-            Event::Inspected { inspection } => run.inspections.push((**inspection).clone()),
+            Event::Inspected { inspection } => {
+                for (risk, cluster) in inspection.risks.iter().zip(self.cluster.iter().cycle()) {
+                    RiskResult::untested(risk, cluster).add_to(&mut run.risks);
+                }
+                run.inspections.push((**inspection).clone());
+            }
             Event::TurnsPlanned { id, turns } => {
                 if let Some(index) = self.planned.iter().position(|planned| planned == id) {
                     self.planned.splice(index..=index, turns.clone());
@@ -219,6 +244,15 @@ impl ResultCollector {
         run.repetitions = repetitions(&run.experiments);
         run.overhead = overhead(&self.used);
         Ok(run)
+    }
+}
+
+/// Adds what an experiment has covered. It replaces what an earlier execution of the experiment has covered.
+fn add_coverage(run: &mut RunResult, coverage: Coverage, risks: Vec<RiskResult>) {
+    risks.into_iter().for_each(|risk| risk.add_to(&mut run.risks));
+    run.coverage.retain(|earlier| earlier.experiment != coverage.experiment);
+    if !(coverage.gaps.is_empty() && coverage.workloads.is_empty()) {
+        run.coverage.push(coverage);
     }
 }
 

@@ -166,6 +166,8 @@ pub enum Error {
     // Services in pods
     /// The sender pod was started without a token hash.
     MissingTokenHash,
+    /// A new pod cannot use the cluster's DNS or its API.
+    PodCheck { message: String },
     /// The key that authenticates commands is too short.
     ShortAgentKey,
     /// The `command` parameter of `/run` is not hex-encoded.
@@ -375,6 +377,7 @@ impl fmt::Display for Error {
             Error::MissingTokenHash => {
                 write!(f, "{TOKEN_HASH} is not set: use the image from the same recoup version as this run")
             }
+            Error::PodCheck { message } => f.write_str(message),
             Error::ShortAgentKey => write!(f, "AGENT_KEY must have at least 32 characters"),
             Error::CommandNotHex => write!(f, "the command is not hexadecimal"),
             Error::CommandNotUtf8 { .. } => write!(f, "the command is not valid UTF-8"),

@@ -40,6 +40,12 @@ pub const SHARED: &str = "/kind/recoup/procedure/shared";
 /// to.
 pub const RELEASE: &str = "/kind/recoup/procedure/release";
 
+/// The token that a sender pod passes to the client pod of its node. It differs from the sender pod's own
+/// token, because any pod can claim to be the client pod.
+pub fn client_token(token: &str) -> String {
+    hash_token(&format!("client\n{token}"))
+}
+
 /// The namespace with the objects of a request load.
 pub const LOAD_NAMESPACE: &str = "recoup-load";
 /// The label on the objects of a request load.

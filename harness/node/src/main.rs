@@ -52,7 +52,7 @@ fn main() -> ExitCode {
     // These commands must not remove the binary, because another agent process still needs it.
     let services = [
         "delay", "hold", "relay", "try", "exec", "serve", "prober", "agent", "enter", "ingress", "install",
-        "canary",
+        "canary", "client", "check", "alive",
     ];
     if !arguments.first().is_some_and(|command| services.contains(command)) {
         node.clean_up();
@@ -93,6 +93,10 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["serve"] => workload::serve_workload()?,
         ["canary", options @ ..] => workload::canary::run(options)?,
         ["prober"] => workload::serve_sender_pod()?,
+        ["client"] => workload::client::serve()?,
+        ["check"] => workload::client::check_once()?,
+        // The command with which recoup tests `exec`.
+        ["alive"] => {}
         ["agent"] => workload::serve_agent()?,
         ["enter", program, arguments @ ..] => workload::enter(program, arguments)?,
         ["install", path] => workload::install(path.as_ref())?,

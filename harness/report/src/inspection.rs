@@ -1,62 +1,123 @@
-//! The risks that the inspection of a cluster found.
+//! The risks that the inspection of a cluster found, and whether the experiments have confirmed them.
 
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
-use recoup_model::{cluster::risk::Inspection, humanize::count, result::RunResult};
+use quick_junit::{NonSuccessKind, TestCase, TestCaseStatus, TestSuite};
+use recoup_model::{
+    cluster::risk::{Inspection, Risk},
+    humanize::count,
+    result::{
+        RunResult,
+        coverage::{RiskResult, RiskStatus},
+    },
+};
 
 use crate::{
+    availability::{describe_outages, lists},
     summary::section,
     text::{escape, prose, wrap_at},
 };
 
 const TITLE: &str = "Inspection of the configuration";
+const WIDTH: usize = 120;
 
-fn entries(inspection: &Inspection) -> impl Iterator<Item = String> {
-    let risks = inspection.risks.iter().map(|risk| format!("risk: {risk}"));
-    risks.chain(inspection.uninspected.iter().map(|what| format!("not inspected: {what}")))
+/// The names with which a user accepts the risk, and the reason if it is accepted.
+fn identity(Risk { rule, object, accepted, .. }: &Risk) -> String {
+    let object: String = if object.is_empty() { String::new() } else { format!(", object \"{object}\"") };
+    let accepted: String = accepted
+        .as_ref()
+        .map(|reason| format!("; accepted: {}", reason.trim_end_matches('.')))
+        .unwrap_or_default();
+    format!("Rule {rule}{object}{accepted}.")
 }
 
-/// A summary, followed by a line for each risk and for each part that recoup could not inspect.
+/// The status of a risk, with its outages or the reason.
+fn status(result: &RiskResult) -> String {
+    let why: String = match result.status {
+        RiskStatus::Confirmed => {
+            describe_outages(&result.outages, |experiment, _| format!("in {experiment}")).join("; ")
+        }
+        RiskStatus::NotTested => result.why_untested(),
+        RiskStatus::NotConfirmed => {
+            format!("{} broke nothing that the risk predicts", result.risk.event_on(&result.tested_on))
+        }
+    };
+    format!("{} ({why})", result.status)
+}
+
+fn entry(result: &RiskResult) -> String {
+    format!("risk, {}: {} {}", status(result), result.risk, identity(&result.risk))
+}
+
+fn uninspected(inspection: &Inspection) -> impl Iterator<Item = String> {
+    inspection.uninspected.iter().map(|what| format!("not inspected: {what}"))
+}
+
+/// The progress of a run: a summary, and what recoup could not inspect. The risks follow with the results.
 pub fn inspection_lines(inspection: &Inspection) -> Vec<String> {
     let Inspection { cluster, risks, duration, .. } = inspection;
     let summary =
         format!("inspected the configuration of {cluster} in {duration}: {}", count(risks.len(), "risk"));
-    std::iter::once(summary).chain(entries(inspection)).collect()
+    std::iter::once(summary).chain(uninspected(inspection)).collect()
 }
 
-/// The entries of all inspections. The shards of a run have the same entries.
-fn of_run(run: &RunResult) -> Vec<String> {
-    let mut seen = BTreeSet::new();
-    run.inspections.iter().flat_map(entries).filter(|entry| seen.insert(entry.clone())).collect()
+/// An inspection without a run: each risk with its hypothesis.
+pub fn inspection_text(inspection: &Inspection) -> String {
+    let mut lines: Vec<String> = inspection_lines(inspection);
+    let risks = inspection.risks.iter().map(|risk| {
+        let hypothesis: String =
+            risk.hypothesis().map(|text| format!("Hypothesis: {text}. ")).unwrap_or_default();
+        format!("risk: {risk}\n{}", wrap_at(&(hypothesis + &identity(risk)), "      ", WIDTH).trim_end())
+    });
+    lines.splice(1..1, risks);
+    lines.join("\n") + "\n\n"
 }
 
-/// The risks that no experiment has already printed as the cause of its failure.
+/// The risks for which `is_shown` is true, each with its entry. The shards of a run have the same risks.
+fn risks(run: &RunResult, is_shown: impl Fn(&Risk, Option<&RiskResult>) -> bool) -> Vec<String> {
+    let mut judged: Vec<&RiskResult> = run.risks.iter().collect();
+    judged.sort_by_key(|result| result.status);
+    let judged = judged.into_iter().filter(|result| is_shown(&result.risk, Some(result))).map(entry);
+    let unjudged = run.inspections.iter().flat_map(|inspection| &inspection.risks).filter(|risk| {
+        is_shown(risk, None) && run.risks.iter().all(|result| result.risk.evidence != risk.evidence)
+    });
+    let mut seen: BTreeSet<String> = BTreeSet::new();
+    judged
+        .chain(unjudged.map(|risk| format!("risk: {risk}")))
+        .filter(|entry| seen.insert(entry.clone()))
+        .collect()
+}
+
+/// The entries of a report file, without the risks that the availability table lists.
+fn entries(run: &RunResult) -> Vec<String> {
+    let unread: BTreeSet<String> = run.inspections.iter().flat_map(uninspected).collect();
+    risks(run, |_, result| !result.is_some_and(|result| lists(run, result)))
+        .into_iter()
+        .chain(unread)
+        .collect()
+}
+
+/// The risks that are not already printed as the cause of a failure.
 pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
-    let mut printed: BTreeSet<&String> =
+    let printed: BTreeSet<&String> =
         run.experiments.iter().flat_map(|result| &result.cures).map(|fix| &fix.outage).collect();
-    let risks = run
-        .inspections
-        .iter()
-        .flat_map(|inspection| &inspection.risks)
-        .filter(|risk| printed.insert(&risk.evidence));
-    section(
-        "",
-        risks.map(|risk| wrap_at(&risk.to_string(), "      ", width).replacen("     ", "risk:", 1)),
-        "\n",
-    )
+    let entries: Vec<String> = risks(run, |risk, result| {
+        !printed.contains(&risk.evidence) && !result.is_some_and(|result| lists(run, result))
+    });
+    section("", entries.iter().map(|entry| wrap_at(entry, "      ", width).trim_start().to_owned()), "\n")
 }
 
 pub(crate) fn markdown(run: &RunResult) -> String {
     section(
         &format!("\n### {TITLE}\n\n"),
-        of_run(run).iter().map(|entry| format!("- {}\n", escape(entry))),
+        entries(run).iter().map(|entry| format!("- {}\n", escape(entry))),
         "\n",
     )
 }
 
 pub(crate) fn html(run: &RunResult) -> Markup {
-    let entries = of_run(run);
+    let entries = entries(run);
     html! {
         @if !entries.is_empty() {
             h2 { (TITLE) }
@@ -64,4 +125,31 @@ pub(crate) fn html(run: &RunResult) -> Markup {
             ul { @for entry in entries { li { (prose(&entry)) } } }
         }
     }
+}
+
+/// A test case for each risk. It fails if the risk is confirmed and not accepted.
+pub(crate) fn junit(run: &RunResult) -> Option<TestSuite> {
+    let mut suite = TestSuite::new("risks");
+    let mut names: Vec<String> = Vec::new();
+    for result @ RiskResult { risk, cluster, .. } in &run.risks {
+        let mut status: TestCaseStatus = match (result.status, &risk.accepted) {
+            (RiskStatus::NotConfirmed, _) => TestCaseStatus::success(),
+            (RiskStatus::Confirmed, None) => TestCaseStatus::non_success(NonSuccessKind::Failure),
+            _ => TestCaseStatus::skipped(),
+        };
+        status.set_message(entry(result));
+        // CI tools identify a case by its name.
+        let name: String = format!("{} {}", risk.rule, risk.object).trim_end().to_owned();
+        let earlier: usize = names.iter().filter(|known| **known == name).count();
+        let mut case = TestCase::new(
+            if earlier == 0 { name.clone() } else { format!("{name} ({})", earlier + 1) },
+            status,
+        );
+        case.set_classname(format!("risks/{cluster}"))
+            .set_time(std::time::Duration::ZERO)
+            .set_system_out(entry(result));
+        suite.add_test_case(case);
+        names.push(name);
+    }
+    (!names.is_empty()).then_some(suite)
 }

@@ -50,6 +50,7 @@ pub fn junit(run: &RunResult) -> Result<String, ReportError> {
         }
         report.add_test_suite(suite);
     }
+    report.add_test_suites(crate::inspection::junit(run).filter(|_| run.exploration.is_none()));
     let text = report.to_string()?;
     // The schema does not allow this attribute on the root.
     let text = text.replacen(&format!(" skipped=\"{}\"", report.skipped), "", 1);

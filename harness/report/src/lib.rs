@@ -40,7 +40,7 @@ pub use comparison::{comparison_json, comparison_markdown, comparison_terminal};
 pub use debrief::{debrief_text, stopwatch};
 pub use files::{FILES, ReportError, replace_file, write_all, write_versions};
 pub use html::{html, html_with_answers};
-pub use inspection::inspection_lines;
+pub use inspection::{inspection_lines, inspection_text};
 pub use json::{json, schema};
 pub use junit::junit;
 pub use observation::observation;

@@ -553,7 +553,12 @@ pub(crate) fn warnings(experiment: &ExperimentResult) -> Vec<String> {
         .map(warn)
         .chain(crate::availability::untested(experiment))
         .chain(experiment.notes.iter().filter(|note| note.starts_with(UNTESTED_PREFIX)).cloned())
-        .chain(cures(experiment))
+        // The list above the availability table has the causes of such an experiment.
+        .chain(cures(experiment).skip(if crate::availability::has_row(experiment) {
+            experiment.causes().len()
+        } else {
+            0
+        }))
         .chain(application(experiment))
         .collect()
 }

@@ -1,8 +1,16 @@
 //! The availability table, and the sentence above it.
 
 use recoup_model::{
-    cluster::{function::ClusterFunction, topology::NodeRole},
-    result::{FaultWindow, ReasonKind, RunResult, Verdict},
+    cluster::{
+        function::ClusterFunction,
+        risk::{Risk, RiskTrigger},
+        topology::NodeRole,
+    },
+    result::{
+        FaultWindow, ReasonKind, RunResult, Verdict,
+        coverage::{FunctionOutage, OutagePhase, RiskResult},
+    },
+    time::Span,
 };
 
 use crate::fixtures::*;
@@ -23,9 +31,10 @@ fn failover(failed: &[&str]) -> RunResult {
                 to: Some(at(70.0)),
                 evidence: Vec::new(),
             }];
-            for name in ClusterFunction::ALL
+            for name in ClusterFunction::CORE
                 .iter()
                 .flat_map(|function| ["available", "recovers"].map(|key| format!("{key} {}", function.key())))
+                .filter(|name| name != "available rejoin")
             {
                 let verdict =
                     if number == 2 && failed.contains(&&*name) { Verdict::Fail } else { Verdict::Pass };
@@ -146,4 +155,78 @@ fn a_merged_run_has_a_separate_conclusion_for_each_version() {
     run.experiments.push(refused);
     expect(&run, &["): Highly available:", "(v1.99.0): Not highly available: etcd would lose its quorum."]);
     assert!(!recoup_report::summary(&run).contains("Not run"));
+}
+
+/// Adds a risk that was tested on its node if `tested`, and that a failure of DNS confirms if `confirmed`.
+fn add_risk(run: &mut RunResult, evidence: &str, (tested, confirmed): (bool, bool), accepted: Option<&str>) {
+    let nodes = run.experiments[1].faults[0].targets.clone();
+    let risk = Risk {
+        rule: "single-node".into(),
+        object: "Deployment a/b".into(),
+        trigger: RiskTrigger::NodeLoss(vec![ClusterFunction::Dns]),
+        nodes: nodes.clone(),
+        evidence: evidence.into(),
+        fix: "Fix it".into(),
+        accepted: accepted.map(str::to_owned),
+        ..Risk::default()
+    };
+    let outage = FunctionOutage {
+        experiment: run.experiments[1].id.clone(),
+        function: ClusterFunction::Dns,
+        phase: OutagePhase::DuringFault,
+        duration: Span::seconds(60),
+        recovered: false,
+    };
+    let (tested_on, outages) =
+        (if tested { nodes } else { Vec::new() }, Vec::from_iter(confirmed.then_some(outage)));
+    RiskResult { tested_on, outages, ..RiskResult::untested(&risk, &fingerprint()) }.add_to(&mut run.risks);
+}
+
+#[test]
+fn a_confirmed_risk_comes_first_is_printed_once_and_is_tied_to_its_cell() {
+    let mut run = failover(&["available dns", "available scheduler"]);
+    add_risk(&mut run, "Both DNS pods share a node", (true, true), None);
+    expect(
+        &run,
+        &["Confirmed: DNS failed for at least 60 s without", "Scheduling failed without control-plane2."],
+    );
+    let brief = recoup_report::brief(&run);
+    assert!(brief.contains("[1]  Both DNS pods share a node. Fix it."), "{brief}");
+    assert_eq!(brief.matches("Both DNS pods").count(), 1, "{brief}");
+    let row = brief.lines().find(|line| line.starts_with("control-plane2 ")).unwrap();
+    assert_eq!(
+        Vec::from_iter(row.split_whitespace().filter(|cell| cell.starts_with("FAIL"))),
+        ["FAIL[2]", "FAIL[1]"]
+    );
+    let junit = recoup_report::junit(&run).unwrap();
+    assert!(
+        junit.contains(r#"<failure message="risk, confirmed"#)
+            && junit.contains("single-node Deployment a/b"),
+        "{junit}"
+    );
+}
+
+#[test]
+fn only_a_cluster_whose_risks_are_refuted_or_accepted_is_highly_available() {
+    for (state, accepted, text) in [
+        ((true, false), None, "Highly available: no function"),
+        ((false, false), None, "High availability is not confirmed: 1 risk of an outage was not tested."),
+        ((false, false), Some("known"), "Highly available: no function"),
+        ((true, true), Some("known"), "Highly available: apart from 1 accepted outage,"),
+    ] {
+        let mut run = failover(&[]);
+        add_risk(&mut run, "e", state, accepted);
+        expect(&run, &[text]);
+    }
+}
+
+#[test]
+fn a_function_that_fails_without_any_control_plane_node_is_named_once() {
+    let mut run = failover(&["available dns"]);
+    for number in [0, 2] {
+        let (id, faults) = (run.experiments[number].id.clone(), run.experiments[number].faults.clone());
+        run.experiments[number] =
+            recoup_model::result::ExperimentResult { id, faults, ..run.experiments[1].clone() };
+    }
+    expect(&run, &["Not highly available: DNS fails whichever control plane node is lost."]);
 }

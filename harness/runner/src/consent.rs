@@ -21,6 +21,8 @@ pub struct Consent {
     pub host_access: bool,
     /// Every experiment may take nodes of an existing cluster away.
     pub node_loss: bool,
+    /// `failover` may take more nodes away from a cluster that recoup did not create.
+    pub full_failover: bool,
     /// The allowed drivers. Filled from the fields above while plans are prepared.
     pub drivers: Drivers,
 }

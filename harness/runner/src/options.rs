@@ -7,7 +7,10 @@ use std::{
 
 use recoup_clusters::select::ClusterOption;
 use recoup_engine::Settings;
-use recoup_model::{plan::Plan, state::known_issues::KnownIssue, suite::ApplicationFile};
+use recoup_model::{
+    cluster::accepted_risks::AcceptedRisk, plan::Plan, state::known_issues::KnownIssue,
+    suite::ApplicationFile,
+};
 
 use crate::{consent::Consent, error::RunnerError, providers::Existing};
 
@@ -36,6 +39,8 @@ pub struct Options {
     pub strict: bool,
     /// The user's known issues, in addition to the built-in ones.
     pub known_issues: Vec<KnownIssue>,
+    /// The risks whose outages do not fail an experiment.
+    pub accepted_risks: Vec<AcceptedRisk>,
     /// The number of repetitions of each experiment in [`Options::schedule`]; one by default.
     pub repeat: Option<u32>,
     /// [`Run::all`](crate::Run::all) stops after the first experiment that does not pass.

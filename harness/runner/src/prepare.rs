@@ -66,6 +66,8 @@ impl Options {
             }
             plan.state.strict = self.strict;
             plan.allows_node_loss |= self.consent.node_loss;
+            plan.allows_full_failover |= self.consent.full_failover;
+            plan.accepted_risks.clone_from(&self.accepted_risks);
             plan.state.known_issues.clone_from(&self.known_issues);
             plan.setup.splice(..0, given[0].setup.clone());
             app.iter()

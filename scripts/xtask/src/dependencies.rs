@@ -94,7 +94,8 @@ const CLI_ONLY: [&str; 7] = [
 
 /// The crates of the node agent, each with its allowed dependencies.
 const NODE_AGENT_CRATES: &[(&str, &[&str])] = &[
-    ("recoup-node", &["hmac-sha256", "libc", "recoup-action", "serde", "serde_json"]),
+    // Client pods need rustls to send their token to the API, and socket2 to choose their source ports.
+    ("recoup-node", &["hmac-sha256", "libc", "recoup-action", "rustls", "serde", "serde_json", "socket2"]),
     ("recoup-action", &["schemars", "serde"]),
 ];
 

@@ -30,6 +30,7 @@ pub fn run(root: &Path, check: bool) -> Result<()> {
         ("docs/reference/experiments.md", "suites", suites(&plans)),
         ("docs/reference/experiments.md", "times", times(&plans)),
         ("docs/reference/rules.md", "rules", rules::rules()),
+        ("docs/reference/risks.md", "risks", rules::risks()),
         ("docs/reference/rules.md", "canaries", rules::canaries()),
         ("docs/internals/controls.md", "controls", controls::rows(root)?),
         ("docs/reference/exit-codes.md", "exit codes", table(&["code", "meaning"], codes)),
@@ -150,6 +151,10 @@ mod tests {
             Some("Application") => ApplicationFile::load(page, text).map(drop),
             Some("Acceptance") => acceptance::load(page, text).map(drop),
             Some("KnownIssues") => known_issues::load(page, text, recoup_judge::state::symptoms).map(drop),
+            Some("AcceptedRisks") => {
+                let rules = recoup_clusters::kubernetes::RISK_RULES.each_ref().map(|rule| rule.name);
+                recoup_model::cluster::accepted_risks::load(page, text, &rules).map(drop)
+            }
             Some("Baseline") => Baseline::parse(page, text).map(drop),
             _ => from_suite::load(page, text).map(drop),
         }

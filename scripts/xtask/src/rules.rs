@@ -1,5 +1,6 @@
 //! The tables of rules and canaries in the manual.
 
+use recoup_clusters::kubernetes::{RISK_RULES, RiskRule};
 use recoup_judge::state::{RULES, Rule};
 use recoup_model::state::canaries;
 
@@ -26,6 +27,15 @@ pub fn rules() -> String {
         &["rule", "what must hold", "exceptions", "symptoms", "exercised by", "needs"],
         RULES.iter().map(row),
     )
+}
+
+/// One row per rule of the inspection.
+pub fn risks() -> String {
+    let row = |rule: &RiskRule| {
+        let mark: &str = if rule.is_speculative { " (speculative)" } else { "" };
+        vec![format!("`{}`{mark}", rule.name), rule.example.to_owned()]
+    };
+    table(&["rule", "example"], RISK_RULES.iter().map(row))
 }
 
 /// One row per canary.

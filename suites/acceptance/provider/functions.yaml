@@ -15,6 +15,12 @@ spec:
     # See provider/pods.
     - gap: {of: health/service-routing/*, max: 60s}
     - recovers: {of: [dns, in-cluster-api, service-routing], within: 60s, optional: true}
+    # Whatever else the cluster offers must work again. An add-on may have to start on a new node.
+    - recovers:
+        of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
+          node-ports, volumes, ingress, workloads]
+        within: 2m
+        optional: true
   expects:
     # The vendor decides which of the hidden components restart.
     - leaseMoves: any

@@ -3,7 +3,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use recoup_model::cluster::observation::{Conn, Failure, FailureClass};
+use recoup_model::cluster::observation::{Conn, Endpoint, Failure, FailureClass};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -11,12 +11,12 @@ use crate::{
     Attempt, Poll,
     kubernetes::{
         client::{
-            api::{Api, REQUEST_TIMEOUT},
-            failure::timed_out,
+            api::{Api, REQUEST_TIMEOUT, Server},
+            failure::{is_final, observer, timed_out},
             http::{Call, parse},
         },
         observe::{addresses::Reader, wait::READ_TIMEOUT},
-        workload::manifests::core,
+        workload::manifests::{NAMESPACE, core},
     },
 };
 
@@ -24,6 +24,9 @@ use crate::{
 pub(super) const LABEL: &str = "recoup.dev/function-probe";
 /// The polling interval.
 const PERIOD: Duration = Duration::from_millis(300);
+
+/// The timeout of the request that shows whether an API server is down.
+const READY_LIMIT: Duration = Duration::from_millis(1500);
 
 /// A client that switches to the next API server after a failure.
 pub(super) struct AnyServer(Reader);
@@ -55,6 +58,26 @@ pub(super) fn pending(message: impl std::fmt::Display) -> Failure {
     Failure::new(FailureClass::Unavailable, message)
 }
 
+/// Awaits a request that tests something behind `server`. If the server itself is down, the result is unknown.
+pub(super) async fn through<T>(
+    server: &Server,
+    request: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    let failure: Failure = match request.await {
+        Ok(response) => return Ok(response),
+        Err(failure) => failure,
+    };
+    match server.call(Conn::Reused, Call::get("/readyz"), READY_LIMIT).await {
+        // A server that has just started rejects every request until it has loaded the RBAC rules.
+        Err(down) => Err(observer(format!("the API server is not ready: {}", down.message))),
+        _ if server.endpoint == Endpoint::Lb => Err(failure),
+        _ => {
+            let message = format!("through the API server of {}: {}", server.endpoint, failure.text());
+            Err(Failure { message, ..failure }.shortened())
+        }
+    }
+}
+
 impl AttemptApi {
     /// Calls `once` until it succeeds. At the deadline, returns the last failure.
     pub async fn retry<T, F: Future<Output = Result<T, Failure>>>(
@@ -74,6 +97,23 @@ impl AttemptApi {
         }
     }
 
+    /// Like [`Self::retry`], but returns at once if the user lacks a permission or the request is invalid.
+    pub async fn retry_unless_denied<T, F: Future<Output = Result<T, Failure>>>(
+        &self,
+        mut once: impl FnMut() -> F,
+    ) -> Result<T, Failure> {
+        self.retry(|| {
+            let request: F = once();
+            async {
+                match request.await {
+                    Err(failure) if !is_final(&failure) => Err(failure),
+                    result => Ok(result),
+                }
+            }
+        })
+        .await?
+    }
+
     /// Sends one read.
     pub async fn read(&self, path: &str) -> Result<Value, Failure> {
         self.servers.0.read(path, READ_TIMEOUT).await
@@ -85,11 +125,27 @@ impl AttemptApi {
     }
 
     /// Creates an object in recoup's namespace, under a name that no cache knows.
-    pub async fn create(&self, collection: &str, mut object: Value) -> Result<Temporary, Failure> {
-        let name = format!("probe-{:08x}", rand::random::<u32>());
+    pub async fn create(&self, collection: &str, object: Value) -> Result<Temporary, Failure> {
+        self.create_at(core(collection), "probe", object).await
+    }
+
+    /// Creates an object without a namespace. recoup's namespace owns it, so it does not outlive a killed run.
+    pub async fn create_global(&self, collection: &str, mut object: Value) -> Result<Temporary, Failure> {
+        let owner: Value = self.read(&format!("/api/v1/namespaces/{NAMESPACE}")).await?;
+        object["metadata"]["ownerReferences"] = json!([{"apiVersion": "v1", "kind": "Namespace", "name": NAMESPACE, "uid": owner["metadata"]["uid"]}]);
+        self.create_at(collection.to_owned(), "recoup-probe", object).await
+    }
+
+    async fn create_at(
+        &self,
+        collection: String,
+        prefix: &str,
+        mut object: Value,
+    ) -> Result<Temporary, Failure> {
+        let name = format!("{prefix}-{:08x}", rand::random::<u32>());
         object["metadata"]["name"] = json!(name);
         object["metadata"]["labels"][LABEL] = json!("true");
-        let collection = core(collection);
+
         // The guard exists before the request, which may take effect although it fails.
         let mut created = Temporary {
             servers: Arc::clone(&self.servers),

@@ -1,6 +1,9 @@
 //! Changes or creates an object, and waits until the responsible component has acted on it.
 
-use std::time::Duration;
+use std::{
+    net::{IpAddr, SocketAddr},
+    time::Duration,
+};
 
 use recoup_model::{cluster::observation::Failure, suite::Routing};
 use serde_json::{Value, json};
@@ -9,6 +12,8 @@ use tokio::time::sleep;
 use super::{
     ClusterDns,
     any_server::{AttemptApi, pending},
+    client_pods::fetch_query,
+    opened,
 };
 use crate::kubernetes::{
     client::{
@@ -23,6 +28,51 @@ use crate::kubernetes::{
 const REQUEST_LIMIT: Duration = Duration::from_millis(700);
 /// How long after a Service's creation a node first uses it.
 const FIRST_USE: Duration = Duration::from_millis(500);
+
+/// The pod that sends a node's requests: its client pod, or its sender pod on the host network.
+#[derive(Clone, Copy)]
+pub(super) struct Requester<'c> {
+    cluster: &'c KubernetesCluster,
+    sender_pod: IpAddr,
+    is_client_pod: bool,
+}
+
+impl<'c> Requester<'c> {
+    pub fn new(
+        cluster: &'c KubernetesCluster,
+        node: &str,
+        is_client_pod: bool,
+    ) -> Result<Requester<'c>, Failure> {
+        Ok(Requester { cluster, sender_pod: cluster.sender_pod_of(node)?, is_client_pod })
+    }
+
+    /// Resolves the name of `service`, which is `NAME.NAMESPACE`. Only the sender pod needs `dns`.
+    pub async fn look_up(
+        self,
+        service: &str,
+        dns: Option<&ClusterDns>,
+        limit: Duration,
+    ) -> Result<(), Failure> {
+        let client = &self.cluster.sender_pod;
+        if self.is_client_pod {
+            let found =
+                client.ask(self.sender_pod, &format!("/client?check=dns&name={service}"), limit).await;
+            return found
+                .map(drop)
+                .map_err(|failure| Failure { message: failure.text().to_owned(), ..failure });
+        }
+        let ClusterDns { server, domain } = opened(&dns)?;
+        client.look_up(self.sender_pod, *server, &format!("{service}.svc.{domain}"), limit).await.map(drop)
+    }
+
+    async fn fetch(self, address: SocketAddr) -> Result<(), Failure> {
+        let client = &self.cluster.sender_pod;
+        match self.is_client_pod {
+            true => client.ask(self.sender_pod, &fetch_query(address), REQUEST_LIMIT).await.map(drop),
+            false => client.identify(self.sender_pod, address, REQUEST_LIMIT).await.map(drop),
+        }
+    }
+}
 
 /// Changes an annotation, which increments a Deployment's generation but starts no pod.
 pub(super) async fn change_deployment(api: &AttemptApi) -> Result<(), Failure> {
@@ -61,19 +111,39 @@ pub(super) async fn schedule_pod(cluster: &KubernetesCluster, api: &AttemptApi) 
     .await
 }
 
-/// Waits until the kubelet of `node` runs a new pod. The pod bypasses the scheduler.
+/// Waits until the kubelet of `node` runs a new pod. The pod bypasses the scheduler. With `uses_cluster`, it must
+/// also resolve a name, and reach the API with a new token.
 pub(super) async fn start_pod(
     cluster: &KubernetesCluster,
     api: &AttemptApi,
     node: &str,
+    uses_cluster: bool,
 ) -> Result<(), Failure> {
     let mut manifest = cluster.schedule_pod();
     manifest["spec"]["nodeName"] = json!(node);
+    if uses_cluster {
+        manifest["spec"]["automountServiceAccountToken"] = json!(true);
+        manifest["spec"]["restartPolicy"] = json!("Never");
+        manifest["spec"]["containers"][0]["command"][1] = json!("check");
+    }
     let created = api.retry(|| api.create("pods", manifest.clone())).await?;
     api.retry(|| async {
         let status = api.read(&created.path).await?["status"].take();
-        if status["phase"] == "Running" {
-            return Ok(());
+        let exit: &Value = &status["containerStatuses"][0]["state"]["terminated"];
+        match exit["exitCode"].as_i64() {
+            Some(0) => return Ok(()),
+            Some(_) => {
+                let why: &str = [&exit["message"], &exit["reason"]]
+                    .into_iter()
+                    .find_map(Value::as_str)
+                    .unwrap_or_default();
+                return Err(pending(format!("a new pod failed: {}", why.trim())));
+            }
+            None if status["phase"] == "Running" && uses_cluster => {
+                return Err(pending("a new pod has not resolved a name and reached the API"));
+            }
+            None if status["phase"] == "Running" => return Ok(()),
+            None => {}
         }
         let waiting = &status["containerStatuses"][0]["state"]["waiting"];
         let why =
@@ -83,33 +153,26 @@ pub(super) async fn start_pod(
     .await
 }
 
-/// Waits until `node` reaches the echo pods through a new Service.
-pub(super) async fn route_service(
-    cluster: &KubernetesCluster,
-    api: &AttemptApi,
-    node: &str,
-) -> Result<(), Failure> {
-    let sender_pod = cluster.sender_pod_of(node)?;
+/// Waits until a node reaches the echo pods through a new Service.
+pub(super) async fn route_service(api: &AttemptApi, from: Requester<'_>) -> Result<(), Failure> {
     let created = api.retry(|| api.create("services", manifests::service("", Routing::Even).object)).await?;
     let address = parse_address(created.object["spec"]["clusterIP"].as_str()).map_err(observer)?;
     sleep(FIRST_USE).await;
-    let response = api.retry(|| cluster.sender_pod.identify(sender_pod, address, REQUEST_LIMIT)).await;
-    response.map(drop).map_err(|failure| {
+    let response = api.retry(|| from.fetch(address)).await;
+    response.map_err(|failure| {
         Failure::new(failure.class, format!("a new Service was not reachable ({})", failure.message))
     })
 }
 
-/// Waits until `node` resolves the name of a new Service. Each lookup uses another Service, because DNS
+/// Waits until a node resolves the name of a new Service. Each lookup uses another Service, because DNS
 /// servers cache the response that a name does not exist.
 pub(super) async fn resolve_service(
-    cluster: &KubernetesCluster,
     api: &AttemptApi,
-    node: &str,
-    dns: &ClusterDns,
+    from: Requester<'_>,
+    dns: Option<&ClusterDns>,
 ) -> Result<(), Failure> {
     /// The number of lookups that must succeed, so that most attempts reach every DNS replica.
     const LOOKUPS: usize = 12;
-    let sender_pod = cluster.sender_pod_of(node)?;
     let mut manifest = manifests::service("", Routing::Even).object;
     // Neither the endpoint controllers nor kube-proxy have any work with such a Service.
     manifest["spec"]["selector"] = Value::Null;
@@ -120,9 +183,9 @@ pub(super) async fn resolve_service(
         async move {
             let created = api.create("services", manifest).await?;
             sleep(delay).await;
-            let name = format!("{}.{NAMESPACE}.svc.{}", created.name, dns.domain);
+            let name = format!("{}.{NAMESPACE}", created.name);
             for _ in 0..LOOKUPS {
-                cluster.sender_pod.look_up(sender_pod, dns.server, &name, REQUEST_LIMIT).await?;
+                from.look_up(&name, dns, REQUEST_LIMIT).await?;
             }
             Ok(())
         }

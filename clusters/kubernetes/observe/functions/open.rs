@@ -1,102 +1,280 @@
-//! Finds out which functions recoup can measure on a cluster.
+//! Finds out which functions a cluster offers, and which of them recoup can measure.
 
 use std::{
-    sync::{Arc, PoisonError},
+    collections::BTreeMap,
+    sync::{Arc, OnceLock, PoisonError},
     time::Duration,
 };
 
 use recoup_model::{
     cluster::{
-        function::ClusterFunction,
+        discovery::{Discovery, FunctionGap, GapState},
+        function::ClusterFunction::{self, *},
         observation::{Failure, FailureClass},
         topology::NodeRole,
     },
+    probes::{Stream, offering_stream},
     streams::{Expect, Http, Statuses, Tls},
+    suite::IngressMode,
 };
 use serde_json::Value;
+use tokio::time::Instant;
 
 use super::{
     ClusterDns, FunctionProbes,
     any_server::{AnyServer, LABEL},
+    client_pods::{ClientPods, open_node_port},
+    cluster_objects::DefaultClass,
+    extensions::ExtensionProbe,
     nodes::NodeChecks,
+    trial::gap,
+    workloads::{self, UserWorkloads},
 };
 use crate::{
     Attempt, Poll,
     kubernetes::{
         client::{api::REQUEST_TIMEOUT, failure::observer, http::authority},
+        discovery::{
+            extensions::{Extension, admission_webhooks, aggregated_apis, conversion_webhooks},
+            workloads::{ALL_PODS, Workloads as WorkloadMap, list},
+        },
         objects::json::text,
         observe::{addresses::name_server, declared::HttpStream},
         state::KubernetesCluster,
-        workload::manifests::core,
+        workload::{
+            ingress_class::IngressController,
+            manifests::{core, pods_in},
+        },
     },
 };
 
 /// How long a function may fail before its first success.
 const FIRST_SUCCESS: Duration = Duration::from_secs(20);
 const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(2) };
+/// The maximum number of aggregated APIs, and of webhooks, because each adds requests.
+const MAX_EXTENSIONS: usize = 20;
+
+/// Why a function is not tested.
+enum Unopened {
+    /// The cluster does not offer the function, because it has none of this.
+    Absent(&'static str),
+    Unmeasurable(Failure),
+}
+
+impl From<Failure> for Unopened {
+    fn from(failure: Failure) -> Unopened {
+        Unopened::Unmeasurable(failure)
+    }
+}
 
 impl KubernetesCluster {
     /// See [`crate::Fixtures::open_functions`].
-    pub async fn open_function_probes(
-        &self,
-        functions: &[ClusterFunction],
-    ) -> Vec<(ClusterFunction, Failure)> {
+    pub async fn open_function_probes(&self, functions: &[ClusterFunction], streams: &[Stream]) -> Discovery {
         let mut probes = FunctionProbes {
             measurable: Vec::new(),
+            failing: OnceLock::new(),
             api: AnyServer::new(&self.api),
             dns: None,
             in_cluster_api: None,
             nodes: NodeChecks::default(),
+            clients: None,
+            extensions: BTreeMap::new(),
+            add_ons: None,
+            workloads: None,
+            node_port: None,
+            storage: None,
+            ingress: None,
         };
-        let mut unmeasurable = Vec::new();
-        for &function in functions {
-            match self.open_function(&mut probes, function).await {
-                Ok(()) => probes.measurable.push(function),
-                Err(failure) => unmeasurable.push((function, failure)),
+        let mut found = Discovery::default();
+        let mut without_clients: Failure = observer("the experiment must also test `pod-network`");
+        if !functions.contains(&PodNetwork) {
+            ClientPods::remove(self).await;
+        } else if self.placed().is_some() {
+            match ClientPods::deploy(self).await {
+                Ok(clients) => probes.clients = Some(clients),
+                Err(failure) => without_clients = failure,
             }
         }
-        if probes.measurable.iter().any(|function| function.is_operation()) {
-            self.remove_probed_services().await;
+        for &function in functions {
+            let (state, why) =
+                match self.open_function(&mut probes, &mut found, function, &without_clients).await {
+                    Ok(()) => {
+                        probes.measurable.push(function);
+                        continue;
+                    }
+                    Err(Unopened::Absent(what)) => (GapState::Absent, format!("the cluster has no {what}")),
+                    Err(Unopened::Unmeasurable(failure)) => (GapState::Unmeasurable, failure.message),
+                };
+            found.gaps.push(FunctionGap { function, subject: None, state, why });
         }
-        *self.observer.functions.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(probes));
-        unmeasurable
+        if probes.measurable.iter().any(|function| function.is_operation()) {
+            self.remove_probed_objects().await;
+        }
+        let probes = Arc::new(probes);
+        *self.observer.functions.write().unwrap_or_else(PoisonError::into_inner) = Some(Arc::clone(&probes));
+
+        // The baseline checks the other functions, without which no fault is injected.
+        let is_tried = |function: ClusterFunction| {
+            let uses_clients: bool =
+                matches!(function, InClusterApi | Dns | NewNames | NewPods | ServiceRouting);
+            probes.measurable.contains(&function)
+                && (function.is_discovered() || uses_clients && probes.clients.is_some())
+        };
+        let offerings: Vec<Stream> = found
+            .offerings
+            .iter()
+            .map(|(function, object)| offering_stream(*function, object.clone()))
+            .collect();
+        let tried: Vec<&Stream> = (streams.iter().chain(&offerings))
+            .filter(|stream| {
+                stream.observation.tested_function().is_some_and(|(function, _)| is_tried(function))
+            })
+            .collect();
+        let (failing, gaps): (_, Vec<FunctionGap>) = self.try_streams(&tried).await.into_iter().unzip();
+        probes.failing.get_or_init(|| failing);
+        found.offerings.retain(|(_, object)| gaps.iter().all(|gap| gap.subject.as_ref() != Some(object)));
+        found.gaps.extend(gaps);
+        found
     }
 
     async fn open_function(
         &self,
         probes: &mut FunctionProbes,
+        found: &mut Discovery,
+        function: ClusterFunction,
+        without_clients: &Failure,
+    ) -> Result<(), Unopened> {
+        let lb = &self.api.lb;
+        if function.needs_image() && self.image.is_none() {
+            return Err(observer("recoup's own pods have no image; pass it with --workload-image").into());
+        }
+        if (function.needs_sender_pods() || function.needs_client_pods()) && self.placed().is_none() {
+            return Err(observer("recoup cannot reach its sender pods").into());
+        }
+        if function.needs_client_pods() && probes.clients.is_none() {
+            return Err(without_clients.clone().into());
+        }
+        match function {
+            Dns | NewNames if probes.clients.is_some() => {}
+            Dns | NewNames => {
+                probes.dns = Some(ClusterDns { server: name_server(lb).await?, domain: self.domain().await });
+                self.await_first_success(probes, Dns).await?;
+            }
+            InClusterApi if probes.clients.is_some() => {}
+            InClusterApi => {
+                probes.in_cluster_api = Some(self.in_cluster_api().await?);
+                self.await_first_success(probes, function).await?;
+            }
+            Heartbeats | Rejoin => self.await_first_success(probes, function).await?,
+            PodNetwork if self.fingerprint.nodes.len() < 2 => return Err(Unopened::Absent("second node")),
+            AddOns => self.open_add_ons(probes, found).await?,
+            Workloads => {
+                let all: WorkloadMap = list(lb, &[ALL_PODS.to_owned()], REQUEST_TIMEOUT).await?;
+                let opened: Option<UserWorkloads> = UserWorkloads::open(&self.api, all).await;
+                probes.workloads = Some(opened.ok_or(Unopened::Absent("workload other than its add-ons"))?);
+            }
+            AggregatedApis => {
+                self.open_extensions(probes, found, aggregated_apis(lb).await?, "aggregated API").await?
+            }
+            Webhooks => {
+                let (admission, conversion) =
+                    tokio::try_join!(admission_webhooks(lb), conversion_webhooks(lb))?;
+                self.open_extensions(
+                    probes,
+                    found,
+                    [admission, conversion].concat(),
+                    "webhook that fails closed",
+                )
+                .await?;
+            }
+            NodePorts => probes.node_port = Some(open_node_port(self).await?),
+            Volumes => {
+                probes.storage =
+                    Some(DefaultClass::find(lb).await?.ok_or(Unopened::Absent("default StorageClass"))?)
+            }
+            Ingress => self.open_ingress(probes).await?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// A firewall or missing RBAC permissions may prevent the requests of a function even without a fault.
+    async fn await_first_success(
+        &self,
+        probes: &FunctionProbes,
         function: ClusterFunction,
     ) -> Result<(), Failure> {
-        if function.needs_image() && self.image.is_none() {
-            return Err(observer("recoup's own pods have no image; pass it with --workload-image"));
-        }
-        if function.needs_sender_pods() && self.placed().is_none() {
-            return Err(observer("recoup cannot reach its sender pods"));
-        }
-        // A firewall or missing RBAC permissions may prevent these requests even without a fault.
-        let tried = match function {
-            ClusterFunction::Dns | ClusterFunction::NewNames => {
-                probes.dns = Some(ClusterDns {
-                    server: name_server(&self.api.lb).await?,
-                    domain: self.domain().await,
-                });
-                ClusterFunction::Dns
-            }
-            ClusterFunction::InClusterApi => {
-                probes.in_cluster_api = Some(self.in_cluster_api().await?);
-                function
-            }
-            ClusterFunction::Heartbeats | ClusterFunction::Rejoin => function,
-            _ => return Ok(()),
-        };
         let node = self.fingerprint.with_role(NodeRole::Worker).next().or(self.fingerprint.nodes.first());
         let node = node.ok_or_else(|| observer("the API lists no nodes"))?;
         let poll = Poll::new(Duration::from_millis(500), FIRST_SUCCESS);
         poll.retry(
-            || probes.test(self, tried, &node.name, ATTEMPT),
+            || probes.test(self, function, &node.name, ATTEMPT),
             |failure| failure.class == FailureClass::Rejected,
         )
         .await
+    }
+
+    async fn open_add_ons(&self, probes: &mut FunctionProbes, found: &mut Discovery) -> Result<(), Unopened> {
+        let all: WorkloadMap = match list(&self.api.lb, &[ALL_PODS.to_owned()], REQUEST_TIMEOUT).await {
+            Err(failure) if failure.status == Some(403) => {
+                list(&self.api.lb, &[pods_in("kube-system")], REQUEST_TIMEOUT).await?
+            }
+            listed => listed?,
+        };
+        let add_ons = probes.add_ons.insert(workloads::AddOns::new(&self.api, &all));
+        for (object, nodes) in &add_ons.before {
+            if nodes.is_empty() {
+                found.gaps.push(gap(
+                    AddOns,
+                    Some(object),
+                    &Failure::new(FailureClass::Unavailable, "no pod is ready"),
+                ));
+            } else {
+                found.offerings.push((AddOns, object.clone()));
+            }
+        }
+        if add_ons.before.is_empty() { Err(Unopened::Absent("add-on")) } else { Ok(()) }
+    }
+
+    async fn open_extensions(
+        &self,
+        probes: &mut FunctionProbes,
+        found: &mut Discovery,
+        extensions: Vec<Extension>,
+        what: &'static str,
+    ) -> Result<(), Unopened> {
+        let by_object: BTreeMap<String, &Extension> =
+            extensions.iter().map(|extension| (extension.object(), extension)).collect();
+        for (number, (object, extension)) in by_object.into_iter().enumerate() {
+            let opened: Result<ExtensionProbe, Failure> = match number < MAX_EXTENSIONS {
+                true => ExtensionProbe::open(&self.api.lb, extension).await,
+                false => Err(observer(format!("recoup tests only the first {MAX_EXTENSIONS}"))),
+            };
+            match opened {
+                Ok(probe) => {
+                    probes.extensions.insert(object.clone(), probe);
+                    found.offerings.push((extension.function(), object));
+                }
+                Err(failure) => found.gaps.push(gap(extension.function(), Some(&object), &failure)),
+            }
+        }
+        if extensions.is_empty() { Err(Unopened::Absent(what)) } else { Ok(()) }
+    }
+
+    async fn open_ingress(&self, probes: &mut FunctionProbes) -> Result<(), Unopened> {
+        let Some(IngressController::Class(_)) = self.ingress else {
+            return Err(Unopened::Absent("IngressClass that recoup may use"));
+        };
+        // The mode applies only to recoup's stand-in.
+        let (address, _) = self
+            .place_ingress(IngressMode::Reload, Instant::now() + FIRST_SUCCESS)
+            .await
+            .map_err(observer)?;
+        if self.fingerprint.nodes.iter().any(|node| node.address == address.ip()) {
+            return Err(observer("the controller has only the addresses of nodes, and recoup cannot tell how clients choose one").into());
+        }
+        probes.ingress = Some(address);
+        Ok(())
     }
 
     /// The domain in CoreDNS's configuration, or else the default.
@@ -128,14 +306,18 @@ impl KubernetesCluster {
         Ok((address, HttpStream::of_url(&settings, self.sender_pod.clone())?))
     }
 
-    /// Deletes the Services that an earlier experiment could not delete. The fixture deletes such pods.
-    async fn remove_probed_services(&self) {
-        let services = core("services");
-        let left =
-            self.api.lb.list::<Value>(format!("{services}?labelSelector={LABEL}"), REQUEST_TIMEOUT).await;
-        for service in left.unwrap_or_default() {
-            let path = format!("{services}/{}", text(&service["metadata"]["name"]));
-            self.api.lb.delete(path, REQUEST_TIMEOUT).await.ok();
+    /// Deletes the objects that an earlier experiment could not delete. The fixture deletes such pods.
+    async fn remove_probed_objects(&self) {
+        for collection in ["services", "persistentvolumeclaims"].map(core) {
+            let left = self
+                .api
+                .lb
+                .list::<Value>(format!("{collection}?labelSelector={LABEL}"), REQUEST_TIMEOUT)
+                .await;
+            for object in left.unwrap_or_default() {
+                let path = format!("{collection}/{}", text(&object["metadata"]["name"]));
+                self.api.lb.delete(path, REQUEST_TIMEOUT).await.ok();
+            }
         }
     }
 }

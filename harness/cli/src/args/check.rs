@@ -7,7 +7,7 @@ use recoup_model::{plan::shard::Shard, time::Span};
 use super::options::{RunOptions, hidden};
 
 #[derive(Debug, clap::Args)]
-#[command(mut_args(hidden(["repeat", "retries", "fail_fast", "strict", "known_issues", "keep_failed", "app", "upgrade_to", "driver", "ingress_class", "cluster"])))]
+#[command(mut_args(hidden(["repeat", "retries", "fail_fast", "strict", "known_issues", "accept_risks", "full_failover", "keep_failed", "app", "upgrade_to", "driver", "ingress_class", "cluster"])))]
 pub struct Args {
     /// An operator project, manifests, a chart, or an Application file.
     ///

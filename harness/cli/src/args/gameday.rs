@@ -33,7 +33,7 @@ pub enum Command {
 }
 
 #[derive(Debug, Args)]
-#[command(mut_args(hidden(["repeat", "retries", "fail_fast", "strict", "known_issues", "app"])))]
+#[command(mut_args(hidden(["repeat", "retries", "fail_fast", "strict", "known_issues", "accept_risks", "full_failover", "app"])))]
 pub struct Start {
     /// Built-in scenarios or suite files to choose from [default: all built-in scenarios].
     ///

@@ -66,6 +66,8 @@ const OPTION_GROUPS: &[(&str, &[&str])] = &[
             "workload-image",
             "node-agent",
             "allow-node-loss",
+            "full-failover",
+            "accept-risks",
             "driver",
             "manifests",
         ],

@@ -83,7 +83,8 @@ impl KindConfig {
 pub struct StateOptions {
     /// Fail on every violation of a state rule.
     ///
-    /// This includes known Kubernetes issues, and violations in your own objects.
+    /// This includes known Kubernetes issues, and violations in your own objects. In `failover`, a workload without a
+    /// ready pod fails too. `recoup plan` exits with 1 if the cluster has a risk that is not accepted.
     #[arg(long, env = "RECOUP_STRICT", value_parser = clap::builder::BoolishValueParser::new())]
     pub strict: bool,
     /// Tolerate the violations listed in this file of `kind: KnownIssues` (repeatable).
@@ -166,6 +167,17 @@ pub struct RunOptions {
     /// Without this flag, only experiments that you name in `recoup run` do that.
     #[arg(long, requires = "disrupt")]
     pub allow_node_loss: bool,
+    /// On a cluster that recoup did not create, let `failover` take more nodes away.
+    ///
+    /// It then takes up to three workers with risks away in turn, and reboots a worker while a control plane node is
+    /// off. On its own clusters, recoup always does that.
+    #[arg(long)]
+    pub full_failover: bool,
+    /// Accept the risks in this file of `kind: AcceptedRisks` (repeatable).
+    ///
+    /// The outages that they predict are reported, but do not fail the run.
+    #[arg(long, value_name = "FILE", env = "RECOUP_ACCEPT_RISKS")]
+    pub accept_risks: Vec<PathBuf>,
     /// Run this vendor executable on this host for operations and to power nodes off.
     #[arg(long, value_name = "FILE")]
     pub driver: Option<PathBuf>,

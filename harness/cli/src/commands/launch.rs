@@ -36,6 +36,7 @@ pub fn options(args: &args::RunOptions) -> Result<Options> {
         programs: args.allow_programs,
         host_access: args.allow_host_access,
         node_loss: args.allow_node_loss,
+        full_failover: args.full_failover,
         ..Consent::default()
     };
     let drivers = consent.drivers.clone();
@@ -68,6 +69,7 @@ pub fn options(args: &args::RunOptions) -> Result<Options> {
         add_nodes: args.add_nodes,
         strict: args.state.strict,
         known_issues: user_file::known_issues(&args.state.known_issues)?,
+        accepted_risks: user_file::accepted_risks(&args.accept_risks)?,
     })
 }
 

@@ -101,7 +101,7 @@ fn run_command(command: Command) -> Result<Exit> {
         Command::Image(args::Image::Save { file }) => image::save(&file)?,
         Command::Init { dir } => init::init(&dir)?,
         Command::List(args) => list::list(&args)?,
-        Command::Plan(args) => plan::plan(&args)?,
+        Command::Plan(args) => return plan::plan(&args),
         Command::Doctor(args) => return doctor::doctor(&args),
         Command::Heal(args) => return heal::heal(&args),
         Command::Judge(args) => return judge::judge(&args),

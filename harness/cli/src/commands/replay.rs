@@ -21,6 +21,7 @@ impl Flags {
             .values("--workload-image", &options.workload_image)
             .switch("--node-agent", options.node_agent)
             .switch("--allow-node-loss", options.allow_node_loss)
+            .switch("--full-failover", options.full_failover)
             .values("--kind-config", &options.kind_config.file)
             .values("--image", &options.creation.image)
             .values("--upgrade-to", &options.upgrade_to)
@@ -47,6 +48,7 @@ impl Flags {
             .values("--app", &options.app)
             .values("--setup", &options.setup)
             .values("--known-issues", &options.state.known_issues)
+            .values("--accept-risks", &options.accept_risks)
             .switch("--strict", options.state.strict)
     }
 

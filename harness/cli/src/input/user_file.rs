@@ -7,7 +7,9 @@ use std::{
 };
 
 use anyhow::{Context, Result};
+use recoup_clusters::kubernetes::RISK_RULES;
 use recoup_model::{
+    cluster::accepted_risks::{self, AcceptedRisk},
     limits,
     state::known_issues::{self, KnownIssue},
     suite::ApplicationFile,
@@ -60,6 +62,16 @@ pub fn known_issues(paths: &[PathBuf]) -> Result<Vec<KnownIssue>> {
             &read(path)?,
             recoup_judge::state::symptoms,
         )?);
+    }
+    Ok(all)
+}
+
+/// Loads and concatenates files of `kind: AcceptedRisks`.
+pub fn accepted_risks(paths: &[PathBuf]) -> Result<Vec<AcceptedRisk>> {
+    let rules: Vec<&str> = RISK_RULES.iter().map(|rule| rule.name).collect();
+    let mut all: Vec<AcceptedRisk> = Vec::new();
+    for path in paths {
+        all.extend(accepted_risks::load(&path.display().to_string(), &read(path)?, &rules)?);
     }
     Ok(all)
 }

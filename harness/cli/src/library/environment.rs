@@ -118,6 +118,7 @@ pub fn options(
     let consent = Consent {
         driver: driver(),
         node_loss: switch("RECOUP_ALLOW_NODE_LOSS")? == Some(true),
+        full_failover: switch("RECOUP_FULL_FAILOVER")? == Some(true),
         programs: switch("RECOUP_ALLOW_PROGRAMS")? == Some(true),
         host_access: switch("RECOUP_ALLOW_HOST_ACCESS")? == Some(true),
         ..Consent::default()
@@ -132,6 +133,7 @@ pub fn options(
         settings,
         strict,
         known_issues,
+        accepted_risks: user_file::accepted_risks(read("RECOUP_ACCEPT_RISKS").map(PathBuf::from).as_slice())?,
         cluster,
         existing,
         consent,

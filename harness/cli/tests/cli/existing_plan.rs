@@ -85,3 +85,21 @@ fn zones_have_their_own_names_and_unreachable_servers_are_known_before_the_fault
     assert_eq!(plan["steps"][0]["drop"]["between"], json!(["eu-0", "eu-1"]));
     assert!(decision(&both, "etcd --node-agent", "etcd/leader-loss/kill").contains("each API server"));
 }
+
+#[test]
+fn two_nodes_are_taken_away_at_once_only_with_their_own_consent() {
+    let roles = [SERVERS, MANAGED].concat();
+    let decide = |args: &str| decision(&roles, &format!("{args} --driver power"), "failover/overlap");
+    for args in ["failover", "failover --allow-node-loss", "--all --allow-node-loss"] {
+        assert!(decide(args).contains("--full-failover"), "{args}");
+    }
+    for args in ["failover --full-failover", "failover/overlap"] {
+        assert_eq!(decide(args), "stopNode");
+    }
+}
+
+#[test]
+fn the_json_has_the_risks() {
+    let plan = planned(&["control-plane", "worker", "worker"], "failover --driver power", "failover/worker");
+    assert_eq!(plan["risks"][0]["evidence"], "n0 is the only control plane node");
+}

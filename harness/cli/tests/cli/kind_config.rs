@@ -91,3 +91,30 @@ fn a_plan_shows_added_nodes_and_the_application() {
     assert!(large.contains("3 control plane nodes, 1 worker") && !large.contains("SKIPPED"), "{large}");
     assert!(large.contains("no outage of shop is longer than 1 s"), "{large}");
 }
+
+#[test]
+fn the_plan_reports_the_risks_of_the_configuration_and_strict_fails_until_they_are_accepted() {
+    let dir = project(
+        "networking: {disableDefaultCNI: true}\nnodes: [{role: control-plane}, {role: control-plane}, {role: worker}]\n\
+         kubeadmConfigPatches: ['{kind: ClusterConfiguration, etcd: {local: {dataDir: /tmp/etcd}}}']",
+    );
+    let plan = |more: &[&str]| {
+        run_recoup(dir.path(), &[&["plan", "failover", "--kind-config", "my/kind.yaml"], more].concat())
+    };
+    let (code, out, err) = plan(&[]);
+    assert_eq!(code, 0, "{err}");
+    for expected in
+        ["Rule etcd-quorum, object \"etcd\"", "keeps its data in /tmp/etcd", "--setup", "not inspected"]
+    {
+        assert!(
+            out.find(expected).is_some_and(|at| Some(at) < out.find("hypothesis  ")),
+            "{expected}\n{out}"
+        );
+    }
+    let mut file = "apiVersion: recoup/v1\nkind: AcceptedRisks\nrisks:\n".to_owned();
+    for (rule, code) in [("etcd-quorum", 1), ("volatile-storage", 0), ("volatile", 2)] {
+        file += &format!("  - {{rule: {rule}, object: etcd, reason: a test cluster}}\n");
+        fs::write(dir.path().join("risks.yaml"), &file).unwrap();
+        assert_eq!(plan(&["--strict", "--accept-risks", "risks.yaml"]).0, code, "{rule}");
+    }
+}

@@ -25,7 +25,7 @@ pub struct Targeting {
     /// API responses from before the first step.
     prefetched: Arc<Mutex<Vec<(ApiAction, ApiReport)>>>,
     workloads: Arc<OnceLock<BTreeSet<ObjectRef>>>,
-    chosen: Option<ChosenNode>,
+    chosen: Vec<ChosenNode>,
 }
 
 /// A node that a target selects instead of a random one.
@@ -46,18 +46,18 @@ impl Targeting {
             targets: Arc::default(),
             prefetched: Arc::default(),
             workloads: Arc::default(),
-            chosen: None,
+            chosen: Vec::new(),
         }
     }
 
-    /// Overrides the random choice for one target.
-    pub fn choose(&mut self, chosen: Option<ChosenNode>) {
+    /// Overrides the random choice for some targets.
+    pub fn choose(&mut self, chosen: Vec<ChosenNode>) {
         self.chosen = chosen;
     }
 
     /// The node that was chosen for `target`, if any.
     pub fn chosen(&self, target: &Target) -> Option<&ChosenNode> {
-        self.chosen.as_ref().filter(|chosen| chosen.target == *target)
+        self.chosen.iter().find(|chosen| chosen.target == *target)
     }
 
     /// Returns a clone for the last of `steps`, with its own random number generator.

@@ -35,10 +35,11 @@ pub(super) fn owners(result: &ExperimentResult, nodes: &[Node]) -> Vec<FunctionO
             failed = vec![ClusterFunction::Api];
         }
         for function in failed {
+            let Some(component) = function.component() else { continue };
             let provides = |node: &&Node| match function {
                 ClusterFunction::Rejoin => fault.targets.contains(&node.name),
                 _ if kind == ReasonKind::Available && fault.targets.contains(&node.name) => false,
-                ClusterFunction::Api | ClusterFunction::Controllers | ClusterFunction::Scheduler => {
+                _ if ["kube-apiserver", "kube-controller-manager", "kube-scheduler"].contains(&component) => {
                     node.role == NodeRole::ControlPlane
                 }
                 ClusterFunction::Heartbeats | ClusterFunction::Dns | ClusterFunction::NewNames => true,
@@ -55,7 +56,7 @@ pub(super) fn owners(result: &ExperimentResult, nodes: &[Node]) -> Vec<FunctionO
                     })
             };
             found.extend(nodes.iter().filter(provides).filter(is_affected).map(|node| FunctionOwner {
-                component: Component { name: function.component().to_owned(), node: node.name.clone() },
+                component: Component { name: component.to_owned(), node: node.name.clone() },
                 from,
                 to,
             }));
@@ -135,7 +136,8 @@ fn severity(line: &str) -> Severity {
         "sandbox",
     ];
     // A healthy kubelet asks for pods that were just deleted, and a healthy API server cancels connections to etcd.
-    const ROUTINE: [&str; 2] = ["no relationship found", "operation was canceled"];
+    // recoup itself asks for the logs of pods on a node that is off.
+    const ROUTINE: [&str; 3] = ["no relationship found", "operation was canceled", "/containerLogs/"];
     let has_level = |level: char| line.strip_prefix(level).is_some_and(|rest| rest.starts_with(['0', '1']));
     if has_level('F')
         || ["panic:", "Error:", "containerd:"].iter().any(|start| line.starts_with(start))

@@ -53,7 +53,7 @@ pub(super) async fn measure(
     context: &Context,
     plan: &ResolvedPlan,
     configuration: &Configuration,
-    Ready { fixture, snapshots, is_healthy }: Ready,
+    Ready { fixture, snapshots, is_healthy, .. }: Ready,
     has_snapshots: &mut bool,
 ) -> Result<(), ExperimentError> {
     let Context { cluster, recorder, cancel, .. } = context;

@@ -10,8 +10,14 @@ use recoup_clusters::{
 };
 use recoup_model::{
     actions::ApiAction,
-    cluster::{configuration::Configuration, membership::Membership, topology::NodeRole},
+    cluster::{
+        configuration::Configuration,
+        discovery::{Discovery, GapState},
+        membership::Membership,
+        topology::NodeRole,
+    },
     plan::{Plan, majority},
+    probes::Stream,
     record::event::Event,
 };
 use tokio::time::Instant;
@@ -51,6 +57,8 @@ pub(super) struct Prepared {
 pub(super) struct Ready {
     /// The echo pods.
     pub(super) fixture: Fixture,
+    /// What the cluster offers.
+    pub(super) discovery: Discovery,
     /// If flags were changed, the node snapshots from before that change.
     pub(super) snapshots: Option<Snapshots>,
     /// Whether a health check has just passed.
@@ -105,14 +113,23 @@ pub(super) async fn prepare(
     // Both mostly wait: one for kube-proxy, the other for the renewal of the Leases.
     let began = Instant::now();
     let (mut fixture, problems) = join(cluster.fixture(&plan.workload), cluster.health()).await;
+    let mut discovery = Discovery::default();
     if let Ok(fixture) = &mut fixture {
-        for (function, why) in cluster.open_functions(&plan.probed_functions()).await {
-            fixture.preconditions.push((format!("recoup cannot measure {function}"), why.message));
+        let streams: Vec<Stream> = plan.function_streams(&cluster.fingerprint().nodes, &fixture.unrouted);
+        discovery = cluster.open_functions(&plan.probed_functions(), &streams).await;
+        for gap in &discovery.gaps {
+            let finding: String = match gap.state {
+                GapState::Absent => continue,
+                GapState::Broken => format!("{} is already broken, so it is not tested", gap.title()),
+                GapState::Unmeasurable => format!("recoup cannot measure {}", gap.title()),
+            };
+            fixture.preconditions.push((finding, gap.why.clone()));
         }
     }
     let is_healthy = problems.is_empty() && began.elapsed() <= HEALTH_MAX_AGE;
-    prepared.ready =
-        fixture.map(|fixture| Ready { fixture, snapshots, is_healthy }).map_err(ExperimentError::from);
+    prepared.ready = fixture
+        .map(|fixture| Ready { fixture, discovery, snapshots, is_healthy })
+        .map_err(ExperimentError::from);
     prepared
 }
 

@@ -67,6 +67,9 @@ pub fn decide(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -
     if lacks.is_empty() && fingerprint.provider.needs_context() {
         lacks.extend(existing::skip_reason(&plan, cluster));
     }
+    if lacks.is_empty() && !capabilities.contains(&Capability::Disposable) {
+        lacks.extend(plan.missing_failover_consent());
+    }
     (plan, lacks)
 }
 

@@ -1,9 +1,9 @@
 //! One experiment, phase by phase: preparation, baseline, faults, recovery, undo, final checks.
 
 use recoup_clusters::{Cluster, ClusterError, Provider};
-use recoup_judge::judge;
+use recoup_judge::{LiveJudge, judge};
 use recoup_model::{
-    cluster::{configuration::Configuration, risk::Risk, topology::NodeRole},
+    cluster::{configuration::Configuration, discovery::Discovery, risk::Risk, topology::NodeRole},
     faults::Rebuild,
     plan::{
         EarlierAttempt, Plan, ResolvedPlan,
@@ -64,10 +64,11 @@ pub async fn run(
     };
     recorder.begin_experiment();
     let unrouted = ready.as_ref().map(|ready| ready.fixture.unrouted.clone()).unwrap_or_default();
+    let discovery: Discovery = ready.as_ref().map(|ready| ready.discovery.clone()).unwrap_or_default();
     let plan = ResolvedPlan {
         earlier: earlier.to_vec(),
         risks: risks.to_vec(),
-        ..resolve(plan, &**cluster, &configuration, &unrouted)
+        ..resolve(plan, &**cluster, &configuration, &unrouted, discovery)
     };
     record_start(recorder, &plan, &configuration);
     for (finding, remedy) in backoffs {
@@ -131,8 +132,13 @@ async fn conclude(
         let reason = error.to_string();
         recorder.record(Event::ExperimentAborted { id: plan.id.clone(), reason });
     }
-    let mut result = judge(plan, cluster.fingerprint(), &recorder.experiment());
+    let mut live = LiveJudge::new(plan, cluster.fingerprint());
+    recorder.experiment().iter().for_each(|record| live.push(record));
+    let mut result: ExperimentResult = live.result();
     recorder.record(Event::ExperimentFinished { result: Box::new(result.clone()) });
+    if let Some((coverage, risks)) = live.coverage(&result, cluster.fingerprint()) {
+        recorder.record(Event::CoverageJudged { coverage: Box::new(coverage), risks });
+    }
     if let Some(diagnostics) = diagnostics {
         result.diagnostics = Some(diagnostics.clone());
         recorder.record(Event::Diagnosed { diagnostics: Box::new(diagnostics) });
@@ -157,12 +163,13 @@ fn resolve(
     cluster: &dyn Cluster,
     configuration: &Configuration,
     unrouted: &[String],
+    discovery: Discovery,
 ) -> ResolvedPlan {
     let fingerprint = cluster.fingerprint();
     plan.unload_setup();
     resolve_state_checks(&mut plan, cluster);
     let control_planes = fingerprint.with_role(NodeRole::ControlPlane).count();
-    let mut plan = ResolvedPlan::from(plan.for_control_planes(control_planes));
+    let mut plan = ResolvedPlan { discovery, ..plan.for_control_planes(control_planes).into() };
     let declared = streams::streams(&plan.declared, &fingerprint.nodes, unrouted);
     if plan.first_pass.is_some() {
         return ResolvedPlan { streams: declared, ..plan };

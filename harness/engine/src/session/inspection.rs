@@ -1,7 +1,11 @@
 //! Inspects each cluster before its first fault.
 
 use recoup_clusters::Cluster;
-use recoup_model::{cluster::risk::Risk, plan::Plan, record::event::Event};
+use recoup_model::{
+    cluster::{accepted_risks::accept, risk::Risk},
+    plan::Plan,
+    record::event::Event,
+};
 
 use super::state::Session;
 
@@ -15,8 +19,9 @@ impl Session {
         }
         let instance = &cluster.fingerprint().instance;
         if !self.risks.contains_key(instance)
-            && let Some(inspection) = cluster.inspect().await
+            && let Some(mut inspection) = cluster.inspect().await
         {
+            accept(&mut inspection.risks, &plan.accepted_risks);
             self.risks.insert(instance.clone(), inspection.risks.clone());
             self.recorder.record(Event::Inspected { inspection: Box::new(inspection) });
         }

@@ -191,7 +191,7 @@ impl Session {
             .wrapping_add(plan.unconfirmed_regressions() as u64);
         let risks = unless_cancelled(&cancel, self.risks(plan, &*cluster)).await?;
         let mut context = self.context(cluster, &plan.steps, seed);
-        context.targeting.choose(super::turns::choose_node(plan, context.cluster.fingerprint(), &risks));
+        context.targeting.choose(super::turns::choose_nodes(plan, context.cluster.fingerprint(), &risks));
         context.faults = ActiveFaults::new(plan, self.remote.clone());
         if let Some(remote) = &self.remote {
             self.stop_relays().await;

@@ -1,33 +1,47 @@
 //! Takes nodes away in turn, but never while another node has not recovered.
 
 use recoup_model::{
+    action::Capability,
     cluster::{
         function::ClusterFunction,
         risk::Risk,
         topology::{Fingerprint, NodeRole},
     },
     faults::Target,
-    plan::Plan,
+    plan::{
+        Plan,
+        failover::{OVERLAP, nodes_with_risks},
+    },
     record::event::Event,
     result::{ExperimentResult, Measure, ReasonKind, former_reasons::UNRECOVERED_PREFIX},
 };
 
 use super::state::Session;
-use crate::{EngineError, context::ChosenNode};
+use crate::{EngineError, context::ChosenNode, signals::unless_cancelled};
 
 impl Session {
-    /// Returns a plan for each node of a plan with `forEach`, and records their IDs. Returns any other plan, and
-    /// one that the cluster cannot run, unchanged.
+    /// Returns a plan for each node of a plan with `forEach`, or for each worker with a risk, and records their IDs.
+    /// Returns any other plan, and one that the cluster cannot run, unchanged.
     ///
     /// # Errors
     /// If there is no usable cluster.
     pub async fn turns(&mut self, plan: &Plan) -> Result<Vec<Plan>, EngineError> {
-        let role = match plan.for_each() {
-            Some(role) if self.skip_reason(plan).await?.is_none() => role,
-            _ => return Ok(vec![plan.clone()]),
+        if (plan.for_each().is_none() && !plan.follows_risks()) || self.skip_reason(plan).await?.is_some() {
+            return Ok(vec![plan.clone()]);
+        }
+        let cluster = self.cluster(&plan.profile).await?;
+        let turns: Vec<Plan> = match plan.for_each() {
+            Some(role) => (1..=cluster.fingerprint().with_role(role).count())
+                .filter_map(|number| plan.turn(number))
+                .collect(),
+            None => {
+                let cancel = self.settings.cancel.clone();
+                let risks: Vec<Risk> = unless_cancelled(&cancel, self.risks(plan, &*cluster)).await?;
+                let is_own: bool = cluster.capabilities().contains(&Capability::Disposable);
+                [vec![plan.clone()], plan.further_workers(&cluster.fingerprint().nodes, &risks, is_own)]
+                    .concat()
+            }
         };
-        let nodes = self.cluster(&plan.profile).await?.fingerprint().with_role(role).count();
-        let turns: Vec<Plan> = (1..=nodes).filter_map(|number| plan.turn(number)).collect();
         let ids = turns.iter().map(|turn| turn.id.clone()).collect();
         self.recorder.record(Event::TurnsPlanned { id: plan.id.clone(), turns: ids });
         Ok(turns)
@@ -58,24 +72,29 @@ fn takes_turns(plan: &Plan) -> bool {
     plan.turns.is_some() || plan.tests_rejoin()
 }
 
-/// The node of a turn. An experiment that reboots only one worker prefers the worker with the most risks.
-pub(super) fn choose_node(plan: &Plan, cluster: &Fingerprint, risks: &[Risk]) -> Option<ChosenNode> {
+/// The node of a turn. Otherwise, an experiment that tests `rejoin` prefers the nodes with the most risks.
+pub(super) fn choose_nodes(plan: &Plan, cluster: &Fingerprint, risks: &[Risk]) -> Vec<ChosenNode> {
     if let Some(turns) = &plan.turns {
-        let why = format!("node {} of {}", turns.number?, cluster.with_role(turns.role).count());
-        return Some(ChosenNode {
+        let chosen = turns.number.zip(turns.node(&cluster.nodes)).map(|(number, node)| ChosenNode {
             target: turns.target(),
-            node: turns.node(&cluster.nodes)?.name.clone(),
-            why,
+            node: node.name.clone(),
+            why: format!("node {number} of {}", cluster.with_role(turns.role).count()),
         });
+        return Vec::from_iter(chosen);
     }
-    let workers = cluster.with_role(NodeRole::Worker).filter(|_| plan.tests_rejoin());
-    let counted: Vec<(usize, &String)> = workers
-        .map(|worker| (risks.iter().filter(|risk| risk.nodes.contains(&worker.name)).count(), &worker.name))
-        .collect();
-    let ((least, _), (most, node)) = (counted.iter().min()?, counted.iter().max()?);
-    (most > least).then(|| ChosenNode {
-        target: Target::Worker,
-        node: (*node).clone(),
-        why: "the worker with the most risks".to_owned(),
-    })
+    let riskiest = |role: NodeRole, target: Target, title: &str| {
+        let (_, node) =
+            *nodes_with_risks(&cluster.nodes, role, risks).first().filter(|_| plan.tests_rejoin())?;
+        Some(ChosenNode { target, node: node.name.clone(), why: format!("the {title} with the most risks") })
+    };
+    // Installers often write the address of the first control plane node where that of the load balancer belongs.
+    let first_plane =
+        cluster.with_role(NodeRole::ControlPlane).next().filter(|_| plan.id == OVERLAP).map(|node| {
+            ChosenNode {
+                target: Target::ControlPlane,
+                node: node.name.clone(),
+                why: "the first control plane node".to_owned(),
+            }
+        });
+    [riskiest(NodeRole::Worker, Target::Worker, "worker"), first_plane].into_iter().flatten().collect()
 }

@@ -65,8 +65,8 @@ impl Series {
         let Sample { due, sent, done, .. } = *sample;
         let late = sent.plus(self.stream.rate.outage_threshold());
         let operation = self.stream.observation.is_sequential();
-        let keeps_errors =
-            matches!(self.stream.observation, Observation::Declared { .. } | Observation::Function { .. });
+        let keeps_errors = matches!(self.stream.observation, Observation::Declared { .. })
+            || self.stream.observation.tested_function().is_some();
         let error =
             sample.failure.as_ref().filter(|_| keeps_errors).map(|failure| failure.message.as_str().into());
         let cause: Option<FailureCause> = sample.failure.as_ref().and_then(|failure| failure.cause);

@@ -25,9 +25,9 @@ fn sender(series: &Series) -> Option<(&str, &str)> {
 
 /// A period in which a node was frozen or powered off.
 pub(crate) struct Stop<'t> {
-    pub(super) node: &'t str,
-    pub(super) started: Offset,
-    pub(super) undone: Option<Offset>,
+    pub(crate) node: &'t str,
+    pub(crate) started: Offset,
+    pub(crate) undone: Option<Offset>,
     /// Whether the node kept running. Its sender pod may then deliver attempts from this period afterwards.
     pub(super) is_isolated: bool,
 }

@@ -8,7 +8,7 @@ use recoup_model::{
     cluster::{
         digest::Listing,
         membership::{Hashes, Membership},
-        observation::{ContainerState, Failure, Observation, Observed},
+        observation::{ContainerState, Failure, Observed},
         topology::{Fingerprint, Node, NodeRole},
     },
     faults::{Effect, Step, counts},
@@ -540,7 +540,7 @@ impl Timeline {
         let stops: Vec<Stop<'_>> = self.stops().collect();
         // `health/*/*` selects only the health checks of components, whichever functions are tested.
         let fitting = fitting.filter(|series| {
-            pattern.function().is_some() || !matches!(series.stream.observation, Observation::Function { .. })
+            pattern.function().is_some() || series.stream.observation.tested_function().is_none()
         });
         fitting.filter(|series| !switched_off::is_skipped(&self.series, &stops, pattern, series)).collect()
     }

@@ -101,7 +101,13 @@ impl<'s> Subject<'s> {
             }
             Health { node, component } => Subject::processes(&[component.process()], node),
             Workload { .. } | Mesh { .. } | PodMesh { .. } => Subject::new(Component::Traffic, ""),
-            Ingress { .. } | Converge | Schedule | Function { .. } | Url { .. } | Declared { .. } => {
+            Ingress { .. }
+            | Converge
+            | Schedule
+            | Function { .. }
+            | Offering { .. }
+            | Url { .. }
+            | Declared { .. } => {
                 return None;
             }
         })

@@ -16,7 +16,7 @@ use super::common::*;
 use crate::real;
 
 const STOP: &str = "stopNode: {on: controlPlane, for: 60s}";
-const UNDO: f64 = 70.0;
+pub(super) const UNDO: f64 = 70.0;
 
 /// A node is away from second 10 to second 70.
 fn away(step: &str, lines: &str, node: &str) -> Scenario {
@@ -28,7 +28,7 @@ fn away(step: &str, lines: &str, node: &str) -> Scenario {
     scenario
 }
 
-fn asserting(assertion: &str) -> Scenario {
+pub(super) fn asserting(assertion: &str) -> Scenario {
     away(STOP, &format!("  assertions: [{{{assertion}}}]"), "cp2")
 }
 
@@ -205,6 +205,7 @@ fn a_risk_fails_nothing_and_explains_only_the_failure_that_it_predicts() {
         nodes: vec![node.into()],
         evidence: "e".into(),
         fix: "f".into(),
+        ..Risk::default()
     };
     let mut scenario = asserting("available: {of: [dns, scheduler], within: 20s}");
     scenario.plan.risks = vec![
@@ -226,6 +227,9 @@ fn suites_that_could_not_show_a_failover_are_rejected() {
         ("assertions: [{available: {of: [dns], within: 55s}}]", "set `for` to at least"),
         ("assertions: [{available: {of: [rejoin], within: 5s}}]", "use `recovers`"),
         ("assertions: [{recovers: {of: [], within: 5s}}]", "at least one function"),
+        ("assertions: [{available: {of: [dns], within: 5s, afterStep: 1}}]", "another such fault must exist"),
+        ("assertions: [{recovers: {of: [apps], within: 5s, afterStep: 1}}]", "valid only in `available`"),
+        ("forEach: , assertions: [noLostWrites]", "`forEach` has no value"),
         ("forEach: worker, assertions: [noLostWrites]", "write `on: worker`"),
         ("milestones: [{name: m, when: ready, since: undo, beforeUndo: true}]", "cannot be used with"),
     ] {

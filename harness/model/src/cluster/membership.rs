@@ -228,6 +228,7 @@ mod tests {
                 "certificates/expiry/etcd",
                 "upgrade/",
                 "failover/control-plane",
+                "failover/overlap",
                 "failover/power-cut",
             ];
             let etcd = areas.iter().any(|area| plan.id.starts_with(area));

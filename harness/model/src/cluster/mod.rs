@@ -1,11 +1,13 @@
 //! The cluster under test: its nodes, its settings, and the observations that probes can make.
 
+pub mod accepted_risks;
 pub mod application;
 pub mod capacity;
 pub mod client;
 pub mod configuration;
 mod data_hash;
 pub mod digest;
+pub mod discovery;
 mod fields;
 pub mod function;
 pub mod image;

@@ -8,7 +8,7 @@ use std::{collections::BTreeMap, fmt};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{data_hash::DataHash, function::ClusterFunction};
+use super::{data_hash::DataHash, discovery::ExposedWorkload, function::ClusterFunction};
 use crate::{
     action::{Process, StaticPod},
     humanize,
@@ -169,6 +169,8 @@ pub enum Observation {
     Health { node: String, component: HealthPort },
     /// Tests a function of the cluster, for one node if every node needs that function.
     Function { function: ClusterFunction, node: Option<String> },
+    /// Tests an object that provides a function, for example `APIService v1beta1.metrics.k8s.io`.
+    Offering { function: ClusterFunction, object: String },
     /// An attempt of the stream that a suite declares under this name (see [`crate::streams`]), sent from a node's own
     /// network or by recoup itself. An `operation` waits for the previous one.
     Declared { name: String, from: Option<String>, operation: bool },
@@ -184,13 +186,22 @@ impl Observation {
         ) || matches!(self, Observation::Function { function, .. } if function.is_operation())
     }
 
+    /// The function that the observation tests, with its node or its object.
+    pub fn tested_function(&self) -> Option<(ClusterFunction, Option<&str>)> {
+        match self {
+            Observation::Function { function, node } => Some((*function, node.as_deref())),
+            Observation::Offering { function, object } => Some((*function, Some(object))),
+            _ => None,
+        }
+    }
+
     /// The stream's name, which patterns in suites match: segments separated by `/`.
     ///
     /// `api/read/<endpoint>/<conn>`, `api/cached/…`, `api/write/…`, `api/watch/<endpoint>/reused`, `api/readback/<endpoint>`,
     /// `etcd/status/<node>`,
     /// `etcd/put/<node>`, `lease/<name>`, `nodelease/<node>`, `nodes`, `pods`, `control-plane`, `converge`, `schedule`,
     /// `workload/pod/<node>`, `workload/service/<node>`, `ingress/<conn>/<node>`, `mesh/<from>/<to>`, `podmesh/<from>/<to>`,
-    /// `health/<component>/<node>`, `health/<function>[/<node>]`,
+    /// `health/<component>/<node>`, `health/<function>[/<node or object>]`,
     /// `metrics/<component>/<node>`, `url/<name>`; declared ones are `<name>` or `<name>/<node>`.
     pub fn stream(&self) -> String {
         let word = |conn: &Conn| match conn {
@@ -231,6 +242,9 @@ impl Observation {
             Observation::Function { function, node: None } => format!("health/{}", function.key()),
             Observation::Function { function, node: Some(node) } => {
                 format!("health/{}/{node}", function.key())
+            }
+            Observation::Offering { function, object } => {
+                format!("health/{}/{}", function.key(), object.to_lowercase().replace([' ', '/'], "."))
             }
             Observation::Declared { name, from: None, .. } => name.clone(),
             Observation::Declared { name, from: Some(node), .. } => format!("{name}/{node}"),
@@ -356,6 +370,12 @@ pub enum Observed {
     Metrics { values: BTreeMap<String, i64> },
     /// A pod was scheduled to a node.
     Scheduled { node: String },
+    /// The nodes on which a Deployment has a ready pod.
+    ReadyOn(Vec<String>),
+    /// The nodes on which the pod of a DaemonSet was ready before the fault, and is not ready now.
+    UnreadyOn(Vec<String>),
+    /// The workloads that have no ready pod, or would have none without one node.
+    Workloads(Vec<ExposedWorkload>),
 }
 
 /// The node of a Lease holder. Control plane components use the identity `HOSTNAME_UUID`: see

@@ -1,4 +1,5 @@
-//! Risks: settings that may keep a cluster from surviving a fault. A risk never affects a verdict.
+//! Risks: settings that may keep a cluster from surviving a fault. A risk is a hypothesis that experiments confirm or
+//! refute. It fails nothing by itself.
 
 use std::fmt;
 
@@ -6,7 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::function::ClusterFunction;
-use crate::time::Span;
+use crate::{humanize, time::Span};
 
 /// What recoup found in a cluster's configuration before the first fault.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
@@ -23,11 +24,14 @@ pub struct Inspection {
 }
 
 /// A setting that may keep the cluster from surviving a fault.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct Risk {
     /// The rule that found the risk, for example `single-api-server`.
     pub rule: String,
+    /// What has the risk, for example `Deployment kube-system/coredns`. Empty in results before recoup 0.7.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub object: String,
     /// The event that would turn the risk into a failure.
     pub trigger: RiskTrigger,
     /// The nodes on which that event matters.
@@ -36,16 +40,93 @@ pub struct Risk {
     pub evidence: String,
     /// What to change.
     pub fix: String,
+    /// The functions that should fail, if the trigger has no list of its own. Empty for any function.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub functions: Vec<ClusterFunction>,
+    /// The add-ons, aggregated APIs and webhooks that should fail. Empty for any of them.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub affects: Vec<String>,
+    /// Whether the finding is often intentional. Such a risk explains only failures that no other risk explains.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub speculative: bool,
+    /// The reason with which the user has accepted the risk.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted: Option<String>,
+}
+
+impl Risk {
+    /// The functions that should fail, with the most direct one first.
+    pub fn predicted(&self) -> &[ClusterFunction] {
+        use RiskTrigger::{ApiServerLoss, NodeLoss};
+        match &self.trigger {
+            NodeLoss(functions) | ApiServerLoss(functions) => functions,
+            _ => &self.functions,
+        }
+    }
+
+    /// See [`Risk::speculative`], which records before recoup 0.7 lack.
+    pub fn is_speculative(&self) -> bool {
+        self.speculative
+            || self.object.is_empty()
+                && ["changed-file", "nodes-differ", "stale-connections"].contains(&&*self.rule)
+    }
+
+    /// Whether a fault could confirm the risk.
+    pub fn predicts_outage(&self) -> bool {
+        self.trigger != RiskTrigger::Unknown
+    }
+
+    /// Whether powering this node off and on tests the risk.
+    pub fn is_tested_by_reboot(&self, node: &str) -> bool {
+        use RiskTrigger::{ApiServerLoss, Boot, NodeLoss, Restart};
+        matches!(self.trigger, NodeLoss(_) | ApiServerLoss(_) | Boot | Restart(_))
+            && self.nodes.iter().any(|own| own == node)
+    }
+
+    /// The event on these nodes that would turn the risk into a failure, for example `a reboot of cp1`.
+    pub fn event_on(&self, nodes: &[String]) -> String {
+        let names: String = match nodes {
+            [first, second, rest @ ..] if rest.len() > 2 => {
+                format!("{first}, {second} or {} others", rest.len())
+            }
+            _ => nodes.join(" or "),
+        };
+        match &self.trigger {
+            RiskTrigger::NodeLoss(_) | RiskTrigger::ApiServerLoss(_) => format!("the loss of {names}"),
+            RiskTrigger::ZoneLoss => format!("the loss of {} together", humanize::list(nodes)),
+            RiskTrigger::EtcdMemberLoss => format!("the loss of only etcd on {names}"),
+            RiskTrigger::Takeover(component) => format!("a takeover by {component} on {names}"),
+            RiskTrigger::Boot | RiskTrigger::Restart(_) => format!("a reboot of {names}"),
+            RiskTrigger::Crash(component) => format!("a crash of {component} on {names}"),
+            RiskTrigger::Unknown => "an unknown event".to_owned(),
+        }
+    }
+
+    /// Says which event should break which function. `None` if the risk predicts no outage.
+    pub fn hypothesis(&self) -> Option<String> {
+        let functions: String = match self.predicted() {
+            [] => ClusterFunction::Rejoin.to_string(),
+            all => humanize::list(all.iter().take(3)),
+        };
+        let verb: &str = if self.is_speculative() { "may" } else { "should" };
+        self.predicts_outage().then(|| format!("{} {verb} break {functions}", self.event_on(&self.nodes)))
+    }
 }
 
 /// The event that turns a risk into a failure.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum RiskTrigger {
     /// The node is lost. These functions may then fail.
     NodeLoss(Vec<ClusterFunction>),
     /// The node's API server is lost, alone or with its node. These functions may then fail.
     ApiServerLoss(Vec<ClusterFunction>),
+    /// All the nodes are lost at the same time.
+    ZoneLoss,
+    /// The node's etcd member stops, while its API server keeps running.
+    EtcdMemberLoss,
+    /// The node's instance of this component becomes the leader.
+    Takeover(String),
     /// The node boots.
     Boot,
     /// This component starts again, alone or with its node.
@@ -53,6 +134,7 @@ pub enum RiskTrigger {
     /// This component crashes while its node keeps running.
     Crash(String),
     /// No fault is needed, or recoup cannot tell which.
+    #[default]
     Unknown,
 }
 

@@ -36,9 +36,17 @@ pub(super) fn check(
     let rejoins = settings.of.contains(&ClusterFunction::Rejoin);
     let faults = variant.steps.iter().filter(|step| counts(&variant.steps, step));
     if matches!(assertion, Assertion::Recovers(_)) {
+        found.reject_if(
+            settings.after_step.is_some(),
+            format!("{at}.afterStep"),
+            "is valid only in `available`",
+        );
         found.reject_if(faults.clone().next().is_none(), at, format!("the variant {name:?} has no fault"));
         let message = format!("`rejoin` needs a fault with `on`, and the variant {name:?} has none");
         return found.reject_if(rejoins && faults.clone().all(|step| step.on().is_none()), &of, message);
+    }
+    if let Some(number) = settings.after_step {
+        return check_overlap(settings, variant, number, at, found);
     }
     found.reject_if(rejoins, &of, "a node can only `rejoin` after the undo: use `recovers`");
     let needed = Span(settings.within.0 + Availability::PROOF.0);
@@ -53,6 +61,32 @@ pub(super) fn check(
             found.reject_if(shortest < needed, format!("{at}.within"), message);
         }
     }
+}
+
+/// Checks that the other faults outlast the step with this number by the budget.
+fn check_overlap(
+    settings: &Availability,
+    variant: &Variant,
+    number: u32,
+    at: &str,
+    found: &mut ProblemCollector<'_>,
+) {
+    let at = format!("{at}.afterStep");
+    let sustained = (1..).zip(&variant.steps).filter(|(_, step)| step.is_fault());
+    let (own, others): (Vec<_>, Vec<_>) = sustained
+        .filter_map(|(index, step)| Some((index, step.duration()?)))
+        .partition(|(index, _)| *index == number);
+    let ([(_, own)], Some(shortest)) = (&own[..], others.iter().map(|(_, duration)| *duration).min()) else {
+        return found.add(
+            at,
+            "must be the number of a fault with a duration (`for`), and another such fault must exist",
+        );
+    };
+    let needed = Span(own.0 + settings.within.0 + Availability::PROOF.0);
+    let message = format!(
+        "another fault lasts only {shortest}: set its `for` to at least {needed}, or shorten `within`"
+    );
+    found.reject_if(shortest < needed, at, message);
 }
 
 impl Plan {

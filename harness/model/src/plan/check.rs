@@ -455,7 +455,7 @@ fn matches_something(pattern: &Pattern, spec: &ExperimentSpec, at: &str, found: 
         NODES.map(|(name, role)| Node { name: name.into(), role, zone: None, address: [0, 0, 0, 0].into() });
     let matched = |stream: &Stream| could_match(pattern, &stream.name);
     let mut declared = streams::streams(&spec.streams, &nodes, &[]);
-    declared.extend(functions::streams(pattern.function().as_slice(), &nodes, &[]));
+    declared.extend(functions::streams(pattern.function().as_slice(), &nodes, &[], None));
     if spec.probes.streams(&nodes, &[]).iter().chain(&declared).any(matched) {
         return;
     }

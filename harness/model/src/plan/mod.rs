@@ -9,6 +9,7 @@ pub mod builtin;
 pub mod check;
 mod clients;
 mod conversion;
+pub mod failover;
 mod from_application;
 pub mod from_suite;
 mod images;
@@ -38,7 +39,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     action::KubeProxyMode,
-    cluster::{client::Client, observation::Observation},
+    cluster::{accepted_risks::AcceptedRisk, client::Client, observation::Observation},
     defaults::{is_one, number},
     faults::{Apply, Count, Effect, Helm, ManifestFault, Rebuild, RequestsStep, Step, Upgrade},
     plan::regression::RegressionCheck,
@@ -112,6 +113,12 @@ pub struct Plan {
     /// Whether the user has allowed this experiment to take nodes of an existing cluster away.
     #[serde(skip)]
     pub allows_node_loss: bool,
+    /// Whether the user has allowed `failover` to take more nodes away from a cluster that recoup did not create.
+    #[serde(skip)]
+    pub allows_full_failover: bool,
+    /// The risks that the user has accepted. The record has the reason with each risk.
+    #[serde(skip)]
+    pub accepted_risks: Vec<AcceptedRisk>,
     /// What the experiment omits on this cluster. The record has a note for each entry.
     #[serde(skip)]
     pub untested: Vec<String>,

@@ -13,7 +13,7 @@ use super::{
     predict::{Prediction, predict},
 };
 use crate::{
-    cluster::{configuration::Configuration, risk::Risk, safeguard::Safeguard},
+    cluster::{configuration::Configuration, discovery::Discovery, risk::Risk, safeguard::Safeguard},
     faults::{ManifestFault, Step},
     probes::Stream,
     state::known_issues,
@@ -44,6 +44,9 @@ pub struct ResolvedPlan {
     /// The risks that the inspection of the cluster found.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub risks: Vec<Risk>,
+    /// What the cluster offers, and which functions are not tested.
+    #[serde(default, skip_serializing_if = "Discovery::is_empty")]
+    pub discovery: Discovery,
     /// The probes; samples refer to them by index.
     pub streams: Vec<Stream>,
 }

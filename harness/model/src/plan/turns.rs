@@ -65,11 +65,13 @@ impl Plan {
         self.turns.as_ref().filter(|turns| turns.number.is_none()).map(|turns| turns.role)
     }
 
-    /// The plan for the node with this number, counted from 1. `None` unless [`Plan::for_each`] is set.
+    /// The plan for the node with this number, counted from 1. `None` unless [`Plan::for_each`] is set, or the
+    /// plan [follows risks](Plan::follows_risks).
     pub fn turn(&self, number: usize) -> Option<Plan> {
-        let turns = Turns { number: Some(NonZeroUsize::new(number)?), ..Turns::all(self.for_each()?) };
+        let role: NodeRole = self.for_each().or(self.follows_risks().then_some(NodeRole::Worker))?;
+        let turns = Turns { number: Some(NonZeroUsize::new(number)?), ..Turns::all(role) };
         let id = format!("{}/{number}", self.id);
-        let limits = self.turns.as_ref()?.limits.get(&id).cloned();
+        let limits = self.turns.as_ref().and_then(|turns| turns.limits.get(&id)).cloned();
         let regression = limits.map(|limits| RegressionCheck { limits, unconfirmed_regressions: Vec::new() });
         Some(Plan { id, turns: Some(turns), regression, ..self.clone() })
     }

@@ -3,7 +3,7 @@
 use super::probe::{Layout, Rate, Stream};
 use crate::{
     cluster::{function::ClusterFunction, observation::Observation, topology::Node},
-    plan::Plan,
+    plan::{Plan, ResolvedPlan},
     suite::{Assertion, Milestone, Pattern},
 };
 
@@ -14,33 +14,69 @@ const MAX_NODES: usize = 20;
 fn rate(function: ClusterFunction) -> Rate {
     match function {
         ClusterFunction::NewPods | ClusterFunction::Scheduler => Rate::millis(5000, 20_000),
+        // The namespace controller waits for 5 s, and then sends two requests for each kind.
+        ClusterFunction::NamespaceDeletion => Rate::millis(15_000, 30_000),
+        // Each attempt may create a disk in a cloud.
+        ClusterFunction::Volumes => Rate::millis(20_000, 45_000),
+        ClusterFunction::CertificateSigning | ClusterFunction::LogsAndExec => Rate::millis(6000, 15_000),
         _ if function.is_operation() => Rate::millis(4000, 15_000),
+        ClusterFunction::AggregatedApis | ClusterFunction::Webhooks => Rate::millis(1000, 6000),
+        ClusterFunction::AddOns | ClusterFunction::Workloads => Rate::millis(2000, 3000),
+        ClusterFunction::PodNetwork | ClusterFunction::NodePorts | ClusterFunction::Ingress => {
+            Rate::millis(1000, 2000)
+        }
         ClusterFunction::Heartbeats | ClusterFunction::Rejoin => Rate::millis(2000, 3000),
         // If one of three servers is dead, 30 requests in 10 s all miss it with a probability of 1 in 190,000.
         _ => Rate::millis(333, 2000),
     }
 }
 
-/// The streams of `functions` on a cluster with these nodes.
-pub(crate) fn streams(functions: &[ClusterFunction], nodes: &[Node], unrouted: &[String]) -> Vec<Stream> {
+/// The streams of `functions` on a cluster with these nodes. `turn` is the node that the experiment takes away.
+pub(crate) fn streams(
+    functions: &[ClusterFunction],
+    nodes: &[Node],
+    unrouted: &[String],
+    turn: Option<&Node>,
+) -> Vec<Stream> {
     use ClusterFunction::*;
+
     let layout = Layout { nodes, unrouted };
-    let mut all = Vec::new();
+    let workers: Vec<String> = layout.workers().filter(|worker| !unrouted.contains(worker)).collect();
+    // Pods also run on control plane nodes, so they must work there after a reboot.
+    let rebooted: Option<&String> = turn.map(|node| &node.name).filter(|node| {
+        functions.contains(&PodNetwork) && !workers.contains(node) && !unrouted.contains(node)
+    });
+    let mut all: Vec<Stream> = Vec::new();
     for &function in functions {
         let nodes: Vec<Option<String>> = match function {
-            Api | Controllers | Scheduler => vec![None],
+            _ if function.is_cluster_wide() => vec![None],
+            // The probe `workload` has the streams of `applications`.
+            _ if function.is_per_object() || function == Applications => Vec::new(),
             Heartbeats | Rejoin => layout.all().map(Some).collect(),
-            InClusterApi | NewPods | ServiceRouting | Dns | NewNames => {
-                layout.workers().filter(|worker| !unrouted.contains(worker)).map(Some).collect()
+            Dns | PodNetwork | LogsAndExec => {
+                rebooted.into_iter().chain(&workers).cloned().map(Some).collect()
             }
-            // The probe `workload` has these streams.
-            Applications => Vec::new(),
+            _ => workers.iter().cloned().map(Some).collect(),
         };
         let observations =
             nodes.into_iter().take(MAX_NODES).map(|node| Observation::Function { function, node });
         all.extend(rate(function).streams(observations));
     }
     all
+}
+
+impl ResolvedPlan {
+    /// The streams of the probed functions and of the discovered objects, on a cluster with these nodes.
+    pub(crate) fn all_function_streams(&self, nodes: &[Node], unrouted: &[String]) -> Vec<Stream> {
+        let offerings = self.discovery.offerings.iter().cloned();
+        let offerings = offerings.map(|(function, object)| offering_stream(function, object));
+        self.function_streams(nodes, unrouted).into_iter().chain(offerings).collect()
+    }
+}
+
+/// The stream of an object that provides a function.
+pub fn offering_stream(function: ClusterFunction, object: String) -> Stream {
+    Stream::new(Observation::Offering { function, object }, rate(function))
 }
 
 impl Pattern {
@@ -51,6 +87,16 @@ impl Pattern {
 }
 
 impl Plan {
+    /// The streams of the probed functions on a cluster with these nodes, except for those of discovered objects.
+    pub fn function_streams(&self, nodes: &[Node], unrouted: &[String]) -> Vec<Stream> {
+        streams(
+            &self.probed_functions(),
+            nodes,
+            unrouted,
+            self.turns.as_ref().and_then(|turns| turns.node(nodes)),
+        )
+    }
+
     /// The functions whose streams the plan's milestones and assertions use.
     pub fn probed_functions(&self) -> Vec<ClusterFunction> {
         let asserted = self.assertions.iter().flat_map(Assertion::patterns);

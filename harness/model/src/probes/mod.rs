@@ -21,6 +21,7 @@ mod read_back;
 mod scheduling;
 mod workload;
 
+pub use functions::offering_stream;
 pub use nodes::node_list_factor;
 use probe::{Layout, Probe};
 pub use probe::{Rate, RateSpec, Stream};

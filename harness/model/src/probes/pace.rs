@@ -40,7 +40,7 @@ impl ResolvedPlan {
         }
         self.baseline = self.probes.baseline(self.baseline, nodes);
         let mut streams = self.probes.streams(nodes, unrouted);
-        streams.extend(super::functions::streams(&self.probed_functions(), nodes, unrouted));
+        streams.extend(self.all_function_streams(nodes, unrouted));
         let needs = Needs { plan: self, nodes };
         streams.retain(|stream| needs.stream(stream));
         let tests_rejoin: bool = self.tests_rejoin();
@@ -126,7 +126,7 @@ impl Needs<'_> {
             Observation::Function { function: NewPods | ServiceRouting | NewNames, .. } => doubled,
             // These streams are cheap, or need many attempts to find a partial outage.
             Observation::Function { function, .. } if function != Rejoin => return,
-            Observation::Workload { .. } => return,
+            Observation::Workload { .. } | Observation::Offering { .. } => return,
             // A node may be NotReady only briefly.
             Observation::Nodes => doubled.min(EXPOSED),
             // The leadership invariant needs the slow rate.
@@ -289,7 +289,7 @@ mod tests {
         let names = nodes().map(|node| node.name);
         for mut plan in builtin().unwrap().into_iter().map(ResolvedPlan::from) {
             let mut full = plan.probes.streams(&nodes(), &[]);
-            full.extend(crate::probes::functions::streams(&plan.probed_functions(), &nodes(), &[]));
+            full.extend(plan.function_streams(&nodes(), &[]));
             plan.resolve_probes(&nodes(), &[], None);
             assert_eq!(plan.streams.len(), full.len());
             for (stream, full) in plan.streams.iter().zip(&full) {

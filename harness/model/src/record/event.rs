@@ -24,7 +24,10 @@ use crate::{
     },
     history::HistoryEntry,
     plan::{ResolvedPlan, shard::Shard},
-    result::{CheckResult, Diagnostics, ExperimentResult, ExplorationResult, RemarkKind},
+    result::{
+        CheckResult, Diagnostics, ExperimentResult, ExplorationResult, RemarkKind,
+        coverage::{Coverage, RiskResult},
+    },
     time::{Offset, Span},
 };
 
@@ -308,6 +311,9 @@ pub enum Event {
     Note { message: String },
     /// An experiment finished and was judged. `recoup judge` computes the result again.
     ExperimentFinished { result: Box<ExperimentResult> },
+    /// What the experiment that has just finished shows about the cluster's risks, functions and workloads. `recoup
+    /// judge` computes it again.
+    CoverageJudged { coverage: Box<Coverage>, risks: Vec<RiskResult> },
     /// recoup aborted an experiment, or an observation did not measure everything that was requested. The
     /// experiment does not pass.
     ///

@@ -3,6 +3,7 @@
 mod application;
 mod check;
 mod conditions;
+pub mod coverage;
 mod debrief;
 mod diagnostics;
 mod experiment;

@@ -3,7 +3,10 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::{CheckResult, ExperimentResult, ExplorationResult, Repetition, Verdict};
+use super::{
+    CheckResult, ExperimentResult, ExplorationResult, Repetition, Verdict,
+    coverage::{Coverage, RiskResult},
+};
 use crate::{
     cluster::{configuration::Certificate, risk::Inspection, topology::Fingerprint},
     plan::shard::Shard,
@@ -36,6 +39,12 @@ pub struct RunResult {
     /// The risks in the configuration of each cluster.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub inspections: Vec<Inspection>,
+    /// Whether the experiments have confirmed each of these risks. Absent in results before recoup 0.7.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub risks: Vec<RiskResult>,
+    /// The functions that experiments did not test, and the workloads that they interrupted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub coverage: Vec<Coverage>,
     /// The experiments, in order.
     #[serde(deserialize_with = "super::former_keys::read")]
     pub experiments: Vec<ExperimentResult>,

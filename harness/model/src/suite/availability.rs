@@ -21,6 +21,10 @@ pub struct Availability {
     /// One of your own streams, which is tested instead of the echo pods. Requires `of: [applications]`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub stream: Option<String>,
+    /// Only for `available`: the number of a step that is undone while another fault stays in effect. The budget
+    /// counts from that undo, and the step's target nodes must work too.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub after_step: Option<u32>,
 }
 
 impl Availability {
@@ -53,7 +57,7 @@ impl Availability {
             let own = format!("health/{}", function.key());
             match function {
                 ClusterFunction::Api => all.extend([own, "api/*/lb/reused".to_owned()]),
-                ClusterFunction::Controllers | ClusterFunction::Scheduler => all.push(own),
+                _ if function.is_cluster_wide() => all.push(own),
                 ClusterFunction::Applications => all.push("workload/service/*".to_owned()),
                 ClusterFunction::Rejoin => all.extend([
                     format!("{own}/@target"),

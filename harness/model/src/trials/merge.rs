@@ -44,6 +44,8 @@ pub fn merge(runs: Vec<RunResult>) -> Option<RunResult> {
         merged.clusters.extend(new);
         merged.add_certificates(&run.certificates);
         merged.inspections.extend(run.inspections);
+        run.risks.into_iter().for_each(|risk| risk.add_to(&mut merged.risks));
+        merged.coverage.extend(run.coverage);
         merged.experiments.extend(run.experiments);
         // The verdict of a check or a search must not hide the failures of a plain run.
         merged.check = merged.check.zip(run.check).map(|(mut one, other)| {

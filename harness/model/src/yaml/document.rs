@@ -185,6 +185,7 @@ impl Document<'_> {
             "Experiment" => format!(": run it with `{}`", Remedy::RunFile(self.file.into())),
             "Application" => ": pass it with --app, together with the experiments to run".to_owned(),
             "KnownIssues" => ": pass it with --known-issues".to_owned(),
+            "AcceptedRisks" => ": pass it with --accept-risks".to_owned(),
             _ => String::new(),
         };
         Err(self.problem(

@@ -63,7 +63,7 @@ pub fn send(
 ) -> Result<BufReader<Connection>, FailedOperation> {
     let began = Instant::now();
     let mut stream = time_left(deadline)
-        .and_then(|left| TcpStream::connect_timeout(&address, left))
+        .and_then(|left| super::connect::connect(address, left))
         .map_err(while_doing("connect"))?;
     let connected = micros_since(began);
     time_left(deadline)
@@ -94,6 +94,17 @@ impl Read for Connection {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
         self.stream.set_read_timeout(Some(time_left(self.deadline)?))?;
         self.stream.read(buffer)
+    }
+}
+
+impl io::Write for Connection {
+    fn write(&mut self, buffer: &[u8]) -> io::Result<usize> {
+        self.stream.set_write_timeout(Some(time_left(self.deadline)?))?;
+        self.stream.write(buffer)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.stream.flush()
     }
 }
 

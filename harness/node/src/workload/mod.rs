@@ -5,15 +5,24 @@
 //! do the same for the pod network. For a suite's own streams, the sender pod also opens tunnels and sends DNS
 //! queries.
 //!
-//! Both relay a request only if it carries the token of the run that started them.
+//! A client pod (`client`) is an ordinary pod, which the sender pod of its node asks to use the cluster's DNS, its
+//! API and the pod network.
+//!
+//! All of them relay a request only if it carries the token of the run that started them.
 
 mod agent;
+#[cfg(feature = "tls")]
+mod api_request;
 pub mod canary;
+pub mod client;
+mod client_relay;
+mod connect;
 mod dns;
 mod fetch;
 mod http;
 mod keep_alive;
 mod measurement;
+mod resolver;
 mod server;
 mod tls_hello;
 mod tunnel;
@@ -147,6 +156,11 @@ fn respond_as_sender_pod(hash: &str, target: &str) -> Response {
     match target.split_once('?') {
         None if target == "/" => (200, json!({ "node": variable("NODE_NAME") }).to_string()),
         Some(("/fetch", query)) => fetch_for(hash, query),
+        Some(("/register", query)) => client_relay::register(query),
+        Some(("/client", query)) => match token(hash, query) {
+            Some(token) => client_relay::relay(token, query),
+            None => message(403, NO_TOKEN),
+        },
         Some((path @ ("/tunnel" | "/dns" | "/tls"), query)) => match (token(hash, query), destination(query))
         {
             (None, _) => message(403, NO_TOKEN),
@@ -171,8 +185,12 @@ fn token<'a>(hash: &str, query: &'a str) -> Option<&'a str> {
 
 /// The `addr` and the `timeoutMs` of a query.
 fn destination(query: &str) -> Option<(SocketAddr, Duration)> {
+    Some((parameter(query, "addr")?.parse().ok()?, timeout_of(query)?))
+}
+
+fn timeout_of(query: &str) -> Option<Duration> {
     let millis: u64 = parameter(query, "timeoutMs")?.parse().ok()?;
-    Some((parameter(query, "addr")?.parse().ok()?, Duration::from_millis(millis.clamp(1, 60_000))))
+    Some(Duration::from_millis(millis.clamp(1, 60_000)))
 }
 
 /// Handles `/fetch?addr=IP:PORT&path=/…&timeoutMs=N&token=T` if the token matches `hash`. Values are not

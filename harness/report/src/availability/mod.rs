@@ -1,33 +1,72 @@
-//! The availability table: a row for each lost node, and a column for each function of the cluster.
+//! The availability of a cluster: the conclusion, what to fix, and a table with a row for each lost node and a column
+//! for each function.
 
+mod conclusion;
+mod fixes;
+mod grid;
+mod row;
 mod table;
 
 use std::collections::BTreeSet;
 
 use maud::{Markup, html};
 use recoup_model::{
-    cluster::function::ClusterFunction,
+    cluster::discovery::GapState,
     humanize,
-    result::{AssertionResult, ExperimentResult, Measure, ReasonKind, RunResult, Verdict},
+    result::{
+        ExperimentResult, Measure, ReasonKind, RunResult, Verdict,
+        coverage::{OutagePhase, RiskResult, RiskStatus},
+    },
 };
 
-use self::table::Table;
+pub(crate) use self::fixes::describe_outages;
+use self::{
+    conclusion::sentence_start,
+    fixes::Fix,
+    grid::Grid,
+    row::{Loss, function_of},
+    table::Table,
+};
 use crate::{
     summary::head,
-    text::{clean, escape, prose, wrap_at},
+    text::{escape, prose, wrap_at},
 };
 
-const FIRST_COLUMN: &str = "lost node";
+const FIXES: &str = "What to fix, most severe first:";
+/// The number of workloads in the terminal and in Markdown. report.html and results.json have all of them.
+const LISTED_WORKLOADS: usize = 10;
+
+/// Whether the experiment has a row, so that the causes of its failures are listed above the table.
+pub(crate) fn has_row(result: &ExperimentResult) -> bool {
+    row::lost_nodes(result).is_some()
+}
+
+/// Whether the list above a table has this risk.
+pub(crate) fn lists(run: &RunResult, risk: &RiskResult) -> bool {
+    risk.status == RiskStatus::Confirmed && Table::all(run).iter().any(|table| table.risks.contains(&risk))
+}
 
 /// Summarizes an experiment that took a node away, unless something other than a function failed.
 pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
-    table::lost_nodes(result)?;
+    use recoup_model::cluster::function::ClusterFunction::Workloads;
+    row::lost_nodes(result)?;
     if result.verdict == Verdict::Pass {
+        let unended = result
+            .assertions
+            .iter()
+            .filter(|assertion| matches!(assertion.measure, Some(Measure::Censored { .. })));
+        let accepted: BTreeSet<_> = unended.filter_map(function_of).collect();
+        if !accepted.is_empty() {
+            return Some(format!(
+                "{} failed as an accepted risk predicts; the rest worked",
+                humanize::list(accepted)
+            ));
+        }
         let longest = result
             .assertions
             .iter()
-            .filter(|assertion| is_function(assertion))
-            .max_by(|a, b| table::seconds(a).total_cmp(&table::seconds(b)))?;
+            .filter(|assertion| function_of(assertion).is_some_and(|function| function != Workloads))
+            .max_by(|a, b| row::seconds(a).total_cmp(&row::seconds(b)))?;
         let Some(Measure::Measured { value, .. }) = longest.measure else {
             return Some("no function had an outage".to_owned());
         };
@@ -46,70 +85,17 @@ pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
     Some(clauses.collect::<Vec<String>>().join("; ")).filter(|text| !text.is_empty() && !has_lost_data)
 }
 
-fn is_function(assertion: &AssertionResult) -> bool {
-    matches!(assertion.kind(), ReasonKind::Available | ReasonKind::Recovers)
-}
-
-/// A warning if an experiment on a real cluster passed without some of its optional functions.
+/// A warning if an experiment on a real cluster passed without some of its optional functions. The table reports the
+/// functions that recoup discovers.
 pub(crate) fn untested(result: &ExperimentResult) -> Option<String> {
-    let skipped = result
-        .assertions
-        .iter()
-        .filter(|assertion| is_function(assertion) && assertion.verdict == Verdict::Skipped);
-    let names: BTreeSet<String> = skipped.map(|assertion| assertion.topic().subject).collect();
+    let skipped = result.assertions.iter().filter(|assertion| assertion.verdict == Verdict::Skipped);
+    let names: BTreeSet<&str> = skipped
+        .filter_map(function_of)
+        .filter(|function| !function.is_discovered())
+        .map(|function| function.key())
+        .collect();
     (result.verdict == Verdict::Pass && !result.simulated && !names.is_empty())
         .then(|| format!("warning: recoup could not measure {}; report.html says why", humanize::list(names)))
-}
-
-/// The heading of a column, in two lines.
-fn heading(function: ClusterFunction) -> [&'static str; 2] {
-    match function {
-        ClusterFunction::Api => ["", "API"],
-        ClusterFunction::InClusterApi => ["in-cluster", "API"],
-        ClusterFunction::Controllers => ["", "controllers"],
-        ClusterFunction::Scheduler => ["", "scheduler"],
-        ClusterFunction::Heartbeats => ["", "heartbeats"],
-        ClusterFunction::NewPods => ["new", "pods"],
-        ClusterFunction::ServiceRouting => ["Service", "routing"],
-        ClusterFunction::Dns => ["", "DNS"],
-        ClusterFunction::NewNames => ["new", "names"],
-        ClusterFunction::Applications => ["", "apps"],
-        ClusterFunction::Rejoin => ["", "rejoin"],
-    }
-}
-
-/// The headings in one line each.
-fn headings() -> Vec<String> {
-    let functions = ClusterFunction::ALL.map(|function| heading(function).join(" ").trim().to_owned());
-    std::iter::once(FIRST_COLUMN.to_owned()).chain(functions).collect()
-}
-
-fn cells(table: &Table<'_>) -> Vec<Vec<String>> {
-    let rows = table.rows.iter();
-    rows.map(|row| {
-        std::iter::once(clean(&row.label))
-            .chain(ClusterFunction::ALL.map(|function| row.cell(function).text))
-            .collect()
-    })
-    .collect()
-}
-
-fn legend(table: &Table<'_>) -> String {
-    let start = if table.has_isolated() {
-        "For `rejoin`, they count from the reconnection."
-    } else {
-        "For `rejoin` and the power cut, they count from power-on."
-    };
-    let mut text = format!("Times are outages, including partial ones. {start}");
-    for (sign, meaning) in [("?", "inconclusive"), ("-", "not tested")] {
-        if cells(table).iter().flatten().any(|cell| cell == sign) {
-            text += &format!(" `{sign}` means {meaning}.");
-        }
-    }
-    if !table.not_run.is_empty() {
-        text += &format!(" Not run: {}.", table.not_run.join(", "));
-    }
-    text
 }
 
 /// The conclusion, which names the cluster if there are several.
@@ -120,10 +106,45 @@ fn conclusion(table: &Table<'_>, tables: usize) -> String {
     name + &table.conclusion()
 }
 
-fn causes(table: &Table<'_>) -> Vec<String> {
-    let mut seen = BTreeSet::new();
-    let causes = table.rows.iter().flat_map(|row| &row.results).flat_map(|result| result.causes());
-    causes.filter(|cause| seen.insert(cause.clone())).collect()
+/// The accepted outages, the workloads without a ready pod, and what was not tested.
+fn notes(table: &Table<'_>, max_workloads: usize) -> Vec<String> {
+    let mut notes: Vec<String> = Vec::new();
+    for RiskResult { risk, outages, .. } in
+        table.risks.iter().filter(|risk| risk.status == RiskStatus::Confirmed)
+    {
+        if let Some(reason) = &risk.accepted {
+            let outages: Vec<String> =
+                describe_outages(outages, |experiment, phase| table.when(experiment, phase));
+            notes.push(format!(
+                "Accepted outage: {}. {}. Reason: {}.",
+                outages.join("; "),
+                risk.evidence,
+                reason.trim_end_matches('.')
+            ));
+        }
+    }
+    let mut workloads: Vec<String> = Vec::new();
+    for coverage in &table.coverage {
+        let Some(row) = table.row_of(&coverage.experiment) else { continue };
+        // The row of the worker has the workloads that a reboot interrupts.
+        let outages =
+            coverage.workloads.iter().filter(|outage| row.loss != Loss::Overlap || !outage.recovered);
+        workloads.extend(
+            outages
+                .map(|outage| format!("{}, {outage}.", sentence_start(&row.when(OutagePhase::DuringFault)))),
+        );
+    }
+    if workloads.len() > max_workloads {
+        let others: usize = workloads.drain(max_workloads..).count();
+        workloads.push(format!(
+            "report.html lists {}.",
+            humanize::count(others, "further outage") + " of workloads"
+        ));
+    }
+    notes.extend(workloads);
+    let untested = [GapState::Broken, GapState::Unmeasurable].into_iter().flat_map(|state| table.gaps(state));
+    notes.extend(untested.map(|gap| format!("Not tested: {gap}.")));
+    notes
 }
 
 /// The tables as plain text. Only the sentences are wrapped at `width`.
@@ -131,28 +152,26 @@ pub(crate) fn terminal(run: &RunResult, width: usize) -> String {
     let tables = Table::all(run);
     let mut out = String::new();
     for table in &tables {
-        let line = |first: &'static str, index: usize| {
-            std::iter::once(first)
-                .chain(ClusterFunction::ALL.map(|function| heading(function)[index]))
-                .map(str::to_owned)
-                .collect()
-        };
-        let lines: Vec<Vec<String>> = [vec![line("", 0), line(FIRST_COLUMN, 1)], cells(table)].concat();
-        let column_width =
-            |column: usize| lines.iter().map(|cells| cells[column].chars().count()).max().unwrap_or_default();
         out += &(wrap_at(&conclusion(table, tables.len()), "", width) + "\n");
+        let fixes: Vec<Fix<'_>> = table.fixes();
+        if !fixes.is_empty() {
+            out += &format!("{FIXES}\n");
+            for (number, Fix { headline, details, .. }) in (1..).zip(&fixes) {
+                let mark = format!("[{number}]");
+                out += &wrap_at(headline, "     ", width).replacen(&" ".repeat(mark.len()), &mark, 1);
+                out.extend(details.iter().map(|detail| wrap_at(detail, "     ", width)));
+            }
+            out.push('\n');
+        }
         if table.rows.is_empty() {
             continue;
         }
-        for cells in &lines {
-            let padded: Vec<String> = cells
-                .iter()
-                .enumerate()
-                .map(|(column, cell)| format!("{cell:<0$}", column_width(column)))
-                .collect();
-            out += &format!("{}\n", padded.join("  ").trim_end());
-        }
-        out += &format!("\n{}\n", wrap_at(&legend(table), "", width));
+        let grids: Vec<Grid<'_>> = Grid::all(table, &fixes);
+        out.extend(grids.iter().map(|grid| grid.text() + "\n"));
+        out += &(wrap_at(&grid::legend(table, &grids), "", width) + "\n");
+        let notes: Vec<String> = notes(table, LISTED_WORKLOADS);
+        out.extend(notes.iter().map(|note| wrap_at(note, "  ", width).replacen(' ', "-", 1)));
+        out.extend((!notes.is_empty()).then_some("\n"));
     }
     out
 }
@@ -162,15 +181,27 @@ pub(crate) fn markdown(run: &RunResult) -> String {
     let mut out = String::new();
     for table in &tables {
         out += &format!("**{}**\n\n", escape(&conclusion(table, tables.len())));
+        let fixes: Vec<Fix<'_>> = table.fixes();
+        out.extend((!fixes.is_empty()).then(|| format!("{FIXES}\n\n")));
+        for (number, Fix { headline, details, .. }) in (1..).zip(&fixes) {
+            out += &format!("{number}. {}\n", escape(headline));
+            out.extend(details.iter().map(|detail| format!("    - {}\n", escape(detail))));
+            out.push('\n');
+        }
         if table.rows.is_empty() {
             continue;
         }
-        out += &head(&Vec::from_iter(headings().iter().map(String::as_str)));
-        for row in cells(table) {
-            out += &format!("| {} |\n", Vec::from_iter(row.iter().map(|cell| escape(cell))).join(" | "));
+        let grids: Vec<Grid<'_>> = Grid::all(table, &fixes);
+        for grid in &grids {
+            out += &head(&Vec::from_iter(grid.headings().iter().map(String::as_str)));
+            for (label, cells) in &grid.rows {
+                let texts = std::iter::once(*label).chain(cells.iter().map(|cell| &*cell.text));
+                out += &format!("| {} |\n", Vec::from_iter(texts.map(escape)).join(" | "));
+            }
+            out.push('\n');
         }
-        out += &format!("\n{}\n\n", escape(&legend(table).replace('`', "\"")));
-        out.extend(causes(table).iter().map(|cause| format!("- {}\n\n", escape(cause))));
+        out += &format!("{}\n\n", escape(&grid::legend(table, &grids).replace('`', "\"")));
+        out.extend(notes(table, LISTED_WORKLOADS).iter().map(|note| format!("- {}\n\n", escape(note))));
     }
     out
 }
@@ -179,22 +210,34 @@ pub(crate) fn html(run: &RunResult) -> Markup {
     let tables = Table::all(run);
     html! {
         @for table in &tables {
+            @let fixes = table.fixes();
+            @let grids = Grid::all(table, &fixes);
             h2 { (conclusion(table, tables.len())) }
-            div.wide {
-                table.figures {
-                    tr { @for heading in headings() { th { (heading) } } }
-                    @for row in &table.rows {
-                        tr {
-                            td { (row.label) }
-                            @for cell in ClusterFunction::ALL.map(|function| row.cell(function)) {
-                                td title=(cell.detail) { span class=(cell.verdict.to_string().to_lowercase()) { (cell.text) } }
+            @if !fixes.is_empty() {
+                p { (FIXES) }
+                ol {
+                    @for fix in &fixes {
+                        li { strong { (prose(&fix.headline)) } ul { @for detail in &fix.details { li { (prose(detail)) } } } }
+                    }
+                }
+            }
+            @for grid in &grids {
+                div.wide {
+                    table.figures {
+                        tr { @for heading in grid.headings() { th { (heading) } } }
+                        @for (label, cells) in &grid.rows {
+                            tr {
+                                td { (label) }
+                                @for cell in cells {
+                                    td title=(cell.detail) { span class=(cell.verdict.to_string().to_lowercase()) { (cell.text) } }
+                                }
                             }
                         }
                     }
                 }
             }
-            p.quiet { (prose(&legend(table))) }
-            ul { @for cause in causes(table) { li { (prose(&cause)) } } }
+            p.quiet { (prose(&grid::legend(table, &grids))) }
+            ul { @for note in notes(table, usize::MAX) { li { (prose(&note)) } } }
         }
     }
 }

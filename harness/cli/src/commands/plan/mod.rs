@@ -11,6 +11,7 @@ use recoup_clusters::{
     Cluster, ClusterCreation, ClusterError, ClusterRequest, Profile, Provider,
     driver::Drivers,
     existing::{ExistingProvider, KubeconfigOptions, possible_agent_capabilities},
+    kubernetes::inspect_profile,
     select::{ClusterOption, provider},
 };
 use recoup_engine::{describe_flags, runtime};
@@ -18,12 +19,15 @@ use recoup_judge::state::RULES;
 use recoup_model::{
     action::Capability,
     cluster::{
+        accepted_risks::accept,
         configuration::Configuration,
+        risk::Inspection,
         topology::{NodeRole, ProviderKind},
     },
     humanize::count,
     plan::{
         ResolvedPlan,
+        failover::MAX_WORKERS,
         predict::{DEFAULT_MINOR, Prediction, unpredicted},
         requirements::requirements,
     },
@@ -47,11 +51,11 @@ use crate::{
     },
 };
 
-pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
+pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<Exit> {
     let (args, plans) = match &run.rerun_failed {
         Some(earlier) => {
             let Some(rerun) = Rerun::select(run, earlier.as_deref())? else {
-                return print(if *output == args::Format::Json { "[]\n" } else { "" });
+                return print(if *output == args::Format::Json { "[]\n" } else { "" }).map(|()| Exit::Passed);
             };
             (rerun.args.options, rerun.plans)
         }
@@ -100,6 +104,23 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
         sources.insert(&plan.profile, source);
     }
     text.push('\n');
+    let mut inspections: BTreeMap<&str, Inspection> = BTreeMap::new();
+    for (profile, source) in &sources {
+        let cluster: Option<&str> = source.cluster.as_ref().map(|cluster| &*cluster.fingerprint().cluster);
+        // With --disrupt, all profiles share one cluster.
+        let mut inspection: Option<Inspection> =
+            inspections.values().find(|known| Some(&*known.cluster) == cluster).cloned();
+        if inspection.is_none() {
+            inspection = inspect(source, &of_run.load_profile(profile)?, &runtime);
+            inspection.iter_mut().for_each(|found| accept(&mut found.risks, &options.accepted_risks));
+            text.extend(inspection.iter().map(recoup_report::inspection_text));
+        }
+        inspections.extend(inspection.map(|inspection| (*profile, inspection)));
+    }
+    let has_open_risk: bool =
+        inspections.values().flat_map(|found| &found.risks).any(|risk| risk.accepted.is_none());
+    let exit: Exit = if args.state.strict && has_open_risk { Exit::Failed } else { Exit::Passed };
+
     let mut runnable: Vec<ResolvedPlan> = Vec::new();
     let mut blocks: Vec<Block> = Vec::new();
     let mut json: Vec<serde_json::Value> = Vec::new();
@@ -108,25 +129,22 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
         let profile = of_run.load_profile(&plan.profile)?;
         let settings = with_flags(&source.settings, &plan.flags);
         let (plan, outlook) = Outlook::of(plan, &profile, source, &options.consent);
-        let plan =
-            ResolvedPlan::predicted(plan.for_control_planes(settings.control_planes as usize), &settings);
-        json.push(outlook.json(&plan)?);
+        let inspection: Option<&Inspection> = inspections.get(&*plan.profile);
+        let plan = ResolvedPlan {
+            risks: inspection.map(|found| found.risks.clone()).unwrap_or_default(),
+            ..ResolvedPlan::predicted(plan.for_control_planes(settings.control_planes as usize), &settings)
+        };
+        json.push(outlook.json(&plan, inspection)?);
         blocks.push(describe_plan(&plan, &outlook, profile, &settings, source.cluster.as_deref())?);
         runnable.extend(outlook.skipped.is_empty().then_some(plan));
     }
     if *output == args::Format::Json {
-        return print(&format!("{:#}\n", serde_json::Value::Array(json)));
+        return print(&format!("{:#}\n", serde_json::Value::Array(json))).map(|()| exit);
     }
     let is_variant = |one: &Block, next: &Block| {
         !is_verbose() && one.experiment() == next.experiment() && one.rows.first() == next.rows.first()
     };
     text.extend(blocks.chunk_by(is_variant).map(lay_out));
-    let clusters = sources.values().filter_map(|source| source.cluster.as_ref());
-    let clusters: BTreeMap<&str, _> =
-        clusters.map(|cluster| (&*cluster.fingerprint().cluster, cluster)).collect();
-    for inspection in clusters.values().filter_map(|cluster| runtime.block_on(cluster.inspect())) {
-        text += &(recoup_report::inspection_lines(&inspection).join("\n") + "\n\n");
-    }
     let end = if is_named { "Settings were read, nothing was changed" } else { "No cluster was used" };
     if args.node_agent {
         text +=
@@ -138,7 +156,18 @@ pub fn plan(args::Plan { run, output }: &args::Plan) -> Result<()> {
     if !is_verbose() && runnable.iter().any(|plan| !plan.predictions.is_empty()) {
         text += "--verbose shows which budgets are predicted, and how they are calculated.\n";
     }
-    advise(&text)
+    if exit == Exit::Failed {
+        text += "The cluster has risks that are not accepted, which fails with --strict. They are listed first.\n";
+    }
+    advise(&text).map(|()| exit)
+}
+
+/// Inspects the cluster, or else the user's kind configuration.
+fn inspect(source: &Source, profile: &Profile, runtime: &tokio::runtime::Runtime) -> Option<Inspection> {
+    match &source.cluster {
+        Some(cluster) => runtime.block_on(cluster.inspect()),
+        None => profile.kind_config.is_some().then(|| inspect_profile(profile)),
+    }
 }
 
 fn summarize(runnable: &[ResolvedPlan], selected: usize) -> String {
@@ -166,7 +195,7 @@ pub struct Source {
     pub settings: Configuration,
     /// The cluster that the settings were read from, if any.
     cluster: Option<Arc<dyn Cluster>>,
-    /// The capabilities that the run's node agents may add.
+    /// The capabilities that a run has in addition, for example through its node agents.
     assumed: Vec<Capability>,
 }
 
@@ -224,6 +253,7 @@ pub async fn read_cluster(
         requested.adopt = true;
     }
     let provider = provider(kind);
+    let mut assumed: Vec<Capability> = Vec::new();
     // A simulated cluster is created on demand, and exists only in this process.
     if !kind.simulated() {
         match provider.nodes(&requested.name).await {
@@ -232,6 +262,8 @@ pub async fn read_cluster(
         }
         // Reject the same clusters as a run would.
         provider.usable(&requested).await?;
+        // A run may change its own cluster permanently, whereas an adopted cluster lacks that capability.
+        assumed.extend((!requested.adopt).then_some(Capability::Disposable));
         // Adopt the cluster so that it is never replaced, and do not create it if it disappears now.
         requested.adopt = true;
         requested.creation =
@@ -241,12 +273,7 @@ pub async fn read_cluster(
     let found = cluster.fingerprint();
     let sort = if kind.simulated() { "SIMULATED" } else { "kind" };
     let origin = format!("read from {sort} cluster {}, Kubernetes {}", found.cluster, found.kubernetes);
-    Ok(Source {
-        assumed: Vec::new(),
-        origin,
-        settings: cluster.configuration().clone(),
-        cluster: Some(cluster),
-    })
+    Ok(Source { assumed, origin, settings: cluster.configuration().clone(), cluster: Some(cluster) })
 }
 
 fn no_such_cluster(requested: &ClusterRequest) -> CliError {
@@ -368,6 +395,10 @@ fn describe_plan(
     for (number, step) in (1..).zip(&plan.steps) {
         let described = match plan.turns.as_ref().filter(|turns| step.on() == Some(&turns.target())) {
             Some(turns) => step.fault().describe(&turns.to_string()),
+            None if plan.follows_risks() => step.fault().describe(&format!(
+                "the worker with the most risks, or else any worker (with --full-failover or on recoup's own cluster, up \
+                 to {MAX_WORKERS} workers with risks in turn)"
+            )),
             None => describe::step(step),
         };
         line(&format!("step {number}"), described);

@@ -3,9 +3,13 @@
 use anyhow::Result;
 use recoup_clusters::Profile;
 use recoup_engine::requirements::{decide, missing_release, profile_lacks};
-use recoup_model::plan::{
-    Plan, ResolvedPlan,
-    requirements::{Requirements, requirements},
+use recoup_model::{
+    action::Capability,
+    cluster::risk::Inspection,
+    plan::{
+        Plan, ResolvedPlan,
+        requirements::{Requirements, requirements},
+    },
 };
 use recoup_runner::Consent;
 use serde_json::{Value, json};
@@ -32,18 +36,25 @@ impl Outlook {
         };
         skipped.extend(consent.missing_driver(&plan).or_else(|| missing_release(&plan)));
         let needs = if skipped.is_empty() { requirements(&plan).capabilities } else { Vec::new() };
-        let assumed =
-            needs.iter().filter(|needed| source.assumed.contains(needed)).map(ToString::to_string).collect();
+        let assumed = needs
+            .iter()
+            .filter(|needed| **needed != Capability::Disposable && source.assumed.contains(needed))
+            .map(ToString::to_string)
+            .collect();
         (plan, Outlook { skipped, assumed })
     }
 
     /// The plan's JSON, with the keys of this outlook.
-    pub fn json(&self, plan: &ResolvedPlan) -> Result<Value> {
+    pub fn json(&self, plan: &ResolvedPlan, inspection: Option<&Inspection>) -> Result<Value> {
         let mut value = serde_json::to_value(plan)?;
         value["willRun"] = json!(self.skipped.is_empty());
         value["skipped"] = json!(self.skipped);
         value["assumed"] = json!(self.assumed);
         value["untested"] = json!(plan.untested);
+        if let Some(inspection) = inspection {
+            value["risks"] = json!(inspection.risks);
+            value["uninspected"] = json!(inspection.uninspected);
+        }
         Ok(value)
     }
 }

@@ -18,7 +18,7 @@ use recoup_model::{
     cluster::topology::{Fingerprint, ProviderKind},
     credentials::hide_in_urls,
     humanize::count,
-    plan::Plan,
+    plan::{Plan, failover::OVERLAP},
     record::event::Event,
     result::{RunResult, Verdict},
 };
@@ -115,6 +115,7 @@ pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<Stri
     let mut plans = args.options.kind_config.apply(select(suites, *smoke)?);
     for plan in &mut plans {
         plan.allows_node_loss = is_named(suites, &plan.id);
+        plan.allows_full_failover = plan.id == OVERLAP && suites.iter().any(|name| name == OVERLAP);
     }
     let narrows = narrows && suites.is_empty();
     if narrows && args.options.upgrade_to.is_none() {

@@ -36,6 +36,8 @@ pub struct SavedOptions {
     pub app: Option<PathBuf>,
     pub setup: Vec<PathBuf>,
     pub known_issues: Vec<PathBuf>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub accept_risks: Vec<PathBuf>,
     pub strict: bool,
     pub baseline: Option<PathBuf>,
     pub mesh: bool,
@@ -74,6 +76,7 @@ impl SavedOptions {
             app: options.app.as_ref().map(absolute),
             setup: options.setup.iter().map(absolute).collect(),
             known_issues: options.state.known_issues.iter().map(absolute).collect(),
+            accept_risks: options.accept_risks.iter().map(absolute).collect(),
             strict: options.state.strict,
             baseline: args.baseline.as_ref().map(absolute),
             mesh: args.mesh,
@@ -123,6 +126,7 @@ impl SavedOptions {
         inherit(&mut options.app, self.app);
         inherit(&mut options.setup, self.setup);
         inherit(&mut options.state.known_issues, self.known_issues);
+        inherit(&mut options.accept_risks, self.accept_risks);
         inherit(&mut options.state.strict, self.strict);
         inherit(&mut options.repeat, self.repeat);
         if options.adopt.is_some() || options.disrupt.is_some() {
@@ -167,6 +171,7 @@ impl SavedOptions {
             ("--app", options.app.is_none(), self.app.as_slice()),
             ("--setup", options.setup.is_empty(), self.setup.as_slice()),
             ("--known-issues", options.state.known_issues.is_empty(), self.known_issues.as_slice()),
+            ("--accept-risks", options.accept_risks.is_empty(), self.accept_risks.as_slice()),
             ("--baseline", args.baseline.is_none(), self.baseline.as_slice()),
         ] {
             if let Some(file) = files.iter().find(|file| is_inherited && !file.exists()) {

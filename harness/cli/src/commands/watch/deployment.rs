@@ -48,6 +48,9 @@ pub async fn manifests(args: &Args, runner: &Runner, image: &str, plans: &[Plan]
     for file in &options.state.known_issues {
         words.push(format!("--known-issues={}", mount(file)?));
     }
+    for file in &options.accept_risks {
+        words.push(format!("--accept-risks={}", mount(file)?));
+    }
     words.extend(args.guard.as_deref().map(mount).transpose()?.map(|file| format!("--guard={file}")));
     words.extend(arguments(args));
     let secrets = [("RECOUP_WEBHOOK", &args.webhook), ("RECOUP_PROMETHEUS", &args.prometheus)];
@@ -105,6 +108,7 @@ fn arguments(args: &Args) -> Vec<String> {
         ("--strict", options.state.strict),
         ("--node-agent", options.node_agent),
         ("--allow-node-loss", options.allow_node_loss),
+        ("--full-failover", options.full_failover),
         ("--allow-programs", options.allow_programs),
     ];
     fixed

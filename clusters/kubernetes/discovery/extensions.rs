@@ -1,0 +1,125 @@
+//! Finds the servers that the API servers call: aggregated APIs, and the webhooks without which requests fail.
+
+use recoup_model::cluster::{
+    function::ClusterFunction,
+    observation::{Conn, Failure},
+};
+use serde::Deserialize;
+use serde_json::Value;
+
+use crate::kubernetes::{
+    client::{
+        api::{REQUEST_TIMEOUT, Server},
+        http::{Call, parse},
+        lists::all_pages,
+    },
+    objects::json::{items, text},
+};
+
+/// The page size for CRDs, whose schemas can have a megabyte each.
+const CRD_PAGE: u32 = 25;
+
+/// A server that extends the API.
+#[derive(Clone, Debug)]
+pub enum Extension {
+    /// An APIService with a Service.
+    Api(Value),
+    /// An entry of a webhook configuration, with `failurePolicy: Fail`.
+    Admission(Value),
+    /// The `clientConfig.service` of the conversion webhook of one or more CRDs.
+    Conversion(Value),
+}
+
+impl Extension {
+    pub fn function(&self) -> ClusterFunction {
+        match self {
+            Extension::Api(_) => ClusterFunction::AggregatedApis,
+            Extension::Admission(_) | Extension::Conversion(_) => ClusterFunction::Webhooks,
+        }
+    }
+
+    /// The name in risks and streams, for example `APIService v1beta1.metrics.k8s.io`.
+    pub fn object(&self) -> String {
+        match self {
+            Extension::Api(api) => format!("APIService {}", text(&api["metadata"]["name"])),
+            Extension::Admission(webhook) => format!("Webhook {}", text(&webhook["name"])),
+            Extension::Conversion(service) => {
+                format!("ConversionWebhook {}/{}", text(&service["namespace"]), text(&service["name"]))
+            }
+        }
+    }
+
+    /// The name in sentences.
+    pub fn title(&self) -> String {
+        match self {
+            Extension::Api(api) => format!("the aggregated API {}", text(&api["metadata"]["name"])),
+            Extension::Admission(webhook) => {
+                format!("the mandatory admission webhook {}", text(&webhook["name"]))
+            }
+            Extension::Conversion(service) => format!("the conversion webhook {}", text(&service["name"])),
+        }
+    }
+
+    /// The reference to its Service. Null for a webhook with a URL.
+    pub fn service(&self) -> &Value {
+        match self {
+            Extension::Api(api) => &api["spec"]["service"],
+            Extension::Admission(webhook) => &webhook["clientConfig"]["service"],
+            Extension::Conversion(service) => service,
+        }
+    }
+}
+
+pub async fn aggregated_apis(server: &Server) -> Result<Vec<Extension>, Failure> {
+    let all: Vec<Value> = server.list("/apis/apiregistration.k8s.io/v1/apiservices", REQUEST_TIMEOUT).await?;
+    Ok(all.into_iter().filter(|api| api["spec"]["service"].is_object()).map(Extension::Api).collect())
+}
+
+pub async fn admission_webhooks(server: &Server) -> Result<Vec<Extension>, Failure> {
+    let mut found: Vec<Extension> = Vec::new();
+    for phase in ["mutating", "validating"] {
+        let path = format!("/apis/admissionregistration.k8s.io/v1/{phase}webhookconfigurations");
+        let configurations: Vec<Value> = server.list(path, REQUEST_TIMEOUT).await?;
+        let webhooks = configurations.iter().flat_map(|configuration| items(&configuration["webhooks"]));
+        let mandatory = webhooks
+            .filter(|webhook| webhook["failurePolicy"] != "Ignore" && webhook["rules"][0].is_object());
+        found.extend(mandatory.cloned().map(Extension::Admission));
+    }
+    Ok(found)
+}
+
+#[derive(Deserialize)]
+struct CrdPage {
+    #[serde(default)]
+    metadata: Value,
+    items: Vec<Crd>,
+}
+
+#[derive(Deserialize)]
+struct Crd {
+    spec: CrdSpec,
+}
+
+#[derive(Deserialize)]
+struct CrdSpec {
+    #[serde(default)]
+    conversion: Value,
+}
+
+pub async fn conversion_webhooks(server: &Server) -> Result<Vec<Extension>, Failure> {
+    let first = format!("/apis/apiextensions.k8s.io/v1/customresourcedefinitions?limit={CRD_PAGE}");
+    let crds: Vec<Crd> = all_pages(|token| {
+        let path: String = token.map_or_else(|| first.clone(), |token| format!("{first}&continue={token}"));
+        async move {
+            let page: CrdPage = parse(&server.call(Conn::Reused, Call::get(path), REQUEST_TIMEOUT).await?)?;
+            Ok((page.items, page.metadata["continue"].as_str().map(str::to_owned)))
+        }
+    })
+    .await?;
+    let services = crds.iter().map(|crd| &crd.spec.conversion["webhook"]["clientConfig"]["service"]);
+    let mut found: Vec<Extension> =
+        services.filter(|service| service.is_object()).cloned().map(Extension::Conversion).collect();
+    found.sort_by_key(Extension::object);
+    found.dedup_by_key(|extension| extension.object());
+    Ok(found)
+}

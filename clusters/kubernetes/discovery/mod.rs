@@ -1,0 +1,5 @@
+//! Reads what a cluster offers beyond Kubernetes itself. The inspection and the probes both use this, so a risk and
+//! the stream that tests it have the same name for an object.
+
+pub mod extensions;
+pub mod workloads;

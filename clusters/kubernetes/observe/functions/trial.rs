@@ -1,0 +1,126 @@
+//! Tries each stream of a function before the baseline. What fails then is reported as already broken and is not
+//! probed, so that it is neither blamed on a fault nor keeps the rest from being tested.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use futures::future::join_all;
+use recoup_model::{
+    cluster::{
+        discovery::{FunctionGap, GapState},
+        function::ClusterFunction,
+        observation::{Failure, FailureClass, Observation, Observed},
+    },
+    probes::Stream,
+};
+
+use crate::{Attempt, Observer as _, Poll, kubernetes::state::KubernetesCluster};
+
+/// The number of concurrent requests in a round.
+const REQUESTS: u64 = 12;
+/// The number of rounds that must succeed in a row. A stream is retried, so with one round, a broken one of three
+/// servers would be missed in one of nine trials. With three, it is missed in fewer than one of 100,000.
+const ROUNDS: usize = 3;
+/// For how long a stream may fail, for example until a node has the route to a new Service.
+const LIMIT: Duration = Duration::from_secs(15);
+
+/// The last result of each operation, and whether it has ever succeeded. Operations take seconds, so one that has just
+/// succeeded in the previous experiment, or has never succeeded, is not tried again.
+#[derive(Default)]
+pub struct Outcomes(Mutex<BTreeMap<Observation, Outcome>>);
+
+#[derive(Clone)]
+struct Outcome {
+    last: Result<(), Failure>,
+    has_worked: bool,
+}
+
+impl Outcomes {
+    pub fn note(&self, observation: &Observation, result: &Result<Observed, Failure>) {
+        if observation.is_sequential() {
+            let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let has_worked: bool =
+                result.is_ok() || all.get(observation).is_some_and(|earlier| earlier.has_worked);
+            all.insert(
+                observation.clone(),
+                Outcome { last: result.as_ref().map(drop).map_err(Failure::clone), has_worked },
+            );
+        }
+    }
+
+    fn known(&self, observation: &Observation) -> Option<Result<(), Failure>> {
+        let Outcome { last, has_worked } =
+            self.0.lock().unwrap_or_else(PoisonError::into_inner).get(observation)?.clone();
+        let is_core: bool =
+            observation.tested_function().is_some_and(|(function, _)| !function.is_discovered());
+        (last.is_ok() || !(has_worked || is_core)).then_some(last)
+    }
+}
+
+/// The gap for a function, or for one of its nodes or objects, that does not work.
+pub(super) fn gap(function: ClusterFunction, subject: Option<&str>, failure: &Failure) -> FunctionGap {
+    let is_denied: bool = matches!(failure.status, Some(400 | 403 | 422));
+    let state: GapState = if failure.class == FailureClass::Observer || is_denied {
+        GapState::Unmeasurable
+    } else {
+        GapState::Broken
+    };
+    FunctionGap { function, subject: subject.map(str::to_owned), state, why: failure.text().to_owned() }
+}
+
+impl KubernetesCluster {
+    /// Returns the observations that do not work, each with its gap.
+    pub(super) async fn try_streams(&self, streams: &[&Stream]) -> Vec<(Observation, FunctionGap)> {
+        let trials: Vec<_> = streams.iter().map(|stream| self.try_stream(stream)).collect();
+        let results = streams.iter().zip(join_all(trials).await);
+        let failed = results.filter_map(|(Stream { observation, .. }, result)| {
+            let (function, subject) = observation.tested_function()?;
+            Some((observation.clone(), gap(function, subject, &result.err()?)))
+        });
+        failed.collect()
+    }
+
+    async fn try_stream(&self, Stream { observation, rate, .. }: &Stream) -> Result<(), Failure> {
+        if let Some(known) = self.observer.outcomes.known(observation) {
+            return known;
+        }
+        let observe = |number: u64| self.observe(observation, Attempt { number, timeout: rate.timeout.0 });
+        if observation.is_sequential() {
+            // Only a failure that is faster than a second is repeated. The operation itself retries.
+            let poll = Poll::new(Duration::from_millis(500), Duration::from_secs(1));
+            return poll.retry(|| observe(0), |_| false).await.map(drop);
+        }
+        let rounds = || async {
+            for _ in 0..ROUNDS {
+                let requests: Vec<_> = (0..REQUESTS).map(observe).collect();
+                join_all(requests).await.into_iter().try_for_each(|result| result.map(drop))?;
+            }
+            Ok::<(), Failure>(())
+        };
+        Poll::new(Duration::from_secs(1), LIMIT).retry(rounds, |failure| failure.status == Some(403)).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_operation_is_tried_again_only_if_it_has_stopped_working() {
+        let outcomes = Outcomes::default();
+        let volumes = Observation::Function { function: ClusterFunction::Volumes, node: None };
+        let failure = Failure::new(FailureClass::Unavailable, "no");
+        assert_eq!(outcomes.known(&volumes), None);
+        for (result, expected) in [
+            (Err(failure.clone()), Some(Err(failure.clone()))),
+            (Ok(Observed::Answered), Some(Ok(()))),
+            (Err(failure), None),
+        ] {
+            outcomes.note(&volumes, &result);
+            assert_eq!(outcomes.known(&volumes), expected);
+        }
+    }
+}

@@ -1,0 +1,293 @@
+//! Judges `available` and `recovers`: a function works again within its budget, and then keeps working.
+
+mod course;
+mod placement;
+mod window;
+
+use std::{borrow::Cow, time::Duration};
+
+use recoup_model::{
+    cluster::{
+        discovery::{FunctionGap, GapState},
+        function::ClusterFunction,
+        risk::Risk,
+    },
+    faults::Effect,
+    humanize,
+    result::{Cause, Measure, Reason, ReasonKind, Verdict, coverage::OutagePhase},
+    suite::{Assertion, Availability},
+    time::{Offset, Span},
+};
+
+pub(crate) use self::placement::workload_outages;
+use self::{
+    course::Course,
+    window::{HEARTBEAT_LAG, Window},
+};
+use crate::{
+    analysis::{
+        observer_stall::sender_pod_node,
+        timeline::{Series, Timeline},
+    },
+    host::Failure,
+    outcome::{AssertionOutcome, Judged},
+    risks::{self, StreamOutage},
+};
+
+pub(crate) fn available(timeline: &Timeline, settings: &Availability) -> Judged {
+    judge(timeline, settings, Window::during_fault(timeline, settings)?)
+}
+
+pub(crate) fn recovers(timeline: &Timeline, settings: &Availability) -> Judged {
+    judge(timeline, settings, Window::after_undo(timeline)?)
+}
+
+/// The node for which a stream tests a function.
+fn node_of(series: &Series) -> Option<&str> {
+    match series.stream.observation.tested_function() {
+        Some((function, node)) => node.filter(|_| !function.is_per_object()),
+        None => sender_pod_node(&series.stream.observation),
+    }
+}
+
+/// The streams to judge. Empty if the function's own streams are missing.
+fn tested<'t>(timeline: &'t Timeline, settings: &Availability, window: Window) -> Vec<Cow<'t, Series>> {
+    let returned: Vec<String> = window.returned(timeline, settings);
+    let mut away: Vec<String> = timeline.targets();
+    away.retain(|node| !returned.contains(node));
+    // The kubelet of a control plane node uses the local API server, so it shares the fate of any target there.
+    let takes_node: bool =
+        timeline.plan.causes(|effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops));
+    let is_away = |node: &str| {
+        away.iter().any(|target| target == node)
+            && (takes_node || timeline.control_planes.iter().any(|plane| plane == node))
+    };
+    let mut all: Vec<Cow<'t, Series>> = Vec::new();
+    for pattern in settings.patterns() {
+        let matching = timeline
+            .series
+            .iter()
+            .filter(|series| pattern.fits(&series.stream.name, &returned, &timeline.nodes));
+        let present = matching.filter(|series| !node_of(series).is_some_and(is_away));
+        all.extend(present.map(|series| placement::of_add_on(timeline, series, &away)));
+        if all.is_empty() {
+            break;
+        }
+    }
+    all
+}
+
+/// Moves the start of the proof past the time in which a function could work only by accident.
+fn with_proof(timeline: &Timeline, settings: &Availability, window: Window) -> Window {
+    use ClusterFunction::*;
+    let proof_from: Option<Offset> = match settings.function() {
+        Heartbeats if window.phase == OutagePhase::BetweenUndos => Some(window.from.plus(HEARTBEAT_LAG)),
+        Heartbeats => timeline.fault().map(|fault| fault.at.plus(HEARTBEAT_LAG)),
+        // These streams skip an API server that is down, so they must also work once it is back.
+        AggregatedApis | Webhooks | LogsAndExec if window.phase == OutagePhase::AfterUndo => {
+            let returned: Vec<String> = window.returned(timeline, settings);
+            let writes = timeline.series.iter().filter(|series| {
+                returned.iter().any(|node| series.stream.name == format!("api/write/{node}/reused"))
+            });
+            writes.filter_map(|series| Course::of(series, window, settings.within).recovered).max()
+        }
+        _ => None,
+    };
+    Window { proof_from: window.proof_from.max(proof_from.unwrap_or_default()), ..window }
+}
+
+fn courses<'s>(
+    timeline: &Timeline,
+    settings: &Availability,
+    streams: &'s [Cow<'_, Series>],
+    window: Window,
+) -> Vec<Course<'s>> {
+    let mut courses: Vec<Course<'s>> =
+        streams.iter().map(|series| Course::of(series, window, settings.within)).collect();
+    // A booting node's sender pod records no failures until it runs, so the outage counts from power-on.
+    let booted: Vec<String> =
+        if timeline.powers_off_node() { window.returned(timeline, settings) } else { Vec::new() };
+    for course in &mut courses {
+        if let (Some(node), Some(recovered)) = (node_of(course.series), course.recovered)
+            && booted.iter().any(|target| target == node)
+        {
+            course.outage = recovered.since(window.from);
+        }
+    }
+    courses
+}
+
+/// The outage of a stream that has missed its budget, or is failing during a fault.
+fn outage_of(course: &Course<'_>, settings: &Availability, window: Window) -> Option<StreamOutage> {
+    let is_failing: bool = course.verdict == Verdict::Inconclusive
+        && course.has_failed
+        && !course.is_proven
+        && window.phase == OutagePhase::DuringFault;
+    let recovered: Option<Offset> = course.recovered.filter(|_| course.is_proven);
+    let function: ClusterFunction = settings.function();
+    let subject: Option<&str> =
+        course.series.stream.observation.tested_function().and_then(|(_, subject)| subject);
+    (course.verdict == Verdict::Fail || is_failing).then(|| StreamOutage {
+        function,
+        phase: window.phase,
+        node: node_of(course.series).map(str::to_owned),
+        object: subject.filter(|_| function.is_per_object()).map(str::to_owned),
+        duration: Span(recovered.unwrap_or(window.to).since(window.from)),
+        recovered: recovered.is_some(),
+    })
+}
+
+/// The outages in an assertion that an accepted risk predicts and, if the assertion `has_failed`, those that fail it.
+pub(crate) fn outages(timeline: &Timeline, assertion: &Assertion, has_failed: bool) -> Vec<StreamOutage> {
+    let (settings, window) = match assertion {
+        Assertion::Available(settings) => (settings, Window::during_fault(timeline, settings)),
+        Assertion::Recovers(settings) => (settings, Window::after_undo(timeline)),
+        _ => return Vec::new(),
+    };
+    let Ok(window) = window.map(|window| with_proof(timeline, settings, window)) else { return Vec::new() };
+    let streams: Vec<Cow<'_, Series>> = tested(timeline, settings, window);
+    let found = courses(timeline, settings, &streams, window).into_iter().filter_map(|course| {
+        let outage: StreamOutage = outage_of(&course, settings, window)?;
+        (has_failed && course.verdict == Verdict::Fail || risks::accepting(timeline, &outage).is_some())
+            .then_some(outage)
+    });
+    found.collect()
+}
+
+/// A reason for each required function that did not work, or could not be measured, on some node before the fault.
+pub(crate) fn untested_parts(timeline: &Timeline) -> Vec<Reason> {
+    let is_required = |gap: &&FunctionGap| {
+        let mut assertions = timeline.plan.assertions.iter().filter_map(Assertion::availability);
+        // `optional` allows for what recoup cannot measure, but not for a broken function that every cluster has.
+        let is_defect: bool = gap.state == GapState::Broken && !gap.function.is_discovered();
+        gap.subject.is_some()
+            && assertions
+                .any(|settings| settings.function() == gap.function && (is_defect || !settings.optional))
+    };
+    let gaps = timeline.plan.discovery.gaps.iter().filter(is_required);
+    let reason = |gap: &FunctionGap| {
+        let cause: Cause = if gap.state == GapState::Broken { Cause::Finding } else { Cause::Spoiled };
+        ReasonKind::Unmeasured.of(gap.function.key()).reason(
+            Verdict::Inconclusive,
+            Some(cause),
+            gap.to_string(),
+        )
+    };
+    gaps.map(reason).collect()
+}
+
+fn without_streams(timeline: &Timeline, settings: &Availability) -> AssertionOutcome {
+    let gap: Option<&FunctionGap> = timeline.plan.discovery.gaps_of(settings.function()).next();
+    // `untested_parts` keeps an experiment with a gap on a node from passing.
+    let is_skipped: bool = settings.optional || gap.is_some_and(|gap| gap.subject.is_some());
+    let why: String = gap.map_or_else(
+        || format!("recoup cannot measure {} on this cluster", settings.title()),
+        ToString::to_string,
+    );
+    AssertionOutcome::new(
+        if is_skipped { Verdict::Skipped } else { Verdict::Inconclusive },
+        format!("not tested: {why}"),
+    )
+}
+
+fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged {
+    let window: Window = with_proof(timeline, settings, window);
+    if settings.function() == ClusterFunction::Workloads {
+        let judged: Option<AssertionOutcome> = placement::judge_workloads(timeline, window, settings.within);
+        return Ok(judged.unwrap_or_else(|| without_streams(timeline, settings)));
+    }
+    let streams: Vec<Cow<'_, Series>> = tested(timeline, settings, window);
+    let mut accepted: Option<(&Risk, Span)> = None;
+    let mut courses: Vec<Course<'_>> = courses(timeline, settings, &streams, window);
+    courses.retain(|course| {
+        let outage: Option<StreamOutage> = outage_of(course, settings, window);
+        let excuse = outage.and_then(|outage| Some((risks::accepting(timeline, &outage)?, outage.duration)));
+        accepted = accepted.or(excuse);
+        excuse.is_none()
+    });
+    Ok(match (describe(timeline, settings, window, &courses), accepted) {
+        (Some(outcome), _) if outcome.verdict != Verdict::Pass => outcome,
+        (_, Some((risk, value))) => {
+            let detail = format!(
+                "{} failed for at least {value}, as the accepted risk predicts: {}",
+                settings.title(),
+                risk.evidence
+            );
+            // No other result passes without an end of its outage.
+            let measure = Some(Measure::Censored { more_than: value });
+            AssertionOutcome { measure, ..AssertionOutcome::new(Verdict::Pass, detail) }
+        }
+        (outcome, None) => outcome.unwrap_or_else(|| without_streams(timeline, settings)),
+    })
+}
+
+/// The result of the worst stream. `None` without streams.
+fn describe(
+    timeline: &Timeline,
+    settings: &Availability,
+    window: Window,
+    courses: &[Course<'_>],
+) -> Option<AssertionOutcome> {
+    let (function, what, budget) = (settings.function(), settings.title(), settings.within);
+    // Of equally bad streams, prefer the first, which is the function's own and has the clearest errors.
+    let severity = |course: &&Course<'_>| {
+        (course.verdict, !course.is_proven, if course.is_proven { course.outage } else { Duration::ZERO })
+    };
+    let worst: &Course<'_> = courses.iter().rev().max_by_key(severity)?;
+    let start: &str = match window.phase {
+        OutagePhase::BetweenUndos => "the first undo",
+        OutagePhase::AfterUndo if timeline.has_sustained_fault() => "the undo",
+        _ => "the fault",
+    };
+    let elapsed = Span(window.to.since(window.from));
+    // The start of an outage is seen at the stream's slow rate.
+    let period = worst.series.stream.rate.period;
+    let about = |value: Duration| Measure::Measured {
+        value: Span(value),
+        low: Span(value.saturating_sub(period.0)),
+        high: Span(value + period.0),
+    };
+    let alike = courses.iter().filter(|course| course.verdict == worst.verdict);
+    let nodes: Vec<&str> = alike.filter_map(|course| node_of(course.series)).collect();
+    let on = if nodes.is_empty() || function == ClusterFunction::Rejoin {
+        String::new()
+    } else {
+        format!(" on {}", humanize::list(nodes))
+    };
+    let (measure, detail) = match (worst.verdict, worst.recovered) {
+        (Verdict::Pass, _) if worst.outage.is_zero() => {
+            (Measure::NotSeen { resolution: period }, format!("{what} kept working{on}"))
+        }
+        (Verdict::Pass, _) => (
+            about(worst.outage),
+            format!("{what} worked{on} after an outage of {} (budget {budget})", Span(worst.outage)),
+        ),
+        (Verdict::Fail, Some(at)) if worst.is_proven => {
+            let took = Span(at.since(window.from));
+            (
+                about(took.0),
+                format!(
+                    "{what} failed{on} until {took} after {start} (budget {budget}); {}",
+                    worst.failures()
+                ),
+            )
+        }
+        (Verdict::Fail, _) => (
+            Measure::Censored { more_than: elapsed },
+            format!(
+                "{what} still failed{on} {elapsed} after {start} (budget {budget}); {}",
+                worst.failures()
+            ),
+        ),
+        _ => {
+            let why = format!(
+                "recoup could not measure {what}{on} for long enough in the {elapsed} after {start}; {}",
+                worst.failures()
+            );
+            return Some(AssertionOutcome::unknown(why).late(Failure::throughout((window.from, window.to))));
+        }
+    };
+    let failed = courses.iter().filter(|course| course.verdict == Verdict::Fail);
+    let failure = Failure::all(failed.map(|course| course.failure(timeline, window, budget)));
+    Some(AssertionOutcome { measure: Some(measure), failure, ..AssertionOutcome::new(worst.verdict, detail) })
+}

@@ -1,0 +1,112 @@
+//! Lists of accepted risks. The outage that an accepted risk predicts is reported, but does not fail a run.
+
+use serde::Deserialize;
+
+use super::risk::Risk;
+use crate::{
+    similar::choices,
+    yaml::{self, Metadata, ProblemCollector, SuiteError},
+};
+
+/// An entry of a file of `kind: AcceptedRisks`.
+#[derive(Clone, Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct AcceptedRisk {
+    /// The rule, for example `single-node`.
+    pub rule: String,
+    /// The object, for example `Deployment kube-system/metrics-server`. A trailing `*` matches any suffix.
+    pub object: String,
+    /// Why the risk is acceptable.
+    pub reason: String,
+}
+
+impl AcceptedRisk {
+    /// Whether the entry accepts this risk.
+    pub fn matches(&self, risk: &Risk) -> bool {
+        self.rule == risk.rule
+            && match self.object.strip_suffix('*') {
+                Some(prefix) => risk.object.starts_with(prefix),
+                None => risk.object == self.object,
+            }
+    }
+}
+
+/// Marks the risks that an entry accepts.
+pub fn accept(risks: &mut [Risk], entries: &[AcceptedRisk]) {
+    for risk in risks {
+        if let Some(entry) = entries.iter().find(|entry| entry.matches(risk)) {
+            risk.accepted = Some(entry.reason.clone());
+        }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct AcceptedRisksFile {
+    api_version: String,
+    kind: String,
+    #[serde(default, rename = "metadata")]
+    _metadata: Option<Metadata>,
+    #[serde(deserialize_with = "crate::defaults::if_empty")]
+    risks: Vec<AcceptedRisk>,
+}
+
+/// Parses a file of `kind: AcceptedRisks`. `rules` are the names of all rules.
+///
+/// # Errors
+/// The problems of the file, with their locations.
+pub fn load(file: &str, text: &str, rules: &[&str]) -> Result<Vec<AcceptedRisk>, SuiteError> {
+    let document = yaml::only_document(file, text)?;
+    document.expect_kind("AcceptedRisks")?;
+    let parsed: AcceptedRisksFile = document.read()?;
+    let mut found = ProblemCollector::new(&document);
+    found.check_header(&parsed.api_version, &parsed.kind, "AcceptedRisks");
+    for (index, AcceptedRisk { rule, object, reason }) in parsed.risks.iter().enumerate() {
+        let at = |field: &str| format!("risks[{index}].{field}");
+        if !rules.contains(&rule.as_str()) {
+            found.add(at("rule"), format!("unknown rule {rule:?}; {}", choices(rule, rules)));
+        }
+        found.reject_if(
+            object.trim().is_empty() || object.trim_end_matches('*').contains('*'),
+            at("object"),
+            "must be the object that recoup prints with the risk, with an optional trailing `*`",
+        );
+        found.reject_if(reason.trim().is_empty(), at("reason"), "must say why the risk is acceptable");
+    }
+    SuiteError::check(found.into_problems())?;
+    Ok(parsed.risks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn file(entry: &str) -> Result<Vec<AcceptedRisk>, SuiteError> {
+        load(
+            "a.yaml",
+            &format!("apiVersion: recoup/v1\nkind: AcceptedRisks\nrisks:\n  - {entry}\n"),
+            &["single-node"],
+        )
+    }
+
+    #[test]
+    fn a_risk_is_accepted_only_by_its_rule_and_its_object() {
+        let risk =
+            |rule: &str, object: &str| Risk { rule: rule.into(), object: object.into(), ..Risk::default() };
+        let mut risks = [
+            risk("single-node", "Deployment a/x"),
+            risk("single-node", "Deployment b/x"),
+            risk("swap", "Deployment a/x"),
+        ];
+        accept(&mut risks, &file("{rule: single-node, object: Deployment a/*, reason: r}").unwrap());
+        assert_eq!(risks.map(|risk| risk.accepted.is_some()), [true, false, false]);
+    }
+
+    #[test]
+    fn every_problem_of_an_entry_has_its_location() {
+        let error = file("{rule: singlenode, object: '*x', reason: ' '}").unwrap_err().to_string();
+        for expected in ["a.yaml:4", "did you mean `single-node`?", "trailing `*`", "must say why"] {
+            assert!(error.contains(expected), "{error}");
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! What a cluster offers, and what already fails before the first fault.
+
+use std::fmt;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use super::function::ClusterFunction;
+
+/// What recoup found out about the functions that an experiment tests.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct Discovery {
+    /// The objects that work, each with the function that it provides.
+    pub offerings: Vec<(ClusterFunction, String)>,
+    /// What the experiment does not test.
+    pub gaps: Vec<FunctionGap>,
+}
+
+impl Discovery {
+    /// Whether nothing was discovered.
+    pub fn is_empty(&self) -> bool {
+        self.offerings.is_empty() && self.gaps.is_empty()
+    }
+
+    /// The gaps of one function.
+    pub fn gaps_of(&self, function: ClusterFunction) -> impl Iterator<Item = &FunctionGap> {
+        self.gaps.iter().filter(move |gap| gap.function == function)
+    }
+}
+
+/// A function, or a part of one, that an experiment does not test.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct FunctionGap {
+    /// The function.
+    pub function: ClusterFunction,
+    /// The node or the object, unless the gap covers the entire function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub subject: Option<String>,
+    /// Why it is not tested.
+    pub state: GapState,
+    /// What recoup observed.
+    pub why: String,
+}
+
+/// Why a function is not tested.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum GapState {
+    /// The cluster does not offer the function.
+    Absent,
+    /// The function failed before the fault.
+    Broken,
+    /// recoup cannot measure the function, for example for lack of RBAC permissions.
+    Unmeasurable,
+}
+
+impl FunctionGap {
+    /// The function with its node, or the object.
+    pub fn title(&self) -> String {
+        match &self.subject {
+            Some(object) if self.function.is_per_object() => object.clone(),
+            Some(node) => format!("{} on {node}", self.function),
+            None => self.function.to_string(),
+        }
+    }
+}
+
+impl fmt::Display for FunctionGap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.state {
+            GapState::Absent => f.write_str(&self.why),
+            GapState::Broken => {
+                write!(f, "{} was already broken before the fault: {}", self.title(), self.why)
+            }
+            GapState::Unmeasurable => write!(f, "recoup cannot measure {}: {}", self.title(), self.why),
+        }
+    }
+}
+
+/// A workload whose ready pods are on at most one node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct ExposedWorkload {
+    /// For example `Deployment shop/web`.
+    pub object: String,
+    /// The node of its ready pods, or `None` if no pod is ready.
+    pub node: Option<String>,
+    /// How its pods were placed before the fault.
+    pub placement: Placement,
+}
+
+/// How the pods of a workload are placed, which explains why it loses all of them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub enum Placement {
+    /// All pods are on one node, and use a volume that exists only there.
+    LocalVolume,
+    /// There is one pod.
+    OneReplica,
+    /// There are several pods, all on one node.
+    OneNode,
+    /// The pods are on several nodes.
+    Spread,
+}
+
+impl fmt::Display for Placement {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Placement::LocalVolume => "it runs on one node, and its volume exists only there",
+            Placement::OneReplica => "it has one replica",
+            Placement::OneNode => "all its ready replicas run on one node",
+            Placement::Spread => "its replicas on several nodes were not ready at the same time",
+        })
+    }
+}

@@ -1,0 +1,38 @@
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: failover/overlap}
+spec:
+  hypothesis: >-
+    A worker boots and runs pods while a control plane node is powered off. What a node needs only at its start does not
+    depend on a single control plane node either.
+  profile: ha
+  stable: 5s
+  untilReached: true
+  assertions:
+    # The budget of failover/control-plane, from the worker's power-on. A worker boots within half of it.
+    - available:
+        of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
+          applications, rejoin]
+        within: 2m
+        afterStep: 2
+    - available:
+        of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
+          node-ports, volumes, ingress, workloads]
+        within: 2m
+        afterStep: 2
+        optional: true
+    # See failover/control-plane.
+    - recovers:
+        of: [api, in-cluster-api, controllers, scheduler, heartbeats, new-pods, service-routing, dns, new-names,
+          applications, rejoin]
+        within: 150s
+    - recovers:
+        of: [pod-network, add-ons, aggregated-apis, webhooks, certificate-signing, logs-and-exec, namespace-deletion,
+          node-ports, volumes, ingress, workloads]
+        within: 150s
+        optional: true
+  variants:
+    - name: default
+      steps:
+        - stopNode: {on: controlPlane, for: 140s}
+        - stopNode: {on: worker, for: 5s}
