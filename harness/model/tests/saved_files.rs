@@ -161,3 +161,16 @@ fn a_mistake_is_reported_once_and_in_the_terms_of_the_file() {
         problems(&[(&format!("\n    - {gap}"), " [noLostWrites, {gap: {of: nodes, max: 3}}]")]);
     assert!(after_a_word.starts_with("suites/example.yaml:9:53: "), "{after_a_word}");
 }
+
+#[test]
+fn for_each_may_be_null_but_not_forgotten() {
+    let with = |value: &str| problems(&[("      steps:", &format!("      forEach:{value}\n      steps:"))]);
+    assert_eq!([" null", " ~"].map(with), ["", ""]);
+    for blank in ["", " ", " # later"] {
+        assert!(
+            with(blank).contains("13:7: spec.variants[0].forEach: `forEach` has no value"),
+            "{}",
+            with(blank)
+        );
+    }
+}

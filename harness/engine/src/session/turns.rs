@@ -8,10 +8,7 @@ use recoup_model::{
         topology::{Fingerprint, NodeRole},
     },
     faults::Target,
-    plan::{
-        Plan,
-        failover::{OVERLAP, nodes_with_risks},
-    },
+    plan::{Plan, failover::nodes_with_risks},
     record::event::Event,
     result::{ExperimentResult, Measure, ReasonKind, former_reasons::UNRECOVERED_PREFIX},
 };
@@ -82,19 +79,20 @@ pub(super) fn choose_nodes(plan: &Plan, cluster: &Fingerprint, risks: &[Risk]) -
         });
         return Vec::from_iter(chosen);
     }
-    let riskiest = |role: NodeRole, target: Target, title: &str| {
-        let (_, node) =
-            *nodes_with_risks(&cluster.nodes, role, risks).first().filter(|_| plan.tests_rejoin())?;
-        Some(ChosenNode { target, node: node.name.clone(), why: format!("the {title} with the most risks") })
-    };
+    let workers = nodes_with_risks(&cluster.nodes, NodeRole::Worker, risks);
+    let riskiest = workers.first().filter(|_| plan.tests_rejoin()).map(|(_, node)| ChosenNode {
+        target: Target::Worker,
+        node: node.name.clone(),
+        why: "the worker with the most risks".to_owned(),
+    });
     // Installers often write the address of the first control plane node where that of the load balancer belongs.
     let first_plane =
-        cluster.with_role(NodeRole::ControlPlane).next().filter(|_| plan.id == OVERLAP).map(|node| {
+        cluster.with_role(NodeRole::ControlPlane).next().filter(|_| plan.is_overlap()).map(|node| {
             ChosenNode {
                 target: Target::ControlPlane,
                 node: node.name.clone(),
                 why: "the first control plane node".to_owned(),
             }
         });
-    [riskiest(NodeRole::Worker, Target::Worker, "worker"), first_plane].into_iter().flatten().collect()
+    riskiest.into_iter().chain(first_plane).collect()
 }

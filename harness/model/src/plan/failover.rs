@@ -3,9 +3,12 @@
 use std::cmp::Reverse;
 
 use super::Plan;
-use crate::cluster::{
-    risk::Risk,
-    topology::{Node, NodeRole},
+use crate::{
+    cluster::{
+        risk::Risk,
+        topology::{Node, NodeRole},
+    },
+    suite::Assertion,
 };
 
 /// The experiment that takes the workers with risks away in turn.
@@ -40,9 +43,15 @@ impl Plan {
         workers.filter_map(|(number, _)| self.turn(number)).collect()
     }
 
+    /// Whether the plan is [`OVERLAP`]. A user's experiment may have the same id, and then has no `afterStep`.
+    pub fn is_overlap(&self) -> bool {
+        let mut assertions = self.assertions.iter().filter_map(Assertion::availability);
+        self.id == OVERLAP && assertions.any(|settings| settings.after_step.is_some())
+    }
+
     /// Returns the reason if the plan needs the user's consent on a cluster that recoup did not create.
     pub fn missing_failover_consent(&self) -> Option<String> {
-        (self.id == OVERLAP && !self.allows_full_failover).then(|| {
+        (self.is_overlap() && !self.allows_full_failover).then(|| {
             "the experiment takes two nodes away at once; on a cluster that recoup did not create, add --full-failover"
                 .to_owned()
         })
@@ -53,6 +62,13 @@ impl Plan {
 mod tests {
     use super::*;
     use crate::{cluster::risk::RiskTrigger, plan::builtin::builtin};
+
+    #[test]
+    fn only_the_built_in_overlap_needs_consent_and_not_a_users_experiment_with_its_id() {
+        let named = |id: &str| builtin().unwrap().into_iter().find(|plan| plan.id == id).unwrap();
+        assert!(named(OVERLAP).missing_failover_consent().unwrap().contains("--full-failover"));
+        assert_eq!(Plan { id: OVERLAP.into(), ..named(WORKER) }.missing_failover_consent(), None);
+    }
 
     #[test]
     fn further_workers_are_those_with_risks_up_to_the_limit_and_need_consent_on_other_clusters() {

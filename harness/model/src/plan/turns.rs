@@ -84,8 +84,10 @@ impl Plan {
 
 /// Checks that a step of a variant with `forEach` uses the current node.
 pub(super) fn check(variant: &Variant, at: &str, found: &mut ProblemCollector<'_>) {
-    let Some(role) = variant.for_each else { return };
     let at = format!("{at}.forEach");
+    // Otherwise, a forgotten value would silently test only one node.
+    found.reject_blank(&at, "`forEach` has no value: write `controlPlane` or `worker`");
+    let Some(role) = variant.for_each else { return };
     let target = Turns::all(role).target();
     let message = format!(
         "no step uses the current node: write `on: {}` in a step",

@@ -221,7 +221,7 @@ pub struct Variant {
     pub smoke: bool,
     /// Runs the variant once for each `controlPlane` node or each `worker`, in turn. A step with the same value
     /// in `on` targets the current node. Each result's ID ends with the node's number, for example `/2`.
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "role_of_each")]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
     pub for_each: Option<NodeRole>,
     /// Additional setup for this variant, which runs after `spec.setup`.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
@@ -272,10 +272,4 @@ pub struct Variant {
     /// Additional expected side effects for this variant.
     #[serde(default, skip_serializing_if = "Vec::is_empty", deserialize_with = "crate::defaults::if_empty")]
     pub expects: Vec<Expected>,
-}
-
-/// Rejects an empty `forEach:`, which would silently test only one node.
-fn role_of_each<'de, D: serde::Deserializer<'de>>(value: D) -> Result<Option<NodeRole>, D::Error> {
-    let missing = || serde::de::Error::custom("`forEach` has no value: write `controlPlane` or `worker`");
-    Option::<NodeRole>::deserialize(value)?.ok_or_else(missing).map(Some)
 }

@@ -32,6 +32,11 @@ impl<'a> ProblemCollector<'a> {
         }
     }
 
+    /// Adds a problem if nothing follows the field at `path`. An explicit `null` is valid.
+    pub(crate) fn reject_blank(&mut self, path: &str, message: impl Display) {
+        self.reject_if(self.document.is_blank(path), path, message);
+    }
+
     /// Whether there are more problems than recoup will display.
     pub(crate) fn is_full(&self) -> bool {
         self.problems.len() > limits::PROBLEMS

@@ -252,6 +252,13 @@ impl Document<'_> {
         self.node(path).is_some()
     }
 
+    /// Whether nothing follows the field at `path`, not even `null`.
+    pub(super) fn is_blank(&self, path: &str) -> bool {
+        self.node(path).is_some_and(|node| {
+            node.shape == Shape::Empty && !matches!(self.text.get(node.bytes.clone()), Some("null" | "~"))
+        })
+    }
+
     /// The line of each field in the file, by its path.
     pub(super) fn lines(&self) -> BTreeMap<String, usize> {
         self.by_path.iter().map(|(path, n)| (path.clone(), self.nodes[*n].at.0 + self.lines_before)).collect()
