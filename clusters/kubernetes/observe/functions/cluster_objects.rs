@@ -35,8 +35,9 @@ TFhCeWIySmxNRmt3RXdZSEtvWkl6ajBDQVFZSQpLb1pJemowREFRY0RRZ0FFUmtqcUg3U01MeVkzcEhB
 SU1Jd2hOYUlBNzRlV1g3UmRDN1BpCitzZ0owTUNkNUdFVktJd1VGSi9DSEJjSEpxWTdjcE1VaWJLUzNxQUFNQW9HQ0NxR1NN\
 NDlCQU1DQTBnQU1FVUMKSVFDUjhGQzRQbDZqbHdveWQyMTA5YXBCM2VSOEx3aTlSSFcybVV5NmJheGJkd0lnS0RubGF2SEpX\
 OWo4SlpuUApWRU1WMU1sMU9oSTRsLy9aN04yd3F3MWh2L0k9Ci0tLS0tRU5EIENFUlRJRklDQVRFIFJFUVVFU1QtLS0tLQo=";
-/// A provisioner reports an event as soon as it sees a PVC. Without one after this time, none is running.
-const PROVISIONER_LIMIT: Duration = Duration::from_secs(6);
+/// A provisioner reports an event as soon as it sees a PVC. Without one after this time, in which a standby could also
+/// have taken over, none is running.
+const PROVISIONER_LIMIT: Duration = Duration::from_secs(18);
 
 /// Approves a CertificateSigningRequest, and waits until it is signed.
 pub(super) async fn sign_certificate(api: &AttemptApi) -> Result<(), Failure> {
