@@ -191,6 +191,36 @@ fn candidates(timeline: &Timeline) -> Vec<Risk> {
     timeline.plan.risks.iter().cloned().chain(after_boot).collect()
 }
 
+/// Whether the outage can be a consequence of `cause`.
+fn follows(outage: &StreamOutage, cause: &StreamOutage) -> bool {
+    use ClusterFunction::{Heartbeats, InClusterApi, PodNetwork, Rejoin};
+    let continues: bool = outage.function == cause.function && outage.phase > cause.phase && !cause.recovered;
+    let is_at_boot: bool = outage.phase == cause.phase && outage.phase != OutagePhase::DuringFault;
+    let prevents_start: bool = match (outage.function, cause.function) {
+        // A network plugin needs the Service `kubernetes` to start, but not to keep forwarding.
+        (PodNetwork, InClusterApi) => true,
+        // Without these, the node or its system pods do not become ready.
+        (Rejoin, Heartbeats | InClusterApi | PodNetwork) => outage.node == cause.node,
+        _ => false,
+    };
+    continues
+        || is_at_boot && prevents_start
+        || outage.function.depends_on(cause.function) && outage.phase >= cause.phase
+}
+
+/// Marks the direct and indirect consequences of the marked outages.
+fn add_consequences(outages: &[StreamOutage], is_marked: &mut [bool]) {
+    let mut causes: Vec<usize> = (0..outages.len()).filter(|index| is_marked[*index]).collect();
+    while let Some(cause) = causes.pop() {
+        for (index, outage) in outages.iter().enumerate() {
+            if !is_marked[index] && follows(outage, &outages[cause]) {
+                is_marked[index] = true;
+                causes.push(index);
+            }
+        }
+    }
+}
+
 /// Each risk with the outages that it has caused, with the most severe outage first.
 fn attribute(timeline: &Timeline, result: &ExperimentResult) -> Vec<(Risk, Vec<StreamOutage>)> {
     let mut open: Vec<StreamOutage> = outages(timeline, result);
@@ -204,20 +234,13 @@ fn attribute(timeline: &Timeline, result: &ExperimentResult) -> Vec<(Risk, Vec<S
         let mut is_explained: Vec<bool> = vec![false; open.len()];
         for (risk, caused) in risks.iter_mut().filter(|(risk, _)| round_of(risk) == round) {
             let nodes: Vec<&String> = triggered_on(risk, timeline);
-            let direct: Vec<&StreamOutage> =
-                open.iter().filter(|outage| predicts(risk, &nodes, outage)).collect();
+            let mut own: Vec<bool> = open.iter().map(|outage| predicts(risk, &nodes, outage)).collect();
             // An accepted risk excuses only what it predicts.
-            let follows = |outage: &StreamOutage| {
-                risk.accepted.is_none()
-                    && direct.iter().any(|cause| {
-                        let continues: bool = outage.function == cause.function
-                            && outage.phase > cause.phase
-                            && !cause.recovered;
-                        continues || outage.function.depends_on(cause.function) && outage.phase >= cause.phase
-                    })
-            };
-            for (outage, is_explained) in open.iter().zip(&mut is_explained) {
-                if predicts(risk, &nodes, outage) || follows(outage) {
+            if risk.accepted.is_none() {
+                add_consequences(&open, &mut own);
+            }
+            for ((outage, is_own), is_explained) in open.iter().zip(own).zip(&mut is_explained) {
+                if is_own {
                     *is_explained = true;
                     caused.push(outage.clone());
                 }

@@ -6,6 +6,7 @@ use futures::future::select_ok;
 use k8s_openapi::api::apps::v1::DaemonSet;
 use recoup_model::{
     cluster::observation::{Conn, Failure, FailureClass},
+    humanize,
     suite::Routing,
 };
 use serde_json::{Value, json};
@@ -138,16 +139,10 @@ impl ClientPods {
         let peers =
             others.iter().cycle().skip(attempt.number as usize % others.len()).take(PEERS.min(others.len()));
         let mut requests = Vec::new();
-        for &(peer, (name, address)) in peers {
+        for &(_, (name, address)) in peers.clone() {
             requests.push(Box::pin(async move {
                 let query = format!("{}&required=true", fetch_query(*address));
-                let response =
-                    cluster.sender_pod.ask(from, &query, attempt.timeout).await.map_err(|failure| {
-                        Failure {
-                            message: format!("a request to a pod on {peer}: {}", failure.message),
-                            ..failure
-                        }
-                    })?;
+                let response = cluster.sender_pod.ask(from, &query, attempt.timeout).await?;
                 match parse::<Identity>(response.body.as_bytes()) {
                     Ok(identity) if identity.pod == *name => Ok(()),
                     _ => Err(Failure::new(
@@ -157,7 +152,11 @@ impl ClientPods {
                 }
             }));
         }
-        select_ok(requests).await.map(drop)
+        // The last error alone could be that of a node that is off.
+        select_ok(requests).await.map(drop).map_err(|failure| {
+            let nodes: String = humanize::list(peers.map(|(peer, _)| peer));
+            Failure { message: format!("the requests to pods on {nodes}: {}", failure.message), ..failure }
+        })
     }
 }
 

@@ -193,3 +193,35 @@ fn a_brief_reboot_does_not_refute_the_risk_of_losing_the_node() {
     settings.after_step = Some(1);
     assert_eq!(statuses(&scenario), [""; 0]);
 }
+
+#[test]
+fn a_risk_explains_indirect_consequences_and_a_network_plugin_that_cannot_start() {
+    let explained = |assertion: &str, trigger, from, to| {
+        let mut scenario =
+            asserting(&format!("{assertion}: {{of: [in-cluster-api, pod-network, dns], within: 20s}}"));
+        for function in ["in-cluster-api", "pod-network", "dns"] {
+            scenario = scenario.down(&format!("health/{function}/w1"), from, to);
+        }
+        scenario.plan.risks = vec![Risk { functions: vec![InClusterApi], ..risk("r", trigger, &["cp2"]) }];
+        Vec::from_iter(covered(&scenario).1[0].outages.iter().map(|outage| outage.function))
+    };
+    let restart = RiskTrigger::Restart("kube-apiserver".into());
+    assert_eq!(explained("recovers", restart, UNDO, 999.0), [InClusterApi, Dns, PodNetwork]);
+    // No node has booted yet, so the network has failed for a reason of its own.
+    let loss = RiskTrigger::NodeLoss(vec![InClusterApi]);
+    assert_eq!(explained("available", loss, FAULT, UNDO), [InClusterApi]);
+}
+
+#[test]
+fn a_node_without_heartbeats_cannot_rejoin() {
+    let explained = |node: &str| {
+        let mut scenario = asserting("recovers: {of: [heartbeats, rejoin], within: 20s}")
+            .down(&format!("health/heartbeats/{node}"), UNDO, 999.0)
+            .down("health/rejoin/cp2", UNDO, 999.0);
+        let restart = risk("r", RiskTrigger::Restart("kube-apiserver".into()), &["cp2"]);
+        scenario.plan.risks = vec![Risk { functions: vec![Heartbeats], ..restart }];
+        Vec::from_iter(covered(&scenario).1[0].outages.iter().map(|outage| outage.function))
+    };
+    assert_eq!(explained("cp2"), [Heartbeats, Rejoin]);
+    assert_eq!(explained("w1"), [Heartbeats]);
+}
