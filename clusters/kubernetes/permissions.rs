@@ -75,10 +75,7 @@ impl Permissions {
             permissions.add_state_checks(plan);
             plan.probed_functions().into_iter().for_each(|function| permissions.add_function(function));
             if plan.workload.ingress.is_some() {
-                permissions.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
-                // These permissions are needed to find the address of the ingress controller.
-                permissions.add(None, "ingressclasses.networking.k8s.io", None, &["get"]);
-                permissions.add(None, "services", None, &["list"]);
+                permissions.add_function(ClusterFunction::Ingress);
             }
         }
         let mut created = BTreeSet::new();
@@ -201,6 +198,7 @@ impl Permissions {
             }
             ClusterFunction::Ingress => {
                 self.add(OWN, "ingresses.networking.k8s.io", None, MANAGE);
+                // These permissions are needed to find the address of the ingress controller.
                 self.add(None, "ingressclasses.networking.k8s.io", None, &["get"]);
                 self.add(None, "services", None, &["list"]);
             }

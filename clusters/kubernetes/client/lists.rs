@@ -39,7 +39,17 @@ impl Server {
         path: impl Into<String>,
         limit: Duration,
     ) -> Result<Vec<T>, Failure> {
-        self.read_pages(path.into(), JSON, limit).await
+        self.list_in_pages_of(PAGE, path, limit).await
+    }
+
+    /// Like [`list`](Self::list), with another page size for large objects.
+    pub async fn list_in_pages_of<T: DeserializeOwned>(
+        &self,
+        size: u32,
+        path: impl Into<String>,
+        limit: Duration,
+    ) -> Result<Vec<T>, Failure> {
+        self.read_pages(path.into(), JSON, size, limit).await
     }
 
     /// Like [`list`](Self::list), but the server sends only the `metadata` of each object.
@@ -48,7 +58,7 @@ impl Server {
         path: impl Into<String>,
         limit: Duration,
     ) -> Result<Vec<T>, Failure> {
-        self.read_pages(path.into(), METADATA_LIST, limit).await
+        self.read_pages(path.into(), METADATA_LIST, PAGE, limit).await
     }
 
     /// Lists objects with a single request. Use this for a measurement, or to read from the watch cache with
@@ -66,9 +76,10 @@ impl Server {
         &self,
         path: String,
         accept: &'static str,
+        size: u32,
         limit: Duration,
     ) -> Result<Vec<T>, Failure> {
-        let first = format!("{path}{}limit={PAGE}", if path.contains('?') { '&' } else { '?' });
+        let first = format!("{path}{}limit={size}", if path.contains('?') { '&' } else { '?' });
         all_pages(|token| {
             let path = token.map_or_else(|| first.clone(), |token| format!("{first}&continue={token}"));
             async move {

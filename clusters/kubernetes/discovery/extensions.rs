@@ -1,18 +1,11 @@
 //! Finds the servers that the API servers call: aggregated APIs, and the webhooks without which requests fail.
 
-use recoup_model::cluster::{
-    function::ClusterFunction,
-    observation::{Conn, Failure},
-};
+use recoup_model::cluster::{function::ClusterFunction, observation::Failure};
 use serde::Deserialize;
 use serde_json::Value;
 
 use crate::kubernetes::{
-    client::{
-        api::{REQUEST_TIMEOUT, Server},
-        http::{Call, parse},
-        lists::all_pages,
-    },
+    client::api::{REQUEST_TIMEOUT, Server},
     objects::json::{items, text},
 };
 
@@ -89,13 +82,6 @@ pub async fn admission_webhooks(server: &Server) -> Result<Vec<Extension>, Failu
 }
 
 #[derive(Deserialize)]
-struct CrdPage {
-    #[serde(default)]
-    metadata: Value,
-    items: Vec<Crd>,
-}
-
-#[derive(Deserialize)]
 struct Crd {
     spec: CrdSpec,
 }
@@ -107,15 +93,8 @@ struct CrdSpec {
 }
 
 pub async fn conversion_webhooks(server: &Server) -> Result<Vec<Extension>, Failure> {
-    let first = format!("/apis/apiextensions.k8s.io/v1/customresourcedefinitions?limit={CRD_PAGE}");
-    let crds: Vec<Crd> = all_pages(|token| {
-        let path: String = token.map_or_else(|| first.clone(), |token| format!("{first}&continue={token}"));
-        async move {
-            let page: CrdPage = parse(&server.call(Conn::Reused, Call::get(path), REQUEST_TIMEOUT).await?)?;
-            Ok((page.items, page.metadata["continue"].as_str().map(str::to_owned)))
-        }
-    })
-    .await?;
+    let path: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+    let crds: Vec<Crd> = server.list_in_pages_of(CRD_PAGE, path, REQUEST_TIMEOUT).await?;
     let services = crds.iter().map(|crd| &crd.spec.conversion["webhook"]["clientConfig"]["service"]);
     let mut found: Vec<Extension> =
         services.filter(|service| service.is_object()).cloned().map(Extension::Conversion).collect();

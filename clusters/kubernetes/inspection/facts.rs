@@ -35,8 +35,8 @@ use crate::{
         settings::node::Flags,
         state::KubernetesCluster,
         workload::{
-            ingress::APPLICATION,
-            ingress_class::{CLASSES, IngressController},
+            ingress::http_services,
+            ingress_class::IngressController,
             manifests::{lease_path, pods_in},
         },
     },
@@ -117,15 +117,10 @@ fn none_if_unserved<T: Default>(failure: Failure) -> Result<T, Failure> {
     if failure.status == Some(404) { Ok(T::default()) } else { Err(failure) }
 }
 
-/// The HTTP Services that have the same application label as the IngressClass.
+/// The HTTP Services of the cluster's own ingress controller.
 async fn ingress_services(cluster: &KubernetesCluster) -> Result<Vec<Value>, Failure> {
     let Some(IngressController::Class(class)) = &cluster.ingress else { return Ok(Vec::new()) };
-    let class: Value = cluster.api.lb.read(format!("{CLASSES}/{class}"), REQUEST_TIMEOUT).await?;
-    let Some(application) = class["metadata"]["labels"][APPLICATION].as_str() else { return Ok(Vec::new()) };
-    let path = format!("/api/v1/services?labelSelector={}%3D{application}", APPLICATION.replace('/', "%2F"));
-    let mut services: Vec<Value> = cluster.api.lb.list(path, REQUEST_TIMEOUT).await?;
-    services.retain(|service| items(&service["spec"]["ports"]).any(|port| port["port"] == 80));
-    Ok(services)
+    http_services(&cluster.api.lb, class).await
 }
 
 /// Concatenates the lists in one field of several objects.

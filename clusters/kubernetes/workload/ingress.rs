@@ -3,11 +3,7 @@
 use std::{io, net::SocketAddr, sync::PoisonError, time::Duration};
 
 use futures::future::join_all;
-use k8s_openapi::api::{
-    apps::v1::DaemonSet,
-    core::v1::{Service, ServicePort},
-    networking::v1::{Ingress, IngressClass},
-};
+use k8s_openapi::api::{apps::v1::DaemonSet, networking::v1::Ingress};
 use recoup_model::{
     cluster::{
         observation::{Conn, Failure, FailureClass},
@@ -18,7 +14,7 @@ use recoup_model::{
     time::Span,
 };
 use recoup_node::{INGRESS_PORT, SlowCount};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::{
     net::lookup_host,
     time::{Instant, timeout},
@@ -31,11 +27,12 @@ use super::{
 use crate::{
     ClusterError,
     kubernetes::{
-        client::{api::REQUEST_TIMEOUT, failure::observer, http::parse},
-        objects::{
-            states::{is_on_all_nodes, label},
-            waiting::wait_for,
+        client::{
+            api::{REQUEST_TIMEOUT, Server},
+            failure::observer,
+            http::parse,
         },
+        objects::{json::items, states::is_on_all_nodes, waiting::wait_for},
         state::KubernetesCluster,
     },
 };
@@ -44,7 +41,7 @@ use crate::{
 /// to the controller's address.
 pub const HOST: &str = "workload.recoup.local";
 /// Helm charts set this label on both the IngressClass and the controller's Service.
-pub const APPLICATION: &str = "app.kubernetes.io/name";
+const APPLICATION: &str = "app.kubernetes.io/name";
 /// The HTTP port of ingress controllers.
 const HTTP: u16 = 80;
 
@@ -217,20 +214,12 @@ impl KubernetesCluster {
     /// have the same label as the IngressClass, and the addresses in the status of the Ingress.
     async fn find_addresses(&self, class: &str) -> Result<Vec<SocketAddr>, IngressError> {
         let lb = &self.api.lb;
-        let class = lb.read::<IngressClass>(format!("{CLASSES}/{class}"), REQUEST_TIMEOUT).await?;
-        let mut texts = Vec::new();
-        if let Some(application) = label(&class.metadata, APPLICATION) {
-            let selector = format!("{}%3D{application}", APPLICATION.replace('/', "%2F"));
-            let path = format!("/api/v1/services?labelSelector={selector}");
-            let services = lb.list::<Service>(path, REQUEST_TIMEOUT).await?;
-            let specs = services.into_iter().filter_map(|service| service.spec);
-            let listens = |ports: &[ServicePort]| ports.iter().any(|port| port.port == i32::from(HTTP));
-            texts.extend(
-                specs
-                    .filter(|spec| spec.ports.as_deref().is_some_and(listens))
-                    .filter_map(|spec| spec.cluster_ip),
-            );
-        }
+        let services: Vec<Value> = http_services(lb, class).await?;
+        let mut texts: Vec<String> = services
+            .iter()
+            .filter_map(|service| service["spec"]["clusterIP"].as_str())
+            .map(str::to_owned)
+            .collect();
         let ingress = lb.read::<Ingress>(path(NAMESPACE, WORKLOAD), REQUEST_TIMEOUT).await?;
         let points = ingress.status.and_then(|status| status.load_balancer?.ingress).unwrap_or_default();
         texts.extend(points.iter().filter_map(|point| point.ip.clone()));
@@ -248,9 +237,18 @@ impl KubernetesCluster {
     }
 }
 
+/// The HTTP Services that have the same application label as the IngressClass.
+pub async fn http_services(server: &Server, class: &str) -> Result<Vec<Value>, Failure> {
+    let class: Value = server.read(format!("{CLASSES}/{class}"), REQUEST_TIMEOUT).await?;
+    let Some(application) = class["metadata"]["labels"][APPLICATION].as_str() else { return Ok(Vec::new()) };
+    let path = format!("/api/v1/services?labelSelector={}%3D{application}", APPLICATION.replace('/', "%2F"));
+    let mut services: Vec<Value> = server.list(path, REQUEST_TIMEOUT).await?;
+    services.retain(|service| items(&service["spec"]["ports"]).any(|port| port["port"] == HTTP));
+    Ok(services)
+}
+
 #[cfg(test)]
 mod tests {
-    use serde_json::Value;
     use wiremock::{
         Mock, MockServer, ResponseTemplate,
         matchers::{method, path as at},

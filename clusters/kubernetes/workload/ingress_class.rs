@@ -12,7 +12,7 @@ use crate::{
     },
 };
 
-pub(in crate::kubernetes) const CLASSES: &str = "/apis/networking.k8s.io/v1/ingressclasses";
+pub(super) const CLASSES: &str = "/apis/networking.k8s.io/v1/ingressclasses";
 /// The annotation that marks the default IngressClass; see `AnnotationIsDefaultIngressClass` in
 /// <https://github.com/kubernetes/api/blob/v0.35.0/networking/v1/well_known_annotations.go>.
 const DEFAULT: &str = "ingressclass.kubernetes.io/is-default-class";

@@ -164,11 +164,11 @@ pub fn all(
     let none = WorkloadSpec { replicas: 0, ..WorkloadSpec::default() };
     let mut serving = deployment(WORKLOAD, image, workload, workers, taints);
     let server = &mut serving.object["spec"]["template"]["spec"]["containers"][0];
-    *server = with_token(server.take(), sender_pod);
+    *server = with_token(server.take(), sender_pod.token_hash());
     vec![
         probe(),
         service(WORKLOAD, workload.routing),
-        daemon_set(SENDER_POD, with_token(container("prober", SENDER_POD, image), sender_pod)),
+        daemon_set(SENDER_POD, with_token(container("prober", SENDER_POD, image), sender_pod.token_hash())),
         serving,
         deployment(CONVERGE, image, &none, workers, taints),
     ]
@@ -238,10 +238,7 @@ fn daemon_set(name: &str, container: Value) -> Manifest {
 
 /// The DaemonSet of the client pods. They have the default DNS policy and a ServiceAccount token.
 pub fn client_pods(image: &Image, sender_pod: &SenderClient) -> Manifest {
-    let mut container = container("client", CLIENT, image);
-    if let Some(variables) = container["env"].as_array_mut() {
-        variables.push(json!({ "name": TOKEN_HASH, "value": sender_pod.client_token_hash() }));
-    }
+    let container: Value = with_token(container("client", CLIENT, image), sender_pod.client_token_hash());
     let mut clients = daemon_set(CLIENT, container);
     let spec = &mut clients.object["spec"]["template"]["spec"];
     spec["hostNetwork"] = json!(false);
@@ -413,10 +410,10 @@ pub fn remove_role_affinity(object: &mut Value) {
     }
 }
 
-/// Lets a container relay this client's requests. The manifest has only the token's hash, so it needs no Secret.
-fn with_token(mut container: Value, sender_pod: &SenderClient) -> Value {
+/// Lets a container relay the requests that have a token. The manifest has only the token's hash, so it needs no Secret.
+fn with_token(mut container: Value, token_hash: String) -> Value {
     if let Some(variables) = container["env"].as_array_mut() {
-        variables.push(json!({ "name": TOKEN_HASH, "value": sender_pod.token_hash() }));
+        variables.push(json!({ "name": TOKEN_HASH, "value": token_hash }));
     }
     container
 }

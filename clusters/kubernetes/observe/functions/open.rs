@@ -18,7 +18,7 @@ use recoup_model::{
     suite::IngressMode,
 };
 use serde_json::Value;
-use tokio::time::Instant;
+use tokio::{sync::OnceCell, time::Instant};
 
 use super::{
     ClusterDns, FunctionProbes,
@@ -53,6 +53,9 @@ const FIRST_SUCCESS: Duration = Duration::from_secs(20);
 const ATTEMPT: Attempt = Attempt { number: 0, timeout: Duration::from_secs(2) };
 /// The maximum number of aggregated APIs, and of webhooks, because each adds requests.
 const MAX_EXTENSIONS: usize = 20;
+
+/// One list of all pods, which the add-ons and the workloads share.
+type AllPods = OnceCell<Result<WorkloadMap, Failure>>;
 
 /// Why a function is not tested.
 enum Unopened {
@@ -95,9 +98,10 @@ impl KubernetesCluster {
                 Err(failure) => without_clients = failure,
             }
         }
+        let pods = AllPods::new();
         for &function in functions {
             let (state, why) =
-                match self.open_function(&mut probes, &mut found, function, &without_clients).await {
+                match self.open_function(&mut probes, &mut found, function, &without_clients, &pods).await {
                     Ok(()) => {
                         probes.measurable.push(function);
                         continue;
@@ -143,6 +147,7 @@ impl KubernetesCluster {
         found: &mut Discovery,
         function: ClusterFunction,
         without_clients: &Failure,
+        pods: &AllPods,
     ) -> Result<(), Unopened> {
         let lb = &self.api.lb;
         if function.needs_image() && self.image.is_none() {
@@ -167,9 +172,9 @@ impl KubernetesCluster {
             }
             Heartbeats | Rejoin => self.await_first_success(probes, function).await?,
             PodNetwork if self.fingerprint.nodes.len() < 2 => return Err(Unopened::Absent("second node")),
-            AddOns => self.open_add_ons(probes, found).await?,
+            AddOns => self.open_add_ons(probes, found, pods).await?,
             Workloads => {
-                let all: WorkloadMap = list(lb, &[ALL_PODS.to_owned()], REQUEST_TIMEOUT).await?;
+                let all: WorkloadMap = self.all_workloads(pods).await?;
                 let opened: Option<UserWorkloads> = UserWorkloads::open(&self.api, all).await;
                 probes.workloads = Some(opened.ok_or(Unopened::Absent("workload other than its add-ons"))?);
             }
@@ -214,8 +219,18 @@ impl KubernetesCluster {
         .await
     }
 
-    async fn open_add_ons(&self, probes: &mut FunctionProbes, found: &mut Discovery) -> Result<(), Unopened> {
-        let all: WorkloadMap = match list(&self.api.lb, &[ALL_PODS.to_owned()], REQUEST_TIMEOUT).await {
+    async fn all_workloads(&self, pods: &AllPods) -> Result<WorkloadMap, Failure> {
+        let paths: [String; 1] = [ALL_PODS.to_owned()];
+        pods.get_or_init(|| list(&self.api.lb, &paths, REQUEST_TIMEOUT)).await.clone()
+    }
+
+    async fn open_add_ons(
+        &self,
+        probes: &mut FunctionProbes,
+        found: &mut Discovery,
+        pods: &AllPods,
+    ) -> Result<(), Unopened> {
+        let all: WorkloadMap = match self.all_workloads(pods).await {
             Err(failure) if failure.status == Some(403) => {
                 list(&self.api.lb, &[pods_in("kube-system")], REQUEST_TIMEOUT).await?
             }

@@ -5,6 +5,7 @@ use serde::Deserialize;
 use super::risk::Risk;
 use crate::{
     similar::choices,
+    state::known_issues::matches_object,
     yaml::{self, Metadata, ProblemCollector, SuiteError},
 };
 
@@ -23,11 +24,7 @@ pub struct AcceptedRisk {
 impl AcceptedRisk {
     /// Whether the entry accepts this risk.
     pub fn matches(&self, risk: &Risk) -> bool {
-        self.rule == risk.rule
-            && match self.object.strip_suffix('*') {
-                Some(prefix) => risk.object.starts_with(prefix),
-                None => risk.object == self.object,
-            }
+        self.rule == risk.rule && matches_object(&self.object, &risk.object)
     }
 }
 

@@ -53,11 +53,13 @@ pub const DEFAULT_WITHIN: Span = Span::seconds(120);
 impl KnownIssue {
     /// Whether the issue may affect an object, such as `Pod shop/web-0`.
     pub fn affects(&self, object: &str) -> bool {
-        self.object.as_deref().is_none_or(|pattern| match pattern.strip_suffix('*') {
-            Some(prefix) => object.starts_with(prefix),
-            None => object == pattern,
-        })
+        self.object.as_deref().is_none_or(|pattern| matches_object(pattern, object))
     }
+}
+
+/// Whether the pattern is the object's name, or a prefix of it with a trailing `*`.
+pub(crate) fn matches_object(pattern: &str, object: &str) -> bool {
+    pattern.strip_suffix('*').map_or(object == pattern, |prefix| object.starts_with(prefix))
 }
 
 /// An event that triggers a bug. A fault of a node, kubelet or container runtime must be on the node of the violation.
