@@ -15,3 +15,6 @@ pub const NAMESPACE: &str = "recoup's namespace: ";
 pub const OLD_NAMESPACE: &str = "namespace of ours: ";
 /// The hash of a static pod's manifest.
 pub const MANIFEST: &str = "manifest ";
+/// The directory of etcd's write-ahead log, and when it was created. etcd creates it only if it starts without data.
+/// The line is missing if etcd is not running, or if the filesystem does not store that time.
+pub const ETCD_DATA: &str = "etcd's data in ";

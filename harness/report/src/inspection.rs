@@ -23,7 +23,7 @@ const TITLE: &str = "Inspection of the configuration";
 const WIDTH: usize = 120;
 
 /// The names with which a user accepts the risk, and the reason if it is accepted.
-fn identity(Risk { rule, object, accepted, .. }: &Risk) -> String {
+pub(crate) fn identity(Risk { rule, object, accepted, .. }: &Risk) -> String {
     let object: String = if object.is_empty() { String::new() } else { format!(", object \"{object}\"") };
     let accepted: String = accepted
         .as_ref()

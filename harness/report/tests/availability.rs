@@ -75,13 +75,20 @@ fn every_report_names_the_functions_that_depend_on_a_node() {
         &["Not highly available: Service routing and DNS depend on control-plane2."],
     );
     expect(
+        &failover(&["available scheduler", "available heartbeats"]),
+        &["Not highly available: the node heartbeat and scheduling depend on control-plane2."],
+    );
+    expect(
         &failover(&["recovers new-pods"]),
         &["Not highly available: pod startup does not recover when control-plane2 returns."],
     );
-    expect(
-        &failover(&["recovers rejoin"]),
-        &["Not highly available: control-plane2 does not rejoin the cluster."],
-    );
+    let mut run = failover(&["recovers rejoin"]);
+    expect(&run, &["Not highly available: control-plane2 loses etcd's data in a reboot."]);
+    let mut power_cut = run.clone();
+    power_cut.experiments[1].faults[0].key = "powerCut".into();
+    expect(&power_cut, &["Not highly available: an etcd member loses its data in a power cut."]);
+    run.experiments[1].assertions.last_mut().unwrap().measure = Some(measured(200.0));
+    expect(&run, &["Not highly available: control-plane2 does not rejoin the cluster."]);
 }
 
 #[test]

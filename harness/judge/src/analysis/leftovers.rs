@@ -7,7 +7,7 @@ use recoup_model::{
     action::NodeAction,
     maintenance::Task,
     record::event::{Event, Record, Stage},
-    snapshot::{ADDRESS, MANIFEST, NAMESPACE, OLD_NAMESPACE, STARTED, STATE},
+    snapshot::{ADDRESS, ETCD_DATA, MANIFEST, NAMESPACE, OLD_NAMESPACE, STARTED, STATE},
 };
 
 /// The snapshots of one node.
@@ -76,6 +76,7 @@ pub fn find_leftovers(snapshots: &ByNode, healthy: bool) -> Vec<String> {
                 let has_relay = before.iter().any(is_of_relay);
                 let stays = |line: &&String| {
                     !((has_relay && is_of_relay(line))
+                        || line.starts_with(ETCD_DATA)
                         || (found.restarted && (line.starts_with(STARTED) || is_set_at_boot(line)))
                         || (found.rebuilt && line.starts_with(MANIFEST)))
                 };
@@ -116,6 +117,19 @@ pub(crate) fn boot_changes(snapshots: &ByNode) -> Vec<String> {
         }
     }
     sentences
+}
+
+/// The nodes that a step restarted, and whose etcd member then started without its data.
+pub(crate) fn lost_etcd_data(snapshots: &ByNode) -> Vec<&String> {
+    let has_lost = |found: &NodeSnapshots| {
+        let (Some(before), Some(after)) = (&found.before, &found.after) else { return false };
+        // A member that is not running has no line, and a node may run several.
+        let is_replaced: bool = [surplus(before, after), surplus(after, before)]
+            .iter()
+            .all(|lines| lines.iter().any(|line| line.starts_with(ETCD_DATA)));
+        found.restarted && !found.rebuilt && is_replaced
+    };
+    snapshots.iter().filter(|(_, found)| has_lost(found)).map(|(node, _)| node).collect()
 }
 
 fn compare(node: &str, before: &[String], after: &[String], healthy: bool) -> Vec<String> {

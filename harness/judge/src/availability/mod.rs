@@ -26,6 +26,7 @@ use self::{
 };
 use crate::{
     analysis::{
+        leftovers::lost_etcd_data,
         observer_stall::sender_pod_node,
         timeline::{Series, Timeline},
     },
@@ -137,6 +138,25 @@ fn outage_of(course: &Course<'_>, settings: &Availability, window: Window) -> Op
     })
 }
 
+/// An outage of `rejoin` for each etcd member that has lost its data. A new leader sends such a member a snapshot, so
+/// the streams may see nothing. Under the same leader, the member would keep crashing.
+fn lost_data(timeline: &Timeline, settings: &Availability, window: Window) -> Vec<StreamOutage> {
+    let (function, phase) = (settings.function(), window.phase);
+    if (function, phase) != (ClusterFunction::Rejoin, OutagePhase::AfterUndo) {
+        return Vec::new();
+    }
+    let duration = Span(window.to.since(window.from));
+    let outage = |node: &String| StreamOutage {
+        function,
+        phase,
+        node: Some(node.clone()),
+        object: None,
+        duration,
+        recovered: false,
+    };
+    lost_etcd_data(&timeline.snapshots).into_iter().map(outage).collect()
+}
+
 /// The outages in an assertion that an accepted risk predicts and, if the assertion `has_failed`, those that fail it.
 pub(crate) fn outages(timeline: &Timeline, assertion: &Assertion, has_failed: bool) -> Vec<StreamOutage> {
     let (settings, window) = match assertion {
@@ -151,7 +171,8 @@ pub(crate) fn outages(timeline: &Timeline, assertion: &Assertion, has_failed: bo
         (has_failed && course.verdict == Verdict::Fail || risks::accepting(timeline, &outage).is_some())
             .then_some(outage)
     });
-    found.collect()
+    let lost = lost_data(timeline, settings, window).into_iter();
+    found.chain(lost.filter(|outage| has_failed || risks::accepting(timeline, outage).is_some())).collect()
 }
 
 /// A reason for each required function that did not work, or could not be measured, on some node before the fault.
@@ -205,7 +226,21 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
         accepted = accepted.or(excuse);
         excuse.is_none()
     });
+    let lost: Vec<String> = (lost_data(timeline, settings, window).into_iter())
+        .filter(|outage| risks::accepting(timeline, outage).is_none())
+        .filter_map(|outage| outage.node)
+        .collect();
     Ok(match (describe(timeline, settings, window, &courses), accepted) {
+        (outcome, _)
+            if !lost.is_empty() && outcome.as_ref().is_none_or(|own| own.verdict != Verdict::Fail) =>
+        {
+            let detail = format!(
+                "{} failed: etcd on {} started without its data; such a member rejoins only if the leader has changed",
+                settings.title(),
+                humanize::list(lost)
+            );
+            AssertionOutcome::new(Verdict::Fail, detail)
+        }
         (Some(outcome), _) if outcome.verdict != Verdict::Pass => outcome,
         (_, Some((risk, value))) => {
             let detail = format!(

@@ -1,6 +1,7 @@
 //! Risks as hypotheses, accepted outages, add-ons, workloads, and functions that were already broken.
 
 use recoup_model::{
+    action::NodeAction,
     cluster::{
         discovery::{ExposedWorkload, FunctionGap, GapState, Placement},
         function::ClusterFunction::{self, *},
@@ -8,10 +9,12 @@ use recoup_model::{
         risk::{Risk, RiskTrigger},
     },
     probes::offering_stream,
+    record::event::{Event, Stage},
     result::{
         Verdict,
         coverage::{Coverage, RiskResult, RiskStatus},
     },
+    snapshot::ETCD_DATA,
     suite::Assertion,
 };
 
@@ -210,6 +213,35 @@ fn a_risk_explains_indirect_consequences_and_a_network_plugin_that_cannot_start(
     // No node has booted yet, so the network has failed for a reason of its own.
     let loss = RiskTrigger::NodeLoss(vec![InClusterApi]);
     assert_eq!(explained("available", loss, FAULT, UNDO), [InClusterApi]);
+}
+
+#[test]
+fn an_etcd_member_that_a_reboot_empties_fails_even_if_it_is_filled_again() {
+    let rebooted = |before: &[u32], after: &[u32]| {
+        let mut scenario = asserting("recovers: {of: [rejoin], within: 30s}");
+        for (at, stage, times) in [(0.0, Stage::Before, before), (120.0, Stage::After, after)] {
+            let lines = times.iter().map(|time| format!("{ETCD_DATA}/tmp/wal, created at {time}")).collect();
+            scenario = scenario.and(at, Event::SnapshotTaken { stage, node: "cp2".into(), lines });
+        }
+        scenario.plan.risks = vec![risk("volatile", RiskTrigger::Boot, &["cp2"])];
+        let (node, action, report) = ("cp2".into(), NodeAction::StopNode.into(), Box::default());
+        scenario.and(
+            FAULT + 0.1,
+            Event::Injected { step: 1, node, action, began: at(FAULT), ended: at(FAULT + 0.1), report },
+        )
+    };
+    for (before, after) in [(&[1][..], &[1][..]), (&[1, 2], &[1]), (&[], &[2])] {
+        assert_eq!(rebooted(before, after).judged().verdict, Verdict::Pass, "{before:?} {after:?}");
+    }
+    let mut emptied = rebooted(&[1], &[2]);
+    let result = emptied.judged();
+    assert_eq!((result.verdict, statuses(&emptied)), (Verdict::Fail, vec!["volatile confirmed".to_owned()]));
+    assert!(result.reasons[0].contains("etcd on cp2 started without its data"), "{:?}", result.reasons);
+    emptied.plan.risks[0].accepted = Some("r".into());
+    assert_eq!(
+        (emptied.judged().verdict, statuses(&emptied)),
+        (Verdict::Pass, vec!["volatile confirmed".to_owned()])
+    );
 }
 
 #[test]

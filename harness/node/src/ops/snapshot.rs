@@ -9,7 +9,7 @@ use std::{
 
 use recoup_action::{
     action::{ActionReport, Process},
-    snapshot::{ADDRESS, MANIFEST, NAMESPACE, STARTED, STATE},
+    snapshot::{ADDRESS, ETCD_DATA, MANIFEST, NAMESPACE, STARTED, STATE},
 };
 use recoup_node::{AGENT, LOAD_NAMESPACE, NOTED_UNDOS};
 
@@ -26,7 +26,7 @@ use crate::{
 const CHAINS: [&str; 5] = ["INPUT", "FORWARD", "OUTPUT", "PREROUTING", "POSTROUTING"];
 
 /// Takes a snapshot as sorted lines. It omits volatile values such as PIDs, counters and times, except for
-/// the node's start time.
+/// the node's start time and the age of etcd's data.
 pub fn take(node: &Node) -> Result<ActionReport> {
     let mut snapshot = Vec::new();
     add_packet_filter(node, &mut snapshot);
@@ -36,6 +36,8 @@ pub fn take(node: &Node) -> Result<ActionReport> {
     snapshot.extend(frozen.into_iter().map(|group| format!("frozen cgroup: {group}")));
     add_limits(node, &mut snapshot);
     add_files(node, &mut snapshot);
+    let members = node.find_component(Process::Etcd).into_iter();
+    snapshot.extend(members.filter_map(|member| describe_etcd_data(node, member.id.pid)));
     if request_load::is_active(node) {
         snapshot.push(format!("{NAMESPACE}{LOAD_NAMESPACE}"));
     }
@@ -222,6 +224,18 @@ fn add_files(node: &Node, snapshot: &mut Vec<String>) {
     ours.chain(list(&node.path(NOTED_UNDOS))).for_each(|path| add_tree(&path, snapshot));
 }
 
+/// See [`ETCD_DATA`]. The open files give the directory, however etcd is configured.
+fn describe_etcd_data(node: &Node, pid: u32) -> Option<String> {
+    let descriptors: Vec<PathBuf> = list(&node.path(&format!("/proc/{pid}/fd")));
+    let mut files = descriptors.into_iter().filter_map(|descriptor| fs::read_link(descriptor).ok());
+    let log: PathBuf = files.find(|file| file.extension().is_some_and(|extension| extension == "wal"))?;
+    let directory: &str = log.parent()?.to_str()?;
+    // With musl, the standard library cannot read a creation time.
+    let created: String = node.run("stat", &["-c", "%W", &format!("/proc/{pid}/root{directory}")]).ok()?;
+    let seconds: u64 = created.trim().parse().ok().filter(|seconds| *seconds > 0)?;
+    Some(format!("{ETCD_DATA}{directory}, created at {seconds}"))
+}
+
 fn add_tree(path: &Path, snapshot: &mut Vec<String>) {
     snapshot.push(format!("recoup's file: {}", path.display()));
     if path.is_dir() && !path.is_symlink() {
@@ -257,6 +271,21 @@ mod tests {
     fn take_lines(fake: &FakeNode) -> Vec<String> {
         let root = fake.dir.path().display().to_string();
         take(&fake.node).unwrap().snapshot.iter().map(|line| line.replace(&root, "")).collect()
+    }
+
+    #[test]
+    fn the_data_of_etcd_has_a_line_only_if_its_creation_time_is_known() {
+        let fake = fake();
+        fs::create_dir_all(fake.node.path("/proc/7/fd")).unwrap();
+        for (number, file) in [(3, "/data/member/snap/db"), (4, "/data/member/wal/0-0.wal")] {
+            std::os::unix::fs::symlink(file, fake.node.path(&format!("/proc/7/fd/{number}"))).unwrap();
+        }
+        let describe = |created: &str| {
+            fake.command("stat", &format!("[ \"$3\" = /proc/7/root/data/member/wal ] && echo '{created}'"));
+            describe_etcd_data(&fake.node, 7)
+        };
+        assert_eq!(describe("1700").unwrap(), "etcd's data in /data/member/wal, created at 1700");
+        assert_eq!(["0", "?"].map(describe), [None, None]);
     }
 
     #[test]

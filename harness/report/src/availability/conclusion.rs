@@ -10,9 +10,22 @@ use super::{
     row::{Loss, Row},
     table::{Table, short_name},
 };
+use crate::wording::sentence;
 
 /// The number of functions that a clause names.
 const NAMED: usize = 4;
+
+/// Lists a few functions, beginning with those that do not depend on the others.
+pub(super) fn name_functions(functions: &[ClusterFunction]) -> String {
+    let mut ordered: Vec<ClusterFunction> = functions.to_vec();
+    ordered.sort_by_key(|function| functions.iter().any(|cause| function.depends_on(*cause)));
+    let mut names: Vec<String> = ordered.iter().map(ToString::to_string).collect();
+    if names.len() > NAMED {
+        let others: usize = names.drain(NAMED - 1..).count();
+        names.push(format!("{others} other functions"));
+    }
+    humanize::list(names)
+}
 
 /// Says something about some functions, with the verb in the singular or the plural.
 fn clause(mut functions: Vec<ClusterFunction>, verb: [&str; 2], rest: &str) -> Option<String> {
@@ -21,35 +34,42 @@ fn clause(mut functions: Vec<ClusterFunction>, verb: [&str; 2], rest: &str) -> O
         functions.truncate(1);
     }
     let verb: &str = verb[usize::from(functions.len() > 1)];
-    let mut names: Vec<String> = functions.iter().map(ToString::to_string).collect();
-    if names.len() > NAMED {
-        let others: usize = names.drain(NAMED - 1..).count();
-        names.push(format!("{others} other functions"));
-    }
-    (!names.is_empty()).then(|| format!("{} {verb} {rest}", humanize::list(names)))
+    (!functions.is_empty()).then(|| format!("{} {verb} {rest}", name_functions(&functions)))
 }
 
 /// The clauses about the functions that failed in a row. Those in `known` are named elsewhere.
 fn failures(row: &Row<'_>, known: &[ClusterFunction]) -> Vec<String> {
-    let label: &str = &row.label;
+    let Row { lost, rebooted, .. } = row;
     let [mut during, mut after] = [ReasonKind::Available, ReasonKind::Recovers].map(|kind| row.failed(kind));
     during.retain(|function| !known.contains(function) && !known.contains(&ClusterFunction::Api));
     let clauses: Vec<Option<String>> = match row.loss {
-        Loss::PowerCut => vec![clause(after, ["does", "do"], "not recover from a power cut")],
+        Loss::PowerCut => {
+            let is_emptied: bool = after
+                .pop_if(|function| *function == ClusterFunction::Rejoin && row.has_lost_data())
+                .is_some();
+            vec![
+                is_emptied.then(|| "an etcd member loses its data in a power cut".to_owned()),
+                clause(after, ["does", "do"], "not recover from a power cut"),
+            ]
+        }
         Loss::Overlap => {
-            let (rebooted, off) = label.split_once(" + ").unwrap_or_default();
             after.retain(|function| !during.contains(function));
             vec![
-                clause(during, ["fails", "fail"], &format!("if {rebooted} reboots while {off} is off")),
-                clause(after, ["does", "do"], &format!("not recover when {rebooted} and {off} return")),
+                clause(during, ["fails", "fail"], &format!("if {rebooted} reboots while {lost} is off")),
+                clause(after, ["does", "do"], &format!("not recover when {rebooted} and {lost} return")),
             ]
         }
         Loss::Nodes => {
             let stays_away: bool = after.pop_if(|function| *function == ClusterFunction::Rejoin).is_some();
+            let what: &str = if row.has_lost_data() {
+                "loses etcd's data in a reboot"
+            } else {
+                "does not rejoin the cluster"
+            };
             vec![
-                clause(during, ["depends", "depend"], &format!("on {label}")),
-                stays_away.then(|| format!("{label} does not rejoin the cluster")),
-                clause(after, ["does", "do"], &format!("not recover when {label} returns")),
+                clause(during, ["depends", "depend"], &format!("on {lost}")),
+                stays_away.then(|| format!("{lost} {what}")),
+                clause(after, ["does", "do"], &format!("not recover when {lost} returns")),
             ]
         }
     };
@@ -107,21 +127,23 @@ impl Table<'_> {
     }
 
     /// What has no passed row. That must exist for every control plane node, and for one worker.
-    fn open(&self) -> Vec<&str> {
+    fn open(&self) -> Vec<String> {
         let planes = self.cluster.with_role(NodeRole::ControlPlane);
         let untested = planes.filter(|node| self.row_without(&node.name).is_none());
-        let mut open: Vec<&str> = untested.map(|node| short_name(self.cluster, &node.name)).collect();
+        let mut open: Vec<String> =
+            untested.map(|node| short_name(self.cluster, &node.name).to_owned()).collect();
         let incomplete = self.rows.iter().filter(|row| !row.has_passed());
         open.extend(
-            incomplete.map(|row| if row.loss == Loss::PowerCut { "the power cut" } else { &*row.label }),
+            incomplete
+                .map(|row| if row.loss == Loss::PowerCut { "the power cut".to_owned() } else { row.label() }),
         );
         if self.cluster.with_role(NodeRole::ControlPlane).next().is_none() {
-            open.push("the control plane");
+            open.push("the control plane".to_owned());
         }
         // The overlap and the power cut are optional, because other people's clusters need consent for them.
         let workers: Vec<&String> = self.cluster.with_role(NodeRole::Worker).map(|node| &node.name).collect();
         if !workers.is_empty() && workers.iter().all(|worker| self.row_without(worker).is_none()) {
-            open.push("a worker");
+            open.push("a worker".to_owned());
         }
         open
     }
@@ -139,13 +161,16 @@ impl Table<'_> {
         }
         let broken: String = match &self.gaps(GapState::Broken)[..] {
             [] => String::new(),
-            [gap] => format!(" {} was already broken before the first fault.", sentence_start(&gap.title())),
+            [gap] => format!(
+                " {}",
+                sentence(&format!("{} was already broken before the first fault", gap.title()))
+            ),
             gaps => format!(
                 " {} were already broken before the first fault.",
                 humanize::count(gaps.len(), "function")
             ),
         };
-        let open: Vec<&str> = self.open();
+        let open: Vec<String> = self.open();
         if !open.is_empty() {
             let blames_host =
                 self.rows.iter().flat_map(|row| &row.results).any(|result| result.blames_host());
@@ -180,10 +205,4 @@ impl Table<'_> {
             (failed, _) => format!("{} failed, but {rest}", humanize::count(failed, "other experiment")),
         }
     }
-}
-
-/// Capitalizes the first letter.
-pub(super) fn sentence_start(text: &str) -> String {
-    let mut letters = text.chars();
-    letters.next().into_iter().flat_map(char::to_uppercase).chain(letters).collect()
 }

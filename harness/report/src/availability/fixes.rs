@@ -11,10 +11,11 @@ use recoup_model::{
 };
 
 use super::{
-    conclusion::sentence_start,
+    conclusion::name_functions,
     row::{Loss, Row, function_of},
     table::Table,
 };
+use crate::{inspection::identity, wording::sentence};
 
 /// The number of quoted components in one entry.
 const COMPONENTS: usize = 3;
@@ -59,7 +60,10 @@ pub(crate) fn describe_outages(
             .map(|(function, _)| function);
         let longest = outages.iter().map(|outage| outage.duration).max().unwrap_or_default();
         let bound: &str = if outages.iter().all(|outage| outage.recovered) { "" } else { "at least " };
-        (format!("{} failed for {bound}", humanize::list(functions)), (when(experiment, phase), longest))
+        (
+            format!("{} failed for {bound}", name_functions(&Vec::from_iter(functions))),
+            (when(experiment, phase), longest),
+        )
     });
     let merged = group(sentences).into_iter().map(|(what, cases)| {
         let shortest = cases.iter().map(|(_, longest)| *longest).min().unwrap_or_default();
@@ -109,9 +113,7 @@ impl<'r> Table<'r> {
                 .and_then(|detail| Some(format!("Error: {}", detail.split_once(" failed: ")?.1))),
         );
         details.extend(self.components(&failures));
-        details.push(
-            format!("Risk: rule {}, object \"{}\".", risk.rule, risk.object).replace(", object \"\"", ""),
-        );
+        details.push(identity(risk));
         Fix { headline: risk.to_string(), details, failures }
     }
 
@@ -197,9 +199,8 @@ impl<'r> Table<'r> {
         });
         let times = group(times.map(|time| (time, ()))).into_iter().map(|(time, _)| time);
         let end: &str = if self.unjudged_risks > 0 { "" } else { " No risk explains this." };
-        let headline =
-            format!("{} failed {}.{end}", sentence_start(&cause.to_string()), humanize::list(times));
-        let detail = own.first().and_then(|failure| self.detail_of(*failure)).map(sentence_start);
+        let headline = sentence(&format!("{cause} failed {}.{end}", humanize::list(times)));
+        let detail = own.first().and_then(|failure| self.detail_of(*failure)).map(sentence);
         Fix { headline, details: detail.into_iter().chain(self.components(&own)).collect(), failures }
     }
 }

@@ -17,7 +17,7 @@ const BROKEN: &str = "broken";
 pub(super) struct Grid<'t> {
     columns: Vec<ClusterFunction>,
     /// The label and the cells of each row.
-    pub rows: Vec<(&'t str, Vec<Cell<'t>>)>,
+    pub rows: Vec<(String, Vec<Cell<'t>>)>,
 }
 
 /// The heading of a column, in two lines.
@@ -91,7 +91,7 @@ impl<'t> Grid<'t> {
         let grid = |columns: Vec<ClusterFunction>| {
             let cells =
                 |row: &Row<'t>| columns.iter().map(|column| cell(table, row, *column, fixes)).collect();
-            Grid { rows: table.rows.iter().map(|row| (&*row.label, cells(row))).collect(), columns }
+            Grid { rows: table.rows.iter().map(|row| (row.label(), cells(row))).collect(), columns }
         };
         grids.map(grid).collect()
     }

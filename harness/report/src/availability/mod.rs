@@ -21,7 +21,6 @@ use recoup_model::{
 
 pub(crate) use self::fixes::describe_outages;
 use self::{
-    conclusion::sentence_start,
     fixes::Fix,
     grid::Grid,
     row::{Loss, function_of},
@@ -30,6 +29,7 @@ use self::{
 use crate::{
     summary::head,
     text::{escape, prose, wrap_at},
+    wording::sentence,
 };
 
 const FIXES: &str = "What to fix, most severe first:";
@@ -130,8 +130,7 @@ fn notes(table: &Table<'_>, max_workloads: usize) -> Vec<String> {
         let outages =
             coverage.workloads.iter().filter(|outage| row.loss != Loss::Overlap || !outage.recovered);
         workloads.extend(
-            outages
-                .map(|outage| format!("{}, {outage}.", sentence_start(&row.when(OutagePhase::DuringFault)))),
+            outages.map(|outage| sentence(&format!("{}, {outage}", row.when(OutagePhase::DuringFault)))),
         );
     }
     if workloads.len() > max_workloads {
@@ -195,7 +194,7 @@ pub(crate) fn markdown(run: &RunResult) -> String {
         for grid in &grids {
             out += &head(&Vec::from_iter(grid.headings().iter().map(String::as_str)));
             for (label, cells) in &grid.rows {
-                let texts = std::iter::once(*label).chain(cells.iter().map(|cell| &*cell.text));
+                let texts = std::iter::once(&**label).chain(cells.iter().map(|cell| &*cell.text));
                 out += &format!("| {} |\n", Vec::from_iter(texts.map(escape)).join(" | "));
             }
             out.push('\n');

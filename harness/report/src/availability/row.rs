@@ -16,7 +16,10 @@ pub(super) enum Loss {
 }
 
 pub(super) struct Row<'r> {
-    pub label: String,
+    /// The short names of `nodes`.
+    pub lost: String,
+    /// The short name of the node that rebooted meanwhile, for [`Loss::Overlap`].
+    pub rebooted: String,
     pub loss: Loss,
     pub nodes: &'r [String],
     pub results: Vec<&'r ExperimentResult>,
@@ -69,16 +72,24 @@ impl<'r> Row<'r> {
             == if is_after_undo && self.loss != Loss::PowerCut { ClusterFunction::Rejoin } else { function }
     }
 
+    /// The text in the first column.
+    pub fn label(&self) -> String {
+        match self.loss {
+            Loss::Nodes => self.lost.clone(),
+            Loss::Overlap => format!("{} + {}", self.rebooted, self.lost),
+            Loss::PowerCut => "all (power cut)".to_owned(),
+        }
+    }
+
     /// Says when a phase was, for example `without cp1`.
     pub fn when(&self, phase: OutagePhase) -> String {
+        let Row { lost, rebooted, .. } = self;
         match (self.loss, phase) {
             (Loss::PowerCut, _) => "after the power cut".to_owned(),
-            (Loss::Overlap, OutagePhase::AfterUndo) => format!("after the return of {}", self.label),
-            (Loss::Overlap, _) => {
-                format!("after the reboot of {}", self.label.replacen(" + ", " without ", 1))
-            }
-            (Loss::Nodes, OutagePhase::AfterUndo) => format!("after {} returned", self.label),
-            (Loss::Nodes, _) => format!("without {}", self.label),
+            (Loss::Overlap, OutagePhase::AfterUndo) => format!("after {rebooted} and {lost} returned"),
+            (Loss::Overlap, _) => format!("after the reboot of {rebooted} without {lost}"),
+            (Loss::Nodes, OutagePhase::AfterUndo) => format!("after {lost} returned"),
+            (Loss::Nodes, _) => format!("without {lost}"),
         }
     }
 
@@ -145,6 +156,15 @@ impl<'r> Row<'r> {
         functions.sort();
         functions.dedup();
         functions
+    }
+
+    /// Whether a node came back, but without its data. Any other failure of `rejoin` has a duration.
+    pub fn has_lost_data(&self) -> bool {
+        self.results.iter().flat_map(|result| &result.assertions).any(|assertion| {
+            function_of(assertion) == Some(ClusterFunction::Rejoin)
+                && assertion.verdict == Verdict::Fail
+                && assertion.measure.is_none()
+        })
     }
 
     pub fn has_passed(&self) -> bool {

@@ -70,12 +70,9 @@ impl<'r> Table<'r> {
         let names = |nodes: &[String]| humanize::list(nodes.iter().map(|node| short_name(cluster, node)));
         let rows = group(results().filter_map(|result| {
             let (nodes, loss) = (lost_nodes(result)?, Loss::of(result));
-            let label: String = match loss {
-                Loss::Nodes => names(nodes),
-                Loss::Overlap => format!("{} + {}", names(&result.faults.last()?.targets), names(nodes)),
-                Loss::PowerCut => "all (power cut)".to_owned(),
-            };
-            Some(((label, loss, nodes), result))
+            let rebooted: String =
+                if loss == Loss::Overlap { names(&result.faults.last()?.targets) } else { String::new() };
+            Some(((rebooted, loss, nodes), result))
         }));
         let not_run =
             results().filter(|result| result.id.starts_with("failover/") && result.faults.is_empty());
@@ -96,7 +93,13 @@ impl<'r> Table<'r> {
             cluster,
             rows: rows
                 .into_iter()
-                .map(|((label, loss, nodes), results)| Row { label, loss, nodes, results })
+                .map(|((rebooted, loss, nodes), results)| Row {
+                    lost: names(nodes),
+                    rebooted,
+                    loss,
+                    nodes,
+                    results,
+                })
                 .collect(),
             not_run: group(not_run.map(|result| (&*result.id, ()))).into_iter().map(|(id, _)| id).collect(),
             risks: run.risks.iter().filter(is_own).collect(),
