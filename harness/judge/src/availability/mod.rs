@@ -230,17 +230,17 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
         .filter(|outage| risks::accepting(timeline, outage).is_none())
         .filter_map(|outage| outage.node)
         .collect();
-    Ok(match (describe(timeline, settings, window, &courses), accepted) {
-        (outcome, _)
-            if !lost.is_empty() && outcome.as_ref().is_none_or(|own| own.verdict != Verdict::Fail) =>
-        {
-            let detail = format!(
-                "{} failed: etcd on {} started without its data; such a member rejoins only if the leader has changed",
-                settings.title(),
-                humanize::list(lost)
-            );
-            AssertionOutcome::new(Verdict::Fail, detail)
-        }
+    let of_streams: Option<AssertionOutcome> = describe(timeline, settings, window, &courses);
+    let has_failed: bool = of_streams.as_ref().is_some_and(|outcome| outcome.verdict == Verdict::Fail);
+    if !lost.is_empty() && !has_failed {
+        let detail = format!(
+            "{} failed: etcd on {} started without its data; such a member rejoins only if the leader has changed",
+            settings.title(),
+            humanize::list(lost)
+        );
+        return Ok(AssertionOutcome::new(Verdict::Fail, detail));
+    }
+    Ok(match (of_streams, accepted) {
         (Some(outcome), _) if outcome.verdict != Verdict::Pass => outcome,
         (_, Some((risk, value))) => {
             let detail = format!(
