@@ -8,7 +8,7 @@ use recoup_model::{
         topology::{Fingerprint, NodeRole},
     },
     faults::Target,
-    plan::{Plan, failover::nodes_with_risks},
+    plan::{Plan, failover::workers_with_risks},
     record::event::Event,
     result::{ExperimentResult, Measure, ReasonKind, former_reasons::UNRECOVERED_PREFIX},
 };
@@ -79,7 +79,7 @@ pub(super) fn choose_nodes(plan: &Plan, cluster: &Fingerprint, risks: &[Risk]) -
         });
         return Vec::from_iter(chosen);
     }
-    let workers = nodes_with_risks(&cluster.nodes, NodeRole::Worker, risks);
+    let workers = workers_with_risks(&cluster.nodes, risks);
     let riskiest = workers.first().filter(|_| plan.tests_rejoin()).map(|(_, node)| ChosenNode {
         target: Target::Worker,
         node: node.name.clone(),

@@ -18,10 +18,10 @@ pub const OVERLAP: &str = "failover/overlap";
 /// The maximum number of workers that [`WORKER`] takes away. Each takes two to three minutes.
 pub const MAX_WORKERS: usize = 3;
 
-/// The nodes of a role whose loss or reboot tests a risk, each with its number. Those with the most risks come first.
-pub fn nodes_with_risks<'n>(nodes: &'n [Node], role: NodeRole, risks: &[Risk]) -> Vec<(usize, &'n Node)> {
+/// The workers whose loss or reboot tests a risk, each with its number. Those with the most risks come first.
+pub fn workers_with_risks<'n>(nodes: &'n [Node], risks: &[Risk]) -> Vec<(usize, &'n Node)> {
     let count = |node: &Node| risks.iter().filter(|risk| risk.is_tested_by_reboot(&node.name)).count();
-    let numbered = (1..).zip(nodes.iter().filter(|node| node.role == role));
+    let numbered = (1..).zip(nodes.iter().filter(|node| node.role == NodeRole::Worker));
     let mut found: Vec<(usize, &Node)> = numbered.filter(|(_, node)| count(node) > 0).collect();
     found.sort_by_key(|(_, node)| Reverse(count(node)));
     found
@@ -39,7 +39,7 @@ impl Plan {
         if !self.follows_risks() || !(is_own || self.allows_full_failover) {
             return Vec::new();
         }
-        let workers = nodes_with_risks(nodes, NodeRole::Worker, risks).into_iter().take(MAX_WORKERS).skip(1);
+        let workers = workers_with_risks(nodes, risks).into_iter().take(MAX_WORKERS).skip(1);
         workers.filter_map(|(number, _)| self.turn(number)).collect()
     }
 
@@ -92,7 +92,7 @@ mod tests {
         let ids = |plan: &Plan, is_own| {
             Vec::from_iter(plan.further_workers(&nodes, &risks, is_own).into_iter().map(|turn| turn.id))
         };
-        assert_eq!(nodes_with_risks(&nodes, NodeRole::Worker, &risks)[0].1.name, "w5");
+        assert_eq!(workers_with_risks(&nodes, &risks)[0].1.name, "w5");
         assert_eq!(ids(&plan, true), ["failover/worker/2", "failover/worker/4"]);
         assert_eq!(ids(&plan, false), [""; 0]);
         plan.allows_full_failover = true;
