@@ -488,10 +488,9 @@ impl Timeline {
 
     /// The periods in which a fault froze or powered off a node.
     pub(crate) fn stops(&self) -> impl Iterator<Item = Stop<'_>> {
-        let stops = |effect: &Effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops);
         let traces = self
             .faults()
-            .filter(move |(_, step, _)| step.has(stops))
+            .filter(|(_, step, _)| step.has(Effect::halts_node))
             .filter_map(|(_, step, trace)| Some((step, trace?)));
         traces.flat_map(|(step, trace)| {
             let is_isolated = matches!(step, Step::Isolate(_));

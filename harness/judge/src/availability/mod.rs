@@ -51,14 +51,24 @@ fn node_of(series: &Series) -> Option<&str> {
     }
 }
 
+/// Whether the function needs two nodes, and the faults leave only one. For example, a cluster with two workers and a
+/// hidden control plane has no pod network to test while a worker is off.
+fn lacks_second_node(timeline: &Timeline, settings: &Availability, window: Window) -> bool {
+    let away: Vec<String> = window.away(timeline, settings);
+    settings.function() == ClusterFunction::PodNetwork
+        && timeline.plan.causes(Effect::takes_node)
+        && timeline.nodes.iter().filter(|node| !away.contains(node)).count() < 2
+}
+
 /// The streams to judge. Empty if the function's own streams are missing.
 fn tested<'t>(timeline: &'t Timeline, settings: &Availability, window: Window) -> Vec<Cow<'t, Series>> {
+    if lacks_second_node(timeline, settings, window) {
+        return Vec::new();
+    }
     let returned: Vec<String> = window.returned(timeline, settings);
-    let mut away: Vec<String> = timeline.targets();
-    away.retain(|node| !returned.contains(node));
+    let away: Vec<String> = window.away(timeline, settings);
     // The kubelet of a control plane node uses the local API server, so it shares the fate of any target there.
-    let takes_node: bool =
-        timeline.plan.causes(|effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops));
+    let takes_node: bool = timeline.plan.causes(Effect::halts_node);
     let is_away = |node: &str| {
         away.iter().any(|target| target == node)
             && (takes_node || timeline.control_planes.iter().any(|plane| plane == node))
@@ -216,6 +226,10 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
     if settings.function() == ClusterFunction::Workloads {
         let judged: Option<AssertionOutcome> = placement::judge_workloads(timeline, window, settings.within);
         return Ok(judged.unwrap_or_else(|| without_streams(timeline, settings)));
+    }
+    if lacks_second_node(timeline, settings, window) {
+        let verdict: Verdict = if settings.optional { Verdict::Skipped } else { Verdict::Inconclusive };
+        return Ok(AssertionOutcome::new(verdict, "not tested: no second node remained for the pod network"));
     }
     let streams: Vec<Cow<'_, Series>> = tested(timeline, settings, window);
     let mut accepted: Option<(&Risk, Span)> = None;

@@ -72,6 +72,12 @@ impl Window {
         })
     }
 
+    /// The targets whose fault is in effect during the window.
+    pub fn away(self, timeline: &Timeline, settings: &Availability) -> Vec<String> {
+        let returned: Vec<String> = self.returned(timeline, settings);
+        timeline.targets().into_iter().filter(|node| !returned.contains(node)).collect()
+    }
+
     /// The targets whose fault was undone before the window.
     pub fn returned(self, timeline: &Timeline, settings: &Availability) -> Vec<String> {
         match settings.after_step {

@@ -74,8 +74,7 @@ fn check(
     // succeed.
     let expected = to.since(from).as_micros() / series.stream.rate.period.0.as_micros().max(1) / 2;
     if (during.len() as u128) < expected.max(2) {
-        let is_node_lost: bool =
-            node_fault.step.has(|effect| matches!(effect, Effect::NodeStops | Effect::NodeHangs));
+        let is_node_lost: bool = node_fault.step.has(Effect::halts_node);
         let failures: usize = (series.attempts.iter())
             .filter(|attempt| {
                 (from..to).contains(&attempt.sent) && matches!(attempt.outcome, AttemptStatus::Bad(_))

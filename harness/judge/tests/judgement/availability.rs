@@ -92,6 +92,25 @@ fn the_lost_node_counts_only_after_its_return() {
 }
 
 #[test]
+fn the_pod_network_is_not_required_while_only_one_node_remains() {
+    let verdict = |assertion: &str, until, names: &[&str]| {
+        let lines =
+            format!("  assertions: [{{{assertion}: {{of: [pod-network], within: 20s, optional: true}}}}]");
+        let scenario = away("stopNode: {on: worker, for: 60s}", &lines, "w2").down(
+            "health/pod-network/w1",
+            FAULT,
+            until,
+        );
+        let mut fingerprint = cluster();
+        fingerprint.nodes.retain(|node| names.contains(&node.name.as_str()));
+        recoup_judge::judge(&scenario.plan, &fingerprint, &scenario.records()).assertions[0].verdict
+    };
+    assert_eq!(verdict("available", UNDO, &["w1", "w2"]), Verdict::Skipped);
+    assert_eq!(verdict("available", UNDO, &["cp1", "w1", "w2"]), Verdict::Fail);
+    assert_eq!(verdict("recovers", 999.0, &["w1", "w2"]), Verdict::Fail);
+}
+
+#[test]
 fn a_saturated_host_explains_a_slow_boot_but_not_a_node_that_runs_without_etcd() {
     let boot = |kubelet_after: f64, port_after: f64| {
         let mut scenario = asserting("recovers: {of: [rejoin, heartbeats], within: 150s}")

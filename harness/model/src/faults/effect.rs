@@ -232,6 +232,11 @@ impl Effect {
     pub fn takes_cluster(&self) -> bool {
         self.properties().takes_cluster
     }
+
+    /// See [`Properties::halts_node`].
+    pub fn halts_node(&self) -> bool {
+        self.properties().halts_node
+    }
 }
 
 /// Whether a fault on these TCP ports affects `port`. An empty list means all ports.

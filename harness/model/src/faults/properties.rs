@@ -17,6 +17,8 @@ pub struct Properties {
     pub freezes: bool,
     /// Whether the entire node becomes unreachable for other nodes.
     pub takes_node: bool,
+    /// Whether nothing on the node runs, as opposed to a node that is only cut off.
+    pub halts_node: bool,
     /// Whether the workers are targets too, so that nothing in the cluster runs.
     pub takes_cluster: bool,
     /// Whether the API servers and etcd are certainly unaffected, so that they need fewer probes.
@@ -164,6 +166,7 @@ impl Properties {
         Properties {
             reach: Reach::Everything,
             takes_node: true,
+            halts_node: true,
             stops_heartbeats: OnNodes::All,
             kubelet_return: Some(kubelet_return),
             stops_member: OnNodes::ControlPlane,

@@ -81,7 +81,7 @@ impl ApplicationFile {
             assertions: first..first + assertions.len(),
         });
         plan.setup.splice(..0, setup);
-        let loses_node: bool = plan.causes(|effect| matches!(effect, Effect::NodeHangs | Effect::NodeStops));
+        let loses_node: bool = plan.causes(Effect::halts_node);
         for mut assertion in assertions {
             if let Assertion::Gap(gap) = &assertion {
                 plan.observe = plan.observe.max(Span(gap.restart.unwrap_or(gap.max).0 + plan.stable.0));
