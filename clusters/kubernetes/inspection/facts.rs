@@ -295,7 +295,12 @@ impl Facts {
                 }
             }
         }
-        self.peer_links = timeout(HOST_LIMIT, test_links(&**hosts, &self.hosts)).await.unwrap_or_default();
+        match timeout(HOST_LIMIT, test_links(&**hosts, &self.hosts)).await {
+            Ok(links) => self.peer_links = links,
+            Err(_) => {
+                self.uninspected.push("the connections between etcd's members: the test timed out".into())
+            }
+        }
         if self.nodes.len() > MAX_HOSTS {
             let others = humanize::count(self.nodes.len() - MAX_HOSTS, "worker");
             self.uninspected.push(format!("{WHAT} on {others}: recoup reads only {MAX_HOSTS} nodes"));

@@ -8,7 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::join_all;
 use reqwest::Url;
 
-use super::host::{Host, with_arguments};
+use super::{
+    host::{Host, with_arguments},
+    servers::host_of,
+};
 use crate::kubernetes::host::Hosts;
 
 /// Prints the exit status of a connection attempt to each argument, which has the form `NODE/HOST/PORT`.
@@ -31,8 +34,7 @@ pub(super) async fn test_links(shell: &dyn Hosts, hosts: &BTreeMap<String, Host>
 
 fn peer_argument(node: &str, host: &Host) -> Option<String> {
     let urls: &str = host.processes.get("etcd")?.flags.get("initial-advertise-peer-urls")?;
-    let url: Url = Url::parse(urls).ok()?;
-    Some(format!("{node}/{}/{}", url.host_str()?.trim_matches(['[', ']']), url.port()?))
+    Some(format!("{node}/{}/{}", host_of(urls)?, Url::parse(urls).ok()?.port()?))
 }
 
 fn parse(from: &str, output: &str) -> PeerLinks {

@@ -15,6 +15,8 @@ pub(super) const RULE: RiskRule = RiskRule {
 fn check(facts: &Facts) -> Vec<Finding> {
     let link = |from: &str, to: &str| facts.peer_links.get(&(from.to_owned(), to.to_owned())).copied();
     let members: BTreeSet<&str> = facts.peer_links.keys().map(|(_, to)| to.as_str()).collect();
+    // Members on nodes that recoup could not read have no links, but count towards the quorum.
+    let size: usize = members.len().max(facts.members.len()).max(facts.control_planes().count());
     let mut found: Vec<Finding> = Vec::new();
     for (first, second) in facts.peer_links.keys().filter(|(first, second)| first < second) {
         let pair: [&str; 2] = [first, second];
@@ -25,7 +27,7 @@ fn check(facts: &Facts) -> Vec<Finding> {
             continue;
         }
         // A larger cluster keeps its quorum without any one member.
-        let (trigger, nodes): (RiskTrigger, Vec<&str>) = match members.len() {
+        let (trigger, nodes): (RiskTrigger, Vec<&str>) = match size {
             3 => (RiskTrigger::ApiServerLoss(vec![ClusterFunction::Api]), others),
             _ => (RiskTrigger::Unknown, pair.to_vec()),
         };
@@ -39,14 +41,29 @@ fn check(facts: &Facts) -> Vec<Finding> {
 
 #[cfg(test)]
 mod tests {
-    use crate::kubernetes::inspection::example::*;
+    use recoup_model::cluster::topology::Node;
 
-    fn risks_if_blocked(blocked: &[(u8, u8)]) -> String {
+    use crate::kubernetes::inspection::{example::*, facts::Facts};
+
+    fn with_blocked(blocked: &[(u8, u8)]) -> Facts {
         let mut facts = cluster("", "");
         for (from, to) in (1..=3).flat_map(|from| (1..=3).map(move |to| (from, to))) {
             facts.peer_links.insert((format!("cp{from}"), format!("cp{to}")), !blocked.contains(&(from, to)));
         }
-        risks(&facts)
+        facts
+    }
+
+    fn risks_if_blocked(blocked: &[(u8, u8)]) -> String {
+        risks(&with_blocked(blocked))
+    }
+
+    #[test]
+    fn members_on_unread_nodes_count_towards_the_quorum() {
+        let mut facts = with_blocked(&[(2, 3), (3, 2)]);
+        for name in ["cp4", "cp5"] {
+            facts.nodes.push(Node { name: name.into(), ..facts.nodes[0].clone() });
+        }
+        assert!(risks(&facts).contains("etcd-peers cp2 cp3"), "the loss of cp1 costs no quorum");
     }
 
     #[test]
