@@ -92,6 +92,14 @@ fn every_report_names_the_functions_that_depend_on_a_node() {
 }
 
 #[test]
+fn missing_heartbeats_point_at_the_kubeconfig_only_if_the_api_worked() {
+    expect(&failover(&["available heartbeats"]), &["only through control-plane2"]);
+    for failed in [&["available heartbeats", "available api"][..], &["recovers heartbeats"]] {
+        assert!(!recoup_report::summary(&failover(failed)).contains("kubelets"), "{failed:?}");
+    }
+}
+
+#[test]
 fn a_side_effect_or_a_busy_host_is_reported_as_what_it_is() {
     let mut run = failover(&[]);
     run.experiments[1].add(

@@ -93,6 +93,10 @@ impl<'r> Table<'r> {
         all.sort_by_key(rank);
         let mut others: Vec<Fix<'r>> = self.unexplained(&all);
         others.sort_by_key(rank);
+        // A component that a risk already accounts for would look like the cause of another failure.
+        for other in &mut others {
+            other.details.retain(|detail| all.iter().all(|fix| !fix.details.contains(detail)));
+        }
         all.extend(others);
         all
     }
@@ -201,6 +205,31 @@ impl<'r> Table<'r> {
         let end: &str = if self.unjudged_risks > 0 { "" } else { " No risk explains this." };
         let headline = sentence(&format!("{cause} failed {}.{end}", humanize::list(times)));
         let detail = own.first().and_then(|failure| self.detail_of(*failure)).map(sentence);
-        Fix { headline, details: detail.into_iter().chain(self.components(&own)).collect(), failures }
+        let hint: Option<String> = own.first().and_then(|failure| self.pinned_kubelets(*failure));
+        let hint: Option<String> = hint.filter(|_| own.len() == 1 && !is_fragile);
+        Fix {
+            headline,
+            details: detail.into_iter().chain(hint).chain(self.components(&own)).collect(),
+            failures,
+        }
+    }
+
+    /// The likely cause of missing heartbeats while a control plane node was away and the API worked. Without access to
+    /// the nodes, no rule can read which server the kubelets use.
+    fn pinned_kubelets(
+        &self,
+        (experiment, function, phase): (&str, ClusterFunction, OutagePhase),
+    ) -> Option<String> {
+        let row: &Row<'_> = self.row_of(experiment)?;
+        let is_pinned: bool = (function, phase) == (ClusterFunction::Heartbeats, OutagePhase::DuringFault)
+            && self.is_plane(row)
+            && row.cell(ClusterFunction::Api).verdict == Verdict::Pass;
+        is_pinned.then(|| {
+            format!(
+                "The API worked meanwhile, so these kubelets probably reach it only through {}. Point `server` in their \
+                 kubeconfig at the load balancer.",
+                row.lost
+            )
+        })
     }
 }
