@@ -45,6 +45,9 @@ use crate::{
 /// Time limit of the first request of each kind.
 pub(super) const FIRST_REQUEST_LIMIT: Duration = Duration::from_secs(10);
 
+/// What is not testable on a cluster whose control plane is hidden.
+pub(super) const NO_CONTROL_PLANE: &str = "control plane nodes: the API server lists none";
+
 /// The reason why an API server cannot be probed at its own address.
 #[derive(Debug, thiserror::Error)]
 enum DirectAccessError {
@@ -229,7 +232,7 @@ impl ConnectedCluster {
                     .nodes
                     .sort_by_key(|node| (node.role != NodeRole::ControlPlane, node.name.clone()));
                 if fingerprint.with_role(NodeRole::ControlPlane).next().is_none() {
-                    self.not_testable.push("control plane nodes: the API server lists none".into());
+                    self.not_testable.push(NO_CONTROL_PLANE.into());
                 }
                 self.node_objects = nodes;
                 self.skipped_nodes.remove_from(&mut self.node_objects);

@@ -10,7 +10,7 @@ use recoup_model::{
     cluster::{
         configuration::{Configuration, Setting},
         observation::LEASES,
-        topology::{NodeRole, ProviderKind},
+        topology::{Node, NodeRole, ProviderKind},
     },
 };
 use tokio::sync::{Mutex, OnceCell};
@@ -130,12 +130,17 @@ impl ExistingProvider {
     }
 
     async fn connect(&self, progress: Progress<'_>) -> Result<KubernetesCluster, ClusterError> {
-        let reached = access::connect_with_retries(&self.kubeconfig).await?;
+        let mut reached = access::connect_with_retries(&self.kubeconfig).await?;
+        let power: Option<DriverPower> = DriverPower::find(&self.drivers, &reached.api.lb).await?;
+        let controllers: Vec<Node> = power.iter().flat_map(DriverPower::controllers).collect();
+        reached.not_testable.retain(|what| what != access::NO_CONTROL_PLANE || controllers.is_empty());
         let is_pulled: bool = matches!(self.pods, Some(PodSource::Registry { .. }));
         reached.warn_of_architecture().filter(|_| is_pulled).into_iter().for_each(progress);
         let agents = self.agents(&reached).await?;
         let mut cluster = retrying_reads(self.open(reached, agents, progress)).await?;
         certificates::add_served(&cluster.fingerprint.nodes, &mut cluster.configuration).await;
+        cluster.fingerprint.controllers = controllers;
+        cluster.power = power;
         Ok(cluster)
     }
 
@@ -245,11 +250,9 @@ impl Provider for ExistingProvider {
         let mut cluster = self.connect(progress).await?;
         let objects = ObjectApi::new(&cluster.api.lb).with_kubeconfig(self.kubeconfig.clone());
         cluster.drivers = self.drivers();
-        if let Some(power) = DriverPower::find(&self.drivers, &cluster.api.lb).await? {
+        if let Some(power) = &cluster.power {
             power.check_mapping(&cluster.fingerprint.nodes, &cluster.skipped_nodes).await?;
-            cluster.fingerprint.controllers = power.controllers();
             cluster.capabilities.push(Capability::StopNode);
-            cluster.power = Some(power);
         }
         cluster.objects = objects.patching_as(requested.field_manager).into();
         check_alarms(&cluster.members).await?;

@@ -167,6 +167,9 @@ fn the_preview_lists_no_power_off_that_would_cost_the_control_plane() {
     };
     assert_eq!(decide(SERVERS), "stopNode");
     assert!(decide(&SERVERS[..1]).contains("no control plane node would remain"));
+    let single =
+        planned(&[&SERVERS[..1], MANAGED].concat(), "failover --driver power", "failover/control-plane");
+    assert_eq!(single["willFail"], true);
     assert!(decide(&SERVERS[..2]).contains("lose its quorum"));
     assert!(decide(&["control-plane", "control-plane", "control-plane down"]).contains("lose its quorum"));
 }
@@ -185,5 +188,5 @@ fn controllers_without_node_objects_are_targets_of_failover_only() {
         decision(MANAGED, "failover --driver power", "failover/control-plane").contains("control plane node")
     );
     let etcd = decision(MANAGED, "etcd --driver power.yaml --node-agent", "etcd/leader-loss/kill");
-    assert!(etcd.contains("but the cluster has 0"), "{etcd}");
+    assert!(etcd.contains("can only power controllers off"), "{etcd}");
 }

@@ -6,14 +6,14 @@ use recoup_model::{
     cluster::{
         observation::Observation,
         risk::Risk,
-        topology::{Node, ProviderKind},
+        topology::{Node, NodeRole, ProviderKind},
     },
     faults::Step,
     plan::{Plan, ResolvedPlan, requirements::requirements},
 };
 
 use super::{consent, existing};
-pub use crate::steps::quorum::predict as predict_quorum_loss;
+pub use crate::steps::quorum::{SkippedFault, predict as predict_quorum_loss};
 
 /// recoup adds no nodes for an experiment that needs more than this many of one role, because all nodes run
 /// on one host.
@@ -122,6 +122,13 @@ fn unmet(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -> Vec
         if uses_controllers { cluster.fingerprint().hosts() } else { cluster.fingerprint().nodes.clone() };
     let nodes = hosts.iter().map(|node| (node.role, node.zone.as_ref()));
     let mut lacks = needs.lacking(&nodes.collect::<Vec<_>>());
+    let has_planes: bool = hosts.iter().any(|host| host.role == NodeRole::ControlPlane);
+    if needs.control_planes > 0 && !has_planes && !cluster.fingerprint().controllers.is_empty() {
+        // The lack of control plane nodes comes first.
+        lacks[0] =
+            "the experiment needs control plane nodes; recoup can only power controllers off one at a time"
+                .into();
+    }
     let minor = cluster.configuration().minor;
     if minor < needs.minor {
         lacks.push(format!(

@@ -32,8 +32,20 @@ pub(super) async fn protect(
     check(context.cluster.fingerprint(), &voters, plan, step, &lost)
 }
 
+/// A fault that a run would not inject, in order to protect the control plane.
+pub struct SkippedFault {
+    /// The reason.
+    pub why: String,
+    /// Whether the cluster is known not to survive the fault, which fails the experiment.
+    pub fails: bool,
+}
+
 /// Says why a run would not inject the plan's first fault, as far as that is known before recoup's pods run.
-pub async fn predict(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -> Option<String> {
+pub async fn predict(
+    plan: &Plan,
+    cluster: &dyn Cluster,
+    capabilities: &[Capability],
+) -> Option<SkippedFault> {
     let fingerprint: &Fingerprint = cluster.fingerprint();
     let step: &Step = plan.steps.iter().find(|step| step.is_fault())?;
     if capabilities.contains(&Capability::Disposable) || !is_protected(fingerprint, plan, step) {
@@ -51,12 +63,8 @@ pub async fn predict(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capabil
         },
         _ => Vec::new(),
     };
-    match check(fingerprint, &voters, plan, step, &lost).err()? {
-        ExperimentError::WouldLoseQuorum(why) => {
-            Some(format!("the experiment fails without its fault: {why}"))
-        }
-        other => Some(other.to_string()),
-    }
+    let error: ExperimentError = check(fingerprint, &voters, plan, step, &lost).err()?;
+    Some(SkippedFault { fails: matches!(error, ExperimentError::WouldLoseQuorum(_)), why: error.to_string() })
 }
 
 fn is_protected(cluster: &Fingerprint, plan: &Plan, step: &Step) -> bool {

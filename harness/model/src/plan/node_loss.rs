@@ -89,7 +89,9 @@ impl Plan {
                 _ => continue,
             };
             *step = substitute;
-            self.untested.push(untested.to_owned());
+            if self.untested.iter().all(|known| known != untested) {
+                self.untested.push(untested.to_owned());
+            }
         }
     }
 }

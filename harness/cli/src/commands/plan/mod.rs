@@ -356,8 +356,13 @@ fn describe_plan(
         line("needs", needed.join(", "));
     }
     plan.untested.iter().for_each(|what| line("not tested", what.clone()));
+    let outcome: &str = if outlook.will_fail {
+        "its fault would be skipped, and the experiment would fail"
+    } else {
+        "it would be skipped"
+    };
     for lack in &outlook.skipped {
-        line("SKIPPED", format!("it would be skipped: {lack}"));
+        line("SKIPPED", format!("{outcome}: {lack}"));
     }
     let tolerations =
         plan.workload.toleration_seconds.map(|s| format!(", evicted after {s} s")).unwrap_or_default();

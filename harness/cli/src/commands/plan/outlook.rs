@@ -20,6 +20,8 @@ use super::Source;
 pub(super) struct Outlook {
     /// The reasons why the experiment would be skipped.
     pub skipped: Vec<String>,
+    /// Whether only the fault would be skipped, because the cluster cannot survive it. The experiment then fails.
+    pub will_fail: bool,
     /// The requirements that only a deployed node agent can verify.
     pub assumed: Vec<String>,
 }
@@ -33,12 +35,16 @@ impl Outlook {
         consent: &Consent,
         risks: &[Risk],
     ) -> (Plan, Outlook) {
+        let mut will_fail: bool = false;
         let (plan, mut skipped) = match source.cluster.as_deref() {
             Some(cluster) => {
                 let capabilities: Vec<Capability> = [cluster.capabilities(), &source.assumed].concat();
                 let Decision { mut plan, mut skipped, spared } = decide(plan, cluster, &capabilities, risks);
                 if skipped.is_empty() {
-                    skipped.extend(predict_quorum_loss(&plan, cluster, &capabilities).await);
+                    if let Some(fault) = predict_quorum_loss(&plan, cluster, &capabilities).await {
+                        will_fail = fault.fails;
+                        skipped.push(fault.why);
+                    }
                     plan.untested.extend(spared);
                 }
                 (plan, skipped)
@@ -55,7 +61,7 @@ impl Outlook {
             .filter(|needed| **needed != Capability::Disposable && source.assumed.contains(needed))
             .map(ToString::to_string)
             .collect();
-        (plan, Outlook { skipped, assumed })
+        (plan, Outlook { skipped, will_fail, assumed })
     }
 
     /// The plan's JSON, with the keys of this outlook.
@@ -63,6 +69,7 @@ impl Outlook {
         let mut value = serde_json::to_value(plan)?;
         value["willRun"] = json!(self.skipped.is_empty());
         value["skipped"] = json!(self.skipped);
+        value["willFail"] = json!(self.will_fail);
         value["assumed"] = json!(self.assumed);
         value["untested"] = json!(plan.untested);
         if let Some(inspection) = inspection {
