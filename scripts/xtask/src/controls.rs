@@ -1,6 +1,6 @@
-//! Generates the table of controls: each deliberate defect, and whether recoup detected it.
+//! Generates the table of controls: where recoup has detected each deliberate defect.
 
-use recoup_model::{cluster::topology::ProviderKind, result::Verdict, yaml};
+use recoup_model::{cluster::topology::ProviderKind, yaml};
 use std::{collections::BTreeMap, fs, path::Path};
 
 use anyhow::{Context as _, Result};
@@ -19,20 +19,10 @@ struct Control {
 
 #[derive(Deserialize)]
 struct Spec {
-    why: String,
-    experiment: String,
     on: Vec<ProviderKind>,
-    expect: Expect,
 }
 
-#[derive(Deserialize)]
-#[serde(rename_all = "camelCase")]
-struct Expect {
-    verdict: Verdict,
-    on_kind: Option<Verdict>,
-}
-
-/// One row per control, by name. Links are relative to a folder in docs/.
+/// The controls, grouped by where they have run.
 ///
 /// # Errors
 /// If a control's file is invalid, or the saved results cannot be read or name an unknown control.
@@ -44,33 +34,33 @@ pub fn rows(root: &Path) -> Result<String> {
     let mut files = entries.map(|entry| Ok(entry?.path())).collect::<Result<Vec<_>>>()?;
     files.retain(|file| file.extension().is_some_and(|extension| extension == "yaml"));
     files.sort();
-    let mut rows = Vec::new();
+    let mut groups: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for file in files {
         let Control { spec } = yaml::parse(&file.display().to_string(), &read(&file)?)?;
         let name = file.file_stem().unwrap_or_default().to_string_lossy();
-        rows.push(row(&name, spec, caught.remove(&*name).unwrap_or_default()));
+        let real: BTreeMap<String, bool> = caught.remove(&*name).unwrap_or_default();
+        groups.entry(status(&spec, &real)).or_default().push(format!("`{name}`"));
     }
     anyhow::ensure!(caught.is_empty(), "{CAUGHT} lists unknown controls: {:?}", caught.keys());
     Ok(table(
-        &["control", "defect that must be noticed", "experiment", "expected verdict", "noticed on"],
-        rows,
+        &["Status", "Controls"],
+        groups.into_iter().map(|(status, names)| vec![status, names.join(", ")]),
     ))
 }
 
 /// `real` has the results on real clusters, by Kubernetes version.
-fn row(name: &str, Spec { why, experiment, on, expect }: Spec, real: BTreeMap<String, bool>) -> Vec<String> {
-    let mut due = expect.verdict.to_string();
-    if let Some(kind) = expect.on_kind.filter(|_| on.contains(&ProviderKind::Kind)) {
-        due = format!("{due} (kind: {kind}, with a note)");
+fn status(spec: &Spec, real: &BTreeMap<String, bool>) -> String {
+    if let Some((version, _)) = real.iter().find(|(_, caught)| !**caught) {
+        return format!("**Missed on kind {version}**");
     }
-    let kind = match real.iter().find(|(_, caught)| !**caught) {
-        Some((version, _)) => Some(format!("**missed on kind {version}**")),
-        None => (!real.is_empty()).then(|| "kind".to_owned()),
-    };
     // Every `cargo test` asserts the results on the simulation.
-    let caught: Vec<String> =
-        on.contains(&ProviderKind::Sim).then(|| "sim".to_owned()).into_iter().chain(kind).collect();
-    vec![format!("[{name}](../../suites/controls/{name}.yaml)"), why, experiment, due, caught.join(", ")]
+    let status: &str = match (!real.is_empty(), spec.on.contains(&ProviderKind::Sim)) {
+        (true, true) => "Detected on kind and on the simulation",
+        (true, false) => "Detected on kind",
+        (false, true) => "Detected only on the simulation",
+        (false, false) => "Never run",
+    };
+    status.to_owned()
 }
 
 #[cfg(test)]
@@ -79,13 +69,8 @@ mod tests {
 
     #[test]
     fn the_table_shows_a_control_that_a_real_cluster_missed() {
-        let text = "{why: w, experiment: e, on: [sim, kind], expect: {verdict: fail, onKind: pass}}";
-        let spec = || yaml::parse("control.yaml", text).unwrap();
-        let real = BTreeMap::from([("v1".to_owned(), false)]);
-        assert_eq!(
-            row("a", spec(), real)[3..],
-            ["FAIL (kind: PASS, with a note)", "sim, **missed on kind v1**"]
-        );
-        assert_eq!(row("a", spec(), BTreeMap::new())[4], "sim");
+        let spec = Spec { on: vec![ProviderKind::Sim, ProviderKind::Kind] };
+        assert_eq!(status(&spec, &BTreeMap::from([("v1".to_owned(), false)])), "**Missed on kind v1**");
+        assert_eq!(status(&spec, &BTreeMap::new()), "Detected only on the simulation");
     }
 }
