@@ -35,7 +35,12 @@ use crate::{
         objects::{diagnosis::Diagnosis, waiting::wait_for},
         observe::sender_client::new_secret,
         settings::merge::{NodeSettings, merge},
-        workload::{image::Image, manifests, skipped_nodes::SkippedNodes},
+        workload::{
+            image::Image,
+            manifests,
+            names::{AGENT, apps},
+            skipped_nodes::SkippedNodes,
+        },
     },
 };
 
@@ -69,7 +74,7 @@ impl AgentHosts {
     }
 
     pub fn new(key: &str, nodes: Vec<Node>, minor: u32) -> Result<AgentHosts, ClusterError> {
-        let client = NodePods::new(manifests::AGENT, AGENT_PORT)?;
+        let client = NodePods::new(AGENT, AGENT_PORT)?;
         Ok(AgentHosts { client, key: hmac::Key::new(hmac::HMAC_SHA256, key.as_bytes()), nodes, minor })
     }
 
@@ -82,7 +87,7 @@ impl AgentHosts {
 
     /// Removes the agents from the cluster.
     pub async fn remove(lb: &Server) -> Result<(), Failure> {
-        lb.delete(manifests::apps("daemonsets", manifests::AGENT), REQUEST_TIMEOUT).await?;
+        lb.delete(apps("daemonsets", AGENT), REQUEST_TIMEOUT).await?;
         lb.delete(manifests::agent_key_path(), REQUEST_TIMEOUT).await
     }
 

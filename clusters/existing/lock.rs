@@ -32,7 +32,7 @@ use crate::{
             http::{Call, MERGE, parse},
         },
         objects::namespace,
-        workload::manifests::NAMESPACE,
+        workload::names::NAMESPACE,
     },
 };
 

@@ -40,7 +40,7 @@ use crate::{
         power::DriverPower,
         settings::certificates,
         state::KubernetesCluster,
-        workload::{image::Image, ingress_class, manifests::lease_path, routes::has_kube_proxy},
+        workload::{image::Image, ingress_class, names::lease_path, routes::has_kube_proxy},
     },
 };
 

@@ -26,7 +26,7 @@ use crate::{
         objects::{api::ObjectApi, states::parse_minor, waiting::PERIOD},
         observe::writes::remove_guest_objects,
         power,
-        workload::manifests::NAMESPACE,
+        workload::names::NAMESPACE,
     },
 };
 

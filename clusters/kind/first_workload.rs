@@ -23,7 +23,8 @@ use crate::{
         objects::namespace,
         workload::{
             image::Image,
-            manifests::{self, Manifest, NAMESPACE, SENDER_POD, apps},
+            manifests,
+            names::{Manifest, NAMESPACE, SENDER_POD, apps},
         },
     },
 };

@@ -34,4 +34,4 @@ pub use observe::{
     sender_client::SenderClient,
 };
 pub use watches::{HistorySink, ObjectSink, Subscription, Watches};
-pub use workload::{manifests::NAMESPACE as WORKLOAD_NAMESPACE, routes};
+pub use workload::{names::NAMESPACE as WORKLOAD_NAMESPACE, routes};

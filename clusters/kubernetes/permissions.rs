@@ -20,7 +20,7 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{objects::namespace, observe::declared::check_consent, workload::manifests::NAMESPACE};
+use super::{objects::namespace, observe::declared::check_consent, workload::names::NAMESPACE};
 use crate::{ClusterError, Objects, cluster::LOAD_NAMESPACE};
 
 /// The pods that recoup may run in its own namespace.

@@ -31,9 +31,7 @@ use super::{
     observe::{metrics::MetricsClients, sender_client::SenderClient, state::ObserverState},
     watches::Watches,
     workload::{
-        image::Image,
-        ingress_class::IngressController,
-        manifests::{NAMESPACE, PORT},
+        image::Image, ingress_class::IngressController, manifests::PORT, names::NAMESPACE,
         skipped_nodes::SkippedNodes,
     },
 };

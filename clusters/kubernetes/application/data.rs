@@ -13,7 +13,7 @@ use serde_json::Value;
 use super::owners::{Reader, STATEFUL_SET, is_custom, is_of_release, reference, unless_forbidden};
 use crate::kubernetes::{
     objects::actions::{created, is_marked},
-    workload::manifests::NAMESPACE,
+    workload::names::NAMESPACE,
 };
 
 const PVC_KIND: &str = "PersistentVolumeClaim";

@@ -20,7 +20,7 @@ use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,
     objects::{actions::unless_missing, states::name, status::condition},
     watches::Watches,
-    workload::manifests::NAMESPACE,
+    workload::names::NAMESPACE,
 };
 
 /// The parts of an application.

@@ -24,7 +24,7 @@ use super::{
     http::{Call, Http1Client, parse},
     tls::trust,
 };
-use crate::{ClusterError, kubernetes::workload::manifests::core};
+use crate::{ClusterError, kubernetes::workload::names::core};
 
 const CONNECT_LIMIT: Duration = Duration::from_secs(1);
 /// The extra time for a request through the API server.

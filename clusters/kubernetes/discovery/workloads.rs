@@ -9,7 +9,7 @@ use std::{
 use recoup_model::cluster::observation::Failure;
 use serde::Deserialize;
 
-use crate::kubernetes::{client::api::Server, workload::manifests::NAMESPACE};
+use crate::kubernetes::{client::api::Server, workload::names::NAMESPACE};
 
 /// The path of all pods.
 pub const ALL_PODS: &str = "/api/v1/pods";

@@ -25,7 +25,7 @@ use crate::kubernetes::{
     },
     objects::states::{name, node_state, runs},
     state::KubernetesCluster,
-    workload::manifests::{WORKLOAD, apps, lease_path, pods_in},
+    workload::names::{WORKLOAD, apps, lease_path, pods_in},
 };
 
 /// How long recoup waits for the renewal of a Lease. By default, the leader renews every 2 s, and a standby

@@ -16,7 +16,7 @@ use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,
     objects::states::{containers, deleting, has_ended, name, node_of, started_at},
     state::KubernetesCluster,
-    workload::manifests::{core, pods_in},
+    workload::names::{core, pods_in},
 };
 
 /// The kubelet resets a container's back-off after twice the maximum back-off of 300 s; see `hasExpired` in

@@ -9,7 +9,7 @@ use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,
     objects::states::{containers, name, node_of, started_at},
     state::KubernetesCluster,
-    workload::manifests::NAMESPACE,
+    workload::names::NAMESPACE,
 };
 
 /// The default grace period of 30 s, plus time for the kubelet to report the new container. If a container

@@ -10,7 +10,7 @@ use crate::{
     cluster::LOAD_NAMESPACE,
     kubernetes::{
         client::api::REQUEST_TIMEOUT, objects::states::name, state::KubernetesCluster,
-        workload::manifests::NAMESPACE,
+        workload::names::NAMESPACE,
     },
 };
 

@@ -19,6 +19,7 @@ use serde_json::Value;
 use tokio::time::timeout;
 
 use super::{
+    clients::{Key, clients_in_pods, config_maps_of},
     host::{Host, NeededFile, container_flags},
     peers::{PeerLinks, test_links},
 };
@@ -40,7 +41,7 @@ use crate::{
         workload::{
             ingress::http_services,
             ingress_class::IngressController,
-            manifests::{lease_path, pods_in},
+            names::{lease_path, pods_in},
         },
     },
 };
@@ -52,9 +53,6 @@ const MAX_HOSTS: usize = 30;
 /// The ConfigMaps that kubeadm writes the API's address into, although no pod mounts them.
 pub(super) const JOIN_CONFIG: [(&str, &str); 2] =
     [("kube-public", "cluster-info"), ("kube-system", "kubeadm-config")];
-
-/// The namespace and the name of an object.
-pub(super) type Key = (String, String);
 
 /// A cluster's configuration. Whatever could not be read is empty, and is listed in `uninspected`.
 #[derive(Default)]
@@ -95,21 +93,6 @@ pub(super) struct Facts {
 /// The key in an object's metadata, or in a reference to a Service.
 pub(super) fn key(reference: &Value) -> Key {
     (text(&reference["namespace"]).to_owned(), text(&reference["name"]).to_owned())
-}
-
-/// The ConfigMaps that a pod mounts, or takes environment variables from.
-pub(super) fn config_maps_of(pod: &Value) -> BTreeSet<Key> {
-    let containers = items(&pod["spec"]["containers"]);
-    let mounted = items(&pod["spec"]["volumes"]).map(|volume| &volume["configMap"]);
-    let imported = containers
-        .clone()
-        .flat_map(|container| items(&container["envFrom"]))
-        .map(|source| &source["configMapRef"]);
-    let single = containers
-        .flat_map(|container| items(&container["env"]))
-        .map(|variable| &variable["valueFrom"]["configMapKeyRef"]);
-    let names = mounted.chain(imported).chain(single).filter_map(|reference| reference["name"].as_str());
-    names.map(|name| ("kube-system".to_owned(), name.to_owned())).collect()
 }
 
 /// Reads objects in parallel. An object that does not exist is null.
@@ -270,7 +253,8 @@ impl Facts {
                 .uninspected
                 .push(format!("{WHAT} on the nodes: only a run with --node-agent can read them"));
         };
-        let servers = super::servers::in_objects(self);
+        let clients = clients_in_pods(&self.pods, &self.config_maps).into_iter();
+        let servers: Vec<String> = clients.flat_map(|client| client.servers).collect();
         let reads: Vec<_> = self
             .nodes
             .iter()

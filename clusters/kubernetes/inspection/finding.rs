@@ -11,7 +11,7 @@ use recoup_model::{
     humanize,
 };
 
-use super::{facts::Facts, rules::RiskRule};
+use super::facts::Facts;
 
 /// In the evidence of a finding, this stands for the nodes on which the rule found it.
 pub(super) const NODES: &str = "\0";
@@ -82,15 +82,20 @@ impl Finding {
         self.files.extend(paths.into_iter().map(|path| (node.to_owned(), path.clone())));
         self
     }
+
+    /// Records which rule has found the risk.
+    pub fn by_rule(mut self, name: &str, is_speculative: bool) -> Finding {
+        (self.risk.rule, self.risk.speculative) = (name.to_owned(), is_speculative);
+        self
+    }
 }
 
 /// Turns findings into risks. Findings that differ only in their node become one risk.
-pub(super) fn merge(findings: Vec<(&RiskRule, Finding)>, facts: &Facts) -> Vec<Risk> {
+pub(super) fn merge(findings: Vec<Finding>, facts: &Facts) -> Vec<Risk> {
     let mut merged: Vec<Finding> = Vec::new();
-    for (rule, mut found) in findings {
-        (found.risk.rule, found.risk.speculative) = (rule.name.to_owned(), rule.is_speculative);
+    for found in findings {
         let is_covered =
-            |known: &Finding| known.risk.rule != rule.name && known.files.is_superset(&found.files);
+            |known: &Finding| known.risk.rule != found.risk.rule && known.files.is_superset(&found.files);
         if !found.files.is_empty() && merged.iter().any(is_covered) {
             continue;
         }

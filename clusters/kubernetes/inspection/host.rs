@@ -7,9 +7,9 @@ use std::{
 };
 
 use recoup_model::yaml;
+use reqwest::Url;
 use serde_json::Value;
 
-use super::servers::host_of;
 use crate::{
     ClusterError,
     kubernetes::{
@@ -218,4 +218,14 @@ impl Host {
         add("containerd", "--config", Some("/etc/containerd/config.toml".to_owned()), false);
         files
     }
+}
+
+/// The host name or IP address in a URL, or in `HOST:PORT`.
+pub(super) fn host_of(server: &str) -> Option<String> {
+    let server = server.trim_matches(['"', '\'']);
+    if server.parse::<IpAddr>().is_ok() {
+        return Some(server.to_owned());
+    }
+    let url = Url::parse(&format!("https://{}", server.rsplit("://").next()?)).ok()?;
+    Some(url.host_str()?.trim_matches(['[', ']']).to_owned())
 }

@@ -3,6 +3,7 @@
 //! `facts` and `host` read the configuration. The `rules` are pure functions of those facts. The facts may contain
 //! secrets, so only the rules' own sentences leave this module.
 
+mod clients;
 #[cfg(test)]
 mod example;
 mod facts;
@@ -60,7 +61,11 @@ fn find_risks(facts: &Facts) -> Vec<Risk> {
     let has_one_plane: bool = facts.control_planes().count() == 1;
     let rules = RISK_RULES.iter().filter(|rule| !(rule.compares_nodes && has_one_plane));
     finding::merge(
-        rules.flat_map(|rule| (rule.check)(facts).into_iter().map(move |found| (rule, found))).collect(),
+        rules
+            .flat_map(|rule| {
+                (rule.check)(facts).into_iter().map(|found| found.by_rule(rule.name, rule.is_speculative))
+            })
+            .collect(),
         facts,
     )
 }

@@ -8,10 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use futures::future::join_all;
 use reqwest::Url;
 
-use super::{
-    host::{Host, with_arguments},
-    servers::host_of,
-};
+use super::host::{Host, host_of, with_arguments};
 use crate::kubernetes::host::Hosts;
 
 /// Prints the exit status of a connection attempt to each argument, which has the form `NODE/HOST/PORT`.

@@ -19,7 +19,7 @@ use crate::{
             api::ObjectApi,
             states::{deleting, label},
         },
-        workload::manifests::MANAGED_BY,
+        workload::names::MANAGED_BY,
     },
 };
 

@@ -34,7 +34,7 @@ use crate::{
         },
         objects::namespace,
         state::KubernetesCluster,
-        workload::manifests::Manifest,
+        workload::names::Manifest,
     },
 };
 

@@ -40,7 +40,8 @@ use crate::{
         state::{KubernetesCluster, parse_address},
         workload::{
             ingress,
-            manifests::{Manifest, PORT, discovery},
+            manifests::{PORT, discovery},
+            names::Manifest,
         },
     },
 };

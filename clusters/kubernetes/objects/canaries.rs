@@ -18,7 +18,7 @@ use super::{
     actions::{GONE_LIMIT, deletion_blocker, is_deleted},
     api::{ObjectApi, rejection},
 };
-use crate::{Poll, kubernetes::workload::manifests::MANAGED_BY};
+use crate::{Poll, kubernetes::workload::names::MANAGED_BY};
 
 const PERIOD: Duration = Duration::from_millis(400);
 

@@ -21,9 +21,9 @@ use crate::{
         workload::{
             delivery,
             image::PULL_SECRET,
-            manifests::{
-                AGENT, CONVERGE, INGRESS, MANAGED_BY, Manifest, SENDER_POD, WORKLOAD, agent_key_path, apps,
-                core, pods_in,
+            manifests::agent_key_path,
+            names::{
+                AGENT, CONVERGE, INGRESS, MANAGED_BY, Manifest, SENDER_POD, WORKLOAD, apps, core, pods_in,
             },
         },
     },

@@ -22,7 +22,7 @@ use crate::{
     Poll,
     kubernetes::{
         client::{api::REQUEST_TIMEOUT, failure::observer},
-        workload::manifests::{MANAGED_BY, NAMESPACE},
+        workload::names::{MANAGED_BY, NAMESPACE},
     },
 };
 

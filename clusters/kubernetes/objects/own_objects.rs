@@ -10,7 +10,7 @@ use crate::{
     cluster::LOAD_NAMESPACE,
     kubernetes::{
         CleanupError, client::api::REQUEST_TIMEOUT, host::Hosts, state::KubernetesCluster,
-        workload::manifests::NAMESPACE,
+        workload::names::NAMESPACE,
     },
 };
 
@@ -128,7 +128,7 @@ mod tests {
         Cluster, Fixtures,
         kubernetes::{
             example::cluster,
-            workload::manifests::{SENDER_POD, WORKLOAD, apps},
+            workload::names::{SENDER_POD, WORKLOAD, apps},
         },
     };
 

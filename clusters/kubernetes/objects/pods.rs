@@ -27,7 +27,7 @@ use super::{
 };
 use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,
-    workload::manifests::{NAMESPACE, WORKLOAD},
+    workload::names::{NAMESPACE, WORKLOAD},
 };
 
 /// The timeout of a deletion, after which the engine retries.

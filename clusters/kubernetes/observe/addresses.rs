@@ -31,7 +31,7 @@ use crate::kubernetes::{
         failure::{observer, unusable},
     },
     objects::{api::ObjectApi, states::pod_state},
-    workload::manifests::pods_in,
+    workload::names::pods_in,
 };
 
 /// The cluster IP of a Service, unless it is headless.

@@ -8,7 +8,7 @@ use recoup_model::cluster::{
     topology,
 };
 
-use crate::kubernetes::{client::api::Server, workload::manifests::lease_path};
+use crate::kubernetes::{client::api::Server, workload::names::lease_path};
 
 /// Returns the `holderIdentity` and the `renewTime` of the Lease at `path`, in the API's format.
 pub async fn read_holder(

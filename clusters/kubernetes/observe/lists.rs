@@ -15,7 +15,7 @@ use crate::{
     kubernetes::{
         objects::states::{node_state, pod_state, running_containers},
         state::KubernetesCluster,
-        workload::manifests::{NAMESPACE, WORKLOAD, pods_in, workload_pods},
+        workload::names::{NAMESPACE, WORKLOAD, pods_in, workload_pods},
     },
 };
 

@@ -17,7 +17,7 @@ use crate::{
         },
         objects::states::{is_settled, node_of},
         state::KubernetesCluster,
-        workload::manifests::{CONVERGE, SCHEDULE, apps, core},
+        workload::names::{CONVERGE, SCHEDULE, apps, core},
     },
 };
 

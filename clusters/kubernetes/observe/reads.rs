@@ -7,7 +7,7 @@ use recoup_model::cluster::observation::{Conn, Endpoint, Failure, Freshness, Obs
 use crate::kubernetes::{
     client::http::Call,
     state::KubernetesCluster,
-    workload::manifests::{PROBE, core},
+    workload::names::{PROBE, core},
 };
 
 /// A ConfigMap that Kubernetes puts into every namespace (since 1.20): reading it needs no preparation.

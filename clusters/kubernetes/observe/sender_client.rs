@@ -30,7 +30,7 @@ use crate::{
             http::parse,
             node_pods::NodePods,
         },
-        workload::manifests::SENDER_POD,
+        workload::names::SENDER_POD,
     },
 };
 

@@ -12,7 +12,7 @@ use recoup_model::cluster::observation::{Failure, NodeState};
 use crate::kubernetes::{
     client::api::{Api, REQUEST_TIMEOUT, Server},
     objects::states::pod_state,
-    workload::manifests::{SENDER_POD, core},
+    workload::names::{SENDER_POD, core},
 };
 
 /// The sender pods that stand in for those of nodes that have left.

@@ -20,7 +20,7 @@ use crate::{
     kubernetes::{
         client::{failure::observer, http::parse},
         state::{DeployedWorkload, KubernetesCluster},
-        workload::{ingress::HOST, manifests::WORKLOAD},
+        workload::{ingress::HOST, names::WORKLOAD},
     },
 };
 
@@ -149,7 +149,7 @@ impl KubernetesCluster {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kubernetes::workload::manifests::SCHEDULE;
+    use crate::kubernetes::workload::names::SCHEDULE;
 
     #[test]
     fn a_response_of_a_pod_of_another_service_is_a_failure() {

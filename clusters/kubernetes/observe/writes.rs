@@ -28,7 +28,7 @@ use crate::{
         },
         objects::states::name,
         state::KubernetesCluster,
-        workload::manifests::core,
+        workload::names::core,
     },
 };
 

@@ -32,7 +32,7 @@ use super::{
         http::Call,
     },
     workload::{
-        manifests::{Manifest, core},
+        names::{Manifest, core},
         skipped_nodes::SkippedNodes,
     },
 };

@@ -13,7 +13,7 @@ use recoup_model::cluster::{
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::manifests::core;
+use super::names::core;
 use crate::{
     Poll,
     kubernetes::{

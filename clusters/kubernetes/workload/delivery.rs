@@ -18,7 +18,7 @@ use tokio::time::Instant;
 
 use super::{
     architecture,
-    manifests::{MANAGED_BY, Manifest, core, pods_in},
+    names::{MANAGED_BY, Manifest, core, pods_in},
 };
 use crate::{
     ClusterError,

@@ -23,7 +23,8 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     ingress_class::IngressController,
-    manifests::{self, CONVERGE, INGRESS, NAMESPACE, SCHEDULE, SENDER_POD, WORKLOAD, apps, core},
+    manifests,
+    names::{CONVERGE, INGRESS, NAMESPACE, SCHEDULE, SENDER_POD, WORKLOAD, apps, core},
 };
 use crate::{
     ClusterError, Fixture,

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::{
     delivery::Payload,
-    manifests::{Manifest, core, metadata},
+    names::{Manifest, core, metadata},
 };
 use crate::{ClusterError, kubernetes::client::api::Server};
 

@@ -22,7 +22,8 @@ use tokio::{
 
 use super::{
     ingress_class::{CLASSES, IngressController},
-    manifests::{self, INGRESS, Manifest, NAMESPACE, PORT, WORKLOAD, apps},
+    manifests::{self, PORT},
+    names::{INGRESS, Manifest, NAMESPACE, WORKLOAD, apps},
 };
 use crate::{
     ClusterError,

@@ -1,52 +1,19 @@
 //! The manifests of the objects that recoup creates in a cluster. They use only fields that Kubernetes 1.20
 //! to 1.37 supports.
 
-use recoup_model::{
-    cluster::observation::Conn,
-    suite::{IngressMode, Routing, WorkloadSpec},
-};
+use recoup_model::suite::{IngressMode, Routing, WorkloadSpec};
 pub use recoup_node::WORKLOAD_PORT as PORT;
 use recoup_node::{INGRESS_FOLDER, TOKEN_HASH};
 use serde_json::{Value, json};
-use tokio::time::{Duration, Instant};
 
-use super::image::{Image, binary_path};
-use crate::{
-    ClusterError,
-    kubernetes::{
-        client::{
-            api::{REQUEST_TIMEOUT, Server},
-            http::{APPLY, Call, METADATA_ONLY},
-        },
-        objects::{states::parse_minor, waiting::Waiting},
-        observe::sender_client::SenderClient,
+use super::{
+    image::{Image, binary_path},
+    names::{
+        AGENT, CLIENT, CONVERGE, INGRESS, Manifest, NAMESPACE, OTHER, PROBE, SCHEDULE, SENDER_POD, WORKLOAD,
+        apps, core, metadata,
     },
 };
-
-/// The namespace of recoup's echo pods, sender pods and other objects.
-pub const NAMESPACE: &str = recoup_model::state::canaries::WORKLOAD_NAMESPACE;
-/// The name of the Deployment and the Service of the echo pods, and the value of their `app` label.
-pub const WORKLOAD: &str = "workload";
-/// A second Service for the echo pods, which is recreated before every experiment.
-pub const RENEWED: &str = "renewed";
-/// The Deployment that convergence probes scale.
-pub const CONVERGE: &str = "converge";
-/// The label of all of recoup's objects, and its value.
-pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "recoup");
-/// The sender pods' DaemonSet.
-pub const SENDER_POD: &str = "prober";
-/// The DaemonSet of the client pods, which use the cluster as ordinary pods do.
-pub const CLIENT: &str = "client";
-/// The DaemonSet of the node agents, on clusters that recoup accesses only through a kubeconfig.
-pub const AGENT: &str = "agent";
-/// The DaemonSet of recoup's stand-in for an ingress controller.
-pub const INGRESS: &str = "ingress";
-/// The `app` label of the pods that scheduling probes create, and of the pod behind [`OTHER`].
-pub const SCHEDULE: &str = "schedule";
-/// The name of a Service that is unrelated to the echo pods, and of its only pod.
-pub const OTHER: &str = "other";
-/// The ConfigMap that the read probes request.
-pub const PROBE: &str = "probe";
+use crate::kubernetes::{objects::states::parse_minor, observe::sender_client::SenderClient};
 
 /// The grace period of recoup's pods in seconds. The binary runs as PID 1 without a SIGTERM handler, so it
 /// ignores the signal.
@@ -54,57 +21,6 @@ const GRACE: u32 = 1;
 /// The grace period in seconds if nodes may be drained. kube-proxy stops routing to an evicted pod within a
 /// second or two.
 const DRAIN_GRACE: u32 = 5;
-
-pub struct Manifest {
-    pub path: String,
-    pub object: Value,
-}
-
-impl Manifest {
-    /// Creates or updates the object with server-side apply.
-    ///
-    /// # Errors
-    /// See [`Waiting::pause_after`].
-    pub async fn apply(&self, lb: &Server, deadline: Instant) -> Result<(), ClusterError> {
-        self.apply_with_limit(lb, REQUEST_TIMEOUT, deadline).await
-    }
-
-    /// Like [`Manifest::apply`], with the timeout `limit` for each request.
-    pub async fn apply_with_limit(
-        &self,
-        lb: &Server,
-        limit: Duration,
-        deadline: Instant,
-    ) -> Result<(), ClusterError> {
-        let path = format!("{}?fieldManager=recoup&force=true", self.path);
-        let mut waiting = Waiting::every(lb.period, format!("{} to be applied", self.path), deadline);
-        loop {
-            let call = Call::patch(&path, APPLY, self.object.to_string()).accept(METADATA_ONLY);
-            let Err(failure) = lb.call(Conn::Reused, call, limit).await else { return Ok(()) };
-            waiting.pause_after(failure, &format!("apply {}", self.path)).await?;
-        }
-    }
-}
-
-/// The path of a collection in recoup's namespace.
-pub fn core(collection: &str) -> String {
-    format!("/api/v1/namespaces/{NAMESPACE}/{collection}")
-}
-
-/// The path of the pods of any namespace.
-pub fn pods_in(namespace: &str) -> String {
-    format!("/api/v1/namespaces/{namespace}/pods")
-}
-
-/// The path that lists the echo pods.
-pub fn workload_pods() -> String {
-    format!("{}?labelSelector=app%3D{WORKLOAD}", core("pods"))
-}
-
-/// The path of the Lease of a component.
-pub fn lease_path(component: &str) -> String {
-    format!("/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/{component}")
-}
 
 /// The API version of EndpointSlices in this version of Kubernetes.
 pub fn discovery(kubernetes: &str) -> &'static str {
@@ -114,16 +30,6 @@ pub fn discovery(kubernetes: &str) -> &'static str {
 /// Whether the version is older than Kubernetes 1.21. False if the cluster hides its version.
 fn is_before_21(kubernetes: &str) -> bool {
     matches!(parse_minor(kubernetes), 1..21)
-}
-
-/// The path of an object of `apps/v1` in recoup's namespace.
-pub fn apps(collection: &str, name: &str) -> String {
-    format!("/apis/apps/v1/namespaces/{NAMESPACE}/{collection}/{name}")
-}
-
-pub(super) fn metadata(name: &str) -> Value {
-    let (label, value) = MANAGED_BY;
-    json!({ "name": name, "labels": { (label): value } })
 }
 
 /// Disables sidecar injection by service meshes, because the probes would also measure the sidecar.
@@ -440,10 +346,11 @@ fn container(mode: &str, app: &str, image: &Image) -> Value {
 mod tests {
     use std::time::Duration;
 
+    use tokio::time::Instant;
     use wiremock::{Mock, MockServer, ResponseTemplate, matchers::method};
 
     use super::*;
-    use crate::kubernetes::example::server;
+    use crate::{ClusterError, kubernetes::example::server};
 
     fn workload(seconds: Option<u32>, workers: bool) -> Value {
         let spec = WorkloadSpec { replicas: 3, toleration_seconds: seconds, ..WorkloadSpec::default() };

@@ -8,6 +8,7 @@ pub mod image;
 pub mod ingress;
 pub mod ingress_class;
 pub mod manifests;
+pub mod names;
 pub mod reused_address;
 pub mod routes;
 pub mod skipped_nodes;

@@ -16,7 +16,10 @@ use k8s_openapi::api::core::v1::Pod;
 use recoup_model::cluster::observation::{Failure, PodState};
 use tokio::time::Instant;
 
-use super::manifests::{self, OTHER, PORT, core, workload_pods};
+use super::{
+    manifests::{self, PORT},
+    names::{OTHER, core, workload_pods},
+};
 use crate::{
     ClusterError,
     error::while_doing,

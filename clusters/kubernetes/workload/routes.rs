@@ -15,7 +15,10 @@ use recoup_model::{
 };
 use tokio::time::{Instant, sleep};
 
-use super::manifests::{self, NAMESPACE, RENEWED, core, pods_in, workload_pods};
+use super::{
+    manifests,
+    names::{NAMESPACE, RENEWED, core, pods_in, workload_pods},
+};
 use crate::{
     ClusterError, Fixture, Nodes as _,
     error::while_doing,

@@ -1,7 +1,10 @@
 //! kube-proxy reaches the API through the Service that it must first program itself.
 
 use super::prelude::*;
-use crate::kubernetes::inspection::servers::{Client, clients_in_pods, host_of};
+use crate::kubernetes::inspection::{
+    clients::{Client, clients_in_pods},
+    host::host_of,
+};
 
 pub(super) const RULE: RiskRule = RiskRule {
     name: "proxy-deadlock",
@@ -17,7 +20,7 @@ fn check(facts: &Facts) -> Vec<Finding> {
             Some(&host) == facts.api_service.as_ref() || host.starts_with("kubernetes.default")
         })
     };
-    let mut clients: Vec<Client> = clients_in_pods(facts);
+    let mut clients: Vec<Client> = clients_in_pods(&facts.pods, &facts.config_maps);
     clients.retain(|client| {
         client.name == "kube-proxy" && !client.servers.is_empty() && client.servers.iter().all(is_service)
     });

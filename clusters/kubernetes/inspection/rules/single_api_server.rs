@@ -2,8 +2,9 @@
 
 use super::prelude::*;
 use crate::kubernetes::inspection::{
+    clients::{Client, clients_in_pods, servers_in},
     facts::JOIN_CONFIG,
-    servers::{Client, clients_in_files, clients_in_pods, only_server, servers_in},
+    servers::{clients_in_files, only_server},
 };
 
 pub(super) const RULE: RiskRule = RiskRule {
@@ -19,7 +20,7 @@ const FIX: &str = "Point it at the load balancer";
 fn check(facts: &Facts) -> Vec<Finding> {
     let mut found: Vec<Finding> = Vec::new();
     for Client { name, node, servers, source } in
-        clients_in_files(facts).into_iter().chain(clients_in_pods(facts))
+        clients_in_files(facts).into_iter().chain(clients_in_pods(&facts.pods, &facts.config_maps))
     {
         let Some(server) = only_server(facts, &node, &servers) else { continue };
         // A component may use the API server of its own node, because both are lost together.

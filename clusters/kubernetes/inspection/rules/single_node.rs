@@ -2,8 +2,8 @@
 
 use super::prelude::*;
 use crate::kubernetes::inspection::{
+    host::host_of,
     placement::{functions_of, providers},
-    servers::host_of,
 };
 
 pub(super) const RULE: RiskRule = RiskRule {

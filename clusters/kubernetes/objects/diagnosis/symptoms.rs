@@ -16,7 +16,7 @@ use crate::kubernetes::{
     },
     workload::{
         architecture,
-        manifests::{NAMESPACE, core},
+        names::{NAMESPACE, core},
     },
 };
 

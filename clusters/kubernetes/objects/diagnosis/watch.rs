@@ -12,7 +12,7 @@ use crate::{
         client::api::{REQUEST_TIMEOUT, Server},
         etcd::Member,
         objects::states::pod_state,
-        workload::manifests::{SENDER_POD, WORKLOAD},
+        workload::names::{SENDER_POD, WORKLOAD},
     },
 };
 

@@ -20,7 +20,7 @@ use crate::{
             http::{APPLY, Call},
         },
         observe::wait::Wait,
-        workload::manifests::{MANAGED_BY, core},
+        workload::names::{MANAGED_BY, core},
     },
 };
 

@@ -24,7 +24,7 @@ use crate::{
         },
         observe::{sender_client::SenderClient, wait::Wait},
         state::parse_address,
-        workload::manifests::{self, core},
+        workload::{manifests, names::core},
     },
 };
 

@@ -16,7 +16,7 @@ use crate::{
             http::{Call, parse},
         },
         observe::{addresses::Reader, wait::READ_TIMEOUT},
-        workload::manifests::{NAMESPACE, core},
+        workload::names::{NAMESPACE, core},
     },
 };
 

@@ -27,7 +27,10 @@ use crate::{
         },
         observe::{addresses::Reader, last_known::LastKnown, sender_client::Identity, wait::READ_TIMEOUT},
         state::{KubernetesCluster, parse_address},
-        workload::manifests::{self, CLIENT, apps, core},
+        workload::{
+            manifests,
+            names::{CLIENT, apps, core},
+        },
     },
 };
 

@@ -23,7 +23,7 @@ use crate::{
         },
         objects::json::{items, text},
         state::KubernetesCluster,
-        workload::manifests::core,
+        workload::names::core,
     },
 };
 

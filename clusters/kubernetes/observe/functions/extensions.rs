@@ -14,7 +14,7 @@ use crate::kubernetes::{
     },
     discovery::extensions::Extension,
     objects::json::{items, text},
-    workload::manifests::NAMESPACE,
+    workload::names::NAMESPACE,
 };
 
 const LIMIT: Duration = Duration::from_secs(3);

@@ -21,7 +21,7 @@ use crate::{
             remote_command,
         },
         state::KubernetesCluster,
-        workload::manifests::{CLIENT, NAMESPACE, core},
+        workload::names::{CLIENT, NAMESPACE, core},
     },
 };
 

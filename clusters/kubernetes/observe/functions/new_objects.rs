@@ -21,7 +21,10 @@ use crate::kubernetes::{
         http::{Call, MERGE},
     },
     state::{KubernetesCluster, parse_address},
-    workload::manifests::{self, CONVERGE, NAMESPACE, apps},
+    workload::{
+        manifests,
+        names::{CONVERGE, NAMESPACE, apps},
+    },
 };
 
 /// The timeout of a request from a node. It is short, because a request to a Service without a route hangs.

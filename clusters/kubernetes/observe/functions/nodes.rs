@@ -23,7 +23,7 @@ use crate::kubernetes::{
     client::failure::observer,
     objects::json::{is_ready, items, text},
     state::KubernetesCluster,
-    workload::manifests::pods_in,
+    workload::names::pods_in,
 };
 
 const NOT_READY: &str = "the node is not ready";

@@ -43,7 +43,7 @@ use crate::{
         state::KubernetesCluster,
         workload::{
             ingress_class::IngressController,
-            manifests::{core, pods_in},
+            names::{core, pods_in},
         },
     },
 };

@@ -25,7 +25,7 @@ use crate::kubernetes::{
     discovery::workloads::{self, ALL_PODS, Workload, Workloads},
     objects::json::{items, text},
     observe::{addresses::Reader, last_known::LastKnown},
-    workload::manifests::pods_in,
+    workload::names::pods_in,
 };
 
 /// The shortest time between two lists of pods.
