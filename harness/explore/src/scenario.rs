@@ -11,6 +11,9 @@ use recoup_model::{
 };
 use serde_json::json;
 
+/// The name of the fault that restarts a component while it cannot reach the API.
+pub(crate) const RESTART_WITHOUT_API: &str = "restart-without-api";
+
 /// Canaries, and a sequence of changes and faults.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Scenario {
@@ -151,8 +154,7 @@ impl Scenario {
         let mut faults: Vec<String> =
             self.faults().map(|fault| format!("{} {}", fault.component, fault.name)).collect();
         // One fault of a trial may take several steps.
-        faults
-            .dedup_by(|later, earlier| later == earlier && later.ends_with(crate::pass::RESTART_WITHOUT_API));
+        faults.dedup_by(|later, earlier| later == earlier && later.ends_with(RESTART_WITHOUT_API));
         if faults.is_empty() { "no fault".to_owned() } else { faults.join(", then ") }
     }
 

@@ -28,6 +28,7 @@ mod process_return;
 mod reaction;
 mod regression;
 mod requests;
+mod risk_prediction;
 mod risks;
 pub mod run;
 mod side_effects;

@@ -14,8 +14,7 @@ use recoup_model::{
 use crate::{
     repetition::worst,
     state::known_ids,
-    summary::head,
-    text::{clean, escape},
+    text::{clean, escape, head},
     wording::{self, INCOMPLETE, SIMULATED},
 };
 

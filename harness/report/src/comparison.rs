@@ -8,9 +8,8 @@ use recoup_model::{
 use crate::{
     ReportError,
     repetition::{counted, p_value, percentile, size},
-    summary::section,
     terminal::wrap,
-    text::{clean, escape},
+    text::{clean, escape, section},
     wording::SIMULATED,
 };
 

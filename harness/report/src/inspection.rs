@@ -14,23 +14,12 @@ use recoup_model::{
 };
 
 use crate::{
-    availability::{describe_outages, lists},
-    summary::section,
-    text::{escape, prose, wrap_at},
+    availability::{describe_outages, identity, lists},
+    text::{escape, prose, section, wrap_at},
 };
 
 const TITLE: &str = "Inspection of the configuration";
 const WIDTH: usize = 120;
-
-/// The names with which a user accepts the risk, and the reason if it is accepted.
-pub(crate) fn identity(Risk { rule, object, accepted, .. }: &Risk) -> String {
-    let object: String = if object.is_empty() { String::new() } else { format!(", object \"{object}\"") };
-    let accepted: String = accepted
-        .as_ref()
-        .map(|reason| format!("; accepted: {}", reason.trim_end_matches('.')))
-        .unwrap_or_default();
-    format!("Rule {rule}{object}{accepted}.")
-}
 
 /// The status of a risk, with its outages or the reason.
 fn status(result: &RiskResult) -> String {

@@ -6,7 +6,7 @@ use recoup_model::{
     time::Offset,
 };
 
-use crate::{state, summary::section, wording::longest_outage};
+use crate::{state, text::section, wording::longest_outage};
 
 /// The largest number of changes that are printed; the report's timeline shows all.
 const CHANGES: usize = 30;

@@ -8,7 +8,7 @@ use recoup_model::{
 use crate::{
     distributions, load, metrics, parties, predicted,
     repetition::{self, Group},
-    text::escape,
+    text::{escape, head, section},
     tradeoff::{self, tradeoffs},
     verdict::next_after_run,
     wording::{self, INCOMPLETE, SIMULATED},
@@ -143,20 +143,9 @@ fn body(run: &RunResult) -> String {
     out
 }
 
-/// Puts `lines` between `title` and `end`. Returns an empty string if there are no lines.
-pub(crate) fn section(title: &str, lines: impl Iterator<Item = String>, end: &str) -> String {
-    let lines: String = lines.collect();
-    if lines.is_empty() { lines } else { format!("{title}{lines}{end}") }
-}
-
 /// Wraps `text` in a collapsed `details` element.
 fn fold(title: &str, text: &str) -> String {
     format!("\n<details><summary>{title}</summary>\n\n{text}\n</details>\n")
-}
-
-/// The first two lines of a table.
-pub(crate) fn head(columns: &[&str]) -> String {
-    format!("| {} |\n|{}\n", columns.join(" | "), " --- |".repeat(columns.len()))
 }
 
 /// The id of an experiment with its repetition number.

@@ -1,4 +1,4 @@
-//! Wraps and escapes text for terminals, Markdown and HTML.
+//! Formats, wraps and escapes text for terminals, Markdown and HTML.
 
 use maud::{Markup, html};
 
@@ -55,4 +55,34 @@ pub(crate) fn prose(text: &str) -> Markup {
             @if n % 2 == 1 { code { (part) } } @else { (part) }
         }
     }
+}
+
+/// Makes a sentence with a capital letter and a full stop. Names such as `api/write`, `noLostWrites` and `my-node:` stay as
+/// they are.
+pub(crate) fn sentence(text: &str) -> String {
+    let text = text.trim();
+    let stop = if text.ends_with(['.', '!', '?']) { "" } else { "." };
+    let word = text.split(' ').next().unwrap_or_default();
+    let is_name = word.contains(|c: char| c == '/' || c.is_uppercase())
+        || (word.contains('-') && word.ends_with(':'))
+        || word.starts_with("kube-")
+        || ["etcd", "etcd's", "containerd"].contains(&word);
+    let mut letters = text.chars();
+    match letters.next() {
+        Some(first) if !is_name => {
+            format!("{}{}{stop}", first.to_uppercase(), letters.as_str())
+        }
+        _ => format!("{text}{stop}"),
+    }
+}
+
+/// Puts `lines` between `title` and `end`. Returns an empty string if there are no lines.
+pub(crate) fn section(title: &str, lines: impl Iterator<Item = String>, end: &str) -> String {
+    let lines: String = lines.collect();
+    if lines.is_empty() { lines } else { format!("{title}{lines}{end}") }
+}
+
+/// The first two lines of a table.
+pub(crate) fn head(columns: &[&str]) -> String {
+    format!("| {} |\n|{}\n", columns.join(" | "), " --- |".repeat(columns.len()))
 }

@@ -6,8 +6,7 @@ use recoup_model::{
 };
 
 use crate::{
-    summary::{head, section},
-    text::{clean, escape, wrap_at},
+    text::{clean, escape, head, section, wrap_at},
     wording::{SIMULATED, sentence},
 };
 

@@ -16,6 +16,8 @@ use recoup_model::{
     time::Offset,
 };
 
+pub(crate) use crate::text::sentence;
+
 pub(crate) const SIMULATED: &str = "SIMULATED: these results prove nothing about a real cluster.";
 
 pub(crate) const INCOMPLETE: &str =
@@ -480,25 +482,6 @@ pub(crate) fn bystanders(experiment: &ExperimentResult) -> impl Iterator<Item = 
         .iter()
         .filter(|one| !experiment.reasons.iter().any(|reason| reason.contains(&one.detail)));
     others.map(|one| format!("{SIDE_EFFECT}: {}", one.detail))
-}
-
-/// Makes a sentence with a capital letter and a full stop. Names such as `api/write`, `noLostWrites` and `my-node:` stay as
-/// they are.
-pub(crate) fn sentence(text: &str) -> String {
-    let text = text.trim();
-    let stop = if text.ends_with(['.', '!', '?']) { "" } else { "." };
-    let word = text.split(' ').next().unwrap_or_default();
-    let is_name = word.contains(|c: char| c == '/' || c.is_uppercase())
-        || (word.contains('-') && word.ends_with(':'))
-        || word.starts_with("kube-")
-        || ["etcd", "etcd's", "containerd"].contains(&word);
-    let mut letters = text.chars();
-    match letters.next() {
-        Some(first) if !is_name => {
-            format!("{}{}{stop}", first.to_uppercase(), letters.as_str())
-        }
-        _ => format!("{text}{stop}"),
-    }
 }
 
 /// A detail without the measured time at its beginning.

@@ -14,7 +14,7 @@ use recoup_model::{
 use serde_json::Value;
 use tokio::time::Instant;
 
-use crate::{probing::history::record_entry, record::recorder::Recorder};
+use crate::record::recorder::Recorder;
 
 /// The proxy rules of a trial have IDs from this number times one more than its slot. Shared faults have lower IDs.
 pub(super) const RULE_IDS: u32 = 10;
@@ -89,7 +89,7 @@ impl Router {
         let objects = self.common.values().cloned().map(HistoryEntry::Changed);
         objects
             .chain(self.synced.iter().cloned().map(HistoryEntry::Synced))
-            .for_each(|entry| record_entry(recorder, entry));
+            .for_each(|entry| recorder.record_history(entry));
         self.slot(slot).recorder = Some(recorder.clone());
     }
 
@@ -115,7 +115,7 @@ impl Router {
                     if state.resource.has_history()
                         && let Some(recorder) = &self.slot(number).recorder
                     {
-                        record_entry(recorder, entry);
+                        recorder.record_history(entry);
                     }
                     return;
                 }

@@ -37,7 +37,7 @@ use crate::{
     },
     context::Context,
     error::ExperimentError,
-    experiment::prepare::put_setup,
+    experiment::ready::put_setup,
     interception,
     setup::{
         backoff,

@@ -9,7 +9,7 @@ use recoup_model::{
     state::{FinalState, canaries::NAMESPACES},
 };
 
-use crate::{context::Context, probing::history::record_entry};
+use crate::context::Context;
 
 /// Lists the canaries' objects of the expected kinds, and records the expected fields.
 pub(crate) async fn read(context: &Context, expected: &FinalState) -> Result<(), Failure> {
@@ -40,6 +40,6 @@ pub(crate) fn record(context: &Context, expected: &FinalState, actual: &Summary)
         let fields = GroupFields(
             fields.keys().map(|path| (path.clone(), actual.get(group, path).to_owned())).collect(),
         );
-        record_entry(&context.recorder, HistoryEntry::GroupRead { group: group.clone(), fields });
+        context.recorder.record_history(HistoryEntry::GroupRead { group: group.clone(), fields });
     }
 }

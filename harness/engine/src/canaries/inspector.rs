@@ -9,7 +9,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::{context::Context, probing::history::record_entry};
+use crate::context::Context;
 
 /// The time between inspections, each of which starts a process on the node. The canaries' journal covers the
 /// time in between.
@@ -38,7 +38,7 @@ impl Inspector {
                 return Some(node.clone());
             };
             *recorded += inspection.journal.len();
-            record_entry(&context.recorder, HistoryEntry::Inspected { node: node.clone(), inspection });
+            context.recorder.record_history(HistoryEntry::Inspected { node: node.clone(), inspection });
             None
         });
         join_all(inspections).await.into_iter().flatten().collect()

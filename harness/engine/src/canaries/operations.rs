@@ -29,7 +29,7 @@ use crate::{
     context::Context,
     error::ExperimentError,
     perform::{request_with_retries, retry_after_outage},
-    probing::{following::RecordFollower, history::record_entry},
+    probing::following::RecordFollower,
 };
 
 /// The timeout of an operation, which may have to outlast an API outage.
@@ -46,7 +46,7 @@ pub(crate) async fn change(
     context.begin_step(step, "change", &[], changes.describe(""));
     let changes: Vec<&[Operation]> = changes.0.iter().filter_map(|name| canaries::change(name)).collect();
     try_join_all(changes.iter().map(|operations| run(context, plan, operations))).await?;
-    record_entry(&context.recorder, HistoryEntry::CanariesChanged);
+    context.recorder.record_history(HistoryEntry::CanariesChanged);
     Ok(())
 }
 
@@ -286,7 +286,7 @@ impl Operator<'_> {
             let signals: Vec<(String, String, NodeAction)> = signals.collect();
             let mut has_killed = false;
             for (uid, node, signal) in signals {
-                record_entry(recorder, HistoryEntry::Crashed { uid });
+                recorder.record_history(HistoryEntry::Crashed { uid });
                 has_killed |= !cluster.act(&node, &signal).await?.processes.is_empty();
             }
             if has_killed {

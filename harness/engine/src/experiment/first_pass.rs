@@ -19,7 +19,7 @@ use crate::{
     experiment::{
         checks::check_health,
         measure::{Subject, probe},
-        prepare::put_setup,
+        ready::put_setup,
     },
     interception,
     pace::Pace,

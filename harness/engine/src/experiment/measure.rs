@@ -23,7 +23,7 @@ use super::{
     checks::{check_afterwards, check_health, list_members, record_containers},
     gameday,
     leftovers::{self, take_snapshots},
-    prepare::Ready,
+    ready::Ready,
 };
 use crate::{
     canaries,

@@ -4,17 +4,12 @@
 use std::time::Duration;
 
 use futures::future::join;
-use recoup_clusters::{
-    Fixture, Provider,
-    manifests::{self, Programs},
-};
+use recoup_clusters::Provider;
 use recoup_model::{
-    actions::ApiAction,
     cluster::{
         configuration::Configuration,
         discovery::{Discovery, GapState},
         membership::Membership,
-        topology::NodeRole,
     },
     plan::{Plan, majority},
     probes::Stream,
@@ -24,17 +19,16 @@ use tokio::time::Instant;
 
 use super::{
     checks::list_members,
-    leftovers::{Snapshots, take_snapshots},
+    leftovers::take_snapshots,
+    ready::{Ready, put_setup},
 };
 use crate::{
     context::Context,
     error::ExperimentError,
-    interception,
     setup::{
-        self, backoff, flags,
+        backoff, flags,
         shared::{Reuse, SharedSetup},
     },
-    undo::heal::heal_from_api,
 };
 
 /// A health check that began longer ago than this is repeated before the baseline.
@@ -50,19 +44,6 @@ pub(super) struct Prepared {
     pub(super) unsafe_membership: Option<Membership>,
     /// What the measurement starts with.
     pub(super) ready: Result<Ready, ExperimentError>,
-}
-
-/// A cluster whose preparation has succeeded.
-#[derive(Default)]
-pub(super) struct Ready {
-    /// The echo pods.
-    pub(super) fixture: Fixture,
-    /// What the cluster offers.
-    pub(super) discovery: Discovery,
-    /// If flags were changed, the node snapshots from before that change.
-    pub(super) snapshots: Option<Snapshots>,
-    /// Whether a health check has just passed.
-    pub(super) is_healthy: bool,
 }
 
 pub(super) async fn prepare(
@@ -131,42 +112,6 @@ pub(super) async fn prepare(
         .map(|fixture| Ready { fixture, discovery, snapshots, is_healthy })
         .map_err(ExperimentError::from);
     prepared
-}
-
-/// Loads the plan's manifests, unless the caller already has, and applies the setup.
-///
-/// First runs any undos that a killed run stored in the API, because the API may have been down when the
-/// cluster was healed.
-pub(crate) async fn put_setup(
-    context: &Context,
-    plan: &mut Plan,
-    provider: &dyn Provider,
-    shared: &SharedSetup,
-    reuse: Reuse,
-) -> Result<(), ExperimentError> {
-    let Context { cluster, changes, recorder, .. } = context;
-    let notes = cluster.request(&ApiAction::Notes).await.unwrap_or_default().notes;
-    let own = [changes.undo_log().pending(), shared.entries()].concat();
-    for healed in heal_from_api(provider, &cluster.fingerprint().cluster, notes, &own).await {
-        recorder.note(format!("left by run {}: {healed}", healed.run));
-        healed.outcome?;
-    }
-    manifests::load(plan, Programs::Denied)
-        .await
-        .map_err(|error| ExperimentError::Setup(error.to_string()))?;
-    let application = cluster.application(plan.application());
-    plan.spread_workload(context.nodes(NodeRole::Worker).len());
-    if interception::prepare(context, plan).await? {
-        shared.discard("it lost its API connections when a relay exited");
-    }
-    let provided = shared.provide(context, provider, plan, reuse).await;
-    if let Some(application) = application {
-        context.setup.init_application(|| {
-            if reuse == Reuse::Continuous { shared.first_pass_view(application) } else { application }
-        });
-    }
-    provided?;
-    setup::put(context, provider, plan, &plan.id, &plan.setup[plan.shared_setup().len()..]).await
 }
 
 pub(super) fn record_settings(context: &Context, configuration: &Configuration) {

@@ -9,7 +9,6 @@ use recoup_clusters::{
 use recoup_model::{
     history::{HistoryEntry, Resource, WatchTarget},
     plan::ResolvedPlan,
-    record::event::Event,
     state::canaries::NAMESPACES,
 };
 
@@ -19,11 +18,6 @@ use crate::{context::Context, record::recorder::Recorder};
 /// Longer than the time limit of any rule, including the informers' back-off after an API outage.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(300);
 const PROGRESS_PERIOD: Duration = Duration::from_secs(15);
-
-/// Adds an entry to the record.
-pub(crate) fn record_entry(recorder: &Recorder, entry: HistoryEntry) {
-    recorder.record(Event::History { entry: Box::new(entry) });
-}
 
 /// Records the history of the targets until the subscription is dropped. A simulated cluster has no history.
 pub(crate) async fn record(
@@ -36,7 +30,7 @@ pub(crate) async fn record(
         // Records are published in bundles, so they must not list unrelated namespaces.
         HistoryEntry::Changed(object) | HistoryEntry::Removed(object)
             if object.resource == Resource::Namespace && !NAMESPACES.contains(&&*object.name) => {}
-        _ => record_entry(&recorder, entry),
+        _ => recorder.record_history(entry),
     };
     Some(observer.watches()?.subscribe(targets, Arc::new(sink)).await)
 }

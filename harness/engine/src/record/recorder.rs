@@ -151,6 +151,11 @@ impl Recorder {
         self.clock
     }
 
+    /// Adds an entry to the history of objects.
+    pub(crate) fn record_history(&self, entry: HistoryEntry) {
+        self.record(Event::History { entry: Box::new(entry) });
+    }
+
     /// Records an event with the current time. Write errors are reported by [`Recorder::check_written`].
     pub fn record(&self, event: Event) {
         self.record_if(|_| true, event);

@@ -36,8 +36,6 @@ use crate::{
     scenario::{Scenario, ScenarioStep, canary_of},
 };
 
-pub(crate) const RESTART_WITHOUT_API: &str = "restart-without-api";
-
 /// The trials of one component, which one job runs.
 #[derive(Clone, Debug)]
 pub struct PassTask {

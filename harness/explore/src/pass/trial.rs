@@ -12,11 +12,8 @@ use recoup_model::{
 };
 use serde_json::{Value, json};
 
-use super::{
-    RESTART_WITHOUT_API,
-    definition::{Component, SharedFault},
-};
-use crate::scenario::{InjectedFault, Scenario, ScenarioStep, canary_of};
+use super::definition::{Component, SharedFault};
+use crate::scenario::{InjectedFault, RESTART_WITHOUT_API, Scenario, ScenarioStep, canary_of};
 
 /// The time between two changes in a suite. Most writes are sent by then, and are delayed for three times as long.
 pub(super) const BETWEEN_CHANGES: Span = Span::seconds(4);

@@ -32,7 +32,7 @@ use crate::{
     },
     host::Failure,
     outcome::{AssertionOutcome, Judged},
-    risks::{self, StreamOutage},
+    risk_prediction::{StreamOutage, accepting},
 };
 
 pub(crate) fn available(timeline: &Timeline, settings: &Availability) -> Judged {
@@ -178,11 +178,11 @@ pub(crate) fn outages(timeline: &Timeline, assertion: &Assertion, has_failed: bo
     let streams: Vec<Cow<'_, Series>> = tested(timeline, settings, window);
     let found = courses(timeline, settings, &streams, window).into_iter().filter_map(|course| {
         let outage: StreamOutage = outage_of(&course, settings, window)?;
-        (has_failed && course.verdict == Verdict::Fail || risks::accepting(timeline, &outage).is_some())
+        (has_failed && course.verdict == Verdict::Fail || accepting(timeline, &outage).is_some())
             .then_some(outage)
     });
     let lost = lost_data(timeline, settings, window).into_iter();
-    found.chain(lost.filter(|outage| has_failed || risks::accepting(timeline, outage).is_some())).collect()
+    found.chain(lost.filter(|outage| has_failed || accepting(timeline, outage).is_some())).collect()
 }
 
 /// A reason for each required function that did not work, or could not be measured, on some node before the fault.
@@ -236,12 +236,12 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
     let mut courses: Vec<Course<'_>> = courses(timeline, settings, &streams, window);
     courses.retain(|course| {
         let outage: Option<StreamOutage> = outage_of(course, settings, window);
-        let excuse = outage.and_then(|outage| Some((risks::accepting(timeline, &outage)?, outage.duration)));
+        let excuse = outage.and_then(|outage| Some((accepting(timeline, &outage)?, outage.duration)));
         accepted = accepted.or(excuse);
         excuse.is_none()
     });
     let lost: Vec<String> = (lost_data(timeline, settings, window).into_iter())
-        .filter(|outage| risks::accepting(timeline, outage).is_none())
+        .filter(|outage| accepting(timeline, outage).is_none())
         .filter_map(|outage| outage.node)
         .collect();
     let of_streams: Option<AssertionOutcome> = describe(timeline, settings, window, &courses);

@@ -10,7 +10,7 @@ use super::{
     row::{Loss, Row},
     table::{Table, short_name},
 };
-use crate::wording::sentence;
+use crate::text::sentence;
 
 /// The number of functions that a clause names.
 const NAMED: usize = 4;

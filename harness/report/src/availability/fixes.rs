@@ -1,7 +1,7 @@
 //! What to fix: the confirmed risks, and then the failures that no risk explains.
 
 use recoup_model::{
-    cluster::function::ClusterFunction,
+    cluster::{function::ClusterFunction, risk::Risk},
     humanize,
     result::{
         ExperimentResult, ReasonKind, Verdict,
@@ -15,7 +15,7 @@ use super::{
     row::{Loss, Row, function_of},
     table::Table,
 };
-use crate::{inspection::identity, wording::sentence};
+use crate::text::sentence;
 
 /// The number of quoted components in one entry.
 const COMPONENTS: usize = 3;
@@ -232,4 +232,14 @@ impl<'r> Table<'r> {
             )
         })
     }
+}
+
+/// The names with which a user accepts the risk, and the reason if it is accepted.
+pub(crate) fn identity(Risk { rule, object, accepted, .. }: &Risk) -> String {
+    let object: String = if object.is_empty() { String::new() } else { format!(", object \"{object}\"") };
+    let accepted: String = accepted
+        .as_ref()
+        .map(|reason| format!("; accepted: {}", reason.trim_end_matches('.')))
+        .unwrap_or_default();
+    format!("Rule {rule}{object}{accepted}.")
 }

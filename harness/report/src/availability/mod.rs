@@ -19,18 +19,14 @@ use recoup_model::{
     },
 };
 
-pub(crate) use self::fixes::describe_outages;
+pub(crate) use self::fixes::{describe_outages, identity};
 use self::{
     fixes::Fix,
     grid::Grid,
     row::{Loss, function_of},
     table::Table,
 };
-use crate::{
-    summary::head,
-    text::{escape, prose, wrap_at},
-    wording::sentence,
-};
+use crate::text::{escape, head, prose, sentence, wrap_at};
 
 const FIXES: &str = "What to fix, most severe first:";
 /// The number of workloads in the terminal and in Markdown. report.html and results.json have all of them.

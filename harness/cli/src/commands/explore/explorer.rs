@@ -1,4 +1,4 @@
-//! Runs the scenarios of a search on one or several clusters, and replaces the clusters that they break.
+//! What the jobs of a search share: how a scenario runs, and how a broken cluster is replaced.
 
 use std::{cell::RefCell, time::Instant};
 
@@ -13,10 +13,9 @@ use recoup_model::{
     result::{ExperimentResult, ExplorationResult, ReasonKind},
 };
 use recoup_runner::{Options, Prepared, Run};
-use recoup_search::run_jobs;
 use tokio::sync::Mutex;
 
-use super::{files::FindingFiles, job::ExploreJob, progress::Progress};
+use super::{files::FindingFiles, progress::Progress};
 use crate::{commands::launch::prepare_generated, exit::Exit};
 
 /// The state that the jobs of a search share.
@@ -55,21 +54,6 @@ pub(super) fn summarize(error: &anyhow::Error) -> Option<String> {
 }
 
 impl Explorer {
-    /// Searches with one job for each run, and records the result even if the search fails.
-    pub async fn run(&self, runs: &mut [Run]) -> Result<()> {
-        self.record(None);
-        let has_several_jobs = runs.len() > 1;
-        let jobs =
-            runs.iter_mut().map(|run| std::future::ready(Some(ExploreJob::new(self, run, has_several_jobs))));
-        let outcome: Result<()> = run_jobs(jobs).await.map(drop);
-        self.record(outcome.as_ref().err().and_then(summarize));
-        // The reports show the error. Exit code 3 would hide the findings from a CI job.
-        let has_findings = !self.search.borrow().investigations().is_empty();
-        outcome.or_else(|error| {
-            if has_findings && Exit::of_error(&error) == Exit::Inconclusive { Ok(()) } else { Err(error) }
-        })
-    }
-
     /// Records the result so far, so that the findings survive a crash of this process.
     pub fn record(&self, error: Option<String>) {
         let search = self.search.borrow();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use anyhow::Result;
 use recoup_explore::{PassTask, Task};
 use recoup_runner::Run;
-use recoup_search::{Job, Next};
+use recoup_search::{Job, Next, run_jobs};
 
 use super::explorer::{Explorer, is_broken_cluster, is_unhealthy, summarize};
 use crate::exit::{CliError, Exit};
@@ -33,8 +33,23 @@ pub(super) struct ExploreJob<'e> {
     damage: Option<String>,
 }
 
+/// Searches with one job for each run, and records the result even if the search fails.
+pub(super) async fn search(explorer: &Explorer, runs: &mut [Run]) -> Result<()> {
+    explorer.record(None);
+    let has_several_jobs = runs.len() > 1;
+    let jobs =
+        runs.iter_mut().map(|run| std::future::ready(Some(ExploreJob::new(explorer, run, has_several_jobs))));
+    let outcome: Result<()> = run_jobs(jobs).await.map(drop);
+    explorer.record(outcome.as_ref().err().and_then(summarize));
+    // The reports show the error. Exit code 3 would hide the findings from a CI job.
+    let has_findings = !explorer.search.borrow().investigations().is_empty();
+    outcome.or_else(|error| {
+        if has_findings && Exit::of_error(&error) == Exit::Inconclusive { Ok(()) } else { Err(error) }
+    })
+}
+
 impl<'e> ExploreJob<'e> {
-    pub fn new(explorer: &'e Explorer, run: &'e mut Run, has_other_jobs: bool) -> ExploreJob<'e> {
+    fn new(explorer: &'e Explorer, run: &'e mut Run, has_other_jobs: bool) -> ExploreJob<'e> {
         ExploreJob { explorer, run, has_other_jobs, is_connected: false, failed_starts: 0, damage: None }
     }
 

@@ -90,7 +90,7 @@ pub fn explore(args: &Args) -> Result<Exit> {
         if let Some(shard) = args.shard {
             explorer.recorder.record(Event::Sharded { shard });
         }
-        let outcome = explorer.run(&mut runs).await;
+        let outcome = job::search(&explorer, &mut runs).await;
         let first = runs.remove(0);
         let outcome = jobs::finish_additional(runs.into_iter()).await.and(outcome);
         finish_and_show(first, outcome, &signals).await

@@ -1,0 +1,107 @@
+//! Decides whether a risk predicts an outage: its event must have happened, and it must name the function.
+
+use recoup_model::{
+    cluster::{
+        function::ClusterFunction,
+        observation::holder_node,
+        risk::{Risk, RiskTrigger},
+    },
+    faults::Effect,
+    result::coverage::OutagePhase,
+    suite::Assertion,
+    time::Span,
+};
+
+use crate::analysis::{
+    states::{lease_holders, leases},
+    timeline::Timeline,
+};
+
+/// The outage of one stream of a function.
+#[derive(Clone)]
+pub(crate) struct StreamOutage {
+    pub function: ClusterFunction,
+    pub phase: OutagePhase,
+    /// The node for which the stream tests the function.
+    pub node: Option<String>,
+    /// The add-on, aggregated API or webhook that the stream tests.
+    pub object: Option<String>,
+    pub duration: Span,
+    pub recovered: bool,
+}
+
+/// The nodes on which the experiment has caused the risk's event.
+pub(crate) fn triggered_on<'r>(risk: &'r Risk, timeline: &Timeline) -> Vec<&'r String> {
+    let ends = |effect: &Effect, component: &str| {
+        matches!(effect, Effect::Ends { .. } | Effect::StaysDown { .. }) && effect.hits(component)
+    };
+    let triggers = |effect: &Effect| match &risk.trigger {
+        RiskTrigger::NodeLoss(_) | RiskTrigger::ZoneLoss => effect.takes_node(),
+        RiskTrigger::ApiServerLoss(_) => effect.hits("kube-apiserver") || effect.hits("etcd"),
+        RiskTrigger::EtcdMemberLoss => effect.hits("etcd") && !effect.takes_node(),
+        RiskTrigger::Boot => *effect == Effect::NodeStops,
+        RiskTrigger::Restart(component) => *effect == Effect::NodeStops || ends(effect, component),
+        RiskTrigger::Crash(component) => ends(effect, component),
+        RiskTrigger::Takeover(_) | RiskTrigger::Unknown => false,
+    };
+    // Nothing is required while a step with `afterStep` is in effect, so it tests the node's return but not its loss.
+    let is_too_brief = |number: u32| {
+        let mut assertions = timeline.plan.assertions.iter().filter_map(Assertion::availability);
+        applies_in(risk, OutagePhase::DuringFault)
+            && assertions.any(|settings| settings.after_step == Some(number))
+    };
+    let is_triggered = |node: &&String| match (&risk.trigger, timeline.fault()) {
+        (RiskTrigger::Takeover(component), Some(fault)) => {
+            let mut holders = leases(timeline)
+                .filter(|(name, _)| name == component)
+                .flat_map(|(_, series)| lease_holders(series));
+            holders.any(|(sent, _, holder)| sent > fault.at && holder_node(holder) == *node)
+        }
+        _ => timeline.faults().any(|(number, step, trace)| {
+            trace.is_some_and(|trace| trace.targets.contains(node))
+                && step.has(triggers)
+                && !is_too_brief(number)
+        }),
+    };
+    let nodes: Vec<&String> = risk.nodes.iter().filter(is_triggered).collect();
+    if risk.trigger == RiskTrigger::ZoneLoss && nodes.len() < risk.nodes.len() { Vec::new() } else { nodes }
+}
+
+/// Whether the risk's event can break a function in this phase.
+pub(crate) fn applies_in(risk: &Risk, phase: OutagePhase) -> bool {
+    match risk.trigger {
+        RiskTrigger::Takeover(_) => true,
+        RiskTrigger::Boot | RiskTrigger::Restart(_) | RiskTrigger::Crash(_) => {
+            phase != OutagePhase::DuringFault
+        }
+        _ => phase != OutagePhase::AfterUndo,
+    }
+}
+
+/// Whether the risk, whose event has happened on `nodes`, predicts the outage.
+pub(crate) fn predicts(risk: &Risk, nodes: &[&String], outage: &StreamOutage) -> bool {
+    let is_listed: bool = risk.predicted().contains(&outage.function)
+        && outage
+            .object
+            .as_ref()
+            .is_none_or(|object| risk.affects.is_empty() || risk.affects.contains(object));
+    let is_there: Option<bool> = outage.node.as_ref().map(|node| nodes.contains(&node));
+    let is_predicted: bool = match &risk.trigger {
+        // A control plane component serves all nodes.
+        RiskTrigger::Restart(component) if component.starts_with("kube-") || component == "etcd" => {
+            is_listed && (outage.function != ClusterFunction::Rejoin || is_there != Some(false))
+        }
+        // A node that starts with a wrong setting may fail in any way, but other nodes do not.
+        RiskTrigger::Boot | RiskTrigger::Restart(_) | RiskTrigger::Crash(_) if risk.affects.is_empty() => {
+            is_there.unwrap_or(is_listed || risk.predicted().is_empty())
+        }
+        _ => is_listed,
+    };
+    is_predicted && !nodes.is_empty() && applies_in(risk, outage.phase)
+}
+
+/// The accepted risk that predicts the outage.
+pub(crate) fn accepting<'t>(timeline: &'t Timeline, outage: &StreamOutage) -> Option<&'t Risk> {
+    let mut accepted = timeline.plan.risks.iter().filter(|risk| risk.accepted.is_some());
+    accepted.find(|risk| predicts(risk, &triggered_on(risk, timeline), outage))
+}
