@@ -85,7 +85,9 @@ fn unless_from_webhook(failure: Failure) -> Result<(), Failure> {
         FailureClass::Rejected if has("services \"") || has("endpoints \"") => Err(failure),
         FailureClass::Rejected | FailureClass::Malformed => Ok(()),
         _ if has("remote error: tls") => Ok(()),
-        _ if failure.status == Some(500) && !has("service") => Ok(()),
+        _ if has("error trying to reach service") || has("for service \"") => Err(failure),
+        // 502 to 504 come from a proxy. A server may reject an unexpected request with any other status.
+        _ if matches!(failure.status, Some(500 | 501 | 505..)) => Ok(()),
         _ => Err(failure),
     }
 }
@@ -165,6 +167,11 @@ mod tests {
         let (reached, invalid) = ((404, "page not found"), (422, "spec.containers: Required value"));
         let down = (503, "no endpoints available for service \"b\"");
         assert_eq!(test(reached, invalid, 200).await, Ok(()));
+        for own in [(501, "Unsupported method ('GET')"), (500, "at HttpServlet.service")] {
+            assert_eq!(test(own, invalid, 200).await, Ok(()), "{own:?}");
+        }
+        let unreachable = (500, "error trying to reach service: connection refused");
+        assert_eq!(test(unreachable, invalid, 200).await, Err(FailureClass::Unavailable));
         assert_eq!(test(reached, (500, "failed calling webhook \"other\""), 200).await, Ok(()));
         assert_eq!(
             test(reached, (500, "failed calling webhook \"w\": x509"), 200).await,
