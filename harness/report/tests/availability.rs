@@ -93,7 +93,7 @@ fn every_report_names_the_functions_that_depend_on_a_node() {
 
 #[test]
 fn missing_heartbeats_point_at_the_kubeconfig_only_if_the_api_worked() {
-    expect(&failover(&["available heartbeats"]), &["only through control-plane2"]);
+    expect(&failover(&["available heartbeats"]), &["these kubelets probably reach it only through"]);
     for failed in [&["available heartbeats", "available api"][..], &["recovers heartbeats"]] {
         assert!(!recoup_report::summary(&failover(failed)).contains("kubelets"), "{failed:?}");
     }

@@ -24,6 +24,8 @@ use crate::kubernetes::{
 const REJECTED: Duration = Duration::from_secs(5);
 /// The kubelet retries within 10 s. A failure that recurs this long after the first failure is permanent.
 const RETRIED: Duration = Duration::from_secs(7);
+/// A kubelet that cannot read a new pull secret in time pulls without it, and retries after a back-off of 10 s.
+const PULLED_AGAIN: Duration = Duration::from_secs(35);
 /// How long a pod may stay unschedulable. A cluster autoscaler checks for pending pods every 10 s.
 const UNSCHEDULED: Duration = Duration::from_secs(12);
 /// The time within which the pod network of a new or restarted node becomes ready.
@@ -178,7 +180,9 @@ impl NamespaceSnapshot {
             None => why,
         };
         if let Some(why) = missing_image(pod).map(with_architecture) {
-            return Some(symptom("image", &format!("on {node} cannot pull its image"), why, RETRIED, None));
+            let has_secret: bool = pod.spec.as_ref().is_some_and(|spec| spec.image_pull_secrets.is_some());
+            let limit: Duration = if has_secret { PULLED_AGAIN } else { RETRIED };
+            return Some(symptom("image", &format!("on {node} cannot pull its image"), why, limit, None));
         }
         if let Some((why, restarts)) = last_exit(pod) {
             let why = with_architecture(why);

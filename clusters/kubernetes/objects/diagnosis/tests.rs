@@ -168,6 +168,20 @@ fn a_missing_image_is_named_with_the_way_out() {
 }
 
 #[test]
+fn a_pull_with_a_secret_may_succeed_when_the_kubelet_retries() {
+    let fails_until = |end: u64| {
+        diagnose(|second| {
+            let reason = if second < end { "ErrImagePull" } else { "ContainerCreating" };
+            let mut objects = with_container(json!({ "state": { "waiting": { "reason": reason } } }));
+            objects.pods[0].spec.as_mut().unwrap().image_pull_secrets = Some(vec![Default::default()]);
+            objects
+        })
+    };
+    assert_eq!(fails_until(20), None);
+    assert_eq!(fails_until(60).unwrap().0, 35);
+}
+
+#[test]
 fn a_container_that_keeps_exiting_is_reported_with_its_last_output() {
     let exits = |restarts: u64| {
         let ended = json!({ "exitCode": 255, "message": "starting\nexec format error\n" });
