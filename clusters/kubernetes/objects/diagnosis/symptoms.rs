@@ -24,15 +24,15 @@ use crate::kubernetes::{
 const REJECTED: Duration = Duration::from_secs(5);
 /// The kubelet retries within 10 s. A failure that recurs this long after the first failure is permanent.
 const RETRIED: Duration = Duration::from_secs(7);
-/// A kubelet that cannot read a new pull secret in time pulls without it, and retries after a back-off of 10 s.
-const PULLED_AGAIN: Duration = Duration::from_secs(35);
 /// How long a pod may stay unschedulable. A cluster autoscaler checks for pending pods every 10 s.
 const UNSCHEDULED: Duration = Duration::from_secs(12);
 /// The time within which the pod network of a new or restarted node becomes ready.
 const NODE_START: SignedDuration = SignedDuration::from_mins(5);
-/// The `waiting` reasons of a container whose image cannot be pulled.
-const WITHOUT_IMAGE: [&str; 4] =
-    ["ErrImagePull", "ImagePullBackOff", "ErrImageNeverPull", "InvalidImageName"];
+/// The `waiting` reasons of a container whose pull failed. The kubelet's retry can succeed, for example if the kubelet
+/// could not yet read the pull secret.
+const PULL_FAILED: [&str; 2] = ["ErrImagePull", "ImagePullBackOff"];
+/// The `waiting` reasons of a container whose image the kubelet does not try to pull.
+const NOT_PULLED: [&str; 2] = ["ErrImageNeverPull", "InvalidImageName"];
 /// Messages are truncated to this number of characters.
 const LONGEST: usize = 400;
 
@@ -179,10 +179,10 @@ impl NamespaceSnapshot {
             }
             None => why,
         };
-        if let Some(why) = missing_image(pod).map(with_architecture) {
-            let has_secret: bool = pod.spec.as_ref().is_some_and(|spec| spec.image_pull_secrets.is_some());
-            let limit: Duration = if has_secret { PULLED_AGAIN } else { RETRIED };
-            return Some(symptom("image", &format!("on {node} cannot pull its image"), why, limit, None));
+        if let Some((reason, why)) = missing_image(pod) {
+            let failures: Option<i64> = PULL_FAILED.contains(&reason).then(|| self.failed_pulls(uid));
+            let what: String = format!("on {node} cannot pull its image");
+            return Some(symptom("image", &what, with_architecture(why), RETRIED, failures));
         }
         if let Some((why, restarts)) = last_exit(pod) {
             let why = with_architecture(why);
@@ -200,6 +200,12 @@ impl NamespaceSnapshot {
         // A slow kubelet reports a failed probe before it reports that the binary could not be started.
         let why = with_architecture(why);
         Some(symptom(reason, &format!("on {node} does not become ready"), why, RETRIED, Some(failures)))
+    }
+
+    /// Counts the events `Error: ErrImagePull`, of which the kubelet sends one after each failed pull.
+    fn failed_pulls(&self, uid: Option<&String>) -> i64 {
+        let is_failure = |event: &&Event| event.message.as_deref() == Some("Error: ErrImagePull");
+        self.events_of(uid).filter(is_failure).map(|event| i64::from(event.count.unwrap_or(1))).sum()
     }
 
     fn events_of<'a>(&'a self, uid: Option<&'a String>) -> impl Iterator<Item = &'a Event> {
@@ -235,19 +241,23 @@ fn of_node(node: &Node) -> Option<StartupProblem> {
     })
 }
 
-/// Explains why the pod's image cannot be pulled, and suggests a fix.
-fn missing_image(pod: &Pod) -> Option<String> {
+/// The `waiting` reason of a container without its image, and an explanation that suggests a fix.
+fn missing_image(pod: &Pod) -> Option<(&str, String)> {
     containers(pod).iter().find_map(|container| {
         let waiting = container.state.as_ref()?.waiting.as_ref()?;
-        let reason = waiting.reason.as_deref().filter(|reason| WITHOUT_IMAGE.contains(reason))?;
+        let reason = waiting
+            .reason
+            .as_deref()
+            .filter(|reason| PULL_FAILED.contains(reason) || NOT_PULLED.contains(reason))?;
         let message = one_line(waiting.message.as_deref().unwrap_or_default());
-        Some(format!(
+        let why: String = format!(
             "{reason} (image {}): {message}; push the image that `{}` writes to a registry that the nodes \
              can pull from, and pass it to --workload-image (for a kind cluster, use --disrupt CONTEXT \
              instead of --adopt); a private registry also needs --image-pull-secret",
             container.image,
             Remedy::ImageSave
-        ))
+        );
+        Some((reason, why))
     })
 }
 

@@ -155,30 +155,21 @@ fn with_container(container: Value) -> NamespaceSnapshot {
 }
 
 #[test]
-fn a_missing_image_is_named_with_the_way_out() {
-    let waits = |second: u64| {
-        let reason = if second.is_multiple_of(2) { "ErrImagePull" } else { "ImagePullBackOff" };
-        with_container(
-            json!({ "image": "w:1", "state": { "waiting": { "reason": reason, "message": "gone" } } }),
-        )
+fn a_failed_pull_is_permanent_when_the_retry_fails() {
+    let waits = |reason: &str, pulls: u64, back_offs: u64| {
+        let waiting = json!({ "reason": reason, "message": "gone" });
+        let events = json!([
+            event("w", "Warning", "Failed", "Error: ErrImagePull", pulls),
+            event("w", "Warning", "Failed", "Error: ImagePullBackOff", back_offs),
+        ]);
+        let objects = with_container(json!({ "image": "w:1", "state": { "waiting": waiting } }));
+        NamespaceSnapshot { events: from_value(events).unwrap(), ..objects }
     };
-    let (second, cause) = diagnose(waits).unwrap();
-    assert_eq!(second, 7);
+    let (second, cause) = diagnose(|second| waits("ImagePullBackOff", 1 + second / 14, second)).unwrap();
+    assert_eq!(second, 14);
     assert!(cause.why.starts_with("ImagePullBackOff (image w:1): gone; push the image"), "{cause:?}");
-}
-
-#[test]
-fn a_pull_with_a_secret_may_succeed_when_the_kubelet_retries() {
-    let fails_until = |end: u64| {
-        diagnose(|second| {
-            let reason = if second < end { "ErrImagePull" } else { "ContainerCreating" };
-            let mut objects = with_container(json!({ "state": { "waiting": { "reason": reason } } }));
-            objects.pods[0].spec.as_mut().unwrap().image_pull_secrets = Some(vec![Default::default()]);
-            objects
-        })
-    };
-    assert_eq!(fails_until(20), None);
-    assert_eq!(fails_until(60).unwrap().0, 35);
+    assert_eq!(diagnose(|second| waits("ImagePullBackOff", 1, second)), None, "the retry is still to come");
+    assert_eq!(diagnose(|_| waits("InvalidImageName", 0, 0)).unwrap().0, 7);
 }
 
 #[test]
