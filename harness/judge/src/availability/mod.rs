@@ -60,10 +60,14 @@ fn lacks_second_node(timeline: &Timeline, settings: &Availability, window: Windo
         && timeline.nodes.iter().filter(|node| !away.contains(node)).count() < 2
 }
 
-/// The streams to judge. Empty if the function's own streams are missing.
-fn tested<'t>(timeline: &'t Timeline, settings: &Availability, window: Window) -> Vec<Cow<'t, Series>> {
+/// The streams to judge. Empty if the function's own streams are missing, and `None` if it lacks a second node.
+fn tested<'t>(
+    timeline: &'t Timeline,
+    settings: &Availability,
+    window: Window,
+) -> Option<Vec<Cow<'t, Series>>> {
     if lacks_second_node(timeline, settings, window) {
-        return Vec::new();
+        return None;
     }
     let returned: Vec<String> = window.returned(timeline, settings);
     let away: Vec<String> = window.away(timeline, settings);
@@ -85,7 +89,7 @@ fn tested<'t>(timeline: &'t Timeline, settings: &Availability, window: Window) -
             break;
         }
     }
-    all
+    Some(all)
 }
 
 /// Moves the start of the proof past the time in which a function could work only by accident.
@@ -175,7 +179,7 @@ pub(crate) fn outages(timeline: &Timeline, assertion: &Assertion, has_failed: bo
         _ => return Vec::new(),
     };
     let Ok(window) = window.map(|window| with_proof(timeline, settings, window)) else { return Vec::new() };
-    let streams: Vec<Cow<'_, Series>> = tested(timeline, settings, window);
+    let streams: Vec<Cow<'_, Series>> = tested(timeline, settings, window).unwrap_or_default();
     let found = courses(timeline, settings, &streams, window).into_iter().filter_map(|course| {
         let outage: StreamOutage = outage_of(&course, settings, window)?;
         (has_failed && course.verdict == Verdict::Fail || accepting(timeline, &outage).is_some())
@@ -227,11 +231,10 @@ fn judge(timeline: &Timeline, settings: &Availability, window: Window) -> Judged
         let judged: Option<AssertionOutcome> = placement::judge_workloads(timeline, window, settings.within);
         return Ok(judged.unwrap_or_else(|| without_streams(timeline, settings)));
     }
-    if lacks_second_node(timeline, settings, window) {
+    let Some(streams) = tested(timeline, settings, window) else {
         let verdict: Verdict = if settings.optional { Verdict::Skipped } else { Verdict::Inconclusive };
         return Ok(AssertionOutcome::new(verdict, "not tested: no second node remained for the pod network"));
-    }
-    let streams: Vec<Cow<'_, Series>> = tested(timeline, settings, window);
+    };
     let mut accepted: Option<(&Risk, Span)> = None;
     let mut courses: Vec<Course<'_>> = courses(timeline, settings, &streams, window);
     courses.retain(|course| {
