@@ -114,21 +114,23 @@ fn missing_pods(plan: &Plan, cluster: &dyn Cluster) -> Option<String> {
 fn unmet(plan: &Plan, cluster: &dyn Cluster, capabilities: &[Capability]) -> Vec<String> {
     // Two is the smallest etcd cluster that can lose its quorum while a member is still running.
     let members = cluster.configuration().control_planes.max(2);
-    let needs = requirements(&plan.for_control_planes(members as usize));
+    let mut needs = requirements(&plan.for_control_planes(members as usize));
     // A controller supports no fault except a power-off, and recoup must choose it before the step.
     let uses_controllers: bool = plan.steps.iter().all(|step| matches!(step, Step::StopNode(_)))
         && (plan.turns.is_some() || plan.is_overlap());
     let hosts: Vec<Node> =
         if uses_controllers { cluster.fingerprint().hosts() } else { cluster.fingerprint().nodes.clone() };
     let nodes = hosts.iter().map(|node| (node.role, node.zone.as_ref()));
-    let mut lacks = needs.lacking(&nodes.collect::<Vec<_>>());
     let has_planes: bool = hosts.iter().any(|host| host.role == NodeRole::ControlPlane);
+    let mut lacks: Vec<String> = Vec::new();
     if needs.control_planes > 0 && !has_planes && !cluster.fingerprint().controllers.is_empty() {
-        // The lack of control plane nodes comes first.
-        lacks[0] =
+        needs.control_planes = 0;
+        lacks.push(
             "the experiment needs control plane nodes; recoup can only power controllers off one at a time"
-                .into();
+                .into(),
+        );
     }
+    lacks.extend(needs.lacking(&nodes.collect::<Vec<_>>()));
     let minor = cluster.configuration().minor;
     if minor < needs.minor {
         lacks.push(format!(

@@ -54,7 +54,11 @@ impl Outlook {
                 [profile_lacks(plan, profile), kind_config_lacks(&requirements(plan), profile)].concat(),
             ),
         };
-        skipped.extend(consent.missing_driver(&plan).or_else(|| missing_release(&plan)));
+        if let Some(missing) = consent.missing_driver(&plan).or_else(|| missing_release(&plan)) {
+            // A run skips such an experiment before it considers the fault.
+            will_fail = false;
+            skipped.push(missing);
+        }
         let needs = if skipped.is_empty() { requirements(&plan).capabilities } else { Vec::new() };
         let assumed = needs
             .iter()
