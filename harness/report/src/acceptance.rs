@@ -14,7 +14,7 @@ use recoup_model::{
 use crate::{
     repetition::worst,
     state::known_ids,
-    text::{clean, escape, head},
+    text::{clean, escape, head, sentence},
     wording::{self, INCOMPLETE, SIMULATED},
 };
 
@@ -66,9 +66,8 @@ pub fn answers_terminal(file: &AcceptanceFile, run: &RunResult) -> String {
     let answers = file.spec.answer(&run.experiments);
     let mut text = String::new();
     for one in &answers {
-        let missing = Some(skip_reasons(one).join("; "))
-            .filter(|text| !text.is_empty())
-            .map(|text| wording::sentence(&text));
+        let missing =
+            Some(skip_reasons(one).join("; ")).filter(|text| !text.is_empty()).map(|text| sentence(&text));
         let remark =
             needs(one).or(missing).or(known_issues(one)).map(|text| format!(" {text}")).unwrap_or_default();
         text += &format!("{:<12}  {}\n", one.answer.to_string(), clean(&(question(one) + &remark)));

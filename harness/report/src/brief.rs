@@ -13,7 +13,7 @@ use crate::{
     parties,
     repetition::{self, Group},
     terminal::{INDENT, compared, repetition_statistics},
-    text::{clean, wrap_at},
+    text::{clean, sentence, wrap_at},
     verdict::{next_after_run, with_verdict},
     wording::{self, INCOMPLETE},
 };
@@ -115,7 +115,7 @@ impl<'a> Blocks<'a> {
         let reason = first.reasons.first().map_or("", String::as_str);
         let known = self.causes.iter().find_map(|(id, cause)| Some((id, before_cause(reason, cause)?)));
         let summary = match known {
-            Some((id, rest)) => wording::sentence(&format!("{rest}the same cause as for {id}")),
+            Some((id, rest)) => sentence(&format!("{rest}the same cause as for {id}")),
             None => wording::summarize(first),
         };
         self.causes.push((&first.id, reason));

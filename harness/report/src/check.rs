@@ -10,9 +10,9 @@ use recoup_model::{
 };
 
 use crate::{
-    text::{clean, escape, wrap_at},
+    text::{clean, escape, sentence, wrap_at},
     verdict::with_verdict,
-    wording::{self, INCOMPLETE, sentence},
+    wording::{self, INCOMPLETE},
 };
 
 const WIDTH: usize = 120;

@@ -10,8 +10,8 @@ use recoup_model::{
 
 use crate::{
     html::tables::chip,
-    text::{clean, escape, wrap_at},
-    wording::{self, INCOMPLETE, sentence},
+    text::{clean, escape, sentence, wrap_at},
+    wording::{self, INCOMPLETE},
 };
 
 const WIDTH: usize = 120;

@@ -5,7 +5,7 @@ use recoup_model::{
     time::{Offset, Span},
 };
 
-use crate::wording;
+use crate::text::sentence;
 
 /// The columns of [`row`].
 pub(crate) const COLUMNS: [&str; 7] =
@@ -51,7 +51,7 @@ pub(crate) fn state(stage: &LoadStage) -> &'static str {
 /// The capacity of the cluster, in a sentence.
 pub(crate) fn capacity(load: &LoadResult) -> String {
     match &load.capacity {
-        Some(capacity) => wording::sentence(&capacity.words),
+        Some(capacity) => sentence(&capacity.words),
         None => "This load ran in the background of another fault.".into(),
     }
 }

@@ -6,7 +6,7 @@ use recoup_model::{
     trials::repetition::group,
 };
 
-use crate::wording::{sentence, short_uid};
+use crate::{text::sentence, wording::short_uid};
 
 pub(crate) fn note<'a>(repetitions: impl IntoIterator<Item = &'a Repetition>) -> String {
     const BOUNDS: &str = "“More than” means that observation ended first, and “less than” that the time was too short to be \

@@ -8,7 +8,7 @@ use recoup_model::{
 use crate::{
     distributions, load, metrics, parties, predicted,
     repetition::{self, Group},
-    text::{escape, head, section},
+    text::{escape, head, section, sentence},
     tradeoff::{self, tradeoffs},
     verdict::next_after_run,
     wording::{self, INCOMPLETE, SIMULATED},
@@ -259,7 +259,7 @@ fn loads(experiment: &ExperimentResult, name: &str) -> Vec<String> {
 fn details(experiment: &ExperimentResult, name: &str) -> String {
     let mut out = format!("\n### {} {name}\n\n", wording::sign(experiment.verdict));
     if !experiment.hypothesis.is_empty() {
-        out += &format!("Hypothesis: {}\n\n", escape(&wording::sentence(&experiment.hypothesis)));
+        out += &format!("Hypothesis: {}\n\n", escape(&sentence(&experiment.hypothesis)));
     }
     let mut lines: Vec<String> =
         experiment.reasons.iter().map(|reason| format!("**{}**", escape(reason))).collect();

@@ -6,7 +6,7 @@ use crate::{
     check::Detail,
     distributions, load, metrics, parties, predicted,
     repetition::{self, Group},
-    text::{clean, wrap_at},
+    text::{clean, sentence, wrap_at},
     tradeoff::{self, tradeoffs},
     verdict::next_after_run,
     wording::{self, INCOMPLETE, SIMULATED, mark},
@@ -39,7 +39,7 @@ pub fn terminal(run: &RunResult) -> String {
     out += &crate::inspection::terminal(run, WIDTH);
     out.extend(parties::lines(run, WIDTH).iter().map(|line| clean(line) + "\n"));
     out.extend(run.clusters.iter().map(|cluster| wrap(&wording::describe_cluster(cluster), "")));
-    out.extend(wording::overhead(run).map(|overhead| wrap(&wording::sentence(&overhead), "")));
+    out.extend(wording::overhead(run).map(|overhead| wrap(&sentence(&overhead), "")));
     if let Some(search) = &run.exploration {
         return format!("{out}\n{}", crate::exploration::terminal(run, search));
     }

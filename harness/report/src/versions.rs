@@ -6,8 +6,8 @@ use recoup_model::{
 };
 
 use crate::{
-    text::{clean, escape, head, section, wrap_at},
-    wording::{SIMULATED, sentence},
+    text::{clean, escape, head, section, sentence, wrap_at},
+    wording::SIMULATED,
 };
 
 /// How to read the table.

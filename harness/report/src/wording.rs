@@ -16,7 +16,7 @@ use recoup_model::{
     time::Offset,
 };
 
-pub(crate) use crate::text::sentence;
+use crate::text::sentence;
 
 pub(crate) const SIMULATED: &str = "SIMULATED: these results prove nothing about a real cluster.";
 

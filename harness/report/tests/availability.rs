@@ -92,6 +92,15 @@ fn every_report_names_the_functions_that_depend_on_a_node() {
 }
 
 #[test]
+fn the_longest_outage_is_named_after_its_column() {
+    let mut run = failover(&[]);
+    let after_return = run.experiments[0].assertions.iter_mut().find(|one| one.name == "recovers dns");
+    after_return.unwrap().measure = Some(measured(34.2));
+    let brief = recoup_report::brief(&run);
+    assert!(brief.contains("34.2 s (rejoin: dns)") && brief.contains("16.2 s (scheduler)"), "{brief}");
+}
+
+#[test]
 fn missing_heartbeats_point_at_the_kubeconfig_only_if_the_api_worked() {
     expect(&failover(&["available heartbeats"]), &["these kubelets probably reach it only through"]);
     for failed in [&["available heartbeats", "available api"][..], &["recovers heartbeats"]] {

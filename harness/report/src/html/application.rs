@@ -8,7 +8,7 @@ use super::{
     state_rows::Names,
     tables::{chip, table},
 };
-use crate::{printable, wording::sentence};
+use crate::{printable, text::sentence};
 
 /// The number of application logs that are expanded initially.
 const OPEN: usize = 4;

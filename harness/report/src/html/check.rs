@@ -9,8 +9,8 @@ use recoup_model::{
 use super::tables::{chip, table};
 use crate::{
     check::{Detail, WITH_FAULT, WITHOUT_FAULT, also, counts, fix, heading, is_partial, notes, other_names},
-    text::prose,
-    wording::{INCOMPLETE, sentence},
+    text::{prose, sentence},
+    wording::INCOMPLETE,
 };
 
 /// The maximum number of experiment sections, in addition to those of findings. A section takes about 20 kB.

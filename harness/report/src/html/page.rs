@@ -26,7 +26,7 @@ use crate::{
     debrief::{debrief_html, headline},
     parties,
     repetition::{self, Group},
-    text::prose,
+    text::{prose, sentence},
     wording::{self, INCOMPLETE, SIMULATED},
 };
 
@@ -139,7 +139,7 @@ fn head(run: &RunResult, answers: &[Answered<'_>], names: &Names) -> Markup {
     html! {
         header {
             @if !answers.is_empty() { p.warning { (conclusion(answers)) } }
-            h1 { (chip(run.verdict())) " " (wording::sentence(summary)) }
+            h1 { (chip(run.verdict())) " " (sentence(summary)) }
             p.counts { (total) (of_experiments) " " (noun) ": " (wording::counts(run)) "." }
             @if run.incomplete { p.warning { (INCOMPLETE) } }
         }
@@ -221,7 +221,7 @@ fn matrix(run: &RunResult, names: &Names) -> Markup {
                 td {
                     @if group.repetition.is_some() { span.quiet { "Repetition " (worst.trial) ": " } }
                     @for fault in &worst.faults {
-                        span.quiet { (wording::sentence(&names.shorten(&fault.description))) } " "
+                        span.quiet { (sentence(&names.shorten(&fault.description))) } " "
                     }
                     (prose(&names.shorten(&wording::summarize(worst))))
                 }
@@ -312,11 +312,11 @@ fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Na
                 @if experiment.simulated { " " span.chip.sim { "SIMULATED" } }
             }
             p.synopsis { (prose(&names.shorten(&wording::summarize(experiment)))) }
-            p.hypothesis { span.quiet { "Hypothesis: " } (prose(&wording::sentence(&experiment.hypothesis))) }
+            p.hypothesis { span.quiet { "Hypothesis: " } (prose(&sentence(&experiment.hypothesis))) }
             @if !reasons.is_empty() {
                 ul.reasons { @for reason in reasons { li { (prose(&reason.text)) } } }
             }
-            @for line in wording::earlier_attempts(experiment) { p.note { (wording::sentence(&line)) } }
+            @for line in wording::earlier_attempts(experiment) { p.note { (sentence(&line)) } }
             @if experiment.verdict != Verdict::Skipped {
                 @if !experiment.milestones.is_empty() {
                     h3 { "Milestones" }
@@ -344,7 +344,7 @@ fn section(number: usize, experiment: &ExperimentResult, trial: &str, names: &Na
                     p.quiet { "CPU time" @if !experiment.faults.is_empty() { " after the fault" } ": " (machine) }
                 }
             }
-            @for line in crate::wording::cures(experiment) { p.note { (crate::wording::sentence(&line)) } }
+            @for line in crate::wording::cures(experiment) { p.note { (sentence(&line)) } }
             @for note in &experiment.notes { p.note { "Note: " (note) } }
         }
     }

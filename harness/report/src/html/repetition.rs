@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     repetition::{self, Group},
+    text::sentence,
     wording,
 };
 
@@ -38,7 +39,7 @@ pub(super) fn trials(run: &RunResult, group: &Group, found: &Repetition) -> Mark
                 (chip(verdict)) " " (found.id) ", " (found.trials) " repetitions"
                 @if found.simulated { " " span.chip.sim { "SIMULATED" } }
             }
-            p.synopsis { (wording::sentence(&found.verdicts.to_string())) }
+            p.synopsis { (sentence(&found.verdicts.to_string())) }
             @for line in [repetition::elsewhere(found), repetition::omitted(found)].iter().flatten() { p.warning { (line) } }
             @if found.times().next().is_some() {
                 h3 { "Milestones and outages in all repetitions" }
