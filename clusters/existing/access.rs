@@ -45,9 +45,6 @@ use crate::{
 /// Time limit of the first request of each kind.
 pub(super) const FIRST_REQUEST_LIMIT: Duration = Duration::from_secs(10);
 
-/// What is not testable on a cluster whose control plane is hidden.
-pub(super) const NO_CONTROL_PLANE: &str = "control plane nodes: the API server lists none";
-
 /// The reason why an API server cannot be probed at its own address.
 #[derive(Debug, thiserror::Error)]
 enum DirectAccessError {
@@ -73,7 +70,9 @@ pub(super) struct ConnectedCluster {
     /// Clients for the kubeconfig's server, and for each directly reachable API server.
     pub api: Api,
     /// What cannot be observed, each with the reason.
-    pub not_testable: Vec<String>,
+    unobservable: Vec<String>,
+    /// Whether the API server lists its nodes, but no control plane node.
+    hides_control_plane: bool,
     /// Caveats about the results.
     pub notes: Vec<String>,
 }
@@ -134,7 +133,8 @@ async fn contact(
         node_objects: Vec::new(),
         namespace,
         api: Api { lb, servers: Vec::new() },
-        not_testable: Vec::new(),
+        unobservable: Vec::new(),
+        hides_control_plane: false,
         notes: notes(&target),
     };
     match found.api.lb.read::<Info>("/version", FIRST_REQUEST_LIMIT).await {
@@ -191,6 +191,14 @@ impl ConnectedCluster {
         self.fingerprint.nodes.iter().filter(|node| !self.skipped_nodes.has(&node.name)).cloned().collect()
     }
 
+    /// What cannot be tested, each with the reason. A driver's controllers stand for the control plane nodes.
+    pub fn not_testable(&self) -> Vec<String> {
+        let is_hidden: bool = self.hides_control_plane && self.fingerprint.controllers.is_empty();
+        let hidden: Option<String> =
+            is_hidden.then(|| "control plane nodes: the API server lists none".into());
+        hidden.into_iter().chain(self.unobservable.clone()).collect()
+    }
+
     /// Returns a warning if the nodes' architecture differs from that of the image that this recoup binary
     /// saves.
     pub fn warn_of_architecture(&self) -> Option<String> {
@@ -231,13 +239,11 @@ impl ConnectedCluster {
                 fingerprint
                     .nodes
                     .sort_by_key(|node| (node.role != NodeRole::ControlPlane, node.name.clone()));
-                if fingerprint.with_role(NodeRole::ControlPlane).next().is_none() {
-                    self.not_testable.push(NO_CONTROL_PLANE.into());
-                }
+                self.hides_control_plane = fingerprint.with_role(NodeRole::ControlPlane).next().is_none();
                 self.node_objects = nodes;
                 self.skipped_nodes.remove_from(&mut self.node_objects);
             }
-            Err(failure) => self.not_testable.push(format!("nodes: {}", failure.message)),
+            Err(failure) => self.unobservable.push(format!("nodes: {}", failure.message)),
         }
     }
 
@@ -247,7 +253,7 @@ impl ConnectedCluster {
         let known = match self.api.lb.read::<Endpoints>(path, FIRST_REQUEST_LIMIT).await {
             Ok(known) => known,
             Err(failure) => {
-                self.not_testable.push(format!("requests to each API server: {}", failure.message));
+                self.unobservable.push(format!("requests to each API server: {}", failure.message));
                 return;
             }
         };
@@ -272,7 +278,7 @@ impl ConnectedCluster {
         servers.sort_by(|a, b| a.endpoint.cmp(&b.endpoint));
         servers.dedup_by(|a, b| a.endpoint == b.endpoint);
         if !unreachable.is_empty() {
-            self.not_testable.push(format!("requests to each API server: {}", unreachable.join("; ")));
+            self.unobservable.push(format!("requests to each API server: {}", unreachable.join("; ")));
         }
     }
 

@@ -95,7 +95,7 @@ pub async fn observe(
     let reached = connect(&options.kubeconfig, options.namespace.clone()).await?;
     let all = reached.fingerprint.nodes.clone();
     let namespace = reached.namespace.clone();
-    let mut not_testable = reached.not_testable.clone();
+    let mut not_testable = reached.not_testable();
     let notes = reached.notes.clone();
     let (mut cluster, lock, fixture) = match &options.pods {
         Some(source) => place_workload(reached, source, interrupted).await?,

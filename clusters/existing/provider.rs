@@ -10,7 +10,7 @@ use recoup_model::{
     cluster::{
         configuration::{Configuration, Setting},
         observation::LEASES,
-        topology::{Node, NodeRole, ProviderKind},
+        topology::{NodeRole, ProviderKind},
     },
 };
 use tokio::sync::{Mutex, OnceCell};
@@ -132,14 +132,12 @@ impl ExistingProvider {
     async fn connect(&self, progress: Progress<'_>) -> Result<KubernetesCluster, ClusterError> {
         let mut reached = access::connect_with_retries(&self.kubeconfig).await?;
         let power: Option<DriverPower> = DriverPower::find(&self.drivers, &reached.api.lb).await?;
-        let controllers: Vec<Node> = power.iter().flat_map(DriverPower::controllers).collect();
-        reached.not_testable.retain(|what| what != access::NO_CONTROL_PLANE || controllers.is_empty());
+        reached.fingerprint.controllers = power.iter().flat_map(DriverPower::controllers).collect();
         let is_pulled: bool = matches!(self.pods, Some(PodSource::Registry { .. }));
         reached.warn_of_architecture().filter(|_| is_pulled).into_iter().for_each(progress);
         let agents = self.agents(&reached).await?;
         let mut cluster = retrying_reads(self.open(reached, agents, progress)).await?;
         certificates::add_served(&cluster.fingerprint.nodes, &mut cluster.configuration).await;
-        cluster.fingerprint.controllers = controllers;
         cluster.power = power;
         Ok(cluster)
     }
@@ -163,7 +161,8 @@ impl ExistingProvider {
             }
         }
         pod_support.is_delivered = image.as_ref().is_some_and(Image::is_delivered);
-        let ConnectedCluster { api, mut fingerprint, skipped_nodes, not_testable, notes, .. } = reached;
+        let not_testable: Vec<String> = reached.not_testable();
+        let ConnectedCluster { api, mut fingerprint, skipped_nodes, notes, .. } = reached;
         fingerprint.nodes = nodes;
         let planes = fingerprint.with_role(NodeRole::ControlPlane).count();
         let minor = parse_minor(&fingerprint.kubernetes);
@@ -251,7 +250,7 @@ impl Provider for ExistingProvider {
         let objects = ObjectApi::new(&cluster.api.lb).with_kubeconfig(self.kubeconfig.clone());
         cluster.drivers = self.drivers();
         if let Some(power) = &cluster.power {
-            power.check_mapping(&cluster.fingerprint.nodes, &cluster.skipped_nodes).await?;
+            power.check_mapping(&cluster.fingerprint.nodes, &cluster.skipped_nodes, progress).await?;
             cluster.capabilities.push(Capability::StopNode);
         }
         cluster.objects = objects.patching_as(requested.field_manager).into();

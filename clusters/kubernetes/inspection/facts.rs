@@ -133,7 +133,7 @@ impl Facts {
         facts.read_references(cluster).await;
         facts.read_hosts(cluster).await;
         if cluster.members.is_empty() {
-            facts.uninspected.push("etcd's members: recoup has no access to etcd".to_owned());
+            facts.uninspected.push("etcd's members: recoup has no access to etcd, so look for stale members with `etcdctl member list`".to_owned());
         } else {
             facts.members = facts.or_note("etcd's members", cluster.etcd_members().await);
         }

@@ -37,7 +37,7 @@ use super::{
     },
 };
 use crate::{
-    ClusterError, Note, NotedUndo, Poll,
+    ClusterError, Note, NotedUndo, Poll, Progress,
     driver::{Drivers, FenceDriver, POWER_OFF},
     error::while_doing,
 };
@@ -76,10 +76,19 @@ impl DriverPower {
     }
 
     /// Checks that each node has its own host, and that the host is on. Only a driver file can be checked.
-    pub async fn check_mapping(&self, nodes: &[Node], skipped: &SkippedNodes) -> Result<(), ClusterError> {
+    pub async fn check_mapping(
+        &self,
+        nodes: &[Node],
+        skipped: &SkippedNodes,
+        progress: Progress<'_>,
+    ) -> Result<(), ClusterError> {
         let Some(fence) = &self.fence else { return Ok(()) };
         let names: Vec<&str> = nodes.iter().map(|node| node.name.as_str()).collect();
-        Ok(fence.check_mapping(&names, |name| skipped.has(name)).await?)
+        fence.check_mapping(&names, |name| skipped.has(name)).await?;
+        progress(
+            "checked the driver file: each node has its own host, and the agent reports it as on".to_owned(),
+        );
+        Ok(())
     }
 
     /// The control plane hosts that have no Node object.

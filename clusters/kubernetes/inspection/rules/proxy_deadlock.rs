@@ -29,7 +29,7 @@ fn check(facts: &Facts) -> Vec<Finding> {
             "{name} on {NODES} uses {}, the Service kubernetes ({source}), for which a node has no rules after a reboot",
             servers[0]
         );
-        Finding::of_component(&name, RiskTrigger::Boot, &node, evidence, "Point it at the load balancer")
+        Finding::of_component(&name, RiskTrigger::Boot, &node, evidence, "Point it at the load balancer, and restart it")
     });
     findings.collect()
 }

@@ -15,7 +15,7 @@ pub(super) const RULE: RiskRule = RiskRule {
     check,
 };
 
-const FIX: &str = "Point it at the load balancer";
+const FIX: &str = "Point it at the load balancer, and restart it";
 
 fn check(facts: &Facts) -> Vec<Finding> {
     let mut found: Vec<Finding> = Vec::new();
@@ -89,7 +89,7 @@ mod tests {
         assert_eq!(
             Vec::from_iter(find_risks(&facts).iter().map(ToString::to_string)),
             [
-                "kube-proxy on all nodes uses only https://10.0.0.1:6443, the API server of cp1 (ConfigMap kube-system/kube-proxy). Point it at the load balancer."
+                "kube-proxy on all nodes uses only https://10.0.0.1:6443, the API server of cp1 (ConfigMap kube-system/kube-proxy). Point it at the load balancer, and restart it."
             ]
         );
     }

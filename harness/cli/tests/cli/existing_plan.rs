@@ -55,6 +55,7 @@ pub fn all_planned(roles: &[&str], args: &str) -> Vec<Value> {
     let line = format!("plan --output json --kubeconfig config --disrupt theirs {args}");
     let (code, out, err) = run_recoup(dir.path(), &Vec::from_iter(line.split_whitespace()));
     assert_eq!(code, 0, "{err}");
+    assert_eq!(err.contains("checked the driver file"), args.contains("power.yaml"), "{err}");
     serde_json::from_str(&out).unwrap()
 }
 

@@ -108,6 +108,7 @@ pub(super) fn describe_missing(
         _ if needs_kubeadm => {
             "this control plane does not have kubeadm's layout, so test it with the `failover` experiments"
         }
+        Capability::Disposable => "it never runs with --disrupt",
         _ => return format!("the experiment needs {needed}, which recoup does not have on this cluster"),
     };
     format!("the experiment needs {needed}: {advice}")
