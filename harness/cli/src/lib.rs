@@ -19,36 +19,49 @@ mod args;
 #[cfg(feature = "command")]
 mod commands;
 mod exit;
+pub mod faults;
 mod input;
 mod library;
 mod output;
 
 pub use library::{Cluster, Error, Experiment, Fault, Outcome, Proxied, Reaper, test_app, test_suites};
 pub use recoup_clusters::cluster::{k8s_openapi, kube};
-pub use recoup_model::{
-    faults::released::Step,
-    result::{ExperimentResult, Measure, MilestoneResult, Verdict},
-};
-
-/// The settings of each [`Step`].
-pub mod faults {
-    // The released name. Unlike a type alias, a re-export also lets users import the variants.
-    #[doc(hidden)]
-    pub use recoup_model::faults::RequestFault as Harm;
-    pub use recoup_model::faults::{
-        ANSWER_LIMIT, Answer, Apply, ChangeCanaries, CloneStep, Compare, Connections, ContainerDown,
-        CopyObject, Cordon, Count, Creation, DEADLINE_GRACE, Declared, Defragment, Delete, DeletePods,
-        Deletion, Difference, Disconnect, Drain, DropFault, EmptyDir, EvidenceCheck, Exercise,
-        ExerciseAction, Expectation, ExpireCertificate, FillEtcd, Hazard, Helm, Injection, Isolate,
-        KeepField, Kill, KillContainer, KillPods, LONGEST_GRACE, LimitFault, Listings, LoadStep, LoadVerb,
-        Majority, ManifestFault, NoAnswer, Operation, Patch, PatchObject, PauseFault, Peers, PodSelector,
-        PowerCut, ProcedurePhase, ProxyModeChange, Ramp, Reading, Rebuild, ReplaceMember, Replacement,
-        RequestFault, RequestsStep, RestoreEtcd, RotateKeys, Scale, Sender, ServicesStep, SignalFault, Site,
-        SlowFault, SlowRequestsStep, StaticPodFault, StopNode, Target, UnitFault, Unready, Upgrade, View,
-        Wait, WaitFor, WatchFault, hook_events, is_automatic, is_custom, is_installed, rank,
-        released::{Effect, Fault, Shows, Step, counts, validate_manifest},
-    };
-}
+/// ```
+/// use recoup::{Experiment, Step, faults::{PauseFault, Target}};
+///
+/// let pause = Step::Pause(PauseFault { on: Target::Worker, duration: "30s".parse()? });
+/// let experiment = Experiment::from(pause).assertion("gap: {of: workload/service/@others, max: 5s}");
+/// # Ok::<(), String>(())
+/// ```
+pub use recoup_model::faults::released::Step;
+/// ```
+/// fn failed_assertions(result: &recoup::ExperimentResult) -> Vec<&str> {
+///     let failed = result.assertions.iter().filter(|assertion| assertion.verdict == recoup::Verdict::Fail);
+///     failed.map(|assertion| assertion.name.as_str()).collect()
+/// }
+/// ```
+pub use recoup_model::result::ExperimentResult;
+/// ```
+/// fn upper_bound(measure: recoup::Measure) -> Option<std::time::Duration> {
+///     match measure {
+///         recoup::Measure::Measured { high, .. } => Some(high.0),
+///         _ => None,
+///     }
+/// }
+/// ```
+pub use recoup_model::result::Measure;
+/// ```
+/// fn describe(result: &recoup::MilestoneResult) -> String {
+///     format!("{}: {} ({})", result.milestone.name, result.measure, result.verdict)
+/// }
+/// ```
+pub use recoup_model::result::MilestoneResult;
+/// ```
+/// fn should_retry(outcome: &recoup::Outcome) -> bool {
+///     outcome.verdict() == recoup::Verdict::Inconclusive
+/// }
+/// ```
+pub use recoup_model::result::Verdict;
 
 /// For the `recoup` binary, the macros and recoup's own tests. Any release may change it.
 #[doc(hidden)]

@@ -9,15 +9,16 @@ use anyhow::{Context as _, Result, ensure};
 use quote::ToTokens;
 use syn::{Attribute, Fields, FnArg, ImplItem, Item, Signature, TraitItem, UseTree, Visibility};
 
-/// The module whose public names make up the library.
-const ROOT: &str = "harness/cli/src/lib.rs";
+/// The modules whose public names make up the library.
+const ROOTS: [&str; 2] = ["harness/cli/src/lib.rs", "harness/cli/src/faults.rs"];
 /// The module that older releases re-export with a glob.
 const FAULTS: &str = "harness/model/src/faults/mod.rs";
 /// The copies of enums and traits that the library exports instead of the internal items with the same names.
 const COPIES: &str = "harness/model/src/faults/released/";
 /// The directories that define the items.
-const SOURCES: [&str; 7] = [
+const SOURCES: [&str; 8] = [
     "harness/cli/src/lib",
+    "harness/cli/src/faults.rs",
     "harness/model/src/faults/",
     "harness/model/src/result/",
     "harness/model/src/actions/install",
@@ -51,7 +52,7 @@ fn declarations(files: &[String], read: impl Fn(&str) -> Result<String>) -> Resu
         .iter()
         .filter(|path| path.ends_with(".rs") && SOURCES.iter().any(|start| path.starts_with(start)))
     {
-        let is_root: bool = path == ROOT || (path == FAULTS && !has_copies);
+        let is_root: bool = ROOTS.contains(&path.as_str()) || (path == FAULTS && !has_copies);
         for item in syn::parse_file(&read(path)?).with_context(|| path.clone())?.items {
             if is_root {
                 add_exports(&item, &mut names);
@@ -178,7 +179,7 @@ mod tests {
     use super::*;
 
     fn breaks(released: &str, current: &str) -> bool {
-        let of = |source: &str| declarations(&[ROOT.to_owned()], |_| Ok(source.to_owned())).unwrap();
+        let of = |source: &str| declarations(&[ROOTS[0].to_owned()], |_| Ok(source.to_owned())).unwrap();
         !of(released).is_subset(&of(current))
     }
 
@@ -191,7 +192,7 @@ mod tests {
     #[test]
     fn only_the_released_copy_of_an_enum_counts() {
         let of = |copy: &str, internal: &str| {
-            let files = [ROOT.to_owned(), format!("{COPIES}a.rs"), FAULTS.to_owned()];
+            let files = [ROOTS[0].to_owned(), format!("{COPIES}a.rs"), FAULTS.to_owned()];
             let sources = ["pub mod faults { pub use model::A; }", copy, internal];
             declarations(&files, |path| {
                 Ok(sources[files.iter().position(|file| file == path).unwrap()].to_owned())

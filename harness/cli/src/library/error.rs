@@ -9,6 +9,16 @@ use crate::output::with_program;
 
 /// Why a test cannot continue. `Debug` prints the message, because a failed test shows its error with
 /// `Debug`.
+///
+/// ```no_run
+/// # async fn test(cluster: &mut recoup::Cluster) -> Result<(), recoup::Error> {
+/// match cluster.inject("staticPod: {pod: etcd, on: raftFollower, for: 20s}").await {
+///     Ok(fault) => drop(fault.wait().await?.passed()?),
+///     Err(recoup::Error::Skipped(why)) => eprintln!("not tested: {why}"),
+///     Err(error) => return Err(error),
+/// }
+/// # Ok(()) }
+/// ```
 #[derive(thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {

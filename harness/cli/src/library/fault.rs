@@ -16,6 +16,15 @@ use super::{
 ///
 /// Dropping this value, for example during a panic, undoes the faults and blocks the thread until they are
 /// undone. The experiment then has no verdict. Dropping does not need a Tokio runtime.
+///
+/// ```no_run
+/// # async fn test(cluster: &mut recoup::Cluster) -> Result<(), recoup::Error> {
+/// let client = cluster.client()?;
+/// let fault = cluster.inject("unit: {unit: kubelet, on: worker, for: 1m}").await?;
+/// assert!(client.apiserver_version().await.is_ok());
+/// fault.undo().await?.passed()?;
+/// # Ok(()) }
+/// ```
 #[must_use = "dropping it undoes the faults at once"]
 pub struct Fault<'a> {
     remote: RemoteControl,

@@ -9,6 +9,16 @@ use recoup_model::result::{ExperimentResult, Verdict};
 use recoup_report::printable;
 
 /// The verdict and the measurements of an experiment. Its `Display` shows all of them.
+///
+/// ```no_run
+/// # async fn test(cluster: &mut recoup::Cluster) -> Result<(), recoup::Error> {
+/// let kill = recoup::Experiment::new()
+///     .step("signal: {process: etcd, on: raftLeader, signal: KILL}")
+///     .milestone("{name: new leader, when: newLeader}");
+/// let outcome = cluster.inject(kill).await?.wait().await?.passed()?;
+/// assert!(outcome.milestone("new leader")?.as_secs() < 5, "{outcome}");
+/// # Ok(()) }
+/// ```
 #[derive(Clone, Debug)]
 #[must_use = "a failed experiment does not fail the test by itself: call `passed`, or check the verdict"]
 pub struct Outcome {

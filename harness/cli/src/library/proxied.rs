@@ -11,6 +11,15 @@ use super::Error;
 
 /// An API proxy that `requests: {of: local}` steps act on. The proxy has the RBAC permissions of the
 /// cluster's kubeconfig, and stops when its [`Cluster`](crate::Cluster) is closed.
+///
+/// ```no_run
+/// # async fn test(cluster: &mut recoup::Cluster) -> Result<(), Box<dyn std::error::Error>> {
+/// let mut operator = tokio::process::Command::new("./bin/manager");
+/// operator.env("KUBECONFIG", cluster.proxied()?.kubeconfig()).kill_on_drop(true);
+/// let _running = operator.spawn()?;
+/// cluster.inject("requests: {of: local, answer: 429, for: 10s}").await?.wait().await?.passed()?;
+/// # Ok(()) }
+/// ```
 pub struct Proxied {
     server: LocalProxy,
     namespace: String,

@@ -45,6 +45,14 @@ fn exit_code(reaped: Result<()>) -> ExitCode {
 
 /// How a test binary starts the process that undoes its faults if it is killed. [`reaper!`](crate::reaper!)
 /// defines one.
+///
+/// ```no_run
+/// recoup::reaper!(REAPER);
+///
+/// async fn cluster() -> Result<recoup::Cluster, recoup::Error> {
+///     recoup::Cluster::get("single", REAPER).await
+/// }
+/// ```
 #[derive(Clone, Copy, Debug)]
 pub struct Reaper {
     /// The path of the test, with its crate.
