@@ -13,7 +13,7 @@ use recoup_model::{
     acceptance::selects,
     plan::{
         Plan,
-        builtin::{is_unsafe, with_unsafe},
+        builtin::{self, is_unsafe, with_unsafe},
         from_suite::load,
     },
     remedy::Remedy,
@@ -39,7 +39,9 @@ use crate::{
 /// # Errors
 /// Reports the problems of all suite files together.
 pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
-    let (incidents, known): (Vec<Plan>, Vec<Plan>) = with_unsafe()?.into_iter().partition(is_unsafe);
+    let selectors: Vec<&str> = suites.iter().map(String::as_str).collect();
+    let loaded: Vec<Plan> = if suites.is_empty() { with_unsafe()? } else { builtin::matching(&selectors)? };
+    let (incidents, known): (Vec<Plan>, Vec<Plan>) = loaded.into_iter().partition(is_unsafe);
     let mut plans: Vec<Plan> = Vec::new();
     let mut files = Vec::new();
     for requested in suites {
@@ -69,7 +71,7 @@ pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
         } else if path.exists() {
             files.extend(require_suite_files(path)?);
         } else {
-            return Err(unknown(requested, &known).into());
+            return Err(unknown(requested, &builtin::builtin()?).into());
         }
     }
     for (file, own) in load_by_file(&files)? {
@@ -110,8 +112,8 @@ pub fn select(suites: &[String], smoke: bool) -> Result<Vec<Plan>> {
 
 /// The suite files that an argument selects. Empty if the argument selects built-in experiments.
 pub fn files_named(requested: &str) -> Result<Vec<PathBuf>> {
-    let is_built_in =
-        !looks_like_path(requested) && with_unsafe()?.iter().any(|plan| selects(requested, &plan.id));
+    let is_built_in = !looks_like_path(requested)
+        && builtin::matching(&[requested])?.iter().any(|plan| selects(requested, &plan.id));
     let path = Path::new(requested);
     if !path.exists() || is_built_in && !requested.ends_with('/') {
         Ok(Vec::new())

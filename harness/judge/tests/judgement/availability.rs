@@ -6,7 +6,7 @@ use recoup_model::{
         observation::FailureClass,
         risk::{Risk, RiskTrigger},
     },
-    plan::{ResolvedPlan, builtin::builtin, from_suite::load},
+    plan::{ResolvedPlan, builtin::matching, from_suite::load},
     record::{event::Event, processors::Processors},
     result::{ReasonKind, Verdict},
     suite::{ApplicationFile, Assertion},
@@ -264,7 +264,7 @@ fn suites_that_could_not_show_a_failover_are_rejected() {
 fn an_application_must_serve_without_a_node_but_only_recover_from_a_power_cut() {
     let text = "apiVersion: recoup/v1\nkind: Application\nmetadata: {name: shop}\nspec:\n  streams: {shop: {http: {service: shop/web}}}\n  assertions: [{gap: {of: shop, max: 3s}}]\n";
     let added = |id: &str| {
-        let mut plan = builtin().unwrap().into_iter().find(|plan| plan.id == id).unwrap();
+        let mut plan = matching(&[id]).unwrap().into_iter().find(|plan| plan.id == id).unwrap();
         ApplicationFile::load("shop.yaml", text).unwrap().add_to_plan(&mut plan).unwrap();
         plan.assertions[plan.app.unwrap().assertions].to_vec()
     };

@@ -3,7 +3,10 @@
 pub use recoup_suites::SUITES;
 
 use super::{Plan, from_suite::load};
-use crate::yaml::{Problem, SuiteError};
+use crate::{
+    acceptance::selects,
+    yaml::{Problem, SuiteError},
+};
 
 /// The id suffix of variants that reproduce an incident and are expected to fail.
 const UNSAFE: &str = "/unsafe";
@@ -25,9 +28,19 @@ pub fn scenarios() -> Result<Vec<Plan>, SuiteError> {
 
 /// All built-in plans, including the unsafe variants.
 pub fn with_unsafe() -> Result<Vec<Plan>, SuiteError> {
+    of_suites(|_| true)
+}
+
+/// The plans of the suites in which one of these IDs or ID prefixes can select something, including the unsafe
+/// variants. Loading all suites would take most of the time of a short command.
+pub fn matching(selectors: &[&str]) -> Result<Vec<Plan>, SuiteError> {
+    of_suites(|name| selectors.iter().any(|selector| selects(selector, name) || selects(name, selector)))
+}
+
+fn of_suites(is_needed: impl Fn(&str) -> bool) -> Result<Vec<Plan>, SuiteError> {
     let mut plans = Vec::new();
     let mut problems: Vec<Problem> = Vec::new();
-    for (name, text) in SUITES {
+    for (name, text) in SUITES.iter().filter(|(name, _)| is_needed(name)) {
         match load(&format!("suites/{name}.yaml"), text) {
             Ok(more) => plans.extend(more),
             Err(SuiteError(more)) => problems.extend(more),
@@ -60,6 +73,16 @@ mod tests {
         let ids: BTreeSet<&str> = plans.iter().map(|plan| plan.id.as_str()).collect();
         assert_eq!(ids.len(), plans.len(), "duplicate ids");
         assert!(plans.iter().any(|plan| plan.smoke));
+    }
+
+    #[test]
+    fn a_selector_loads_only_its_suites() {
+        let ids =
+            |selector: &str| Vec::from_iter(matching(&[selector]).unwrap().into_iter().map(|plan| plan.id));
+        assert_eq!(ids("failover/control-plane/2"), ["failover/control-plane"]);
+        assert_eq!(ids("etcd/leader-loss/kill"), ids("etcd/leader-loss/"));
+        assert!(ids("etcd").contains(&"etcd/restore/unsafe".to_owned()));
+        assert!(ids("etc").is_empty() && ids("etcd.yaml").is_empty());
     }
 
     #[test]
