@@ -202,7 +202,7 @@ async fn serve(listener: TcpListener, acceptor: TlsAcceptor, served: Arc<Mutex<S
 }
 
 /// The watch event for the first write.
-const WATCHED: &str = r#"{"type": "ADDED", "object": {"metadata": {"resourceVersion": "1"}}}"#;
+const WATCHED: &str = concat!(r#"{"type": "ADDED", "object": {"metadata": {"resourceVersion": "1"}}}"#, "\n");
 
 fn respond(request: &Request<Incoming>, known: bool, served: &Mutex<ServerState>) -> Response<Full<Bytes>> {
     let header = |name: &str| {
@@ -214,14 +214,15 @@ fn respond(request: &Request<Incoming>, known: bool, served: &Mutex<ServerState>
     served.asked.push((path.clone(), ["impersonate-user", "impersonate-group"].map(header)));
     let may = known || header("authorization") == format!("Bearer {}", served.token);
     let endpoints = served.endpoints.as_deref().filter(|_| path.ends_with("/endpoints/kubernetes"));
+    let is_watch = request.uri().query().is_some_and(|query| query.contains("watch=true"));
     let (status, body) = match endpoints {
         _ if !may => (StatusCode::UNAUTHORIZED, r#"{"message": "Unauthorized"}"#),
         Some(endpoints) => (StatusCode::OK, endpoints),
         None if path.ends_with("/version") => (StatusCode::OK, r#"{"gitVersion": "v1.36.2"}"#),
-        None if path.contains("/namespaces/team/configmaps/") => {
+        None if path.ends_with("/namespaces/team/configmaps") && is_watch => (StatusCode::OK, WATCHED),
+        None if path.contains("/namespaces/team/configmaps") => {
             (StatusCode::OK, r#"{"metadata": {"resourceVersion": "1"}}"#)
         }
-        None if path.ends_with("/namespaces/team/configmaps") => (StatusCode::OK, WATCHED),
         None => (StatusCode::FORBIDDEN, r#"{"message": "forbidden: only the namespace team"}"#),
     };
     let mut response = Response::new(Full::new(Bytes::copy_from_slice(body.as_bytes())));
