@@ -73,6 +73,8 @@ jobs:
           key: ${{ github.job }}-${{ matrix.os }}-${{ env.RUSTUP_TOOLCHAIN }}-${{ hashFiles('Cargo.lock') }}
           restore-keys: ${{ github.job }}-${{ matrix.os }}-${{ env.RUSTUP_TOOLCHAIN }}-
       - run: ./scripts/setup && cargo test --locked
+        env:
+          RECOUP_SWEEPS: all
       - name: the script tests that need jq
         run: cargo test --locked --test scripts -- --ignored
       - name: the tests that need IPv6

@@ -15,22 +15,25 @@ use recoup_model::{
 
 use crate::{
     real::{Experiment, load, stored},
-    sensitivity::FAILING,
+    sensitivity::{FAILING, rounds},
     track_record::WITH_BUGS,
 };
 
-/// Contention during the entire experiment, and during two random intervals.
-fn with_contention(original: &Experiment, random: &mut SplitMix64) -> [(String, ExperimentResult); 3] {
+/// Contention during the entire experiment, and during two random intervals. A sample has one of the three.
+fn with_contention(original: &Experiment, random: &mut SplitMix64) -> Vec<(String, ExperimentResult)> {
     let (start, end) = (original.start_of(Phase::Baseline), original.start_of(Phase::Cleanup));
     let mut interval = || {
         let from = start.plus(random.between(Duration::ZERO, end.since(start)));
         (from, from.plus(random.between(Duration::from_secs(5), Duration::from_secs(5) + end.since(from))))
     };
-    [(start, end), interval(), interval()].map(|(from, to)| {
+    let mut intervals = [(start, end), interval(), interval()];
+    intervals.rotate_left(original.records.len() % 3);
+    let judged = intervals[..rounds(3)].iter().map(|&(from, to)| {
         let mut experiment = original.clone();
         experiment.add_contention(from, to);
         (format!("{} with contention from {from} to {to}", original.plan.id), experiment.judged())
-    })
+    });
+    judged.collect()
 }
 
 impl Experiment {
@@ -80,7 +83,7 @@ fn contention_hides_no_wrong_result_and_turns_no_failure_into_a_pass() {
             }
         }
     }
-    assert!(wrong_results >= 30 && explained > 0, "{wrong_results} and {explained}");
+    assert!(wrong_results >= 10 * rounds(3) && explained > 0, "{wrong_results} and {explained}");
 }
 
 #[test]

@@ -20,8 +20,10 @@ use crate::{
     track_record::WITH_BUGS,
 };
 
-/// The number of random variations of each record.
-const ROUNDS: usize = 5;
+/// The number of random variations of each record: `all` with `RECOUP_SWEEPS=all`, and otherwise one.
+pub fn rounds(all: usize) -> usize {
+    if std::env::var("RECOUP_SWEEPS").is_ok_and(|value| value == "all") { all } else { 1 }
+}
 
 /// Failing records with their failures: real bugs, and one of each type of planted damage.
 pub static FAILING: LazyLock<Vec<(Experiment, BTreeSet<Topic>)>> = LazyLock::new(|| {
@@ -95,7 +97,7 @@ fn an_unrelated_fault_hides_no_failure() {
     ];
     let mut random = SplitMix64(2);
     for ((original, failures), (index, fault)) in
-        FAILING.iter().flat_map(|record| [record; ROUNDS]).zip(FAULTS.iter().enumerate().cycle())
+        FAILING.iter().flat_map(|record| vec![record; rounds(5)]).zip(FAULTS.iter().enumerate().cycle())
     {
         let mut experiment = original.clone();
         let worker = original.cluster.with_role(NodeRole::Worker).nth(random.draw() as usize % 2).unwrap();
@@ -125,7 +127,8 @@ fn a_gap_in_any_watch_gives_no_pass_and_an_unrelated_one_hides_no_failure() {
     let resources =
         UNRELATED.into_iter().chain([Node, Service, EndpointSlice, Job, ReplicaSet, ConfigMap, Pod]).cycle();
     let mut random = SplitMix64(3);
-    for ((original, failures), resource) in FAILING.iter().flat_map(|record| [record; ROUNDS]).zip(resources)
+    for ((original, failures), resource) in
+        FAILING.iter().flat_map(|record| vec![record; rounds(5)]).zip(resources)
     {
         let mut experiment = original.clone();
         let target =

@@ -148,7 +148,8 @@ fn every_variable_in_a_message_is_read_by_something() {
     }
     // These variables are read by crate tests and by scripts, which `sources` omits.
     read.extend(
-        ["RECOUP_TEST_CLUSTER", "RECOUP_RELEASE_SAMPLES", "RECOUP_KERNEL_PACKAGE"].map(str::to_owned),
+        ["RECOUP_TEST_CLUSTER", "RECOUP_SWEEPS", "RECOUP_RELEASE_SAMPLES", "RECOUP_KERNEL_PACKAGE"]
+            .map(str::to_owned),
     );
     let unread: Vec<_> = named.difference(&read).collect();
     assert!(unread.is_empty(), "nothing reads {unread:?}");
