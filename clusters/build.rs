@@ -133,6 +133,12 @@ fn compile(
         for name in REMOVED_VARIABLES {
             cargo.env_remove(name);
         }
+        // The agent has its own profile. With `CARGO_PROFILE_RELEASE_STRIP=false`, it would be three times as large.
+        for (name, _) in
+            env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("CARGO_PROFILE_"))
+        {
+            cargo.env_remove(name);
+        }
         cargo.env("CARGO_ENCODED_RUSTFLAGS", flags.join("\x1f")).env("CARGO_BUILD_BUILD_DIR", &to);
         cargo
             .args(["build", "--release", "--color=never", "--bin", binary, "--target", target, features])

@@ -14,7 +14,6 @@ use kube::{
     api::{DeleteParams, Patch, PatchParams, Preconditions, Request},
 };
 use recoup_model::{cluster::json::text, time::Span};
-use serde::Deserialize as _;
 use serde_json::{Value, json};
 use tokio::{
     sync::watch,
@@ -23,7 +22,7 @@ use tokio::{
 };
 
 use super::pods::status;
-use crate::Poll;
+use crate::{Poll, kubernetes::objects::states::typed};
 
 /// The time that a pod takes to start, and to stop unless it has the option `--shutdown`.
 const TRANSITION: Duration = Duration::from_millis(300);
@@ -69,7 +68,7 @@ impl SimulatedKubelets {
         }
         let deletion = self.deletions.entry(text(&pod["metadata"]["uid"]).to_owned()).or_insert_with(|| {
             let (sender, receiver) = watch::channel(false);
-            self.tasks.spawn(run(self.client.clone(), Pod::deserialize(pod).unwrap_or_default(), receiver));
+            self.tasks.spawn(run(self.client.clone(), typed::<Pod>(pod).unwrap_or_default(), receiver));
             sender
         });
         deletion.send_replace(pod["metadata"]["deletionTimestamp"].is_string());

@@ -18,7 +18,11 @@ use super::owners::{
 };
 use crate::kubernetes::{
     client::api::REQUEST_TIMEOUT,
-    objects::{actions::unless_missing, states::name, status::condition},
+    objects::{
+        actions::unless_missing,
+        states::{name, typed},
+        status::condition,
+    },
     watches::Watches,
     workload::names::NAMESPACE,
 };
@@ -52,9 +56,7 @@ impl Members {
             let Some(object) = reader.canonical(named).await? else { continue };
             match &*object.kind {
                 "Service" => pods.extend(behind_service(reader, &object).await?),
-                "Pod" => {
-                    pods.extend(reader.get(&object).await?.and_then(|pod| serde_json::from_value(pod).ok()))
-                }
+                "Pod" => pods.extend(reader.get(&object).await?.and_then(|pod| typed(&pod))),
                 "ConfigMap" | "Secret" => settings.extend([object]),
                 "Namespace" => {
                     let found = unless_forbidden(reader.get(&object).await)?.unwrap_or_default();

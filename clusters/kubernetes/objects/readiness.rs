@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep};
 
 use super::{
     api::{ObjectApi, rejection},
-    states::{deleting, name, pod_state, unschedulable},
+    states::{deleting, name, pod_state, typed, unschedulable},
     status::{Unready, judge, judge_condition, missing_status},
     waiting::PERIOD,
 };
@@ -146,7 +146,7 @@ impl ObjectApi {
                 let of = PodSelector { namespace, selector, ..PodSelector::default() };
                 self.pods(&of, REQUEST_TIMEOUT).await.unwrap_or_default()
             }
-            _ => serde_json::from_value(now).into_iter().collect(),
+            _ => typed(&now).into_iter().collect(),
         };
         let unready = pods.iter().filter(|pod| !deleting(&pod.metadata) && !pod_state(pod).ready);
         Some(match unready.filter_map(judge_pod).max_by_key(|one| one.is_stuck) {

@@ -17,6 +17,8 @@ use recoup_model::{
         topology::NodeRole,
     },
 };
+use serde::de::DeserializeOwned;
+use serde_json::Value;
 
 pub const ZONE: &str = "topology.kubernetes.io/zone";
 
@@ -24,6 +26,12 @@ pub const ZONE: &str = "topology.kubernetes.io/zone";
 pub fn parse_minor(version: &str) -> u32 {
     let minor = version.split('.').nth(1).unwrap_or_default();
     minor.trim_end_matches(|c: char| !c.is_ascii_digit()).parse().unwrap_or_default()
+}
+
+/// Converts an untyped object, or returns `None` if it does not match `T`. Unlike `serde_json::from_value`, this reuses
+/// the parser for responses, which is large for a type such as `Pod`.
+pub fn typed<T: DeserializeOwned>(object: &Value) -> Option<T> {
+    serde_json::from_str(&object.to_string()).ok()
 }
 
 pub fn name(metadata: &ObjectMeta) -> &str {
@@ -175,7 +183,7 @@ pub fn is_on_all_nodes(sender_pods: &DaemonSet, nodes: usize) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::{Value, from_value, json};
+    use serde_json::{from_value, json};
 
     use super::*;
 

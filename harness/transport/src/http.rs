@@ -133,7 +133,9 @@ pub fn read(body: Incoming) -> BoxFuture<'static, Result<Bytes, Failure>> {
 
 /// Reads a JSON body.
 pub fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, Failure> {
-    serde_json::from_slice(body).map_err(|error| Failure::new(FailureClass::Malformed, error))
+    // kube also parses text. With `from_slice`, the parser of each Kubernetes type would be compiled twice.
+    let text: &str = str::from_utf8(body).map_err(|error| Failure::new(FailureClass::Malformed, error))?;
+    serde_json::from_str(text).map_err(|error| Failure::new(FailureClass::Malformed, error))
 }
 
 /// A client that never sends a request twice. Cheap to clone.
