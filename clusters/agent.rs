@@ -1,4 +1,11 @@
 //! The node agent (`harness/node`), which is embedded in the recoup binary.
+//!
+//! `build.rs` compiles it into a static binary. recoup copies it to `/kind/recoup/recoup-node-HASH` on each node, and
+//! exchanges JSON with it. On adopted clusters, the agent deletes itself when the lock is free and no undo is
+//! pending.
+//!
+//! The same binary runs in the echo pods. recoup builds their image at run time, so kind needs no registry. For the
+//! same reason, the stand-in ingress controller uses the image of kind's load balancer.
 
 use std::{borrow::Cow, env, fs, sync::OnceLock};
 

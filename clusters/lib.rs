@@ -1,5 +1,24 @@
 //! The clusters that experiments run on. A [`Provider`] supplies a [`Cluster`]. There are three providers:
 //! [`kind`], [`existing`] (any cluster with a kubeconfig) and [`sim`] (a simulation).
+//!
+//! Each provider lists its capabilities, and recoup skips experiments that need others. The CLI and the library both
+//! choose a provider through [`select`].
+//!
+//! `Provider` and `Cluster` combine smaller traits, one for each capability:
+//!
+//! | Trait | Supertrait | Purpose |
+//! | --- | --- | --- |
+//! | `Provider` | `ClusterAccess` | Locks and reaches a cluster by name, even an unhealthy one. |
+//! | | `ClusterRecovery` | Removes what a killed run left behind. |
+//! | `Cluster` | `Observer` | Performs the requests of streams. |
+//! | | `Nodes`, `Objects` | Act on nodes and on API objects. |
+//! | | `Fixtures` | Installs echo pods, sender pods and images. |
+//! | | `ClusterHealth` | Reports the cluster's current problems. |
+//! | | `WriteHistory` | Reads back writes for the invariants. |
+//! | | `LoadGenerator` | Sends request loads. |
+//!
+//! The two real providers share `clusters/kubernetes`. They differ in how they implement `Hosts`: `kind` reaches
+//! nodes through Docker, and `existing` through privileged pods.
 
 mod actions;
 mod added_nodes;

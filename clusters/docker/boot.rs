@@ -2,6 +2,9 @@
 //!
 //! On cgroup v2, a command that starts before systemd has set up the cgroups stays in the node's root cgroup. The
 //! kubelet cannot start while any process is there. See <https://github.com/kubernetes-sigs/kind/issues/2409>.
+//!
+//! The node's console shows that it has booted. A node that has run for three minutes also counts as booted, because
+//! Docker may have rotated its log.
 
 use std::{
     collections::BTreeMap,

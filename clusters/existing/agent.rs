@@ -1,5 +1,9 @@
 //! Access to the nodes of any cluster, through a privileged DaemonSet that runs recoup's node agent
 //! (harness/node).
+//!
+//! Requests to the node agent carry a nonce and an HMAC, but are not encrypted. The key is stored in a Secret for one
+//! run. recoup prefers a direct connection, which works during any API outage. Its fallback is `pods/proxy`, because
+//! `exec` and port forwarding need the kubelet.
 
 use std::{net::IpAddr, time::Duration};
 

@@ -1,4 +1,6 @@
 //! Runs the `kind` binary. Each call has a time limit, after which kind and its child processes are killed.
+//!
+//! kind has 15 minutes to create a cluster, 3 minutes to delete one, and 2 minutes to export logs.
 
 use std::{
     env,

@@ -7,6 +7,13 @@
 //! This crate neither runs nor judges experiments: [`TestEnvironment`] runs the plans, and `recoup_judge` reports the
 //! symptoms. Every tolerance is therefore part of a plan's assertions, and also applies when a finding is
 //! replayed.
+//!
+//! `learn` builds an `AppModel` from runs without faults, `catalogue` derives trials from it, `plans` turns each
+//! trial into a plan, and `search` runs the plans.
+//!
+//! Each `CheckWorker` has its own cluster, because two copies of an operator would repair each other's objects. The
+//! workers share only the `SearchState`. Simulated operands are bound to a node name without a Node object, because a
+//! fake Node would attract DaemonSet pods and affect health checks.
 
 mod advice;
 mod app_model;

@@ -3,6 +3,9 @@
 //!
 //! This crate does no I/O. The caller gets a scenario from [`Search::next_task`], runs its suite file, and
 //! passes the result to [`Search::record`]. The trials of the [`CompletePass`] run in batches instead.
+//!
+//! The scenario generator never sees results, which lets shards divide one sequence without communicating. Each
+//! scenario installs new canaries, so that reproducing it does not depend on earlier scenarios.
 
 mod bug_report;
 mod catalog;

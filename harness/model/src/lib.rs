@@ -1,4 +1,20 @@
 //! Suite files, plans, events and results, as data and pure functions.
+//!
+//! Each module uses only those above it in this table.
+//!
+//! | Module | Content |
+//! | --- | --- |
+//! | `stats` | Statistical formulas |
+//! | `cluster` | Nodes, settings, observations and API clients |
+//! | `yaml` | Reading and writing YAML, with error locations |
+//! | `state` | Rule names, canaries and known issues |
+//! | `history` | The recorded fields of objects |
+//! | `actions` | Operations on a node, the API or a driver |
+//! | `faults`, `probes`, `streams` | One file for each fault, probe and stream type |
+//! | `suite` | The format of suite files |
+//! | `plan` | A validated variant, with its requirements and predictions |
+//! | `result`, `record` | The types in `results.json`, and the events of a run |
+//! | `trials` | Repetitions, comparisons and baseline files |
 
 pub mod acceptance;
 pub mod actions;

@@ -3,6 +3,27 @@
 //!
 //! A [`Proxy`] holds the rules. Connections reach it from the [`Relay`] on a node, or from a [`LocalProxy`]
 //! on this host.
+//!
+//! ```text
+//! client ──▶ relay ◀══ TLS of the client ══ proxy ══ TLS as the client ══▶ relay ──▶ API server
+//!            on the node                    in recoup                      on the node
+//! ```
+//!
+//! The proxy runs in the recoup process, so intercepted requests use the same clock as all other events. The node
+//! agent runs only a TCP relay, and needs no TLS library. recoup opens all connections to the relay, so nodes never
+//! have to reach its host. The proxy responds to HTTP/2 pings itself.
+//!
+//! # Client identity
+//!
+//! The proxy gives a client no additional permissions. Bearer tokens pass through unchanged, and anonymous clients
+//! stay anonymous.
+//!
+//! For a client certificate, a control plane node signs a certificate with the same subject for the proxy's key. The
+//! proxy uses it only for a client that has authenticated with the original. The CA key stays on the node. The
+//! proxy's key exists only in memory, and its certificates are valid for one day.
+//!
+//! For a local process, the proxy listens on the loopback interface. It adds the kubeconfig's credentials only to
+//! requests with a random token, which is stored in a file that only the user can read.
 
 mod connection;
 mod copies;

@@ -1,4 +1,18 @@
 //! The state shared by all parts of an experiment.
+//!
+//! All steps of an experiment share a `Context`. It holds the cluster, the recorder and the proxy. Five parts own the
+//! remaining state:
+//!
+//! | Part | State |
+//! | --- | --- |
+//! | `Changes` | Changes to the cluster, and their undo actions |
+//! | `ActiveFaults` | The faults that are in effect |
+//! | `Targeting` | Random choices, and each step's target nodes |
+//! | `SetupState` | The application, canaries and local processes |
+//! | `Monitoring` | Probes and CPU measurements |
+//!
+//! Each step derives its random seed from its content. Removing one step therefore does not change the targets of the
+//! others.
 
 mod changes;
 mod faults;

@@ -1,5 +1,14 @@
 //! Prepares an experiment before its record begins: clears restart back-offs, applies the setup, sets flags
 //! and starts the echo pods.
+//!
+//! recoup creates a new Service to check that kube-proxy applies changes. An existing Service would keep working even
+//! if kube-proxy were stuck. On its own clusters, recoup restarts a stuck kube-proxy. On other clusters, it reports
+//! the problem and excludes that node from the Service probes.
+//!
+//! recoup also schedules a test pod on up to ten workers. If too few have room, it skips the experiment.
+//!
+//! A run stops if recoup's pods cannot start, for example after 5 s of admission errors or two failed image pulls. It
+//! also stops if preparation fails for two experiments in a row.
 
 use std::time::Duration;
 

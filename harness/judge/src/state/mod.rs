@@ -1,4 +1,15 @@
 //! Judges the state of a cluster's objects: applies the rules to the history, and matches violations with known issues.
+//!
+//! ```text
+//! history ──▶ rules ──▶ cases ───────────────┐
+//! faults ──▶ impacts/table.rs ──▶ impacts ───┼──▶ state/ruling.rs ──▶ state/verdict.rs
+//! known issues ──────────────────────────────┘
+//! ```
+//!
+//! A rule's `Context` has no access to the faults, only to the times of kubelet starts and stale caches that are
+//! derived from them. A violated case has a `Deviation`, such as `Restart`, and `StateJudge::rule_on` looks for an
+//! impact that covers it. `side_effects.rs` and `unrelated_streams.rs` use the same impacts. The table matches every
+//! `Effect`, so a new effect does not compile without a row.
 
 mod case;
 mod context;

@@ -1,4 +1,8 @@
 //! Applies the impacts and the known issues to the cases of the rules.
+//!
+//! A stale cache does not excuse every decision of a controller. The judge runs the rule again with a cache from
+//! before the fault, and excuses only the violations that disappear. For example, the controller may drop a pod that
+//! became ready during the fault, but not a pod that was always ready.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -2,6 +2,8 @@
 //!
 //! An expired certificate is a copy of the original with different dates, signed again with the CA's key.
 //! openssl signs it on the node, so no private key leaves the node.
+//!
+//! The undo renames the original back into place.
 
 use std::{
     fs, io,

@@ -1,5 +1,8 @@
 //! Exhausts etcd's space quota, and frees the space again. See
 //! <https://etcd.io/docs/v3.6/op-guide/maintenance/>.
+//!
+//! The agent fills and frees the quota through etcd's own API, because the API server cannot write to a full etcd. It
+//! disarms the alarm after defragmenting every member.
 
 use std::time::Duration;
 

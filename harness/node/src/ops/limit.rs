@@ -1,4 +1,8 @@
 //! Limits a component's CPU, memory and disk I/O through the cgroup of its pod or systemd unit.
+//!
+//! Limits apply to the pod's cgroup, so they also cover a restarted container. A limit counts as a fault only if the
+//! component was throttled. For stacked block devices, the agent reads only the busiest one, because the kernel
+//! counts a write on each layer.
 
 use std::{collections::BTreeSet, time::Duration};
 

@@ -3,6 +3,9 @@
 //! netem delays outgoing packets, but `delay` holds incoming packets. Held outgoing packets would count as
 //! unsent, so TCP small queues would delay the following packets further. netem avoids that problem by
 //! itself.
+//!
+//! The iptables target `CLASSIFY` selects the packets for netem, because CNI plugins overwrite packet marks. If
+//! `delay` exits, packets pass without delay. The evidence for both methods is a slower TCP handshake.
 
 use std::{
     fs::{self, File},

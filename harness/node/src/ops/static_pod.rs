@@ -1,4 +1,8 @@
 //! Stops static pods and other containers, and prevents the kubelet from restarting them.
+//!
+//! To keep a static pod down, the agent freezes the container's runtime shim and then kills the process. The kubelet
+//! does not notice, so no restart back-off builds up. Moving the manifest is a separate fault, `manifestRemoved`,
+//! because recovery from it takes much longer.
 
 use std::{fs, time::Duration};
 

@@ -1,4 +1,7 @@
 //! Changes and restores the command-line flags of static pods.
+//!
+//! When a suite changes flags, etcd members and API servers restart one at a time. Restarting them together would
+//! itself be a fault.
 
 use std::{
     collections::BTreeMap,

@@ -3,6 +3,25 @@
 //!
 //! The relay redirects connections only while recoup's control connection is open. When that connection
 //! closes, the relay removes its rules and exits, so clients connect directly again if recoup crashes.
+//!
+//! A NAT rule redirects the node's new API connections to the relay. The relay connects to the client's original
+//! destination, so other network and API server faults still apply.
+//!
+//! The relay identifies the client's pod through `/proc`, because the API may not know a new pod's IP address yet.
+//! Connections of selected clients go through the proxy. The relay forwards all others unread. Running pods that are
+//! not selected are exempt from the NAT rule.
+//!
+//! While an API server is down, the NAT rule points to a closed port. This preserves client-go's behaviour, which
+//! backs off after "connection refused" but not after a reset. Those failed connections do not appear as requests in
+//! the record.
+//!
+//! If recoup hangs, a three-minute deadline on the node stops the relay. Every connection through the relay then
+//! closes, including those of unselected clients.
+//!
+//! # Dead connections
+//!
+//! If the proxy merely stopped responding, its kernel would still acknowledge TCP keep-alives. The relay therefore
+//! attaches a socket filter that drops every packet. The filter disappears with the socket, so it needs no undo.
 
 mod connections;
 mod owner;
