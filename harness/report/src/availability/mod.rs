@@ -44,7 +44,7 @@ pub(crate) fn lists(run: &RunResult, risk: &RiskResult) -> bool {
 
 /// Summarizes an experiment that took a node away, unless something other than a function failed.
 pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
-    use recoup_model::cluster::function::ClusterFunction::{Rejoin, Workloads};
+    use recoup_model::cluster::function::ClusterFunction::{self, Workloads};
     row::lost_nodes(result)?;
     if result.verdict == Verdict::Pass {
         let unended = result
@@ -66,13 +66,10 @@ pub(crate) fn summary(result: &ExperimentResult) -> Option<String> {
         let Some(Measure::Measured { value, .. }) = longest.measure else {
             return Some("no function had an outage".to_owned());
         };
-        let topic = longest.topic();
-        // The table shows every outage after the node's return in the column `rejoin`.
-        let is_in_rejoin: bool = topic.kind == ReasonKind::Recovers
-            && row::Loss::of(result) != row::Loss::PowerCut
-            && function_of(longest) != Some(Rejoin);
+        let (topic, own) = (longest.topic(), function_of(longest)?);
+        let column: ClusterFunction = row::Loss::of(result).column(own, topic.kind == ReasonKind::Recovers);
         let function: String =
-            if is_in_rejoin { format!("rejoin: {}", topic.subject) } else { topic.subject };
+            if column == own { topic.subject } else { format!("{}: {}", column.key(), topic.subject) };
         return Some(format!(
             "every tested function worked within its budget; the longest outage was {value} ({function})"
         ));

@@ -62,14 +62,18 @@ impl Loss {
             Loss::Nodes
         }
     }
+
+    /// The column that shows the result of a function in a phase. The column `rejoin` also covers every other
+    /// function after the node's return. For a power cut, all columns show the time after the return.
+    pub fn column(self, function: ClusterFunction, is_after_undo: bool) -> ClusterFunction {
+        if is_after_undo && self != Loss::PowerCut { ClusterFunction::Rejoin } else { function }
+    }
 }
 
 impl<'r> Row<'r> {
-    /// Whether a column shows the result of a function in a phase. The column `rejoin` also covers every other
-    /// function after the node's return. For a power cut, all columns show the time after the return.
+    /// Whether a column shows the result of a function in a phase.
     pub fn shows(&self, column: ClusterFunction, function: ClusterFunction, is_after_undo: bool) -> bool {
-        column
-            == if is_after_undo && self.loss != Loss::PowerCut { ClusterFunction::Rejoin } else { function }
+        column == self.loss.column(function, is_after_undo)
     }
 
     /// The text in the first column.
