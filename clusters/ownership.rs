@@ -1,7 +1,7 @@
 //! The lock holder and the pending undos of a cluster. Both are stored on the cluster itself, because a run's
 //! directory may be deleted, and the next run may come from another directory, user or container.
 //!
-//! - The lock is a locked file on each node.
+//! - The lock is a locked file on each kind node, or a Lease on other clusters.
 //! - Pending undos are files on the affected node, which are readable even if it is stopped, or Secrets for API
 //!   objects. A node that a driver powers off has a ConfigMap.
 //! - The name of a mount has a token of the creating run. After a crash, recoup deletes only a cluster with that

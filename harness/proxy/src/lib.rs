@@ -10,7 +10,7 @@
 //! ```
 //!
 //! The proxy runs in the recoup process, so intercepted requests use the same clock as all other events. The node
-//! agent runs only a TCP relay, and needs no TLS library. recoup opens all connections to the relay, so nodes never
+//! agent runs only a TCP relay, which does not terminate TLS. recoup opens all connections to the relay, so nodes never
 //! have to reach its host. The proxy responds to HTTP/2 pings itself.
 //!
 //! # Client identity
