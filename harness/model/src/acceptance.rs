@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     defaults::number,
     limits,
+    plan::selects,
     result::{ExperimentResult, ReasonKind, Verdict},
     suite::Metadata,
     yaml::{self, ProblemCollector, SuiteError},
@@ -136,13 +137,6 @@ pub fn load(file: &str, text: &str) -> Result<AcceptanceFile, SuiteError> {
 fn is_email_address(text: &str) -> bool {
     let has_parts = text.rsplit_once('@').is_some_and(|(user, host)| !user.is_empty() && host.contains('.'));
     has_parts && !text.contains(|c: char| c.is_whitespace() || c == ':')
-}
-
-/// Whether `selector` is `id` or a prefix of complete segments. For example, `etcd` selects `etcd/leader-loss`,
-/// but `etc` does not.
-pub fn selects(selector: &str, id: &str) -> bool {
-    id.strip_prefix(selector.trim_end_matches('/'))
-        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 pub use crate::result::former_reasons::FAIL_FAST_PREFIX;

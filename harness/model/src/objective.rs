@@ -6,8 +6,7 @@ use std::{collections::BTreeMap, fmt, str::FromStr};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    acceptance::selects,
-    plan::Plan,
+    plan::{Plan, selects},
     quantity::Percent,
     result::{ExperimentResult, Measure, ReasonKind, Verdict},
     suite::Assertion,

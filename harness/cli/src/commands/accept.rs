@@ -11,8 +11,8 @@ use anyhow::{Context, Result};
 use recoup_clusters::{agent::hash, select::ClusterOption};
 use recoup_engine::{EVENTS, reader::read_run};
 use recoup_model::{
-    acceptance::{self, AcceptanceFile, Answered, Product, selects},
-    plan::{Plan, builtin::builtin, from_suite},
+    acceptance::{self, AcceptanceFile, Answered, Product},
+    plan::{Plan, builtin::builtin, from_suite, selects},
     remedy::Remedy,
     result::{RunResult, Verdict},
     yaml::SuiteError,

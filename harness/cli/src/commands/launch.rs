@@ -9,8 +9,7 @@ use recoup_clusters::{
 };
 use recoup_engine::{Settings, TRIES};
 use recoup_model::{
-    acceptance::selects,
-    plan::{Plan, builtin::builtin},
+    plan::{Plan, builtin::builtin, selects},
     remedy::{Remedy, RunOn},
     similar::similar,
 };

@@ -10,11 +10,11 @@ use anyhow::{Context, Result};
 use recoup_clusters::Profile;
 use recoup_engine::requirements::{profile_lacks, with_needed_nodes};
 use recoup_model::{
-    acceptance::selects,
     plan::{
         Plan,
         builtin::{self, is_unsafe, with_unsafe},
         from_suite::load,
+        selects,
     },
     remedy::Remedy,
     similar::{nearest, similar},
@@ -251,18 +251,4 @@ fn load_by_file(files: &[PathBuf]) -> Result<Vec<(&Path, Vec<Plan>)>> {
         all.push((path.as_path(), plans));
     }
     if problems.is_empty() { Ok(all) } else { Err(SuiteError(problems).into()) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn an_experiment_is_selected_by_whole_segments_of_its_id() {
-        assert!(selects("etcd", "etcd/leader-loss/kill"));
-        assert!(selects("etcd/leader-loss/", "etcd/leader-loss/kill"));
-        assert!(selects("etcd/leader-loss/kill", "etcd/leader-loss/kill"));
-        assert!(!selects("etcd/leader", "etcd/leader-loss/kill"));
-        assert!(!selects("kube", "kubelet/down"));
-    }
 }

@@ -6,10 +6,10 @@ use std::{
 };
 
 use recoup_model::{
-    acceptance::selects,
     action::Process,
     canary::ContainerEvent,
     history::{Pod, Resource},
+    plan::selects,
     result::{IssueRef, Violation},
     state::{
         RuleName,

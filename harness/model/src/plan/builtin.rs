@@ -2,11 +2,8 @@
 
 pub use recoup_suites::SUITES;
 
-use super::{Plan, from_suite::load};
-use crate::{
-    acceptance::selects,
-    yaml::{Problem, SuiteError},
-};
+use super::{Plan, from_suite::load, selects};
+use crate::yaml::{Problem, SuiteError};
 
 /// The id suffix of variants that reproduce an incident and are expected to fail.
 const UNSAFE: &str = "/unsafe";

@@ -23,6 +23,7 @@ pub mod regression;
 pub mod requirements;
 mod resolved;
 pub mod room;
+mod selector;
 pub mod shard;
 mod state;
 pub mod to_suite;
@@ -31,6 +32,7 @@ mod turns;
 pub use from_application::StreamConflictError;
 pub use images::ImageNodes;
 pub use resolved::{EarlierAttempt, ResolvedPlan};
+pub use selector::selects;
 pub use turns::Turns;
 
 use std::{collections::BTreeMap, ops::Range};
@@ -149,6 +151,11 @@ impl Plan {
     /// Whether any step has an effect that matches the predicate.
     pub fn causes(&self, expected: impl Fn(&Effect) -> bool) -> bool {
         self.steps.iter().any(|step| step.has(&expected))
+    }
+
+    /// Whether any step sends requests to the API servers in addition to those of the probes.
+    pub fn adds_request_load(&self) -> bool {
+        self.causes(|effect| *effect == Effect::RequestLoad)
     }
 
     /// Whether any step is a vendor operation.

@@ -14,11 +14,10 @@ use std::{
 use anyhow::Result;
 use recoup_engine::{EngineError, Listener, signals::Signals};
 use recoup_model::{
-    acceptance::selects,
     cluster::topology::{Fingerprint, ProviderKind},
     credentials::hide_in_urls,
     humanize::count,
-    plan::{Plan, failover::OVERLAP},
+    plan::{Plan, failover::OVERLAP, selects},
     record::event::Event,
     result::{RunResult, Verdict},
 };
