@@ -119,11 +119,13 @@ pub enum Error {
     /// Filling the quota would take too long. All sizes are in bytes.
     QuotaTooLarge { free: u64, quota: u64, max: u64 },
     /// The undo started while etcd was being filled.
-    FillCancelled { writes: u64 },
+    FillCancelled { mebibytes: u64 },
+    /// The time limit elapsed before the `free` bytes were filled.
+    FillTooSlow { mebibytes: u64, free: u64, limit: std::time::Duration },
     /// Too many writes failed before the quota was reached.
     FillWrite { source: Box<Error> },
     /// Filling etcd did not trigger the NOSPACE alarm.
-    AlarmNotRaised { writes: u64, quota: u64 },
+    AlarmNotRaised { mebibytes: u64, quota: u64 },
     /// One step of freeing etcd's space failed.
     CleanupStep { step: &'static str, source: Box<Error> },
     /// Freeing etcd's space failed in the listed steps.
@@ -329,12 +331,21 @@ impl fmt::Display for Error {
                      {{quota-backend-bytes: \"67108864\"}}}}'"
                 )
             }
-            Error::FillCancelled { writes } => write!(f, "filling etcd was cancelled after {writes} writes"),
+            Error::FillCancelled { mebibytes } => {
+                write!(f, "filling etcd was cancelled after {mebibytes} MiB")
+            }
+            Error::FillTooSlow { mebibytes, free, limit } => write!(
+                f,
+                "etcd stored only {mebibytes} of {} MiB in {} s, because the host or its disk is too slow; lower \
+                 etcd's quota-backend-bytes in the suite's `flags`",
+                free >> 20,
+                limit.as_secs()
+            ),
             Error::FillWrite { .. } => write!(f, "writes to etcd failed for a reason other than its quota"),
-            Error::AlarmNotRaised { writes, quota } => {
+            Error::AlarmNotRaised { mebibytes, quota } => {
                 write!(
                     f,
-                    "etcd raised no alarm after {writes} writes of 1 MiB, with a quota of {quota} bytes"
+                    "etcd raised no alarm after writes of {mebibytes} MiB, with a quota of {quota} bytes"
                 )
             }
             Error::CleanupStep { step, .. } => write!(f, "cannot {step}"),

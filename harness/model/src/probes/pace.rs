@@ -87,10 +87,10 @@ impl Needs<'_> {
     /// Whether all streams need the full rate. They do if the effects are unpredictable, or if the probes
     /// also provide the load that makes throttling or a metric change visible.
     fn everything(&self) -> bool {
-        use Effect::{EtcdFull, Impaired, Operation, Short};
+        use Effect::{Impaired, Operation, Short};
         self.plan.gameday.is_some()
             || self.asserts(|one| matches!(one, Assertion::MetricMoves(_)))
-            || self.plan.causes(|one| matches!(one, Operation | Short { .. } | Impaired { .. } | EtcdFull))
+            || self.plan.causes(|one| matches!(one, Operation | Short { .. } | Impaired { .. }))
     }
 
     /// Whether the plan has a `load` step, or tests the cluster's functions while two probes create pods or while
@@ -182,8 +182,7 @@ impl Needs<'_> {
             // Metrics also reveal restarts. Only the API server can be scraped slowly, because its other
             // streams always detect a restart.
             Observation::Metrics { component: StaticPod::KubeApiserver, .. } => {
-                let is_loaded = self.plan.causes(|one| *one == Effect::RequestLoad);
-                unless(is_loaded || self.silences(Process::KubeApiserver), METRICS)
+                unless(self.plan.adds_request_load() || self.silences(Process::KubeApiserver), METRICS)
             }
             // Requests to a node's local pod reveal whether the entire node stalled. The remaining probes are
             // opt-in.
@@ -379,6 +378,8 @@ mod tests {
         let metrics = "metrics/kube-apiserver/cp1";
         assert_eq!([2, 4].map(|cpus| period("apiserver/instance-loss/stop", cpus, metrics)), [30_000, 5000]);
         assert_eq!(period("apiserver/instance-loss/stop", 2, "api/write/cp1/reused"), 500);
+        assert_eq!(period("etcd/full-disk", 2, "api/read/cp1/new"), 5000);
+        assert_eq!(period("etcd/full-disk", 2, "api/read/cp1/reused"), 500, "`succeeds` measures it");
     }
 
     #[test]

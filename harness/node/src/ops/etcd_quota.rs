@@ -4,7 +4,7 @@
 //! The agent fills and frees the quota through etcd's own API, because the API server cannot write to a full etcd. It
 //! disarms the alarm after defragmenting every member.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use recoup_action::{
     action::{ActionReport, ProcessId},
@@ -20,8 +20,13 @@ use crate::{
 };
 
 const MIB: u64 = 1 << 20;
-/// The maximum amount to write. With three members on one host, 256 MiB take half a minute.
+/// The maximum amount to write. Each member stores it, and the members of a kind cluster share one disk.
 const MAX_FILL: u64 = 256 * MIB;
+/// The number of keys that one transaction of [`fill`] rewrites. Each holds 1 MiB.
+const FILL_KEYS: u64 = 4;
+/// The time after which [`fill`] sends no more writes. It can then report its progress before recoup's
+/// timeout of two minutes.
+const FILL_TIME_LIMIT: Duration = Duration::from_secs(90);
 /// The start of the key range that the agent fills. [`END_KEY`] is the exclusive end.
 const FIRST_KEY: &str = "/recoup/fill/";
 const END_KEY: &str = "/recoup/fill0";
@@ -84,9 +89,18 @@ pub fn write_ballast(node: &Node, values: u64) -> Result<ActionReport> {
     Ok(ActionReport { changed: true, space: Some(read_space(node)?), ..ActionReport::default() })
 }
 
-/// Writes 1 MiB values until etcd raises the NOSPACE alarm. Fails without writing if more than [`MAX_FILL`]
-/// is free, because filling it would take minutes.
+/// Adds revisions of 1 MiB until etcd raises the NOSPACE alarm. Fails without writing if more than
+/// [`MAX_FILL`] is free, because filling it would take minutes.
+///
+/// Only the first writes carry a value. The others set `ignore_value`, so that each member stores the key's
+/// current value again as a new revision: <https://etcd.io/docs/v3.6/learning/api/#put>. The data then passes
+/// neither TLS, the JSON gateway, raft nor the WAL, which would saturate a small host.
 pub fn fill(node: &Node) -> Result<ActionReport> {
+    fill_within(node, FILL_TIME_LIMIT)
+}
+
+fn fill_within(node: &Node, limit: Duration) -> Result<ActionReport> {
+    let start: Instant = Instant::now();
     let EtcdSpace { in_use, quota, alarms, .. } = read_space(node)?;
     if !alarms.is_empty() {
         return Err(Error::AlarmActive { alarms });
@@ -98,19 +112,32 @@ pub fn fill(node: &Node) -> Result<ActionReport> {
     let own_note = to_json(&this_process())?;
     write(&node.path(NOTE), &own_note)?;
     let value = random_value(node)?;
-    // Free pages within the file are used before it grows, and each value has its overhead.
-    let max_writes = free / MIB + 64;
-    let mut written = 0;
-    let mut failed = 0;
-    while written < max_writes {
+    let keys: Vec<String> =
+        (0..FILL_KEYS).map(|number| encode(node, &format!("{FIRST_KEY}{number}"))).collect::<Result<_>>()?;
+    let rewrites: Vec<Value> =
+        keys.iter().map(|key| json!({ "request_put": { "key": key, "ignore_value": true } })).collect();
+    let mut mebibytes: u64 = 0;
+    let mut failed: u32 = 0;
+    // A compaction may free the revisions that were written so far.
+    while mebibytes < 2 * (free / MIB) + 64 {
         // The undo changes the note before it frees the space.
         if node.text(NOTE).as_ref() != Some(&own_note) {
-            return Err(Error::FillCancelled { writes: written });
+            return Err(Error::FillCancelled { mebibytes });
         }
-        written += 1;
-        let put = json!({ "key": encode(node, &format!("{FIRST_KEY}{written}"))?, "value": value });
-        let error = match send(node, &format!("{LOCAL}/v3/kv/put"), Some(&put), TIMEOUT) {
-            Ok((200, _)) => continue,
+        if start.elapsed() >= limit {
+            return Err(Error::FillTooSlow { mebibytes, free, limit });
+        }
+        // Each of the first mebibytes creates one key.
+        let new_key: Option<&String> = usize::try_from(mebibytes).ok().and_then(|index| keys.get(index));
+        let (method, request, size): (&str, Value, u64) = match new_key {
+            Some(key) => ("put", json!({ "key": key, "value": value }), 1),
+            None => ("txn", json!({ "success": rewrites }), FILL_KEYS),
+        };
+        let error = match send(node, &format!("{LOCAL}/v3/kv/{method}"), Some(&request), TIMEOUT) {
+            Ok((200, _)) => {
+                mebibytes += size;
+                continue;
+            }
             Ok((_, response)) if response.contains("database space exceeded") => break,
             Ok((status, body)) => Error::EtcdStatus { status, body },
             Err(error) => error,
@@ -130,7 +157,7 @@ pub fn fill(node: &Node) -> Result<ActionReport> {
         }
         node.pause(Duration::from_millis(100));
     }
-    Err(Error::AlarmNotRaised { writes: written, quota })
+    Err(Error::AlarmNotRaised { mebibytes, quota })
 }
 
 /// Deletes the filler keys, compacts the history, defragments every member, and disarms the alarm. The alarm
@@ -246,12 +273,12 @@ mod tests {
         assert!(inspect(&fake("*) exit 7 ;;").node).is_err(), "etcd does not respond");
     }
 
-    /// Creates a fake member with `free` bytes of quota left, which rejects the fourth write.
+    /// Creates a fake member with `free` bytes of quota left, which rejects the seventh write.
     fn fake_with_free_quota(free: u64) -> FakeNode {
         fake(&format!(
             r#"*/metrics*) printf 'etcd_mvcc_db_total_size_in_bytes 1\netcd_mvcc_db_total_size_in_use_in_bytes 1\netcd_server_quota_backend_bytes {}\n\n200' ;;
-            */kv/put*) echo x >> "$ROOT/puts"
-                if [ "$(wc -l < "$ROOT/puts")" -ge 4 ]; then printf 'mvcc: database space exceeded\n429'; else printf '{{}}\n200'; fi ;;
+            */kv/put* | */kv/txn*) echo "${{#body}}" >> "$ROOT/puts"
+                if [ "$(wc -l < "$ROOT/puts")" -ge 7 ]; then printf 'mvcc: database space exceeded\n429'; else printf '{{}}\n200'; fi ;;
             */alarm*) [ -e "$ROOT/puts" ] && printf '{{"alarms":[{{"memberID":"1","alarm":"NOSPACE"}}]}}\n200' || printf '{{}}\n200' ;;"#,
             free + 1
         ))
@@ -262,10 +289,21 @@ mod tests {
         let fake = fake_with_free_quota(64 * MIB);
         let filled = fill(&fake.node).unwrap();
         assert!(filled.changed && filled.space.unwrap().alarms == ["NOSPACE"]);
-        assert_eq!(fake.node.text("/puts").unwrap().lines().count(), 4);
+        let sizes = fake.node.text("/puts").unwrap();
+        let has_value = Vec::from_iter(sizes.lines().map(|size| size.parse::<u64>().unwrap() > MIB));
+        assert_eq!(has_value, [true, true, true, true, false, false, false], "each value is sent once");
+        assert_eq!(fake.calls().matches(r#""ignore_value":true"#).count(), 12);
         assert!(fake.node.path(NOTE).exists(), "the space must still be freed");
         let error = fill(&fake_with_free_quota(1 << 30).node).unwrap_err().full_message();
         assert!(error.contains(r#"'flags: {etcd: {quota-backend-bytes: "67108864"}}'"#), "{error}");
+    }
+
+    #[test]
+    fn a_slow_fill_reports_its_progress() {
+        let fake = fake_with_free_quota(64 * MIB);
+        let error = fill_within(&fake.node, Duration::ZERO).unwrap_err().full_message();
+        assert!(error.starts_with("etcd stored only 0 of 64 MiB in 0 s, because the host"), "{error}");
+        assert!(fake.node.path(NOTE).exists(), "the space must still be freed");
     }
 
     /// Frees a fake member, and returns the logged requests and the error message, which is empty on success.
