@@ -77,6 +77,13 @@ fn timeouts_after_a_boot_or_without_a_fault_fail_only_if_the_host_had_idle_cpu_t
 }
 
 #[test]
+fn a_late_takeover_under_load_fails_only_if_the_host_had_idle_cpu_time() {
+    // The baseline leaves just over a tenth of the host idle, and the load then saturates it.
+    let result = judge_with_idle_cpu("starved-under-load", |used| used.idle_ms += used.busy_ms);
+    assert_eq!(result.verdict, Verdict::Fail);
+}
+
+#[test]
 fn slow_responses_are_a_finding_only_if_the_host_had_idle_cpu_time() {
     let result = judge_with_idle_cpu("slow-on-saturated-host", |used| used.count = 64);
     assert_eq!((result.verdict, result.findings.len()), (Verdict::Inconclusive, 2));
