@@ -66,7 +66,7 @@ pub(crate) fn sentence(text: &str) -> String {
     let is_name = word.contains(|c: char| c == '/' || c.is_uppercase())
         || (word.contains('-') && word.ends_with(':'))
         || word.starts_with("kube-")
-        || ["etcd", "etcd's", "containerd"].contains(&word);
+        || ["etcd", "etcd's", "containerd", "recoup", "recoup's"].contains(&word);
     let mut letters = text.chars();
     match letters.next() {
         Some(first) if !is_name => {

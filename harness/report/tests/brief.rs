@@ -54,7 +54,7 @@ fn a_failed_setup_names_its_cause_once_and_no_arithmetic() {
     assert_eq!(
         blocks(run.experiments),
         format!(
-            "INCONCLUSIVE  etcd/leader-loss/kill\n              Recoup stopped it: {CAUSE}.\n\
+            "INCONCLUSIVE  etcd/leader-loss/kill\n              recoup stopped it: {CAUSE}.\n\
              INCONCLUSIVE  5 experiments: mine/1, mine/2, mine/3 and 2 more\n              \
              Not run: the same cause as for etcd/leader-loss/kill."
         )
