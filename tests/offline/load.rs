@@ -5,7 +5,7 @@ use std::{
     ops::Range,
     sync::{
         Arc, Mutex,
-        atomic::{AtomicBool, Ordering},
+        atomic::{AtomicBool, AtomicU32, Ordering},
     },
     time::Duration,
 };
@@ -166,6 +166,62 @@ impl Interceptor for Forgetful {
     }
 }
 
+/// A cluster that takes a second to create a Service, and half a second to delete one. The number is that of the
+/// Services that exist.
+#[derive(Clone, Default)]
+struct Slow(Arc<AtomicU32>);
+
+struct SlowTarget(Arc<dyn LoadTarget>, Slow);
+
+#[async_trait]
+impl LoadTarget for SlowTarget {
+    async fn send(&self, request: LoadRequest) -> Result<(), Failure> {
+        self.0.send(request).await
+    }
+
+    async fn left(&self) -> Result<u64, Failure> {
+        self.0.left().await
+    }
+
+    fn services(&self) -> Option<&dyn ServiceTarget> {
+        Some(self)
+    }
+}
+
+#[async_trait]
+impl ServiceTarget for SlowTarget {
+    async fn create(&self, numbers: Range<u32>, _endpoints: u32) -> Result<(), ClusterError> {
+        for _ in numbers {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+            self.1.0.fetch_add(1, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    async fn remove(&self, _numbers: Range<u32>) -> Result<(), ClusterError> {
+        while self.1.0.load(Ordering::Relaxed) > 0 {
+            tokio::time::sleep(Duration::from_millis(500)).await;
+            self.1.0.fetch_sub(1, Ordering::Relaxed);
+        }
+        Ok(())
+    }
+
+    async fn time(&self, number: u32, limit: Duration) -> Result<BTreeMap<String, RouteTime>, ClusterError> {
+        self.0.services().unwrap().time(number, limit).await
+    }
+}
+
+#[async_trait]
+impl Interceptor for Slow {
+    async fn load(
+        &self,
+        cluster: &Arc<dyn Cluster>,
+        requested: &LoadSettings,
+    ) -> Result<Arc<dyn LoadTarget>, ClusterError> {
+        Ok(Arc::new(SlowTarget(cluster.load(requested).await?, self.clone())))
+    }
+}
+
 fn environment(between: impl Interceptor + 'static) -> TestEnvironment {
     let mut environment = TestEnvironment::new().unwrap();
     environment.provider = Some(FaultyProvider::with(environment.sim.clone(), Arc::new(between)));
@@ -215,6 +271,19 @@ async fn a_service_that_stops_responding_is_detected() {
         result.ended.since(result.started) > DRAINING,
         "the experiment finished before old connections were closed"
     );
+}
+
+/// Services that remained would slow down the next experiment, and block the next load's namespace.
+#[tokio::test(start_paused = true)]
+async fn the_services_of_a_step_that_timed_out_are_deleted() {
+    let slow = Slow::default();
+    let mut plan = plan("kube-proxy/many-services/one-endpoint").unwrap();
+    let Step::Services(services) = &mut plan.steps[0] else { panic!("{:?}", plan.steps) };
+    services.duration = "200s".parse().unwrap();
+    let result = run(&environment(slow.clone()), plan).await;
+    assert_eq!(result.verdict, Verdict::Inconclusive, "{:#?}", result.reasons);
+    assert!(result.reasons[0].contains("at 0 of 1000 Services; use a faster host"), "{:#?}", result.reasons);
+    assert_eq!(slow.0.load(Ordering::Relaxed), 0);
 }
 
 /// A load cleanup that fails because no API server responds is not a harness error.

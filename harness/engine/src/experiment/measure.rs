@@ -243,9 +243,10 @@ async fn recover(context: &Context, plan: &ResolvedPlan) -> Result<(), Experimen
         return Ok(());
     }
     let recorder = &context.recorder;
-    let longest = plan.steps.iter().map(Step::longest).max().unwrap_or_default();
+    let longest: Duration =
+        plan.steps.iter().map(|step| step.longest().0 + step.fault().clean_up().0).max().unwrap_or_default();
     let mut background = std::pin::pin!(context.faults.join_background());
-    let mut deadline = Instant::now() + longest.0 + plan.observed().0;
+    let mut deadline = Instant::now() + longest + plan.observed().0;
     let mut following = RecordFollower::new(context, plan);
     let latest = deadline + LONGEST_GRACE;
     let period = Pace::of(plan).recovery_period;

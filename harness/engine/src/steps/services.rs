@@ -13,7 +13,7 @@ use recoup_model::{
     record::event::{Event, RouteTime},
     time::Span,
 };
-use tokio::time::{Instant, sleep_until, timeout_at};
+use tokio::time::{Instant, sleep_until, timeout, timeout_at};
 
 use super::load;
 use crate::{
@@ -51,18 +51,20 @@ pub(super) async fn run(
         step.record_evidence("the API servers", "the Services were created", effective, seen);
         let ended = clock.now();
         if let Some(services) = target.services() {
-            // Deleting the namespace would also remove them, but only one at a time.
+            // Deleting the namespace would also remove them, but only one at a time, and during the next experiment.
             let all = requested.count + MEASUREMENTS * (requested.parts + 1);
             let recorder = &step.context.recorder;
             let deleting = Instant::now();
             recorder.progress("deleting the Services".to_owned());
-            recorder.progress(match timeout_at(limit, services.remove(0..all)).await {
+            recorder.progress(match timeout(requested.clean_up().0, services.remove(0..all)).await {
                 Ok(Ok(())) => format!("deleting the Services took {}", Span(deleting.elapsed())),
                 Ok(Err(error)) => {
                     format!("the remaining Services will be deleted with their namespace: {error}")
                 }
-                Err(_) => "the step timed out; the remaining Services will be deleted with their namespace"
-                    .to_owned(),
+                Err(_) => {
+                    "the deletion timed out; the remaining Services will be deleted with their namespace"
+                        .to_owned()
+                }
             });
         }
         load::remove(&step, pending, ended, None).await;
@@ -78,13 +80,11 @@ fn describe_timeout(
     ServicesStep { count, duration, .. }: ServicesStep,
     measured_with: Option<u32>,
 ) -> String {
-    match measured_with {
-        Some(services) => format!(
-            "the step timed out after {duration}; the last measurement was taken with {services} of \
-             {count} Services"
-        ),
-        None => format!("the step timed out after {duration}, before the first measurements finished"),
-    }
+    let progress: String = match measured_with {
+        Some(services) => format!("with the last measurement at {services} of {count} Services"),
+        None => "before the first measurements finished".to_owned(),
+    };
+    format!("the step timed out after {duration}, {progress}; use a faster host, or raise the step's `for`")
 }
 
 /// Creates all Services. `measured_with` tracks how many existed at the last measurement. Stops early if two

@@ -305,6 +305,11 @@ pub trait Fault: Sync {
         Span::default()
     }
 
+    /// The maximum time that the removal of the fault's objects takes, in addition to `duration`.
+    fn clean_up(&self) -> Span {
+        Span::default()
+    }
+
     /// Minimum time before the next step.
     fn delays_next(&self) -> Span {
         Span::default()

@@ -26,7 +26,7 @@ const MEASURING: Duration = Duration::from_secs(27);
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct ServicesStep {
     /// The number of Services, which must be a multiple of `parts`. A host with two cores creates about 10
-    /// per second. Deleting them takes equally long, and may continue after the experiment.
+    /// per second. Deleting them takes equally long.
     pub count: u32,
     /// The number of batches (default 4).
     #[serde(default = "number::<4>")]
@@ -35,7 +35,7 @@ pub struct ServicesStep {
     /// are IP addresses without pods.
     #[serde(default = "number::<1>", skip_serializing_if = "is_one")]
     pub endpoints: u32,
-    /// Time limit for creating and measuring the Services, after which recoup deletes them. Allow about 27 s
+    /// Time limit for creating and measuring the Services. Deleting them has the same limit again. Allow about 27 s
     /// (nine samples of 3 s) for the measurements before the first batch, and again after each batch.
     #[serde(rename = "for")]
     pub duration: Span,
@@ -52,6 +52,10 @@ impl Fault for ServicesStep {
 
     fn set_up(&self) -> Span {
         load::SETUP_TIMEOUT
+    }
+
+    fn clean_up(&self) -> Span {
+        self.duration
     }
 
     fn effects(&self) -> Vec<Effect> {
