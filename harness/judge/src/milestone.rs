@@ -174,11 +174,11 @@ fn compare_bounds(
             (Verdict::Fail, Some(describe(within)))
         }
         (Measure::Measured { value, .. }, Some(within), _) if value > within => {
-            unclear(format!("the measurement is too close to the {name} of {within} to decide"))
+            unclear(format!("the {name} of {within} is within the margin of error"))
         }
         (Measure::Measured { high, .. }, _, Some(least)) if high < least => too_early(least),
         (Measure::Measured { value, .. }, _, Some(least)) if value < least => {
-            unclear(format!("the measurement is too close to the minimum of {least} to decide"))
+            unclear(format!("the minimum of {least} is within the margin of error"))
         }
         (Measure::Censored { more_than }, Some(within), _) if more_than >= within => {
             (Verdict::Fail, Some(describe(within)))

@@ -110,7 +110,7 @@ fn check_percentile(
             Span(series.stream.rate.period.0 * needs)
         );
     } else if verdict == Verdict::Inconclusive {
-        detail += "; the measurement is too close to the limit to decide";
+        detail += "; the limit is within the margin of error";
     }
     // The result is not a finding if more attempts would decide it, or if the estimate is within the limit.
     let within = ratio <= allowed(most, base);

@@ -31,7 +31,7 @@ fn a_time_that_straddles_its_budget_is_not_retried() {
 
     let milestone = within("{stable: api/write/cp2/reused}", "6s");
     let near = inconclusive(&kill(&milestone).down("api/write/cp2", FAULT + 1.0, FAULT + 6.05));
-    assert!(near.reasons[0].contains("too close to the budget"), "{:?}", near.reasons);
+    assert!(near.reasons[0].contains("is within the margin of error"), "{:?}", near.reasons);
     assert!(!near.spoiled() && near.milestones[0].cause == Some(Cause::Finding), "{:?}", near.milestones[0]);
 }
 

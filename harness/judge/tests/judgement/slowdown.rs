@@ -44,7 +44,7 @@ fn a_sixfold_slowdown_exceeds_a_limit_of_three() {
 fn a_slowdown_within_the_confidence_intervals_is_inconclusive() {
     let one = slower("{of: api/write/lb/reused, p50: 4x}", 4.0);
     assert_eq!(one.verdict, Verdict::Inconclusive, "{}", one.detail);
-    assert!(one.detail.contains("too close to the limit to decide"), "{}", one.detail);
+    assert!(one.detail.contains("limit is within the margin of error"), "{}", one.detail);
 }
 
 #[test]
