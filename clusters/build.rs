@@ -7,6 +7,16 @@ use std::{
     process::Command,
 };
 
+// Only scripts/protoc uses these crates, so cargo would report them as unused.
+#[cfg(all(feature = "etcd-client", target_os = "linux", target_arch = "aarch64"))]
+use protoc_bin_vendored_linux_aarch_64 as _;
+#[cfg(all(feature = "etcd-client", target_os = "linux", target_arch = "x86_64"))]
+use protoc_bin_vendored_linux_x86_64 as _;
+#[cfg(all(feature = "etcd-client", target_os = "macos", target_arch = "aarch64"))]
+use protoc_bin_vendored_macos_aarch_64 as _;
+#[cfg(all(feature = "etcd-client", target_os = "macos", target_arch = "x86_64"))]
+use protoc_bin_vendored_macos_x86_64 as _;
+
 /// Variables that the nested cargo must not inherit: flags for another target, the locked folders of this build, and the
 /// wrappers of clippy and editors, which compile nothing.
 const REMOVED_VARIABLES: [&str; 5] =

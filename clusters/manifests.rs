@@ -387,6 +387,19 @@ mod tests {
     }
 
     #[test]
+    fn digits_that_are_no_valid_integer_are_a_float() {
+        let text = format!("{MAP}list: [09, -018, 99999999999999999999, 010, '09', !!str 09]\n");
+        let all = parse("a.yaml", text.as_bytes()).unwrap();
+        assert_eq!(all[0]["list"], serde_json::json!([9.0, -18.0, 1e20, 8, "09", "09"]));
+    }
+
+    #[test]
+    fn a_quoted_string_may_continue_on_an_unindented_line() {
+        let text = format!("{MAP}data:\n  text: 'one\ntwo'\n");
+        assert_eq!(parse("a.yaml", text.as_bytes()).unwrap()[0]["data"]["text"], "one two");
+    }
+
+    #[test]
     fn the_limits_on_documents_and_values_do_not_apply_to_a_whole_file_of_manifests() {
         let text = format!("---\n{MAP}").repeat(20_000);
         assert_eq!(parse("a.yaml", text.as_bytes()).unwrap().len(), 20_000);

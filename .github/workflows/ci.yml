@@ -16,7 +16,7 @@ concurrency:
 
 env:
   CARGO_TERM_COLOR: always
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
 
 jobs:
   lint:
@@ -137,7 +137,7 @@ jobs:
   bare:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: rust:1.95-slim-trixie
+    container: rust:1.100-slim-trixie
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}

@@ -42,7 +42,7 @@ permissions:
 
 env:
   CARGO_TERM_COLOR: always
-  RUSTUP_TOOLCHAIN: "1.95"
+  RUSTUP_TOOLCHAIN: "1.100"
   # One run may call this workflow twice, with and without `explore`. Artifact names must be unique within a run.
   PREFIX: ${{ inputs.explore && 'explore-' || '' }}
 

@@ -25,7 +25,7 @@ jobs:
       matrix:
         os: [ubuntu-24.04, ubuntu-24.04-arm]
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
@@ -43,7 +43,7 @@ jobs:
   guest:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    container: rust:1.95-slim-bookworm
+    container: rust:1.100-slim-bookworm
     strategy:
       fail-fast: false
       matrix:
@@ -59,11 +59,11 @@ jobs:
     runs-on: macos-15
     timeout-minutes: 30
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - run: rustup toolchain install "$RUSTUP_TOOLCHAIN" --profile minimal --target aarch64-unknown-linux-musl
       - run: cargo check --locked --workspace
       - name: the embedded node agent is a Linux binary (clusters/build.rs only warns if it is not)
-        run: file target/debug/build/recoup-clusters-*/out/recoup-node | grep ELF
+        run: file target/debug/build/recoup-clusters/*/out/recoup-node | grep ELF

@@ -30,7 +30,7 @@ jobs:
       matrix:
         tests: [kind_live, shapes]
     env:
-      RUSTUP_TOOLCHAIN: "1.95"
+      RUSTUP_TOOLCHAIN: "1.100"
       RECOUP_TEST_CLUSTER: foreign
       TESTS: ${{ matrix.tests }}
     steps:

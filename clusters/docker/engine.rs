@@ -15,7 +15,7 @@ use bollard::{
     errors::Error,
     exec::{CreateExecOptions, StartExecResults},
     models::SystemInfo,
-    query_parameters::{DownloadFromContainerOptionsBuilder, InspectContainerOptions},
+    query_parameters::{DownloadFromContainerOptionsBuilder, InspectContainerOptions, InspectImageOptions},
 };
 use futures::{Stream, StreamExt, TryStreamExt};
 use recoup_model::action::NodeAction;
@@ -130,11 +130,16 @@ impl Docker {
         if !self.has_image(name).await? {
             return Ok(None);
         }
-        Ok(self.engine.inspect_image(name).await.map_err(failed(format!("inspect the image {name}")))?.id)
+        Ok(self
+            .engine
+            .inspect_image(name, None::<InspectImageOptions>)
+            .await
+            .map_err(failed(format!("inspect the image {name}")))?
+            .id)
     }
 
     pub async fn has_image(&self, name: &str) -> Result<bool, ClusterError> {
-        match self.engine.inspect_image(name).await {
+        match self.engine.inspect_image(name, None::<InspectImageOptions>).await {
             Ok(_) => Ok(true),
             Err(Error::DockerResponseServerError { status_code: 404, .. }) => Ok(false),
             Err(error) => Err(failed(format!("look for image {name}"))(error)),
@@ -300,7 +305,7 @@ impl Docker {
             NodeAction::Unpause if paused => ("unpause", self.engine.unpause_container(container).await),
             NodeAction::StopNode if running => ("kill", self.engine.kill_container(container, None).await),
             NodeAction::StartNode if !running => {
-                ("start", self.engine.start_container(container, None).await)
+                ("start", self.engine.start_container(container, None).await.map(drop))
             }
             _ => return Ok(false),
         };

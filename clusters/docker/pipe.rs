@@ -2,7 +2,7 @@
 
 use std::{future::ready, pin::pin, time::Duration};
 
-use bollard::{container::LogOutput, errors::Error};
+use bollard::{container::LogOutput, errors::Error, query_parameters::ExportImageOptions};
 use futures::{
     Stream, TryStreamExt as _,
     future::{try_join, try_join_all},
@@ -51,7 +51,7 @@ impl Docker {
         argv: &[&str],
     ) -> Result<(), ClusterError> {
         let what = format!("the copy of the image {image} into {}", containers.join(", "));
-        self.feed(&what, self.engine.export_image(image), containers, argv).await
+        self.feed(&what, self.engine.export_image(image, None::<ExportImageOptions>), containers, argv).await
     }
 
     /// Runs a command with the same input in each container. All must succeed.

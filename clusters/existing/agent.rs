@@ -232,8 +232,8 @@ impl AgentHosts {
 /// Parses the output of [`NOTES`] from a node.
 fn parse_notes(node: &str, text: &str) -> Vec<NotedUndo> {
     let lines: Vec<&str> = text.lines().filter(|line| !line.is_empty()).collect();
-    let notes = lines.chunks_exact(2);
-    notes.filter_map(|note| NotedUndo::read(node, note[0], note[1].as_bytes())).collect()
+    let (notes, _) = lines.as_chunks();
+    notes.iter().filter_map(|[name, note]| NotedUndo::read(node, name, note.as_bytes())).collect()
 }
 
 /// Reads the agents' HMAC key from its Secret. Returns `None` if no agents are deployed.

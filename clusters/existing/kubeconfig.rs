@@ -162,7 +162,7 @@ impl KubeconfigOptions {
         // address.
         let proxy = match proxy_url.filter(|url| !url.is_empty()) {
             Some(url) => {
-                let proxy = Matcher::builder().all(url).build().intercept(&config.cluster_url);
+                let proxy = Matcher::builder().all(url).build_lossy().intercept(&config.cluster_url);
                 Some(proxy.ok_or_else(rejected)?)
             }
             None => proxy_of(&config.cluster_url, &Matcher::from_env()),
@@ -307,7 +307,8 @@ mod tests {
 
     #[test]
     fn no_proxy_names_the_servers_that_are_reached_directly() {
-        let environment = Matcher::builder().https("http://proxy.corp:3128").no("10.0.0.0/8,.corp").build();
+        let environment =
+            Matcher::builder().https("http://proxy.corp:3128").no("10.0.0.0/8,.corp").build_lossy();
         let proxy = |server: &'static str| proxy_of(&Uri::from_static(server), &environment);
         for direct in
             ["https://10.1.2.3:6443", "https://api.corp", "https://127.0.0.1:6443", "https://[::1]:6443"]

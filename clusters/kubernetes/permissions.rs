@@ -92,7 +92,7 @@ impl Permissions {
             // <https://kubernetes.io/docs/concepts/security/rbac-good-practices/#escalate-verb>
             let grants = found.group == RBAC && verbs != ["get"] && verbs != ["list"];
             if grants && found.plural.ends_with("roles") {
-                let name = Some(&*object.name).filter(|_| !verbs.contains(&"delete"));
+                let name = (!verbs.contains(&"delete")).then_some(&*object.name);
                 permissions.add(namespace, &resource, name, &["escalate"]);
             } else if grants && role.is_object() {
                 permissions.add_bind(namespace, &role);

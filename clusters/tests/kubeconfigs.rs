@@ -34,7 +34,6 @@ use recoup_model::{
 };
 use rustls::{
     RootCertStore, ServerConfig,
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer},
     server::WebPkiClientVerifier,
 };
@@ -116,7 +115,7 @@ impl TestServer {
 
         let mut roots = RootCertStore::empty();
         roots.add(authority.der().clone())?;
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(recoup_transport::crypto::provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), Arc::clone(&provider));
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()?

@@ -1,7 +1,7 @@
 # recoup with kind, Helm, kubectl and the Docker CLI, for hosts on which only containers can reach the nodes' addresses.
 # See docs/guide/install.md. To build the image, run this in the root of the repository:
 #   docker build --tag recoup --file scripts/container/Dockerfile .
-FROM rust:1.95-trixie AS build
+FROM rust:1.100-trixie AS build
 # kind needs the Docker CLI. The timer that unpauses a node is a shell script, which BusyBox runs.
 RUN apt-get update && apt-get install --yes --no-install-recommends busybox docker-cli kubectl
 # Debian has no Helm.

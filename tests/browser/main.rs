@@ -1,5 +1,4 @@
 //! Checks the layout of the HTML report in a browser. The test is ignored without Chromium or Google Chrome.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 #[expect(dead_code, reason = "this test needs only some of the fixtures")]
 #[path = "../../harness/report/tests/fixtures/mod.rs"]

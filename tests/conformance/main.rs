@@ -1,6 +1,5 @@
 //! Conformance tests for all providers. They always run against the simulation, and against a real cluster if
 //! `RECOUP_CLUSTER=kind` (`RECOUP_PROFILE` defaults to `single`; `RECOUP_ADOPT` or `RECOUP_NAME` names the cluster).
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod actions;
 mod invariants;

@@ -2,7 +2,6 @@
 //!
 //! `RECOUP_FUZZ=20m` fuzzes for 20 minutes, and `RECOUP_FUZZ_SEED=N` starts at seed N. With
 //! `RECOUP_FUZZ_RECORDS=DIR`, the records in that directory are mutated too. Inputs are not chosen by coverage.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod driver;
 mod mutation;

@@ -1,7 +1,6 @@
 //! Tests the library as a user's crate would use it, without Docker. Environment variables are process-wide,
 //! so each test runs this binary in a child process. The child runs either the suites in a directory or one
 //! of the tests in `faults`.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod faults;
 mod suites;

@@ -1,5 +1,4 @@
 //! The engine from end to end on simulated clusters, under paused time.
-#![expect(clippy::unwrap_used, reason = "a test that cannot go on fails")]
 
 mod adopted;
 mod application;

@@ -52,7 +52,7 @@ impl Interceptor for Unusable {
     }
 
     async fn stopping_containers(&self, _: &Arc<dyn Cluster>) -> Vec<String> {
-        let left = self.stopping.fetch_update(Relaxed, Relaxed, |left| left.checked_sub(1));
+        let left = self.stopping.try_update(Relaxed, Relaxed, |left| left.checked_sub(1));
         left.map(|_| "etcd is being stopped".to_owned()).into_iter().collect()
     }
 }

@@ -162,7 +162,7 @@ mod tests {
         for (scheme, first) in [("http", b'C'), ("https", 0x16)] {
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             let proxy = Matcher::builder().all(format!("{scheme}://{}", listener.local_addr().unwrap()));
-            let proxy = proxy.build().intercept(&Uri::from_static("https://shop.example"));
+            let proxy = proxy.build_lossy().intercept(&Uri::from_static("https://shop.example"));
             let received = async { listener.accept().await.unwrap().0.read_u8().await.unwrap() };
             let (_, received) = tokio::join!(connect("shop.example", 443, proxy.as_ref(), true), received);
             assert_eq!(received, first, "{scheme}");

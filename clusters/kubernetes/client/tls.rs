@@ -5,6 +5,7 @@ use std::sync::Arc;
 use hyper_rustls::ConfigBuilderExt as _;
 use k8s_openapi::ByteString;
 use recoup_model::yaml;
+use recoup_transport::crypto;
 use rustls::{
     ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
     client::{
@@ -91,7 +92,7 @@ pub fn trust(authorities: Vec<CertificateDer<'static>>) -> Result<ClientConfig, 
 
 /// Builds a TLS configuration that trusts the CA certificates of the local host.
 pub fn trust_system_roots() -> Result<ClientConfig, ClusterError> {
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(crypto::provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(unusable)?.with_native_roots();
     let builder = builder.map_err(|_| ClusterError::Missing {
         missing: "this host has no CA certificates".to_owned(),
@@ -107,7 +108,7 @@ pub fn trust_system_roots() -> Result<ClientConfig, ClusterError> {
 /// certificate at every start.
 pub fn trust_any_certificate() -> Result<ClientConfig, ClusterError> {
     let mut tls = trust(Vec::new())?;
-    tls.dangerous().set_certificate_verifier(Arc::new(AnyCertificate(Arc::new(ring::default_provider()))));
+    tls.dangerous().set_certificate_verifier(Arc::new(AnyCertificate(Arc::new(crypto::provider()))));
     Ok(tls)
 }
 
@@ -123,8 +124,8 @@ fn configure(
         roots.add(authority).map_err(unusable)?;
     }
     // Some clients do not select a crypto provider themselves, and need the default.
-    let _ = ring::default_provider().install_default();
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    crypto::install_default();
+    let builder = ClientConfig::builder_with_provider(Arc::new(crypto::provider()))
         .with_safe_default_protocol_versions()
         .map_err(unusable)?
         .with_root_certificates(roots);

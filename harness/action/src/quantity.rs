@@ -87,29 +87,54 @@ macro_rules! quantity {
 
 quantity!(
     /// A percentage such as `0.5%`, stored in millionths.
-    Percent(u32), "a percentage", "1% or 0.5%", r"^[0-9]+(\.[0-9]+)?%$", ["%" = 10_000]
+    Percent(u32),
+    "a percentage",
+    "1% or 0.5%",
+    r"^[0-9]+(\.[0-9]+)?%$",
+    ["%" = 10_000]
 );
 quantity!(
     /// Bits per second, decimal: `10Mbit`.
-    Bitrate(u64), "a bandwidth", "512Kbit, 10Mbit or 1Gbit", r"^[0-9]+(\.[0-9]+)? ?([kKmMgGtT]i?[bB]it(/s)?|bit(/s)?|[kKMGT]i?)$",
-    ["Kbit" = 1_000, "Mbit" = 1_000_000, "Gbit" = 1_000_000_000], parse_tc_rate
+    Bitrate(u64),
+    "a bandwidth",
+    "512Kbit, 10Mbit or 1Gbit",
+    r"^[0-9]+(\.[0-9]+)? ?([kKmMgGtT]i?[bB]it(/s)?|bit(/s)?|[kKMGT]i?)$",
+    ["Kbit" = 1_000, "Mbit" = 1_000_000, "Gbit" = 1_000_000_000],
+    parse_tc_rate
 );
 quantity!(
     /// Bytes, as Kubernetes writes them: `64Mi`.
-    Bytes(u64), "a size", "512B, 4Ki, 64Mi or 1Gi", r"^[0-9]+(\.[0-9]+)? ?([kKMGT]i?)?B?$",
-    ["B" = 1, "Ki" = 1_024, "Mi" = 1_048_576, "Gi" = 1_073_741_824], parse_kubernetes_bytes
+    Bytes(u64),
+    "a size",
+    "512B, 4Ki, 64Mi or 1Gi",
+    r"^[0-9]+(\.[0-9]+)? ?([kKMGT]i?)?B?$",
+    ["B" = 1, "Ki" = 1_024, "Mi" = 1_048_576, "Gi" = 1_073_741_824],
+    parse_kubernetes_bytes
 );
 quantity!(
     /// A rate such as `200/s`, stored in thousandths per second.
-    Frequency(u32), "a rate", "200/s or 0.5/s", r"^[0-9]+(\.[0-9]+)?/s$", ["/s" = 1_000]
+    Frequency(u32),
+    "a rate",
+    "200/s or 0.5/s",
+    r"^[0-9]+(\.[0-9]+)?/s$",
+    ["/s" = 1_000]
 );
 quantity!(
     /// Thousandths of a core, as Kubernetes writes them: `50m`.
-    Millicores(u32), "a CPU quantity", "50m (0.05 cores)", r"^([0-9]+m|[0-9]+(\.[0-9]+)?)$", ["m" = 1], parse_cores
+    Millicores(u32),
+    "a CPU quantity",
+    "50m (0.05 cores)",
+    r"^([0-9]+m|[0-9]+(\.[0-9]+)?)$",
+    ["m" = 1],
+    parse_cores
 );
 quantity!(
     /// A ratio such as `1.5x`, stored in hundredths.
-    Factor(u32), "a ratio", "3x or 1.5x", r"^[0-9]+(\.[0-9]+)?x$", ["x" = 100]
+    Factor(u32),
+    "a ratio",
+    "3x or 1.5x",
+    r"^[0-9]+(\.[0-9]+)?x$",
+    ["x" = 100]
 );
 
 /// The multiplier of a prefix such as `k`, `M` or `Gi`. Lower-case `m` is rejected because it means milli in

@@ -68,6 +68,21 @@ fn every_kind_of_file_means_the_same_however_it_is_saved() {
 }
 
 #[test]
+fn numbers_and_booleans_may_be_quoted_or_tagged() {
+    #[derive(Debug, PartialEq, serde::Deserialize)]
+    struct Fields {
+        count: Option<u32>,
+        ready: bool,
+        value: serde_json::Value,
+    }
+    let read = |text| yaml::parse::<Fields>("f", text).unwrap_or_else(|error| panic!("{error}"));
+    let usual = read("{count: 2, ready: true, value: '3'}");
+    assert_eq!(read("{count: \"2\", ready: 'true', value: '3'}"), usual);
+    assert_eq!(read("{count: !int '2', !name ready: !bool 'true', value: !str 3}"), usual);
+    assert_eq!(read("{count: !null , ready: true, value: 3}").count, None);
+}
+
+#[test]
 fn a_code_page_is_rejected_at_its_first_byte() {
     let error = yaml::decode("f", b"a: b\nname: caf\xe9\n").expect_err("Latin-1").to_string();
     assert_eq!(error, "f:2:10: this is not UTF-8 text (byte 0xE9): save the file as UTF-8");

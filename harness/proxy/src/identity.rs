@@ -12,7 +12,7 @@ use rcgen::KeyPair;
 use recoup_model::relay::{Original, Reissue, Reissued};
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
-    crypto::ring,
+    crypto::{CryptoProvider, ring},
     pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer, ServerName, pem::PemObject as _},
     server::{WebPkiClientVerifier, danger::ClientCertVerifier},
 };
@@ -50,7 +50,7 @@ pub(crate) fn acceptor(
     key: &KeyPair,
     clients: Arc<dyn ClientCertVerifier>,
 ) -> Result<TlsAcceptor, ProxyError> {
-    let builder = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ServerConfig::builder_with_provider(provider());
     let builder = builder.with_safe_default_protocol_versions().map_err(ProxyError::certificate)?;
     let config =
         builder.with_client_cert_verifier(clients).with_single_cert(vec![certificate], private_key(key));
@@ -72,8 +72,7 @@ impl Identities {
         let mut roots = RootCertStore::empty();
         roots.add_parsable_certificates(CertificateDer::pem_slice_iter(ca.as_bytes()).flatten());
         let roots = Arc::new(roots);
-        let clients =
-            WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), ring::default_provider().into());
+        let clients = WebPkiClientVerifier::builder_with_provider(Arc::clone(&roots), provider());
         let clients = clients.allow_unauthenticated().build().map_err(ProxyError::certificate)?;
         let acceptor = acceptor(read(&certificate)?, &key, clients)?;
         Ok(Identities { key, signer, roots, acceptor, copies: Copies::default() })
@@ -90,7 +89,7 @@ impl Identities {
         let protocols = Vec::from_iter(session.alpn_protocol().map(<[u8]>::to_vec));
         let original =
             session.peer_certificates().and_then(<[_]>::first).map(|certificate| certificate.to_vec());
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+        let builder = ClientConfig::builder_with_provider(provider());
         let builder = builder.with_safe_default_protocol_versions().map_err(ProxyError::certificate)?;
         let builder = builder.with_root_certificates(Arc::clone(&self.roots));
         // Each connection has its own configuration, so that it cannot resume another client's TLS session.
@@ -113,4 +112,13 @@ impl Identities {
         };
         self.copies.of(&original, sign).await
     }
+}
+
+/// The cryptography for TLS.
+#[expect(
+    deprecated,
+    reason = "recoup needs no post-quantum key exchange, and aws-lc-rs takes longer to build"
+)]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
 }

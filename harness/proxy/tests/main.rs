@@ -92,8 +92,7 @@ impl Bench {
     ) -> hyper::Result<Response<Incoming>> {
         let mut roots = rustls::RootCertStore::empty();
         roots.add(self.local.certificate().to_vec().into()).unwrap();
-        let tls =
-            rustls::ClientConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
+        let tls = rustls::ClientConfig::builder_with_provider(recoup_transport::crypto::provider().into());
         let tls = tls
             .with_safe_default_protocol_versions()
             .unwrap()

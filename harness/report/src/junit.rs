@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestRerun, TestSuite};
+use quick_junit::{NonSuccessKind, Report, Rfc3339Timestamp, TestCase, TestCaseStatus, TestRerun, TestSuite};
 use recoup_model::{
     result::{ExperimentResult, Measure, RunResult, Verdict},
     time::Offset,
@@ -38,10 +38,11 @@ pub fn junit(run: &RunResult) -> Result<String, ReportError> {
         for (number, cluster) in run.clusters.iter().enumerate() {
             suite.add_property((format!("cluster.{}", number + 1), wording::describe_cluster(cluster)));
         }
-        suite.timestamp = run.started.parse().ok();
-        if let (Some(start), Some(first)) = (&mut suite.timestamp, experiments.first()) {
-            *start += first.started.since(Offset::default());
-        }
+        let delay = experiments.first().map(|first| first.started.since(Offset::default()));
+        suite.timestamp = run.started.parse().ok().and_then(|start: Rfc3339Timestamp| {
+            let first = start.timestamp().checked_add(delay.unwrap_or_default()).ok()?;
+            Rfc3339Timestamp::new(first, start.offset()).ok()
+        });
         suite.set_time(experiments.iter().map(|e| e.ended.since(e.started)).sum());
         for experiment in experiments {
             // CI tools track a test case across runs by its name, so the name must not change.

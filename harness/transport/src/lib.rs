@@ -5,6 +5,7 @@
 //! CPU time. Its hot functions return boxed futures, because the body of an `async fn` is compiled in the
 //! crate that awaits it.
 
+pub mod crypto;
 pub mod exposition;
 pub mod failure;
 pub mod h2_connection;

@@ -78,7 +78,10 @@ impl Server {
     fn client(&self) -> Result<impl AsyncFn(&str) -> Result<reqwest::Response>> {
         let mut roots = rustls::RootCertStore::empty();
         roots.add_parsable_certificates([self.at.certificate.clone().into()]);
-        let tls = rustls::ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
+        let tls = rustls::ClientConfig::builder_with_provider(recoup_transport::crypto::provider().into())
+            .with_safe_default_protocol_versions()?
+            .with_root_certificates(roots)
+            .with_no_client_auth();
         let client = reqwest::Client::builder().no_proxy().http1_only().use_preconfigured_tls(tls).build()?;
         Ok(async move |path: &str| {
             let request = client.get(format!("{}{path}", self.at.url)).bearer_auth(&self.at.token);
@@ -119,7 +122,7 @@ impl Server {
 /// If a request fails.
 pub fn run() -> Result<()> {
     // Set the default crypto provider. Then raise the open file limit, which the servers inherit.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    recoup_transport::crypto::install_default();
     let files = getrlimit(Resource::Nofile);
     setrlimit(Resource::Nofile, Rlimit { current: files.maximum, ..files })?;
     let api = Server::start(None)?;

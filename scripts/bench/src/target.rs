@@ -11,7 +11,7 @@ use hyper_util::{
 };
 use recoup_engine::recorder::Clock;
 use recoup_model::time::Offset;
-use rustls::{ServerConfig, crypto::ring, pki_types::PrivateKeyDer};
+use rustls::{ServerConfig, pki_types::PrivateKeyDer};
 use serde::Serialize;
 use tokio::{
     net::{TcpListener, TcpStream},
@@ -222,7 +222,7 @@ fn identity(address: SocketAddr) -> Result<(Vec<u8>, TlsAcceptor)> {
     let pair = rcgen::generate_simple_self_signed([address.ip().to_string()])?;
     let certificate = pair.cert.der().clone();
     let key = PrivateKeyDer::try_from(pair.signing_key.serialize_der()).map_err(anyhow::Error::msg)?;
-    let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let mut config = ServerConfig::builder_with_provider(Arc::new(recoup_transport::crypto::provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(vec![certificate.clone()], key)?;

@@ -14,7 +14,6 @@ use anyhow::{Context as _, Result};
 use recoup_engine::{recorder::Clock, runtime::real_time};
 use recoup_model::{cluster::observation::Conn, time::Offset};
 use reqwest::Identity;
-use rustls::crypto::ring;
 use tokio::{
     runtime::Runtime,
     time::{MissedTickBehavior, interval, timeout},
@@ -106,7 +105,7 @@ impl Witness {
         clock: Clock,
     ) -> Result<Witness> {
         // Another provider may already be installed; either one works.
-        let _ = ring::default_provider().install_default();
+        recoup_transport::crypto::install_default();
         let client = || {
             let client = reqwest::Client::builder().identity(Identity::from_pem(identity)?);
             let client = match conn {

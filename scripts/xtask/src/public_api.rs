@@ -7,7 +7,9 @@ use std::{collections::BTreeSet, fs, path::Path, process::Command};
 
 use anyhow::{Context as _, Result, ensure};
 use quote::ToTokens;
-use syn::{Attribute, Fields, FnArg, ImplItem, Item, Signature, TraitItem, UseTree, Visibility};
+use syn::{
+    Attribute, Fields, FnArg, ImplItem, Item, ReceiverKind, Signature, TraitItem, UseTree, Visibility,
+};
 
 /// The modules whose public names make up the library.
 const ROOTS: [&str; 2] = ["harness/cli/src/lib.rs", "harness/cli/src/faults.rs"];
@@ -107,7 +109,11 @@ fn is_public(visibility: &Visibility, attributes: &[Attribute]) -> bool {
 /// A signature without the names of its parameters.
 fn signature(function: &Signature) -> String {
     let types = function.inputs.iter().map(|input| match input {
-        FnArg::Receiver(receiver) => text(&receiver.ty),
+        FnArg::Receiver(receiver) => match &receiver.kind {
+            ReceiverKind::Value => "Self".to_owned(),
+            ReceiverKind::Typed(_, typed) => text(typed),
+            _ => text(receiver).replace("self", "Self"),
+        },
         FnArg::Typed(typed) => text(&typed.ty),
     });
     let Signature { asyncness, ident, generics, output, .. } = function;
@@ -164,7 +170,7 @@ fn describe(item: &Item) -> Option<(String, Vec<String>)> {
                 _ => None,
             });
             let implemented =
-                own.trait_.iter().map(|(_, path, _)| format!("implements {}", text(&path.segments.last())));
+                own.trait_.iter().map(|(path, _)| format!("implements {}", text(&path.segments.last())));
             (text(&own.self_ty).split(' ').next()?.to_owned(), members.chain(implemented).collect())
         }
         Item::Fn(own) if is_public(&own.vis, &own.attrs) => (text(&own.sig.ident), vec![signature(&own.sig)]),

@@ -113,7 +113,7 @@ fn basic_authorization(url: &Url) -> Option<HeaderValue> {
     for part in parts {
         match part.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
             Some(byte) => bytes.extend([byte].into_iter().chain(part[2..].bytes())),
-            None => bytes.extend([b'%'].into_iter().chain(part.bytes())),
+            None => bytes.extend("%".bytes().chain(part.bytes())),
         }
     }
     sensitive(&format!("Basic {}", serde_json::to_value(ByteString(bytes)).ok()?.as_str()?))

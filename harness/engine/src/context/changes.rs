@@ -186,7 +186,7 @@ impl Changes {
     async fn undo(&self, entry: &Entry) -> Result<bool, ClusterError> {
         let is_recorded = self.overlaps.deferred().await.contains(&entry.id);
         self.in_flight
-            .undo(&self.cluster, &self.undo_log, entry, Some(&self.recorder).filter(|_| !is_recorded))
+            .undo(&self.cluster, &self.undo_log, entry, (!is_recorded).then_some(&self.recorder))
             .await
     }
 

@@ -113,7 +113,7 @@ impl Probe {
     /// sequential stream (a long operation on one object), which waits for its previous attempt.
     async fn run(self: Arc<Self>, mut schedule: Schedule) {
         let mut under_way = JoinSet::new();
-        for number in 0.. {
+        for number in 0..=u64::MAX {
             let due = schedule.next().await;
             let attempt = Arc::clone(&self).attempt(number, due);
             if self.stream.observation.is_sequential() {

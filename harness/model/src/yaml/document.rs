@@ -8,7 +8,7 @@ use serde_yaml::{DuplicateKeyPolicy, Error};
 use super::{
     Problem, SuiteError,
     node::{Location, Node, Shape},
-    scan::{ExpandedSize, ScanError, indent_quoted, scan},
+    scan::{ExpandedSize, ScanError, scan},
     text, wording,
 };
 use crate::{limits, remedy::Remedy, similar::similar};
@@ -30,7 +30,7 @@ pub fn parse<T: DeserializeOwned>(file: &str, text: &str) -> Result<T, SuiteErro
 ///
 /// - `0644` is an octal number.
 /// - The last of two duplicate keys wins.
-/// - A quoted string may continue on an unindented line.
+/// - `09`, and an integer that needs more than 64 bits, are floats.
 pub fn parse_manifests<E: std::fmt::Display>(
     file: &str,
     text: &str,
@@ -42,11 +42,7 @@ pub fn parse_manifests<E: std::fmt::Display>(
         let mut document =
             Document { file, lines_before, text: written.clone(), written, ..Document::default() };
         let mut weight = ExpandedSize::default();
-        if document.scan(&mut weight).is_err() {
-            document.text = indent_quoted(&document.written);
-            weight = ExpandedSize::default();
-            document.scan(&mut weight).map_err(|problem| document.cause().unwrap_or(problem))?;
-        }
+        document.scan(&mut weight).map_err(|problem| document.cause().unwrap_or(problem))?;
         total += weight.bytes;
         if total > 2 * limits::MANIFEST_BYTES {
             return Err(document
@@ -56,6 +52,7 @@ pub fn parse_manifests<E: std::fmt::Display>(
         if document.nodes.first().is_none_or(|root| root.shape == Shape::Empty) {
             continue;
         }
+        document.respell_floats()?;
         let value: serde_json::Value =
             deserialize_as(&document.text, true).map_err(|error| document.explain(&error, place(&error)))?;
         let is_list = value["kind"].as_str().is_some_and(|kind| kind.ends_with("List"));
@@ -134,13 +131,36 @@ impl Document<'_> {
             this.placed(at, String::new(), error.to_string())
         };
         let mut found = scan(&self.text, weight).map_err(|error| placed(self, error))?;
-        if !found.requoted.is_empty() {
-            self.text = replaced(&self.text, &found.requoted);
+        if !found.respelled.is_empty() {
+            self.text = replaced(&self.text, &found.respelled);
             found = scan(&self.text, &mut ExpandedSize::default()).map_err(|error| placed(self, error))?;
         }
         self.nodes = found.nodes;
         self.by_path = self.nodes.iter().enumerate().rev().map(|(n, node)| (node.path.clone(), n)).collect();
         Ok(())
+    }
+
+    /// Appends `.0` to the unquoted integers that kubectl reads as floats. The YAML library would read `09` as a
+    /// string, and reject an integer that needs more than 64 bits.
+    fn respell_floats(&mut self) -> Result<(), Problem> {
+        let is_float = |source: &str| {
+            let digits = source.strip_prefix(['-', '+']).unwrap_or(source);
+            let is_invalid_octal = digits.starts_with('0') && digits.contains(['8', '9']);
+            let fits = source.parse::<i64>().is_ok() || source.parse::<u64>().is_ok();
+            !digits.is_empty() && digits.bytes().all(|c| c.is_ascii_digit()) && (is_invalid_octal || !fits)
+        };
+        let edits: Vec<(Range<usize>, String)> = (self.nodes.iter())
+            .filter(|node| {
+                matches!(&node.shape, Shape::Single(value)
+                    if is_float(value) && self.text.get(node.bytes.clone()) == Some(value))
+            })
+            .map(|node| (node.bytes.end..node.bytes.end, ".0".to_owned()))
+            .collect();
+        if edits.is_empty() {
+            return Ok(());
+        }
+        self.text = replaced(&self.text, &edits);
+        self.scan(&mut ExpandedSize::default())
     }
 
     /// Allows bare keywords in these lists, so that `- noLostWrites` is parsed as `- noLostWrites: {}`.
@@ -355,6 +375,9 @@ fn deserialize_as<T: DeserializeOwned>(text: &str, as_kubectl: bool) -> Result<T
         budget: budget,
         legacy_octal_numbers: as_kubectl,
         duplicate_keys: repeated,
+        // Generated files often quote numbers, as in `count: "2"`.
+        coerce_quoted_scalars: true,
+        reject_tagged_field_names: false,
     };
     serde_yaml::from_str_with_options(text, options)
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, ops::Range};
 
-use serde_yaml::granit_parser::{self, ErrorKind, Event, Options, Parser, ScalarStyle};
+use serde_yaml::granit_parser::{self, Event, Options, Parser, ScalarStyle};
 
 use super::{
     node::{Location, Node, Shape},
@@ -14,6 +14,8 @@ use crate::{humanize, limits};
 /// A field with a longer path uses its parent's path. This bounds memory use, because every node stores its
 /// path.
 const LONGEST_PATH: usize = 300;
+/// Tags that recoup accepts with one `!`. The YAML library needs two.
+const SHORT_TAGS: [&str; 6] = ["!str", "!int", "!float", "!bool", "!null", "!binary"];
 
 /// The size of a document after expanding its aliases.
 #[derive(Clone, Copy, Default)]
@@ -57,8 +59,8 @@ pub(super) enum ScanError {
 pub(super) struct Scan {
     /// All values, in the order of the text.
     pub nodes: Vec<Node>,
-    /// Keys and values that need straight quotes, each with its replacement.
-    pub requoted: Vec<(Range<usize>, String)>,
+    /// Keys, values and tags that the YAML library needs in another spelling, each with its replacement.
+    pub respelled: Vec<(Range<usize>, String)>,
 }
 
 /// A mapping or list that is being read.
@@ -87,15 +89,20 @@ pub(super) fn scan(text: &str, weight: &mut ExpandedSize) -> Result<Scan, (Locat
         let bytes = span.start.byte_offset().unwrap_or(0)..span.end.byte_offset().unwrap_or(0);
         let one = ExpandedSize { values: 1, bytes: 0 };
         let (shape, anchor, own) = match &event {
-            Event::SequenceStart(_, anchor, _) => (Shape::List, *anchor, one),
-            Event::MappingStart(_, anchor, _) => (Shape::Fields, *anchor, one),
-            Event::Scalar(value, style, anchor, tag) => {
-                let plain = *style == ScalarStyle::Plain;
+            Event::SequenceStart { anchor_id: anchor, .. } => (Shape::List, *anchor, one),
+            Event::MappingStart { anchor_id: anchor, .. } => (Shape::Fields, *anchor, one),
+            Event::Scalar { value, style, anchor_id: anchor, tag, .. } => {
+                let plain = matches!(style, ScalarStyle::Plain { .. });
                 let own = ExpandedSize { bytes: value.len() as u64, ..one };
+                if let Some(at) = span.tag_start.and_then(|start| start.byte_offset())
+                    && tag.as_ref().is_some_and(|tag| SHORT_TAGS.contains(&tag.original().as_str()))
+                {
+                    found.respelled.push((at..at, "!".to_owned()));
+                }
                 let source = text.get(bytes.clone()).filter(|_| plain);
                 let straight =
                     source.and_then(|source| straightened(source).or_else(|| quote_overflow(source)));
-                found.requoted.extend(straight.map(|straight| (bytes.clone(), straight)));
+                found.respelled.extend(straight.map(|straight| (bytes.clone(), straight)));
                 anchors.insert(*anchor, own);
                 let shape = match value.as_ref() {
                     _ if tag.is_some() => Shape::Other,
@@ -104,13 +111,13 @@ pub(super) fn scan(text: &str, weight: &mut ExpandedSize) -> Result<Scan, (Locat
                 };
                 (shape, *anchor, own)
             }
-            Event::Alias(anchor) => match anchors.get(anchor) {
+            Event::Alias { anchor_id: anchor, .. } => match anchors.get(anchor) {
                 Some(own) => (Shape::Other, 0, *own),
                 None => {
                     return Err((start, ScanError::RecursiveAlias));
                 }
             },
-            Event::SequenceEnd | Event::MappingEnd => {
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
                 if let Some(Open { node, anchor, before, .. }) = open.pop() {
                     (found.nodes[node].end, found.nodes[node].bytes.end) = (end, bytes.end);
                     let values = weight.values - before.values;
@@ -161,25 +168,6 @@ fn quote_overflow(scalar: &str) -> Option<String> {
     let overflows =
         scalar.contains(|c: char| c.is_ascii_digit()) && scalar.parse::<f64>().is_ok_and(f64::is_infinite);
     overflows.then(|| format!("\"{scalar}\""))
-}
-
-/// Indents the continuation lines of quoted strings, which does not change any value. If the syntax is still
-/// invalid, a quote is probably missing, and the original text is returned.
-pub(super) fn indent_quoted(text: &str) -> String {
-    let mut lines: Vec<String> = text.split_inclusive('\n').map(str::to_owned).collect();
-    // Each fixed line requires another parse, so limit the total work.
-    let mut read = 0;
-    while read < 4 * limits::MANIFEST_BYTES {
-        let indented = lines.concat();
-        read += indented.len() as u64;
-        let Some(error) = Parser::new_from_str(&indented).find_map(Result::err) else { return indented };
-        let is_quoted = matches!(error.kind(), ErrorKind::InvalidQuotedScalarIndent);
-        let Some(line) = lines.get_mut(error.marker().line().saturating_sub(1)).filter(|_| is_quoted) else {
-            break;
-        };
-        line.insert_str(0, &" ".repeat(limits::NESTING));
-    }
-    text.to_owned()
 }
 
 /// The limit that is exceeded, if any.

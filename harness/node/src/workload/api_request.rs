@@ -13,7 +13,7 @@ use std::{
 use recoup_node::FetchResult;
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned,
-    crypto::ring,
+    crypto::{CryptoProvider, ring},
     pki_types::{CertificateDer, ServerName, pem::PemObject as _},
 };
 
@@ -63,9 +63,18 @@ fn trust(file: &Path) -> io::Result<ClientConfig> {
     if roots.is_empty() {
         return Err(io::Error::new(ErrorKind::InvalidData, "the file has no certificate"));
     }
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(provider());
     let builder = builder.with_safe_default_protocol_versions().map_err(io::Error::other)?;
     Ok(builder.with_root_certificates(roots).with_no_client_auth())
+}
+
+/// The cryptography for TLS.
+#[expect(
+    deprecated,
+    reason = "recoup needs no post-quantum key exchange, and aws-lc-rs takes longer to build"
+)]
+fn provider() -> Arc<CryptoProvider> {
+    Arc::new(ring::default_provider())
 }
 
 #[cfg(test)]
@@ -84,7 +93,7 @@ mod tests {
         fs::write(directory.path().join("ca.crt"), issued.cert.pem()).unwrap();
         fs::write(directory.path().join("token"), token).unwrap();
         let key = PrivateKeyDer::try_from(issued.signing_key.serialize_der()).unwrap();
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(provider())
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

@@ -23,7 +23,7 @@ pub fn url(option: &str, text: &str) -> Result<Url, CliError> {
 
 /// Creates an HTTP client for `url`.
 pub fn client(url: &Url) -> Result<Client> {
-    rustls::crypto::ring::default_provider().install_default().ok();
+    recoup_transport::crypto::install_default();
     // After a redirect, a POST would arrive as a GET, and count as delivered.
     let builder = Client::builder().timeout(TIMEOUT).redirect(Policy::none());
     // A container image may have no CA certificates, and plain HTTP needs none.
