@@ -344,11 +344,11 @@ impl Document<'_> {
         let inside = self.nodes.iter().rev().find(is_inside);
         let field = inside.map(|node| node.path.clone()).unwrap_or_default();
         let message = wording::value(error, inside);
-        if let (Error::SerdeMissingField { .. }, Some(node)) = (error, inside)
-            && node.value_at != at
-        {
-            // The library points to the last existing field; the problem belongs to the enclosing one.
-            return self.problem(&field[..field.rfind(['.', '[']).unwrap_or(0)], message);
+        if let (Error::SerdeMissingField { .. }, Some(node)) = (error, inside) {
+            // The library points to the `{` of the map, or else to its first field.
+            let end: usize =
+                if node.value_at == at { field.len() } else { field.rfind(['.', '[']).unwrap_or(0) };
+            return self.problem(&field[..end], message);
         }
         let empty = inside.filter(|node| node.shape == Shape::Empty);
         self.placed(empty.map_or(at, |node| node.at), field, message)
