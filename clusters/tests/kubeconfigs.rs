@@ -89,7 +89,7 @@ fn issued_until(
     name: &str,
     issuer: &Issuer<'_, KeyPair>,
 ) -> Result<(CertificateDer<'static>, KeyPair, Identity)> {
-    let key = KeyPair::generate()?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
     let mut params = CertificateParams::new([name.to_owned()])?;
     params.not_after = date_time_ymd(year, 3, 2);
     let certificate = params.signed_by(&key, issuer)?;
@@ -107,7 +107,7 @@ impl TestServer {
     async fn start_with(name: &str, protocols: &[&str]) -> Result<TestServer> {
         let mut params = CertificateParams::new(Vec::new())?;
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate()?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
         let authority = params.self_signed(&key)?;
         let issuer = Issuer::new(params, key);
         let (server, server_key, _) = issued(name, &issuer)?;
@@ -275,7 +275,7 @@ async fn a_certificate_of_an_intermediate_authority_with_an_ec_private_key() {
     let api = TestServer::start("127.0.0.1").await.unwrap();
     let mut params = CertificateParams::new(Vec::new()).unwrap();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let intermediate = params.signed_by(&key, &api.issuer).unwrap().pem();
     let (_, key, Identity { certificate, .. }) = issued("somebody", &Issuer::new(params, key)).unwrap();
     let chain = base64(certificate + &intermediate);

@@ -66,7 +66,7 @@ impl Identities {
     /// # Errors
     /// If no node signs the certificate.
     pub async fn new(signer: Signer, addresses: Vec<IpAddr>) -> Result<Identities, ProxyError> {
-        let key = KeyPair::generate().map_err(ProxyError::certificate)?;
+        let key = generate_key()?;
         let request = Reissue { public_key: key.public_key_pem(), of: Original::Server(addresses) };
         let Reissued { certificate, ca } = signer(request).await?;
         let mut roots = RootCertStore::empty();
@@ -112,6 +112,11 @@ impl Identities {
         };
         self.copies.of(&original, sign).await
     }
+}
+
+/// Generates a P-256 key. With rcgen's default, P-384, each TLS handshake takes more CPU time.
+pub(crate) fn generate_key() -> Result<KeyPair, ProxyError> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).map_err(ProxyError::certificate)
 }
 
 /// The cryptography for TLS.

@@ -74,18 +74,16 @@ impl LocalProxy {
     }
 
     fn listen(proxy: Proxy, namespace: &str, upstream: Upstream) -> Result<LocalProxy, ProxyError> {
-        let own = rcgen::generate_simple_self_signed([Ipv4Addr::LOCALHOST.to_string()])
+        let key = identity::generate_key()?;
+        let own = rcgen::CertificateParams::new([Ipv4Addr::LOCALHOST.to_string()])
+            .and_then(|params| params.self_signed(&key))
             .map_err(ProxyError::certificate)?;
-        let acceptor = identity::acceptor(
-            own.cert.der().clone(),
-            &own.signing_key,
-            WebPkiClientVerifier::no_client_auth(),
-        )?;
+        let acceptor = identity::acceptor(own.der().clone(), &key, WebPkiClientVerifier::no_client_auth())?;
         let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?;
         listener.set_nonblocking(true)?;
         let url = format!("https://{}", listener.local_addr()?);
         let token = Token::random();
-        let certificate = private_file(&own.cert.pem())?;
+        let certificate = private_file(&own.pem())?;
         let kubeconfig = json!({
             "apiVersion": "v1",
             "kind": "Config",
@@ -101,7 +99,7 @@ impl LocalProxy {
         let endpoint = LocalEndpoint { proxy, acceptor, upstream, bearer, process, killed: killed.clone() };
         let mut serving = JoinSet::new();
         serving.spawn(endpoint.accept(TcpListener::from_std(listener)?));
-        Ok(LocalProxy { url, certificate: own.cert.der().to_vec(), token, files, killed, _serving: serving })
+        Ok(LocalProxy { url, certificate: own.der().to_vec(), token, files, killed, _serving: serving })
     }
 
     /// Waits until a rule requires the client to be killed. The restarted client needs a new `LocalProxy`.

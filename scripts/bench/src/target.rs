@@ -219,9 +219,10 @@ async fn respond(
 
 /// A self-signed certificate for one address, and its TLS acceptor.
 fn identity(address: SocketAddr) -> Result<(Vec<u8>, TlsAcceptor)> {
-    let pair = rcgen::generate_simple_self_signed([address.ip().to_string()])?;
-    let certificate = pair.cert.der().clone();
-    let key = PrivateKeyDer::try_from(pair.signing_key.serialize_der()).map_err(anyhow::Error::msg)?;
+    let pair = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+    let certificate =
+        rcgen::CertificateParams::new([address.ip().to_string()])?.self_signed(&pair)?.der().clone();
+    let key = PrivateKeyDer::try_from(pair.serialize_der()).map_err(anyhow::Error::msg)?;
     let mut config = ServerConfig::builder_with_provider(Arc::new(recoup_transport::crypto::provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
