@@ -100,6 +100,8 @@ jobs:
           test "$(jq '.experiments | map(.id) | unique | length' "$RUNNER_TEMP/merged/results.json")" = "$(cargo recoup list --output json | jq length)"
       - name: the tests of the benchmarks
         run: cargo test --locked --workspace --bin recoup-bench -- --include-ignored --test-threads 1
+      - uses: actions/setup-python@6d4fd22b20465ccc0f7354476588e8df7c9ca0e0 # v7.1.0
+        with: {python-version: "3.15"}
       - name: junit.xml is valid, and other tools can read it
         run: |
           python3 -m venv "$RUNNER_TEMP/python"
