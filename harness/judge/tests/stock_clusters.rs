@@ -1,7 +1,10 @@
 //! Replays built-in experiments in which a sound cluster behaved unusually.
 
 use recoup_model::{
-    record::{event::Event, processors::Processors},
+    record::{
+        event::{Event, Phase},
+        processors::Processors,
+    },
     result::{ExperimentResult, ReasonKind, Verdict},
     time::Span,
 };
@@ -81,6 +84,27 @@ fn a_late_takeover_under_load_fails_only_if_the_host_had_idle_cpu_time() {
     // The baseline leaves just over a tenth of the host idle, and the load then saturates it.
     let result = judge_with_idle_cpu("starved-under-load", |used| used.idle_ms += used.busy_ms);
     assert_eq!(result.verdict, Verdict::Fail);
+}
+
+#[test]
+fn timeouts_while_etcd_is_full_fail_only_if_the_host_had_idle_cpu_time() {
+    // Makes a fifth of the host idle until the phase begins.
+    let verdict_with_idle_until = |phase| {
+        let mut experiment = load(&stored("starved-by-full-etcd")).remove(0);
+        let end = experiment.start_of(phase).plus(Span::seconds(5).0);
+        let mut added = 0;
+        for record in &mut experiment.records {
+            if let Event::Processors(used) = &mut record.event {
+                if record.at <= end {
+                    added = used.busy_ms / 4;
+                }
+                used.idle_ms += added;
+            }
+        }
+        experiment.judged().verdict
+    };
+    assert_eq!(verdict_with_idle_until(Phase::Cleanup), Verdict::Fail);
+    assert_eq!(verdict_with_idle_until(Phase::Fault), Verdict::Inconclusive);
 }
 
 #[test]

@@ -41,12 +41,12 @@ fn total(readings: impl Iterator<Item = (Processors, Interval)>) -> (Processors,
     })
 }
 
-/// Whether a sound cluster needs more CPU time during the experiment than in its baseline: to boot a node, to serve
-/// the requests that recoup adds, for the unknown work during an observation, or to keep its response times, which
+/// Whether a sound cluster needs more CPU time during the experiment than in its baseline: to boot a node, for
+/// the work that a step adds, for the unknown work during an observation, or to keep its response times, which
 /// multiply near saturation.
 fn needs_spare_cpu(timeline: &Timeline) -> bool {
     timeline.powers_off_node()
-        || timeline.plan.adds_request_load()
+        || timeline.plan.needs_spare_cpu()
         || timeline.observation().is_some()
         || timeline.plan.assertions.iter().any(|assertion| matches!(assertion, Assertion::Slowdown(_)))
 }

@@ -179,8 +179,9 @@ impl Effect {
             | Effect::Drained
             | Effect::Requests { process: None } => Properties { spares_api: true, ..none },
             Effect::UserChanges => Properties { role: Role::UserAction, spares_api: true, ..none },
-            Effect::RequestLoad => Properties { role: Role::Load, ..none },
-            Effect::EtcdFull => Properties { disturbs_etcd: All, ..none },
+            Effect::RequestLoad => Properties { role: Role::Load, needs_spare_cpu: true, ..none },
+            // Every member stores the filler data, and later compacts and defragments it.
+            Effect::EtcdFull => Properties { disturbs_etcd: All, needs_spare_cpu: true, ..none },
             Effect::Declared(Declared::MembersReplaced) => {
                 Properties { reach: Reach::Component(Process::Etcd), disturbs_etcd: All, ..none }
             }

@@ -33,6 +33,8 @@ pub struct Properties {
     pub disturbs_etcd: OnNodes,
     /// The components that recoup's probes cannot reach.
     pub silences: Vec<Silence>,
+    /// Whether a sound cluster needs more CPU time during the effect than in the baseline.
+    pub needs_spare_cpu: bool,
     /// The added network delay.
     pub delay: Span,
 }

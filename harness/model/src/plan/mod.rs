@@ -158,6 +158,11 @@ impl Plan {
         self.causes(|effect| *effect == Effect::RequestLoad)
     }
 
+    /// Whether any step gives a sound cluster additional work.
+    pub fn needs_spare_cpu(&self) -> bool {
+        self.causes(|effect| effect.properties().needs_spare_cpu)
+    }
+
     /// Whether any step is a vendor operation.
     pub fn has_operation(&self) -> bool {
         self.causes(|effect| *effect == Effect::Operation)
