@@ -118,10 +118,15 @@ pub fn check(root: &Path) -> Result<Vec<String>> {
     found.extend(
         wrong.map(|name| format!("the library depends on {name}: move it behind the `command` feature")),
     );
-    let mut readers = tree(root, &["--workspace", "--invert", "serde-saphyr", "--depth", "1"])?;
-    readers.retain(|name| name.starts_with("recoup") && name != "recoup-model");
-    let why = "depends on the YAML parser directly: use recoup_model::yaml";
-    found.extend(readers.iter().map(|name| format!("{name} {why}")));
+    // `--invert` needs a version if kube uses another one.
+    for member in tree(root, &["--workspace", "--depth", "0"])? {
+        if member.starts_with("recoup")
+            && member != "recoup-model"
+            && dependencies(root, &member, true)?.contains("serde-saphyr")
+        {
+            found.push(format!("{member} depends on the YAML parser directly: use recoup_model::yaml"));
+        }
+    }
     Ok(found)
 }
 
