@@ -1,7 +1,8 @@
 //! Retry and polling loops for requests that are not measured.
 
-use std::time::Duration;
+use std::{iter, time::Duration};
 
+use backon::{ConstantBuilder, Retryable as _};
 use tokio::time::{Instant, sleep};
 
 /// The interval and time limit of a polling loop. An attempt that is in progress at the limit is not
@@ -44,8 +45,8 @@ impl Poll {
         period: Duration,
         once: impl FnMut() -> F,
     ) -> Result<T, E> {
-        let mut retries = 1..tries;
-        Poll::new(period, Duration::MAX).retry(once, |_| retries.next().is_none()).await
+        once.retry(ConstantBuilder::new().with_delay(period).with_max_times(tries.saturating_sub(1) as usize))
+            .await
     }
 
     /// Calls `once` until it succeeds.
@@ -55,18 +56,11 @@ impl Poll {
     /// passed.
     pub async fn retry<T, E, F: Future<Output = Result<T, E>>>(
         self,
-        mut once: impl FnMut() -> F,
+        once: impl FnMut() -> F,
         mut is_final: impl FnMut(&E) -> bool,
     ) -> Result<T, E> {
-        loop {
-            let error = match once().await {
-                Ok(done) => return Ok(done),
-                Err(error) => error,
-            };
-            if is_final(&error) || !self.again().await {
-                return Err(error);
-            }
-        }
+        let delays = iter::from_fn(move || (self.elapsed() < self.limit).then_some(self.period));
+        once.retry(delays).when(move |error| !is_final(error)).await
     }
 }
 

@@ -7,15 +7,20 @@
 
 use std::time::Duration;
 
-use hyper::StatusCode;
+use futures::{SinkExt as _, TryStreamExt as _};
+use hyper::{StatusCode, body::Bytes};
 use hyper_util::rt::TokioIo;
 use recoup_model::cluster::observation::{Conn, Failure};
 use recoup_node::pod_command::{ExecResult, Finished, OUTPUT, PodCommand};
 use reqwest::Url;
 use serde_json::Value;
 use tokio::{
-    io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _},
+    io::{AsyncRead, AsyncWrite},
     time::{Instant, timeout_at},
+};
+use tokio_tungstenite::{
+    WebSocketStream,
+    tungstenite::{Message, protocol::Role},
 };
 
 use super::{
@@ -31,23 +36,16 @@ const UPGRADE: &[(&str, &str)] = &[
     ("sec-websocket-key", "cmVjb3VwIHBvZCBleGVjIQ=="),
     ("sec-websocket-protocol", "v4.channel.k8s.io"),
 ];
-/// A ping without data, masked as a client's frames must be.
-const PING: [u8; 6] = [0x89, 0x80, 0, 0, 0, 0];
-const BINARY: u8 = 2;
-const CLOSE: u8 = 8;
 /// A ping is sent after this long without a frame.
 const QUIET: Duration = Duration::from_millis(200);
 /// The connection counts as stalled if a pong takes this much longer than connecting did.
 const STALLED: Duration = Duration::from_millis(500);
-/// The maximum frame size that recoup accepts. Container runtimes send frames of at most 32 KiB.
-const LONGEST_FRAME: usize = 1 << 20;
 
 /// A running command. The API offers no way to terminate the command.
 pub struct RemoteCommand<S> {
-    socket: S,
+    socket: WebSocketStream<S>,
     /// How long the socket may stay silent despite pings.
     stall_timeout: Duration,
-    unread: Vec<u8>,
     /// Standard output, standard error and the status.
     channels: [Vec<u8>; 3],
 }
@@ -71,26 +69,14 @@ pub async fn start(
             .and(Err(observer("the API server did not upgrade the connection to a WebSocket")));
     }
     let socket = TokioIo::new(hyper::upgrade::on(response).await.map_err(from_transport)?);
-    Ok(RemoteCommand::new(socket, began.elapsed()))
-}
-
-/// Removes the first frame from `bytes`, and returns its opcode and payload. Returns `None` if the frame is
-/// incomplete.
-fn take_frame(bytes: &mut Vec<u8>) -> Option<(u8, Vec<u8>)> {
-    let (head, length): (usize, usize) = match bytes.get(1)? & 0x7f {
-        126 => (4, u16::from_be_bytes(*bytes[2..].first_chunk()?).into()),
-        127 => (10, u64::from_be_bytes(*bytes[2..].first_chunk()?).try_into().ok()?),
-        length => (2, length.into()),
-    };
-    let frame = (bytes[0] & 0x0f, bytes[head..].get(..length)?.to_vec());
-    bytes.drain(..head + length);
-    Some(frame)
+    Ok(RemoteCommand::new(socket, began.elapsed()).await)
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
-    fn new(socket: S, connecting: Duration) -> RemoteCommand<S> {
+    async fn new(socket: S, connecting: Duration) -> RemoteCommand<S> {
+        let socket = WebSocketStream::from_raw_socket(socket, Role::Client, None).await;
         let stall_timeout = QUIET + STALLED + connecting;
-        RemoteCommand { socket, stall_timeout, unread: Vec::new(), channels: Default::default() }
+        RemoteCommand { socket, stall_timeout, channels: Default::default() }
     }
 
     /// Waits until the command exits or `deadline` passes.
@@ -104,7 +90,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
             match timeout_at(deadline.min(Instant::now() + QUIET), self.receive()).await {
                 Ok(received) => heard = received.map(|()| Instant::now())?,
                 // If the other side has closed, its last frames can still be read.
-                Err(_) => drop(self.socket.write_all(&PING).await.and(self.socket.flush().await)),
+                Err(_) => drop(self.socket.send(Message::Ping(Bytes::new())).await),
             }
             if let Some(status) = self.status() {
                 let mut causes = status["details"]["causes"].as_array().into_iter().flatten();
@@ -143,30 +129,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin> RemoteCommand<S> {
         serde_json::from_slice(&self.channels[2]).ok()
     }
 
-    /// Reads one frame. This method is cancel safe.
+    /// Reads one message. This method is cancel safe.
     async fn receive(&mut self) -> Result<(), Failure> {
-        let closed = || observer("the exec connection closed before the command exited");
-        let (opcode, data) = loop {
-            if let Some(frame) = take_frame(&mut self.unread) {
-                break frame;
+        match self.socket.try_next().await.map_err(observer)? {
+            None | Some(Message::Close(_)) => {
+                return Err(observer("the exec connection closed before the command exited"));
             }
-            if self.unread.len() > LONGEST_FRAME
-                || self.socket.read_buf(&mut self.unread).await.map_err(observer)? == 0
-            {
-                return Err(closed());
+            Some(Message::Binary(ref frame)) if let [number @ 1..=3, data @ ..] = &frame[..] => {
+                let channel = &mut self.channels[usize::from(number - 1)];
+                channel.extend(&data[..data.len().min(OUTPUT - channel.len())]);
             }
-        };
-        if let (BINARY, [number @ 1..=3, data @ ..]) = (opcode, &data[..]) {
-            let channel = &mut self.channels[usize::from(number - 1)];
-            channel.extend(&data[..data.len().min(OUTPUT - channel.len())]);
+            Some(_) => {}
         }
-        if opcode == CLOSE { Err(closed()) } else { Ok(()) }
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use recoup_model::cluster::observation::FailureClass;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
     use super::*;
 
@@ -180,12 +162,16 @@ mod tests {
         }
         tokio::spawn(async move {
             for number in 0.. {
-                runtime.read_exact(&mut [0; PING.len()]).await?;
+                runtime.read_exact(&mut [0; 6]).await?;
                 runtime.write_all(if number < pongs { &[0x8a, 0] } else { &[] }).await?;
             }
             std::io::Result::Ok(())
         });
-        match RemoteCommand::new(client, Duration::ZERO).wait(Instant::now() + Duration::from_secs(5)).await {
+        match RemoteCommand::new(client, Duration::ZERO)
+            .await
+            .wait(Instant::now() + Duration::from_secs(5))
+            .await
+        {
             Ok(ExecResult::Finished(ended)) => Ok((ended.status, ended.stdout)),
             other => Err(other.unwrap_err().class),
         }

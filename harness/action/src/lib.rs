@@ -14,5 +14,4 @@ pub mod quantity;
 pub mod random;
 pub mod relay;
 pub mod snapshot;
-mod string_error;
 pub mod time;

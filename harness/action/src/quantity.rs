@@ -16,7 +16,14 @@ pub enum ParseQuantityError {
     AmbiguousUnit(String),
 }
 
-crate::string_like_error!(ParseQuantityError: Invalid, AmbiguousUnit);
+impl fmt::Display for ParseQuantityError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let (Self::Invalid(message) | Self::AmbiguousUnit(message)) = self;
+        f.write_str(message)
+    }
+}
+
+impl std::error::Error for ParseQuantityError {}
 
 impl ParseQuantityError {
     /// `expected` is the type of quantity, for example `a duration`.

@@ -4,13 +4,13 @@
 
 mod examples;
 
-use examples::{example, field_example, function_example, step_example, yaml_example};
+use examples::{example, field_example, function_example, step_example};
 
 #[doc = field_example!(RequestsStep, {"of": "local", "answer": 429}, "answer", Some(Answer::Status(429)))]
 pub use recoup_model::faults::Answer;
 #[doc = step_example!(Apply(Apply), {"files": ["deploy/"], "for": "1m"})]
 pub use recoup_model::faults::Apply;
-#[doc = yaml_example!("change: [deployment/roll-out]")]
+#[doc = step_example!(Change(ChangeCanaries), ["deployment/roll-out"])]
 pub use recoup_model::faults::ChangeCanaries;
 #[doc = step_example!(Clone(CloneStep), {"deployment": "shop/web", "port": 8080, "delay": "500ms", "for": "30s"})]
 pub use recoup_model::faults::CloneStep;
@@ -52,6 +52,10 @@ pub use recoup_model::faults::Disconnect;
 pub use recoup_model::faults::Drain;
 #[doc = step_example!(Drop(DropFault), {"between": ["zone-a", "zone-b"], "for": "25s"})]
 pub use recoup_model::faults::DropFault;
+#[doc = function_example!(
+    "stops_node(step: &Step) -> bool", "step.has(|effect| matches!(effect, Effect::NodeStops))"
+)]
+pub use recoup_model::faults::Effect;
 #[doc = field_example!(Drain, {"on": "worker", "emptyDir": "evict"}, "empty_dir", Some(EmptyDir::Evict))]
 pub use recoup_model::faults::EmptyDir;
 #[doc = function_example!(
@@ -66,6 +70,8 @@ pub use recoup_model::faults::ExerciseAction;
 pub use recoup_model::faults::Expectation;
 #[doc = step_example!(ExpireCertificate(ExpireCertificate), {"of": "etcd", "on": "raftFollower", "for": "30s"})]
 pub use recoup_model::faults::ExpireCertificate;
+#[doc = function_example!("describe(fault: &dyn Fault) -> String", r#"fault.describe("worker-1")"#)]
+pub use recoup_model::faults::Fault;
 #[doc = step_example!(FillEtcd(FillEtcd), {"on": "raftLeader", "for": "20s"})]
 pub use recoup_model::faults::FillEtcd;
 #[doc = function_example!(
@@ -76,7 +82,7 @@ pub use recoup_model::faults::Hazard;
 pub use recoup_model::faults::Helm;
 #[doc = function_example!("needs_undo(injection: &Injection) -> bool", "!injection.undo.is_empty()")]
 pub use recoup_model::faults::Injection;
-#[doc = yaml_example!("isolate: {on: worker, for: 30s}")]
+#[doc = step_example!(Isolate(Isolate), {"on": "worker", "for": "30s"})]
 pub use recoup_model::faults::Isolate;
 #[doc = function_example!("describe(keep: &KeepField) -> String", r#"format!("{} of {}", keep.field, keep.object)"#)]
 pub use recoup_model::faults::KeepField;
@@ -120,7 +126,7 @@ pub use recoup_model::faults::PauseFault;
 pub use recoup_model::faults::Peers;
 #[doc = example!(PodSelector, {"namespace": "shop", "deployment": "web"})]
 pub use recoup_model::faults::PodSelector;
-#[doc = yaml_example!("powerCut: {for: 5s}")]
+#[doc = step_example!(PowerCut(PowerCut), {"for": "5s"})]
 pub use recoup_model::faults::PowerCut;
 #[doc = function_example!(
     "nodes(phase: &ProcedurePhase) -> Vec<&str>", "phase.injections.iter().map(|(node, _)| node.as_str()).collect()"
@@ -156,6 +162,8 @@ pub use recoup_model::faults::Scale;
 pub use recoup_model::faults::Sender;
 #[doc = step_example!(Services(ServicesStep), {"count": 1000, "for": "10m"})]
 pub use recoup_model::faults::ServicesStep;
+#[doc = function_example!("holds(shows: &Shows, reading: &Reading) -> bool", "shows(None, reading).is_met()")]
+pub use recoup_model::faults::Shows;
 #[doc = step_example!(Signal(SignalFault), {"process": "kubelet", "on": "worker", "signal": "KILL"})]
 pub use recoup_model::faults::SignalFault;
 #[doc = function_example!(
@@ -168,6 +176,10 @@ pub use recoup_model::faults::SlowFault;
 pub use recoup_model::faults::SlowRequestsStep;
 #[doc = step_example!(StaticPod(StaticPodFault), {"pod": "etcd", "on": "raftFollower", "for": "30s"})]
 pub use recoup_model::faults::StaticPodFault;
+#[doc = example!(Step, {"wait": "10s"}, "assert!(!value.is_fault());")]
+pub use recoup_model::faults::Step;
+#[doc = step_example!(StopLoadBalancer(StopLoadBalancer), {"for": "20s"})]
+pub use recoup_model::faults::StopLoadBalancer;
 #[doc = step_example!(StopNode(StopNode), {"on": "worker", "for": "1m"})]
 pub use recoup_model::faults::StopNode;
 #[doc = field_example!(PauseFault, {"on": {"node": "worker-1"}, "for": "9s"}, "on", Target::Node(_))]
@@ -186,21 +198,8 @@ pub use recoup_model::faults::Wait;
 pub use recoup_model::faults::WaitFor;
 #[doc = field_example!(RequestsStep, {"of": "local", "watches": "expired"}, "watches", Some(WatchFault::Expired))]
 pub use recoup_model::faults::WatchFault;
-#[doc = function_example!(
-    "stops_node(step: &Step) -> bool", "step.has(|effect| matches!(effect, Effect::NodeStops))"
-)]
-pub use recoup_model::faults::released::Effect;
-#[doc = function_example!("describe(fault: &dyn Fault) -> String", r#"fault.describe("worker-1")"#)]
-pub use recoup_model::faults::released::Fault;
-#[doc = function_example!("holds(shows: &Shows, reading: &Reading) -> bool", "shows(None, reading).is_ok()")]
-pub use recoup_model::faults::released::Shows;
-#[doc = example!(Step, {"wait": "10s"}, "assert!(!value.is_fault());")]
-pub use recoup_model::faults::released::Step;
 
-// The released name. Unlike a type alias, a re-export also lets users import the variants.
-#[doc(hidden)]
-pub use recoup_model::faults::RequestFault as Harm;
 pub use recoup_model::faults::{
-    ANSWER_LIMIT, DEADLINE_GRACE, LONGEST_GRACE, hook_events, is_automatic, is_custom, is_installed, rank,
-    released::{counts, validate_manifest},
+    ANSWER_LIMIT, DEADLINE_GRACE, Evaluation, LONGEST_GRACE, counts, hook_events, is_automatic, is_custom,
+    is_installed, rank,
 };

@@ -31,9 +31,9 @@ pub use recoup_clusters::cluster::{k8s_openapi, kube};
 ///
 /// let pause = Step::Pause(PauseFault { on: Target::Worker, duration: "30s".parse()? });
 /// let experiment = Experiment::from(pause).assertion("gap: {of: workload/service/@others, max: 5s}");
-/// # Ok::<(), String>(())
+/// # Ok::<(), Box<dyn std::error::Error>>(())
 /// ```
-pub use recoup_model::faults::released::Step;
+pub use recoup_model::faults::Step;
 /// ```
 /// fn failed_assertions(result: &recoup::ExperimentResult) -> Vec<&str> {
 ///     let failed = result.assertions.iter().filter(|assertion| assertion.verdict == recoup::Verdict::Fail);

@@ -199,7 +199,9 @@ fn helm_gets_no_chart_of_which_an_object_or_the_release_exists() {
         let found = [ApiReport { rendered, ..ApiReport::default() }];
         let site = Site { found: &found, mark: "m", phase: 1, is_setup: true, ..Site::default() };
         let step = parse::<Step>("f", "apply: {helm: {chart: ./c, release: r}}").unwrap();
-        recoup_model::faults::released::Fault::injection(step.fault(), &site)
+        step.fault()
+            .build_injection(&site)
+            .map_err(|error| error.full_message())
             .map(|injection| names(&injection.undo))
     };
     assert_eq!(undos(false, &[]).unwrap(), ["uninstalling the release default/r"]);

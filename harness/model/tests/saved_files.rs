@@ -32,7 +32,7 @@ fn forms(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     let json: serde_json::Value = yaml::parse("t", text).unwrap_or_default();
     let texts = [
         ("mark", marked.clone()),
-        ("CRLF", windows.clone()),
+        ("CRLF", windows),
         ("CR", text.replace('\n', "\r")),
         ("empty documents", format!("---\n# nothing\n---\n{text}---\nnull\n---\n")),
         ("directive", format!("%YAML 1.1\n---\n{text}...\n")),
@@ -49,8 +49,6 @@ fn forms(text: &str) -> Vec<(&'static str, Vec<u8>)> {
     ];
     let mut all: Vec<_> = texts.into_iter().map(|(name, text)| (name, text.into_bytes())).collect();
     all.push(("UTF-16 of PowerShell", marked.encode_utf16().flat_map(u16::to_le_bytes).collect()));
-    all.push(("UTF-16 without a mark", windows.encode_utf16().flat_map(u16::to_be_bytes).collect()));
-    all.push(("UTF-32", marked.chars().flat_map(|c| u32::from(c).to_le_bytes()).collect()));
     all
 }
 
@@ -78,14 +76,15 @@ fn numbers_and_booleans_may_be_quoted_or_tagged() {
     let read = |text| yaml::parse::<Fields>("f", text).unwrap_or_else(|error| panic!("{error}"));
     let usual = read("{count: 2, ready: true, value: '3'}");
     assert_eq!(read("{count: \"2\", ready: 'true', value: '3'}"), usual);
-    assert_eq!(read("{count: !int '2', !name ready: !bool 'true', value: !str 3}"), usual);
-    assert_eq!(read("{count: !null , ready: true, value: 3}").count, None);
+    assert_eq!(read("{count: !!int '2', !name ready: !!bool 'true', value: !!str 3}"), usual);
+    assert_eq!(read("{count: !!null , ready: true, value: 3}").count, None);
 }
 
 #[test]
 fn a_code_page_is_rejected_at_its_first_byte() {
     let error = yaml::decode("f", b"a: b\nname: caf\xe9\n").expect_err("Latin-1").to_string();
-    assert_eq!(error, "f:2:10: this is not UTF-8 text (byte 0xE9): save the file as UTF-8");
+    assert!(yaml::decode("f", b"a\0:\0").is_err(), "UTF-16 needs a byte-order mark");
+    assert_eq!(error, "f:2:10: this is not UTF-8 text: save the file as UTF-8");
 }
 
 #[test]

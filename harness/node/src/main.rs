@@ -84,10 +84,7 @@ fn run(node: &Node, arguments: &[&str]) -> Result<String> {
         ["lock", holder] => ops::lock::hold(node, holder, &mut io::stdin(), io::stdout())?,
         ["undo", id, token, millis] => ops::deadline::execute(node, id, token, millis)?,
         ["try", method] => ops::slow_network::test_method(node, method)?,
-        // Release 0.1.0 calls this command `hold`.
-        ["delay" | "hold", settings] => {
-            delay::run(parse(settings)?).map_err(with_operation("delay packets"))?
-        }
+        ["delay", settings] => delay::run(parse(settings)?).map_err(with_operation("delay packets"))?,
         ["relay", settings] => relay::run(node, parse(settings)?)?,
         ["exec"] => exec::serve(node)?,
         ["serve"] => workload::serve_workload()?,

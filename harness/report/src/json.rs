@@ -1,6 +1,6 @@
 //! `results.json` and its schema.
 
-use recoup_model::result::{ExperimentResult, RunResult, former_keys};
+use recoup_model::result::{ExperimentResult, RunResult};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
 
@@ -24,7 +24,7 @@ struct Experiment {
 
 /// Returns `results.json`, for other tools. [`schema`] describes it.
 ///
-/// Renamed keys appear in both spellings. Metrics that did not increase are only in the record.
+/// Metrics that did not increase are only in the record.
 pub fn json(run: &RunResult) -> Result<String, ReportError> {
     let experiments = run.experiments.iter().map(experiment).collect::<Result<_, _>>()?;
     let mut rest = object(serde_json::to_value(RunResult { experiments: Vec::new(), ..run.clone() })?);
@@ -36,13 +36,8 @@ fn experiment(result: &ExperimentResult) -> Result<Experiment, ReportError> {
     let mut result = result.clone();
     result.metrics.retain(|metric| metric.moved);
     let mut value = serde_json::to_value(&result)?;
-    former_keys::add(&mut value);
-    for (stream, written) in result.streams.iter().zip(objects(&mut value, "streams")) {
-        written.entry("outages").or_insert(json!([]));
-        // Windows are the largest part of the file, and the former key `parts` already contains them.
-        if !result.faults.is_empty() && !result.decisive.contains(&stream.name) {
-            written.remove("windows");
-        }
+    for stream in objects(&mut value, "streams") {
+        stream.entry("outages").or_insert(json!([]));
     }
     for load in objects(&mut value, "loads") {
         load.entry("seconds").or_insert(json!([]));
@@ -69,19 +64,5 @@ fn objects<'a>(
 
 /// The JSON schema of `results.json`, which is committed as `results.schema.json` in this crate.
 pub fn schema() -> Result<String, ReportError> {
-    let mut schema = schemars::schema_for!(RunResult);
-    for (name, keys) in [
-        ("ExperimentResult", former_keys::OF_EXPERIMENT),
-        ("HostCpuUsage", former_keys::OF_HOST),
-        ("StreamResult", former_keys::OF_STREAM),
-    ] {
-        let place = format!("/$defs/{name}/properties");
-        let Some(properties) = schema.pointer_mut(&place) else { continue };
-        for (current, former) in keys {
-            let description = format!("The former spelling of `{current}`.");
-            properties[*former] =
-                json!({ "$ref": format!("#{place}/{current}"), "description": description });
-        }
-    }
-    Ok(serde_json::to_string_pretty(&schema)? + "\n")
+    Ok(serde_json::to_string_pretty(&schemars::schema_for!(RunResult))? + "\n")
 }

@@ -53,35 +53,3 @@ pub struct Overhead {
     #[arg(long, default_value = "target/bench")]
     pub out: PathBuf,
 }
-
-/// Arguments of `http`.
-#[derive(Args, Clone, Debug)]
-pub struct Http {
-    /// Number of streams whose cost is measured.
-    #[arg(long, default_value_t = 10)]
-    pub streams: usize,
-    /// Duration of each measurement of the cost.
-    #[arg(long = "for", default_value = "20s")]
-    pub duration: Span,
-    /// Number of outages of each type to compare with the server's own timestamps.
-    #[arg(long, default_value_t = 40)]
-    pub outages: usize,
-    /// Output directory for http.md and http.json.
-    #[arg(long, default_value = "target/bench")]
-    pub out: PathBuf,
-}
-
-/// Arguments of `mesh`.
-#[derive(Args, Clone, Debug)]
-pub struct Mesh {
-    /// Node counts to measure.
-    #[arg(long, value_delimiter = ',', default_value = "5,10,20,50")]
-    pub nodes: Vec<u8>,
-    /// Time between two requests of a node pair. Like in experiments, it is up to four times longer above 90
-    /// pairs.
-    #[arg(long, default_value = "1s")]
-    pub period: Span,
-    /// Duration of each measurement.
-    #[arg(long = "for", default_value = "20s")]
-    pub duration: Span,
-}

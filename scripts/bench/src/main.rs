@@ -5,25 +5,19 @@
 //! ground truth are specific to the benchmark.
 
 mod accuracy;
-mod agent;
 mod args;
-mod baseline;
 mod cell;
-mod check;
 mod cluster;
 mod command;
 mod explain;
 mod freeze;
 mod heartbeat;
-mod http;
 mod load;
 mod machine;
 mod measure;
-mod mesh;
 mod overhead;
 mod peers;
 mod per_core;
-mod proxy;
 mod rows;
 mod score;
 mod script;

@@ -147,20 +147,16 @@ fn markdown(machine: &HostInfo, all: &[Used]) -> Result<String> {
 }
 
 /// The servers' process. It exits with this process, which holds its standard input.
-pub(super) struct Servers {
+struct Servers {
     process: Child,
-    pub(super) addresses: Vec<Address>,
+    addresses: Vec<Address>,
 }
 
 impl Servers {
     /// Starts `count` servers with TLS.
-    pub(super) fn start(count: usize) -> Result<Servers> {
-        Servers::start_with(count, true)
-    }
-
-    pub(super) fn start_with(count: usize, tls: bool) -> Result<Servers> {
+    fn start(count: usize) -> Result<Servers> {
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(["serve", "--count", &count.to_string()]).args((!tls).then_some("--plain"));
+        command.args(["serve", "--count", &count.to_string()]);
         let mut process = command.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()?;
         let mut line = String::new();
         if let Some(out) = process.stdout.take() {

@@ -5,7 +5,6 @@ mod dependencies;
 mod docs;
 mod files;
 mod providers;
-mod public_api;
 mod reference;
 mod rules;
 mod rust_text;
@@ -36,11 +35,6 @@ struct Args {
 enum Task {
     /// Check the dependencies between the crates and providers, the rules for files, and the vocabulary.
     Check,
-    /// Check that the library still has the public items of a release.
-    PublicApi {
-        /// The commit of the release.
-        release: String,
-    },
     /// Regenerate the generated parts of the documentation.
     Docs {
         /// Fail if a file is stale, instead of writing it.
@@ -86,7 +80,6 @@ fn run(task: &Task) -> Result<()> {
             println!("no problems in dependencies, file sizes, vocabulary, links or workflow paths");
             Ok(())
         }
-        Task::PublicApi { release } => public_api::compare(&root, release),
         Task::Docs { check } => docs::run(&root, *check),
         Task::Versions { json } => versions::run(&root, *json),
         Task::Picture { run } => picture(&root, run),

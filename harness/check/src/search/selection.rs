@@ -36,26 +36,25 @@ pub fn misspelled_type(word: &str) -> Option<String> {
     let word = slug(word);
     let names = FaultType::ALL.map(FaultType::title).into_iter().chain(TRIALS).chain([VARIATIONS]);
     // The name of a workload may come first.
-    if names.clone().flat_map(spellings).any(|name| word == name || word.ends_with(&format!("-{name}"))) {
+    let names = names.map(|name| slug(CheckTrial::display_name(name)));
+    if names.clone().any(|name| word == name || word.ends_with(&format!("-{name}"))) {
         return None;
     }
     let (typos, nearest) = names
-        .flat_map(|name| {
-            spellings(name).map(|spelling| (strsim::damerau_levenshtein(&spelling, &word), name))
-        })
+        .map(|name| (strsim::damerau_levenshtein(&name, &word), name))
         .min_by_key(|(typos, _)| *typos)?;
     // Every other name has several words.
-    (!word.contains('-') || typos <= MAX_TYPOS).then(|| slug(CheckTrial::display_name(nearest)))
+    (!word.contains('-') || typos <= MAX_TYPOS).then_some(nearest)
 }
 
-/// The `--only` values for a fault type: its display name, and its `group` as a hidden alias.
-fn spellings(group: &str) -> [String; 2] {
-    [CheckTrial::display_name(group), group].map(slug)
+/// The `--only` value for a fault type.
+fn selector(group: &str) -> String {
+    slug(CheckTrial::display_name(group))
 }
 
 /// Whether `word` selects a fault type.
 pub(super) fn is_fault_type(word: &str) -> bool {
-    FaultType::ALL.iter().any(|fault| spellings(fault.title()).contains(&slug(word)))
+    FaultType::ALL.iter().any(|fault| selector(fault.title()) == slug(word))
 }
 
 /// True if the trial or the variation of that name belongs to the shard.
@@ -66,7 +65,7 @@ pub(super) fn has_name(shard: Shard, name: &str) -> bool {
 pub(super) fn is_selected_by(trial: &Trial, word: &str) -> bool {
     let word = slug(word);
     let names_variation = trial.variation.as_ref().is_some_and(|name| word == *name || word == VARIATIONS);
-    trial.name == word || spellings(trial.kind.title()).contains(&word) || names_variation
+    trial.name == word || selector(trial.kind.title()) == word || names_variation
 }
 
 /// True for the name of a variation, or of one of its trials.
@@ -107,21 +106,12 @@ mod tests {
     }
 
     #[test]
-    fn both_spellings_select_exactly_their_fault_type() {
-        assert_eq!(spellings(FaultType::LostResponse.title())[0], "lost-responses");
-        assert_eq!(spellings(FaultType::StaleCache.title()), ["stale-caches", "outdated-lists"]);
+    fn a_selector_selects_exactly_its_fault_type() {
+        assert_eq!(selector(FaultType::StaleCache.title()), "stale-caches");
         for kind in FaultType::ALL {
-            for word in spellings(kind.title()) {
-                assert_eq!(selected_types(&word), [kind], "{word}");
-                assert_eq!(misspelled_type(&word), None, "{word}");
-            }
+            let word = selector(kind.title());
+            assert_eq!((selected_types(&word), misspelled_type(&word)), (vec![kind], None), "{word}");
         }
-    }
-
-    #[test]
-    fn a_typo_in_either_spelling_suggests_the_display_name() {
-        for typo in ["stale-cahces", "outdated-list"] {
-            assert_eq!(misspelled_type(typo).as_deref(), Some("stale-caches"));
-        }
+        assert_eq!(misspelled_type("stale-cahces").as_deref(), Some("stale-caches"));
     }
 }

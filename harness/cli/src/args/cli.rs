@@ -434,9 +434,6 @@ pub struct List {
     /// The output format.
     #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     pub output: Format,
-    /// The former spelling of --output json.
-    #[arg(long, hide = true, conflicts_with = "output")]
-    pub json: bool,
 }
 
 #[derive(Debug, Args)]
@@ -480,7 +477,7 @@ pub struct Heal {
     #[command(flatten)]
     pub reached: KnownByKubeconfig,
     /// Start node agents from this image if the cluster of --context has none.
-    #[arg(long, visible_alias = "agent-image", value_name = "IMAGE", requires = "context")]
+    #[arg(long, value_name = "IMAGE", requires = "context")]
     pub workload_image: Option<String>,
     /// The Secret with the credentials for --workload-image.
     #[arg(long, value_name = "[NAMESPACE/]NAME", requires = "workload_image")]
@@ -531,15 +528,11 @@ pub struct Report {
     pub run: Option<PathBuf>,
     #[command(flatten)]
     pub runs: Runs,
-    /// The format: text, html, junit, json or markdown [default: text].
+    /// The output format.
     ///
-    /// The HTML report is a self-contained page with timelines. Any other value is treated as a file name,
-    /// like --out.
-    #[arg(short, long, value_name = "FORMAT")]
-    pub output: Option<PathBuf>,
-    /// The former spelling of --output; with it, --output is always a file.
-    #[arg(long, hide = true)]
-    pub format: Option<ReportFormat>,
+    /// The HTML report is a self-contained page with timelines.
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
+    pub output: ReportFormat,
     /// Write to this file instead of stdout.
     #[arg(long, value_name = "FILE")]
     pub out: Option<PathBuf>,
@@ -577,7 +570,7 @@ pub struct Compare {
     #[command(flatten)]
     pub runs: Runs,
     /// The output format.
-    #[arg(short, long, alias = "format", value_name = "FORMAT", default_value = "text")]
+    #[arg(short, long, value_name = "FORMAT", default_value = "text")]
     pub output: ComparisonFormat,
     /// Exit with 1 if AFTER is significantly slower or fails more often.
     ///
@@ -595,21 +588,17 @@ pub enum Format {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ComparisonFormat {
-    #[value(alias = "terminal")]
     Text,
     Json,
-    #[value(alias = "summary")]
     Markdown,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum ReportFormat {
-    #[value(alias = "terminal")]
     Text,
     Html,
     Junit,
     Json,
-    #[value(alias = "summary")]
     Markdown,
 }
 

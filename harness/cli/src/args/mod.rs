@@ -3,7 +3,6 @@
 pub mod check;
 mod cli;
 pub mod explore;
-pub mod former;
 pub mod gameday;
 mod help;
 pub mod hours;

@@ -16,9 +16,6 @@ pub const DEFAULT_RUNS: &str = "recoup-runs";
 /// The values of `--repeat`.
 pub const REPEATS: RangeInclusive<i64> = 1..=10_000;
 
-/// The values of `--tries` and `RECOUP_TRIES`.
-pub const TRIES: RangeInclusive<i64> = 1..=100;
-
 #[derive(Clone, Debug, Args)]
 pub struct Runs {
     /// The directory in which runs are recorded.
@@ -157,7 +154,7 @@ pub struct RunOptions {
     /// Run recoup's pods from this image, instead of delivering their binary.
     ///
     /// Export the image with `recoup image save`, and push it to your registry.
-    #[arg(long, visible_alias = "agent-image", value_name = "IMAGE", requires = "disrupt")]
+    #[arg(long, value_name = "IMAGE", requires = "disrupt")]
     pub workload_image: Option<String>,
     /// The Secret with the credentials for --workload-image.
     #[arg(long, value_name = "[NAMESPACE/]NAME", requires = "workload_image")]
@@ -215,9 +212,6 @@ pub struct RunOptions {
     /// effect. Failures are never retried. The default is 1, or 0 if --repeat is more than 1.
     #[arg(long, value_name = "N", env = "RECOUP_RETRIES", value_parser = clap::value_parser!(u32).range(0..100))]
     pub retries: Option<u32>,
-    /// The former spelling of --retries, which counts the first execution too.
-    #[arg(long, hide = true, value_parser = clap::value_parser!(u32).range(TRIES))]
-    pub tries: Option<u32>,
     /// Afterwards, delete the clusters that this run created, even if the run is killed.
     #[arg(long)]
     pub delete: bool,

@@ -47,7 +47,7 @@ use tracing_subscriber::{
 };
 
 use crate::{
-    args::{self, Cli, Command, former},
+    args::{self, Cli, Command},
     exit::{self, Exit},
     output::{
         self,
@@ -57,7 +57,7 @@ use crate::{
 
 /// Runs the command.
 pub fn main() -> ExitCode {
-    let mut cli = match Cli::try_parse() {
+    let cli = match Cli::try_parse() {
         Ok(cli) => cli,
         // clap's message quotes the user's arguments, so it must pass through the output filter.
         Err(error) if error.use_stderr() => {
@@ -73,7 +73,6 @@ pub fn main() -> ExitCode {
     output::set_verbose(cli.verbose);
     let run = || {
         let _log = init_diagnostics(cli.log.as_deref())?;
-        former::translate(&mut cli.command)?;
         run_command(cli.command)
     };
     let exit = run().unwrap_or_else(|error| {

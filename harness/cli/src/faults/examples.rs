@@ -40,13 +40,6 @@ macro_rules! field_example {
     };
 }
 
-/// An example of a step that has no variant in `Step`.
-macro_rules! yaml_example {
-    ($yaml:literal) => {
-        concat!("```\nlet experiment = recoup::Experiment::new().step(\"", $yaml, "\");\n```")
-    };
-}
-
 /// An example that consists of one function.
 macro_rules! function_example {
     ($signature:literal, $body:literal) => {
@@ -54,4 +47,4 @@ macro_rules! function_example {
     };
 }
 
-pub(super) use {example, field_example, function_example, step_example, yaml_example};
+pub(super) use {example, field_example, function_example, step_example};

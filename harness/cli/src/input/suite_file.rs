@@ -7,11 +7,7 @@
 
 use std::{fs::File, io::Read, path::Path};
 
-use recoup_model::{
-    limits,
-    similar::similar,
-    yaml::{decode, write},
-};
+use recoup_model::{limits, similar::similar, yaml::write};
 
 /// The kinds of recoup files that are not suites.
 const OTHER_KINDS: [&str; 4] = ["Acceptance", "Application", "Baseline", "Control"];
@@ -29,7 +25,7 @@ pub fn is_json_suite(path: &Path) -> bool {
 fn beginning(path: &Path) -> Option<String> {
     let mut bytes = Vec::new();
     File::open(path).and_then(|file| file.take(limits::FILE_BYTES).read_to_end(&mut bytes)).ok()?;
-    Some(decode("", &bytes).unwrap_or_else(|_| String::from_utf8_lossy(&bytes).replace('\0', "")))
+    Some(encoding_rs::UTF_8.decode(&bytes).0.into_owned()).filter(|text| !text.contains('\0'))
 }
 
 fn has_json_suite(text: &str) -> bool {

@@ -3,7 +3,6 @@
 use std::{
     env,
     fmt::Display,
-    num::NonZeroU32,
     path::{self, Path, PathBuf},
     process::Command,
     str::FromStr,
@@ -107,11 +106,7 @@ pub fn options(
         kind_config: read("RECOUP_KIND_CONFIG").map(PathBuf::from),
         delete: !keep && !keep_failed,
         keep_failed,
-        tries: match parse::<u32>("RECOUP_RETRIES")? {
-            Some(retries) => retries.saturating_add(1),
-            // The former variable counts the first execution too.
-            None => parse("RECOUP_TRIES")?.map_or(TRIES, NonZeroU32::get),
-        },
+        tries: parse::<u32>("RECOUP_RETRIES")?.map_or(TRIES, |retries| retries.saturating_add(1)),
         reaper: Some(Arc::new(reaper)),
         ..Settings::default()
     };

@@ -1,7 +1,7 @@
 //! A builder for experiments. It generates a suite, which is validated like a suite file.
 
 use recoup_model::{
-    faults::{self, released::Step},
+    faults::Step,
     plan::{Plan, from_suite::load},
     suite::API_VERSION,
 };
@@ -87,7 +87,7 @@ impl Experiment {
             text.extend(items.iter().map(|item| format!("        - {}\n", indented(item, 10).trim())));
         }
         let plans = load(FILE, &text).map_err(|error| Error::Invalid(error.to_string()))?;
-        let plan = plans.into_iter().next().filter(|plan| plan.steps.iter().any(faults::Step::is_fault));
+        let plan = plans.into_iter().next().filter(|plan| plan.steps.iter().any(Step::is_fault));
         plan.ok_or_else(|| {
             Error::Invalid("the experiment has no fault: add a step that injects one".to_owned())
         })
@@ -142,15 +142,8 @@ mod tests {
 
     #[test]
     fn the_steps_of_every_built_in_experiment_can_be_given_as_values() {
-        for known in builtin().unwrap().iter().filter(|known| known.steps.iter().any(faults::Step::is_fault))
-        {
-            let experiment = known.steps.iter().fold(Experiment::new(), |experiment, step| {
-                if Step::KEYS.contains(&step.key()) {
-                    experiment.step_value(&serde_json::from_value(json!(step)).unwrap())
-                } else {
-                    experiment.step(&json!(step).to_string())
-                }
-            });
+        for known in builtin().unwrap().iter().filter(|known| known.steps.iter().any(Step::is_fault)) {
+            let experiment = known.steps.iter().fold(Experiment::new(), Experiment::step_value);
             let experiment = experiment.spec(&format!("canaries: {}", json!(known.state.canaries)));
             let experiment = experiment.spec(&format!("workload: {}", json!(known.workload)));
             assert_eq!(plan(experiment).unwrap().steps, known.steps, "{}", known.id);

@@ -330,7 +330,7 @@ fn a_plan_for_a_kubeconfig_context_lists_skipped_experiments_and_changes_nothing
     ] {
         assert!(without.contains(says), "{says:?} is missing:\n{without}");
     }
-    let with = plan(&["--agent-image", "registry.example/recoup"]);
+    let with = plan(&["--workload-image", "registry.example/recoup"]);
     assert!(!with.contains("would be skipped"), "{with}");
     assert_eq!(listing(dir.path()), before);
     let requests = requests.lock().unwrap();

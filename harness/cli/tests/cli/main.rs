@@ -24,8 +24,6 @@ mod needs_real;
 mod observe;
 mod observe_outcomes;
 mod records;
-mod released_selection;
-mod released_steps;
 mod releases;
 mod repeated;
 mod rerun;

@@ -1,4 +1,4 @@
-//! The command lines and files of every release keep working. `tests/releases/README.md` describes the
+//! Whatever a release has stored still opens. `tests/releases/README.md` describes the
 //! samples.
 
 use std::{
@@ -6,7 +6,6 @@ use std::{
     env, fs,
     panic::catch_unwind,
     path::{Path, PathBuf},
-    process::Command,
     sync::Mutex,
     thread,
 };
@@ -14,7 +13,7 @@ use std::{
 use recoup_engine::{EVENTS, undo_log};
 use serde_json::Value;
 
-use super::{only_run, read, recoup, run_recoup};
+use super::run_recoup;
 
 pub const SAMPLES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/releases");
 
@@ -35,15 +34,13 @@ fn parse(text: &str) -> Value {
 }
 
 #[test]
-fn command_lines_suites_records_undo_logs_and_bundles_of_all_releases_work() {
+fn records_undo_logs_and_bundles_of_all_releases_open() {
     let more = env::var_os("RECOUP_RELEASE_SAMPLES").unwrap_or_default();
     let folders = env::split_paths(&more).filter(|dir| *dir != Path::new("")).chain([SAMPLES.into()]);
     let mut kinds = BTreeSet::new();
     let mut samples = Vec::new();
     for path in folders.flat_map(|dir| files(&dir)) {
         let (kind, check): (&str, fn(&Path, &Path)) = match path.file_name().unwrap().to_str().unwrap() {
-            "commands.txt" => ("command lines", command_lines),
-            "sources.tar.gz" => ("suites and schema", sources),
             "SHA256SUMS" => ("bundle", bundle),
             "watch.json" => ("state of a watch", watch_state),
             name if name.ends_with(EVENTS) => ("record", record),
@@ -53,7 +50,7 @@ fn command_lines_suites_records_undo_logs_and_bundles_of_all_releases_work() {
         samples.push((path, check));
         kinds.insert(kind);
     }
-    assert_eq!(kinds.len(), 6, "{kinds:?}");
+    assert_eq!(kinds.len(), 4, "{kinds:?}");
     // This is the longest test, so it uses all CPUs.
     let samples = Mutex::new(samples);
     let next = || samples.lock().unwrap().pop();
@@ -76,83 +73,6 @@ fn bundle(sums: &Path, dir: &Path) {
     assert_eq!(code, if is_wrong { 3 } else { 0 }, "{stdout}{stderr}");
     assert!(stdout.contains("all files match their checksums"), "{stdout}");
     assert_eq!(stdout.contains("the record gives slo/api-server-down: FAIL"), is_wrong, "{stdout}");
-}
-
-fn command_lines(file: &Path, dir: &Path) {
-    for line in fs::read_to_string(file).unwrap().lines() {
-        let run = if line.contains("RUN") { only_run(dir) } else { PathBuf::new() };
-        let words = line.split(' ').map(|word| if word == "RUN" { run.to_str().unwrap() } else { word });
-        let words: Vec<&str> = words.collect();
-        let (code, stdout, stderr) = run_recoup(dir, &words[1..]);
-        assert_eq!(code.to_string(), words[0], "{line}\n{stdout}{stderr}");
-    }
-}
-
-fn sources(archive: &Path, dir: &Path) {
-    assert!(Command::new("tar").arg("xzf").arg(archive).current_dir(dir).status().unwrap().success());
-    let mut all = vec!["list"];
-    let paths = files(&dir.join("suites"));
-    for path in &paths {
-        let text = fs::read_to_string(path).unwrap();
-        if text.contains("\nkind: Acceptance") {
-            recoup_model::acceptance::load("acceptance", &text).unwrap();
-        } else {
-            all.extend(path.to_str());
-        }
-    }
-    assert!(all.len() > 15, "{all:?}");
-    succeed(dir, &all);
-
-    let schema = parse(&fs::read_to_string(dir.join("harness/report/results.schema.json")).unwrap());
-    let today = parse(&recoup_report::schema().unwrap());
-    let lost: Vec<String> =
-        keys(&schema, &schema, "").difference(&keys(&today, &today, "")).cloned().collect();
-    assert_eq!(lost, [""; 0], "keys that the schema of results.json has lost");
-    // The simulated run covers the keys for loads, and the release's run covers those for the host's CPU
-    // usage.
-    succeed(dir, &["run", "--cluster", "sim", "--seed", "1", "scheduler/under-load"]);
-    for run in [only_run(dir), Path::new(SAMPLES).join("0dee392d/run")] {
-        let results = parse(&succeed(dir, &["report", run.to_str().unwrap(), "-o", "json"]));
-        has_required_keys(&results, &schema, &schema);
-    }
-}
-
-/// Returns `schema` and all schemas that it includes through `$ref`, `anyOf` or `oneOf`.
-fn forms<'a>(schema: &'a Value, root: &'a Value) -> Vec<&'a Value> {
-    let referred = schema["$ref"].as_str().map(|place| root.pointer(&place[1..]).unwrap());
-    let choices = ["anyOf", "oneOf"].into_iter().filter_map(|key| schema[key].as_array()).flatten();
-    referred.into_iter().chain(choices).flat_map(|inner| forms(inner, root)).chain([schema]).collect()
-}
-
-/// The paths of all keys that a schema describes.
-fn keys(schema: &Value, root: &Value, path: &str) -> BTreeSet<String> {
-    let mut all = BTreeSet::new();
-    for form in forms(schema, root) {
-        all.extend(form.get("items").into_iter().flat_map(|items| keys(items, root, path)));
-        for (key, inner) in form["properties"].as_object().into_iter().flatten() {
-            all.extend(keys(inner, root, &format!("{path}.{key}")));
-            all.insert(format!("{path}.{key}"));
-        }
-    }
-    all
-}
-
-fn has_required_keys(value: &Value, schema: &Value, root: &Value) {
-    // For an optional value, the first entry of `anyOf` is the value's schema.
-    let schema = schema["anyOf"].get(0).unwrap_or(schema);
-    let schema = schema["$ref"].as_str().map_or(schema, |place| root.pointer(&place[1..]).unwrap());
-    for item in value.as_array().into_iter().flatten() {
-        has_required_keys(item, &schema["items"], root);
-    }
-    let Some(object) = value.as_object() else { return };
-    for key in schema["required"].as_array().into_iter().flatten() {
-        assert!(
-            object.contains_key(key.as_str().unwrap()),
-            "{key} is not among {:?}",
-            Vec::from_iter(object.keys())
-        );
-    }
-    object.iter().for_each(|(key, inner)| has_required_keys(inner, &schema["properties"][key], root));
 }
 
 fn record(file: &Path, dir: &Path) {
@@ -235,54 +155,4 @@ fn undo_log(file: &Path, dir: &Path) {
         text.lines().filter(|line| !line.starts_with(r#"{"done""#) && !line.starts_with(r#"{"settled""#));
     fs::write(dir.join("ledger.jsonl"), armed.map(|line| format!("{line}\n")).collect::<String>()).unwrap();
     assert_eq!(undo_log::peek(dir).unwrap().len(), text.matches(r#"{"armed""#).count());
-}
-
-#[test]
-fn former_spellings_of_formats_and_files_mean_the_same() {
-    let dir = tempfile::tempdir().unwrap();
-    let run = format!("{SAMPLES}/0dee392d/run");
-    let report = |args: &[&str]| succeed(dir.path(), &[&["report", &run], args].concat());
-    let file = |name: &str| fs::read_to_string(dir.path().join(name)).unwrap();
-    let markdown = report(&["-o", "markdown"]);
-    assert!(markdown.starts_with("## recoup") && report(&["--format", "summary"]) == markdown);
-    assert_eq!(
-        (report(&["-o", "out.txt"]), file("out.txt")),
-        (String::new(), report(&["--format", "terminal"]))
-    );
-    assert_eq!((report(&["--format", "summary", "-o", "json"]), file("json")), (String::new(), markdown));
-    let (code, _, stderr) = run_recoup(dir.path(), &["report", &run, "-o", "jsno", "--out", "x"]);
-    assert!(code == 2 && stderr.contains("jsno is not a format"), "{stderr}");
-    assert_eq!(succeed(dir.path(), &["list", "--json"]), succeed(dir.path(), &["list", "-o", "json"]));
-    let compare = |args: &[&str]| succeed(dir.path(), &[&["compare", &run, &run], args].concat());
-    assert_eq!(compare(&["--format", "summary"]), compare(&["-o", "markdown"]));
-}
-
-/// An experiment that is inconclusive and retried: its probe makes no attempt during the fault.
-pub const RETRIED_SUITE: &str = "\
-apiVersion: recoup/v1
-kind: Experiment
-metadata: {name: mine/retried}
-spec:
-  hypothesis: Writes continue.
-  profile: ha
-  probes: {api: {period: 20s}}
-  assertions: [{succeeds: {of: api/write/lb/reused}}]
-  variants: [{name: default, steps: [{pause: {on: worker, for: 5s}}]}]
-";
-
-#[test]
-fn tries_count_the_first_attempt_and_options_come_before_variables() {
-    let attempts = |variables: &[(&str, &str)], args: &[&str]| {
-        let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join("s.yaml"), RETRIED_SUITE).unwrap();
-        let mut run = recoup(dir.path(), &["run", "s.yaml", "--cluster", "sim", "--seed", "1", "--verbose"]);
-        let (code, _, stderr) = read(&run.args(args).envs(variables.iter().copied()).output().unwrap());
-        (code, stderr.matches("mine/retried: INCONCLUSIVE").count())
-    };
-    assert_eq!(attempts(&[("RECOUP_TRIES", "3")], &[]), (3, 3));
-    assert_eq!(attempts(&[("RECOUP_RETRIES", "2")], &["--tries", "1"]), (3, 1));
-    assert_eq!(attempts(&[("RECOUP_TRIES", "3")], &["--retries", "0"]), (3, 1));
-    assert_eq!(attempts(&[("RECOUP_TRIES", "3"), ("RECOUP_RETRIES", "0")], &[]), (3, 1));
-    assert_eq!(attempts(&[], &["--tries", "1", "--retries", "2"]), (2, 0));
-    assert_eq!(attempts(&[("RECOUP_TRIES", "0")], &[]), (2, 0));
 }

@@ -2,7 +2,20 @@
 
 use std::fs;
 
-use super::{releases::RETRIED_SUITE, run_recoup};
+use super::run_recoup;
+
+/// An experiment that is inconclusive and retried: its probe makes no attempt during the fault.
+const RETRIED_SUITE: &str = "\
+apiVersion: recoup/v1
+kind: Experiment
+metadata: {name: mine/retried}
+spec:
+  hypothesis: Writes continue.
+  profile: ha
+  probes: {api: {period: 20s}}
+  assertions: [{succeeds: {of: api/write/lb/reused}}]
+  variants: [{name: default, steps: [{pause: {on: worker, for: 5s}}]}]
+";
 
 #[test]
 fn a_passed_experiment_takes_three_lines_and_an_inconclusive_one_six() {

@@ -15,10 +15,7 @@ use recoup_model::{
 /// Returns the reason if the user has not allowed the experiment.
 pub(super) fn missing(plan: &Plan, cluster: &Fingerprint) -> Option<String> {
     let takes_node: bool = plan.steps.iter().any(takes_node_away);
-    // On an adopted kind cluster, the other experiments that take nodes away are older than the flag.
-    let needs_flag: bool =
-        cluster.provider.needs_context() || (plan.id.starts_with("failover/") && plan.tests_rejoin());
-    if takes_node && needs_flag && !plan.allows_node_loss {
+    if takes_node && !plan.allows_node_loss {
         return Some(
             "the experiment takes a node away; add --allow-node-loss (in tests, RECOUP_ALLOW_NODE_LOSS=1)"
                 .to_owned(),
@@ -111,11 +108,11 @@ mod tests {
     }
 
     #[test]
-    fn on_an_adopted_cluster_only_failover_needs_consent_to_take_nodes_away() {
+    fn on_an_adopted_cluster_every_experiment_needs_consent_to_take_nodes_away() {
         let failover = plan("failover/control-plane");
         assert!(missing(&failover, &adopted()).unwrap().contains("--allow-node-loss"));
         assert_eq!(missing(&Plan { allows_node_loss: true, ..failover }, &adopted()), None);
-        assert_eq!(missing(&plan("node/loss/stopped"), &adopted()), None);
+        assert!(missing(&plan("node/loss/stopped"), &adopted()).is_some());
     }
 
     #[test]

@@ -82,7 +82,7 @@ async fn still_shows(context: &Context, check: &EvidenceCheck) -> Option<bool> {
         sleep(COUNTING).await;
     }
     let now = read().await?;
-    Some((check.shows)(earlier.as_ref(), &now).is_ok())
+    Some((check.shows)(earlier.as_ref(), &now).is_met())
 }
 
 #[cfg(test)]

@@ -89,7 +89,7 @@ fn record_when(step: &StepContext, check: EvidenceCheck, since: Offset, build_ev
         while Instant::now() < deadline && !context.cancel.is_cancelled() {
             let asked = context.recorder.clock().now();
             match running.read(&check, Duration::ZERO).await {
-                Ok(now) if (check.shows)(None, &now).is_ok() => {
+                Ok(now) if (check.shows)(None, &now).is_met() => {
                     times = Some((missing, now.at));
                     break;
                 }

@@ -9,7 +9,7 @@ use recoup_clusters::ClusterError;
 use recoup_model::{
     action::{ActionReport, NodeAction},
     actions::{Action, ActionOutput},
-    faults::{Compare, EvidenceCheck, Reading},
+    faults::{Compare, Evaluation, EvidenceCheck, Reading},
     record::event::Event,
 };
 use tokio::time::{Instant, sleep};
@@ -87,18 +87,21 @@ impl StepContext {
                 reading => Ok(reading?),
             };
             let earlier = lock(&expected.earlier).clone();
-            let shown =
-                reading.as_ref().map_err(Clone::clone).and_then(|now| (sign.shows)(earlier.as_ref(), now));
+            let shown: Evaluation = match &reading {
+                Ok(now) => (sign.shows)(earlier.as_ref(), now),
+                Err(error) => Evaluation::Unmet(error.clone()),
+            };
+            let is_met: bool = shown.is_met();
             let is_final = reading
                 .as_ref()
                 .is_ok_and(|now| now.report.condition.as_ref().is_some_and(|found| found.is_final));
-            if shown.is_ok() || is_final || Instant::now() >= deadline {
-                let details = shown.as_ref().map_or_else(Clone::clone, Clone::clone);
+            if is_met || is_final || Instant::now() >= deadline {
+                let (Evaluation::Met(details) | Evaluation::Unmet(details)) = shown;
                 let by = how.map(|how| format!("by {how}")).unwrap_or_default();
                 let read = reading.map(|reading| describe(&sign.read, &reading.report)).unwrap_or_default();
                 let mut seen = vec![details, read, by];
                 seen.retain(|part| !part.is_empty());
-                return self.conclude(sign, shown.is_ok(), seen.join("; "), within).map(|()| shown.is_ok());
+                return self.conclude(sign, is_met, seen.join("; "), within).map(|()| is_met);
             }
             if let Some(reading) =
                 reading.ok().filter(|_| sign.compare == Compare::Since && earlier.is_none())

@@ -1,4 +1,4 @@
-//! The table of impacts. A new effect does not compile until it has a row.
+//! The table of impacts. A new effect fails clippy until it has a row.
 
 #![deny(clippy::wildcard_enum_match_arm)]
 
@@ -171,13 +171,13 @@ impl<'t> Declaration<'_, 't> {
                 self.everywhere(Component::Node, &[BrieflyNotReady], MAINTENANCE);
             }
             Effect::Operation => self.on(Nodes::All).vendor_operation(timeline),
-            Effect::Declared(Declared::WritesLost) => {
-                self.everywhere(Component::Objects, &[Rollback], WATCH_TIMEOUT)
-            }
-            Effect::Declared(Declared::MembersReplaced) => {
-                self.on(Nodes::All).process_restarts(Etcd, MAINTENANCE)
-            }
+            Effect::Declared(declared) => match declared {
+                Declared::WritesLost => self.everywhere(Component::Objects, &[Rollback], WATCH_TIMEOUT),
+                Declared::MembersReplaced => self.on(Nodes::All).process_restarts(Etcd, MAINTENANCE),
+            },
             Effect::ClusterStops | Effect::Cordoned | Effect::MemoryCapped => {}
+            // clippy rejects this arm as soon as it matches an effect.
+            _ => {}
         }
     }
 

@@ -44,15 +44,15 @@ impl Collection {
 }
 
 /// Why a string is not a valid [`Collection`]. Each variant holds the message.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseCollectionError {
     /// The namespace is empty or contains an invalid character.
+    #[error("{0}")]
     InvalidNamespace(String),
     /// The kind is empty or contains an invalid character.
+    #[error("{0}")]
     InvalidKind(String),
 }
-
-recoup_action::string_like_error!(ParseCollectionError: InvalidNamespace, InvalidKind);
 
 const COLLECTION_HINT: &str =
     "write NAMESPACE/KIND, for example shop/configmaps, or only KIND for a cluster-scoped kind";
@@ -138,7 +138,7 @@ impl Digest {
         all.truncate(other_fields + MAX_FIELDS);
         for (path, value) in &mut all {
             if let Value::String(text) = value {
-                *text = redaction.apply(path, text, object["kind"] == "Secret");
+                *text = redaction.apply(path, text);
             }
         }
         let uid = |of: &Value| of["uid"].as_str().unwrap_or_default().to_owned();
@@ -276,11 +276,9 @@ mod tests {
     }
 
     #[test]
-    fn what_a_suite_or_a_replay_of_0_3_expects_is_still_found() {
-        let object =
-            json!({"kind": "Secret", "type": "a b", "spec": {"url": "pg://b"}, "data": {"user": "aHVudGVy"}});
-        let former = format!("hash:{:08x}", crate::hash::stable(0, "pg://b") as u32);
-        let expected = json!({".type": "a b", ".spec.url": former, ".data.user": "set"});
+    fn what_a_suite_expects_is_not_redacted() {
+        let object = json!({"kind": "Secret", "type": "a b", "spec": {"url": "pg://b"}});
+        let expected = json!({".type": "a b", ".spec.url": "pg://b"});
         assert_eq!(json!(expecting(&object, expected.clone()).fields), expected);
     }
 }

@@ -61,15 +61,15 @@ impl ObjectRef {
 }
 
 /// Why a string is not a valid [`ObjectRef`]. Each variant holds the message.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ParseObjectRefError {
     /// The string does not have two or three segments.
+    #[error("{0}")]
     SegmentCount(String),
     /// A segment is empty, or cannot be used in a URL path.
+    #[error("{0}")]
     InvalidName(String),
 }
-
-recoup_action::string_like_error!(ParseObjectRefError: SegmentCount, InvalidName);
 
 const OBJECT_REF_HINT: &str =
     "write NAMESPACE/KIND/NAME, for example shop/deployment/web, or KIND/NAME for a cluster-scoped object";

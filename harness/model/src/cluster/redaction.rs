@@ -6,7 +6,6 @@ use std::hash::{BuildHasher as _, RandomState};
 use serde_json::Value;
 
 use super::fields::{FINALIZERS, Fields, is_goal};
-use crate::hash;
 
 /// The placeholder for a value that may legitimately change after a restart: a certificate, its key, or a pod
 /// name.
@@ -31,17 +30,11 @@ pub struct Redaction<'a> {
 
 impl Redaction<'_> {
     /// Returns the value to record for the field at `path`: `text`, a placeholder or a hash.
-    pub(super) fn apply(self, path: &str, text: &str, is_secret: bool) -> String {
-        // Replay suites from recoup 0.3 expect an unkeyed hash, or the word `set` for a Secret's value.
-        let matches = |candidate: &String| {
-            candidate == text
-                || *candidate == format!("hash:{:08x}", hash::stable(0, text) as u32)
-                || (is_secret && candidate == "set")
-        };
+    pub(super) fn apply(self, path: &str, text: &str) -> String {
         let values = self.expected.iter().filter_map(|fields| fields.get(path));
         let mut expected =
             values.map(|value| value.as_str().map_or_else(|| value.to_string(), str::to_owned));
-        if let Some(candidate) = expected.find(matches) {
+        if let Some(candidate) = expected.find(|candidate| candidate == text) {
             candidate
         } else if PEM.iter().any(|begin| text.starts_with(begin))
             || self.pods.iter().any(|pod| text.contains(pod))

@@ -179,13 +179,8 @@ impl RequestMatch {
                 &at,
                 "is empty, so no request would match: omit the field to match all requests",
             );
-            // Accept a list if at least one value can match. Suites for earlier releases may contain such
-            // lists.
-            let can_match = any.words().iter().any(|word| mistake_in(field, word).is_none());
-            for word in any.words() {
-                if let Some(message) = mistake_in(field, word) {
-                    reject_if(!can_match || is_malformed(field, word), &at, &message);
-                }
+            for message in any.words().iter().filter_map(|word| mistake_in(field, word)) {
+                reject_if(true, &at, &message);
             }
         }
     }

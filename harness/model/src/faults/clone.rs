@@ -1,5 +1,7 @@
 use std::{net::SocketAddr, time::Duration};
 
+use std::sync::Arc;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -8,7 +10,6 @@ use super::{
     Compare, DEADLINE_GRACE, Effect, Evaluation, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection,
     InjectionError, PodSelector, Reading, Site, all,
     apply::{create, exists},
-    into_shows,
 };
 use crate::{
     action::{Capability, NodeAction},
@@ -126,7 +127,7 @@ impl CloneStep {
             within: IMMEDIATE_TIMEOUT.min(self.duration.0 / 2).max(Duration::from_secs(1)),
             is_outcome: false,
             compare: Compare::Nothing,
-            shows: into_shows(shows),
+            shows: Arc::new(shows),
         }
     }
 }

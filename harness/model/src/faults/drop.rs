@@ -1,11 +1,13 @@
 use std::time::Duration;
 
+use std::sync::Arc;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::{
     Compare, Effect, EvidenceCheck, Fault, Injection, InjectionError, Peers, Site, Target, all,
-    describe_packets, into_shows, shown,
+    describe_packets, shown,
 };
 use crate::{
     action::{Capability, Direction, DropRule, NodeAction},
@@ -126,7 +128,7 @@ impl Fault for DropFault {
             is_outcome: false,
             compare: Compare::Since,
             // The counter must grow, which shows that nobody has removed the rules.
-            shows: into_shows(|earlier, now| {
+            shows: Arc::new(|earlier, now| {
                 shown(now.report.packets > earlier.map_or(0, |earlier| earlier.report.packets))
             }),
         });

@@ -20,6 +20,7 @@ use crate::{
 /// What a step does to each of its target nodes, from injection to undo.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[expect(missing_docs, reason = "the variants explain their fields")]
+#[non_exhaustive]
 pub enum Effect {
     /// A component exits on SIGTERM (`graceful`) or SIGKILL, and its supervisor restarts it. This happens
     /// `times` times, with a pause of `every` after each restart.

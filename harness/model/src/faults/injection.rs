@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use serde_json::Value;
 
-use super::{InjectionError, Peers, Shows, into_shows};
+use super::{InjectionError, Peers};
 use crate::{
     action::{ActionReport, NodeAction, Process, ProcessId},
     actions::{Action, ApiAction, ApiReport, Pod},
@@ -168,21 +168,32 @@ pub struct EvidenceCheck {
     pub within: Duration,
     /// The earlier reading for comparison.
     pub compare: Compare,
-    /// Evaluates the earlier and current readings. Returns `Ok` if the condition holds and `Err` otherwise.
-    /// Both contain a description of the observation, which may be empty.
+    /// Evaluates the readings.
     pub shows: Arc<Shows>,
     /// Whether the check tests the cluster after a phase of a procedure, instead of testing recoup's
     /// injection.
     pub is_outcome: bool,
 }
 
+/// Evaluates the earlier reading, if there is one, and the current reading.
+pub type Shows = dyn Fn(Option<&Reading>, &Reading) -> Evaluation + Send + Sync;
+
 /// Whether a reading meets the condition of an [`EvidenceCheck`].
 ///
 /// Each variant describes the observation for the record. The description may be empty.
 #[derive(Debug)]
-pub(super) enum Evaluation {
+pub enum Evaluation {
+    /// The condition holds.
     Met(String),
+    /// The condition does not hold.
     Unmet(String),
+}
+
+impl Evaluation {
+    /// Whether the condition holds.
+    pub fn is_met(&self) -> bool {
+        matches!(self, Evaluation::Met(_))
+    }
 }
 
 /// The earlier reading that a reading is compared with.
@@ -229,7 +240,7 @@ impl EvidenceCheck {
             within,
             compare: Compare::Nothing,
             is_outcome: false,
-            shows: into_shows(move |_, now| shown(shows(&now.report))),
+            shows: Arc::new(move |_, now| shown(shows(&now.report))),
         }
     }
 
@@ -257,7 +268,7 @@ impl EvidenceCheck {
         within: Duration,
         shows: impl Fn(&ApiReport) -> Evaluation + Send + Sync + 'static,
     ) -> EvidenceCheck {
-        let shows = into_shows(move |_: Option<&Reading>, now: &Reading| shows(&now.api));
+        let shows = Arc::new(move |_: Option<&Reading>, now: &Reading| shows(&now.api));
         EvidenceCheck { shows, ..EvidenceCheck::new(node, check, read, within, |_| true) }
     }
 

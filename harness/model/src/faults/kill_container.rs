@@ -1,9 +1,11 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use std::sync::Arc;
+
 use super::{
     Compare, Effect, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection, InjectionError, Reading, Site,
-    Target, all, into_shows, shown,
+    Target, all, shown,
 };
 use crate::action::{Capability, NodeAction, ProcessId, Signal};
 
@@ -47,7 +49,7 @@ impl Fault for KillContainer {
             within: IMMEDIATE_TIMEOUT,
             is_outcome: false,
             compare: Compare::Before,
-            shows: into_shows(move |before, now| {
+            shows: Arc::new(move |before, now| {
                 let before = before.map(ids).unwrap_or_default();
                 let now = ids(now);
                 shown(!before.is_empty() && before.iter().all(|id| !now.contains(id)))

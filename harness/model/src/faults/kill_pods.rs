@@ -1,11 +1,13 @@
 use std::time::Duration;
 
+use std::sync::Arc;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
     Compare, Deletion, Effect, Evaluation, EvidenceCheck, Fault, IMMEDIATE_TIMEOUT, Injection,
-    InjectionError, PodSelector, Reading, Site, all, into_shows, shown,
+    InjectionError, PodSelector, Reading, Site, all, shown,
 };
 use crate::{
     action::{Capability, NodeAction, Signal},
@@ -150,7 +152,7 @@ fn send(signal: Signal, pod: &Pod) -> (String, Injection) {
         within: if signal == Signal::Term { TERM_LIMIT } else { IMMEDIATE_TIMEOUT },
         is_outcome: false,
         compare: Compare::Before,
-        shows: into_shows(shows),
+        shows: Arc::new(shows),
     };
     let injection = Injection {
         chosen: vec![name.clone()],

@@ -1,11 +1,12 @@
 use std::time::Duration;
 
+use std::sync::Arc;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
     Compare, Effect, Evaluation, EvidenceCheck, Fault, Injection, InjectionError, Reading, Site, Target, all,
-    into_shows,
 };
 use crate::{
     action::{Capability, NodeAction, Process},
@@ -103,7 +104,7 @@ impl Fault for LimitFault {
             within: THROTTLE_TIMEOUT.min(self.duration.0.mul_f64(0.6)),
             is_outcome: false,
             compare: Compare::Since,
-            shows: into_shows(move |earlier, now| match earlier {
+            shows: Arc::new(move |earlier, now| match earlier {
                 Some(earlier) => slowed(&limit, earlier, now),
                 None => Evaluation::Unmet("the cgroup counters were read only once".into()),
             }),

@@ -48,7 +48,6 @@ mod power_cut;
 mod procedure;
 pub mod properties;
 mod proxy_mode;
-pub mod released;
 mod replace_member;
 mod requests;
 mod restore_etcd;
@@ -89,9 +88,10 @@ pub use expectation::{Difference, Expectation, Listings};
 pub use expire_certificate::ExpireCertificate;
 pub use fill_etcd::FillEtcd;
 pub use injection::{
-    Compare, DEADLINE_GRACE, Deletion, EvidenceCheck, Hazard, Injection, LONGEST_GRACE, Reading, Site,
+    Compare, DEADLINE_GRACE, Deletion, Evaluation, EvidenceCheck, Hazard, Injection, LONGEST_GRACE, Reading,
+    Shows, Site,
 };
-use injection::{Evaluation, IMMEDIATE_TIMEOUT, all, shown};
+use injection::{IMMEDIATE_TIMEOUT, all, shown};
 pub use isolate::Isolate;
 pub use kill_container::KillContainer;
 pub use kill_pods::KillPods;
@@ -107,7 +107,6 @@ pub use power_cut::PowerCut;
 pub use procedure::{ProcedurePhase, Rebuild};
 use properties::{Properties, Role};
 pub use proxy_mode::ProxyModeChange;
-use released::{Shows, into_shows};
 pub use replace_member::{ReplaceMember, Replacement};
 pub use requests::{
     Answer, Connections, Kill, NoAnswer, RequestFault, RequestsStep, Sender, View, WatchFault,
@@ -139,12 +138,13 @@ use crate::{
 };
 
 /// Defines `Step` from a list: key in YAML, variant, settings.
-macro_rules! step_enum {
+macro_rules! steps {
     ($($(#[$doc:meta])* $key:ident: $variant:ident($settings:ty),)*) => {
         /// A step of an experiment. Steps start in order. A fault with `for:` continues in the background, so
         /// use `wait:` to delay the next step.
         #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
         #[serde(rename_all = "camelCase")]
+        #[non_exhaustive]
         pub enum Step {
             $($(#[$doc])* $variant($settings),)*
         }
@@ -164,27 +164,6 @@ macro_rules! step_enum {
             pub fn fault(&self) -> &dyn Fault {
                 match self {
                     $(Step::$variant(settings) => settings,)*
-                }
-            }
-        }
-    };
-}
-
-/// Defines `Step` with all steps, and `released::Step` without those after `@yaml_only`.
-macro_rules! steps {
-    ($($(#[$doc:meta])* $key:ident: $variant:ident($settings:ty),)* @yaml_only $($later:tt)*) => {
-        step_enum! { $($(#[$doc])* $key: $variant($settings),)* $($later)* }
-
-        mod released_step {
-            use super::{released::Fault, *};
-
-            step_enum! { $($(#[$doc])* $key: $variant($settings),)* }
-
-            impl From<&Step> for super::Step {
-                fn from(step: &Step) -> super::Step {
-                    match step.clone() {
-                        $(Step::$variant(settings) => super::Step::$variant(settings),)*
-                    }
                 }
             }
         }
@@ -266,7 +245,6 @@ steps! {
     wait: Wait(Wait),
     /// Delays the next step until a milestone is reached.
     waitFor: WaitFor(WaitFor),
-    @yaml_only
     /// Changes canaries as a user would, for example `change: [deployment/roll-out]`.
     change: Change(ChangeCanaries),
     /// Powers all nodes off at once.

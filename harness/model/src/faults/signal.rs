@@ -188,7 +188,7 @@ mod tests {
             let processes = states.iter().map(|&(pid, state)| ProcessState { id: id(pid), state }).collect();
             let report = ActionReport { processes, ..ActionReport::default() };
             (injection.checks[0].shows)(None, &Reading { api: Default::default(), at: Offset(0), report })
-                .is_ok()
+                .is_met()
         };
         assert!(shows(&[(1, 'T')]));
         assert!(!shows(&[(1, 'T'), (2, 'S')]), "a part of the daemon still runs");

@@ -1,11 +1,13 @@
 use std::{net::SocketAddr, time::Duration};
 
+use std::sync::Arc;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{
     Compare, DEADLINE_GRACE, Effect, Evaluation, EvidenceCheck, Fault, Injection, InjectionError, Peers,
-    Reading, Site, Target, all, describe_packets, into_shows, shown,
+    Reading, Site, Target, all, describe_packets, shown,
 };
 use crate::{
     action::{ActionReport, Capability, NodeAction},
@@ -165,7 +167,7 @@ fn handshakes_late(path: &Path, rule: &SlowRule, within: Duration) -> EvidenceCh
         within,
         is_outcome: false,
         compare: Compare::Before,
-        shows: into_shows(move |before, now| {
+        shows: Arc::new(move |before, now| {
             compare_medians(before, now, |before, now| {
                 let [was, is, more] = [before, now, expected].map(humanize::duration);
                 let seen = format!("median {was} before, {is} now, {more} more expected");
@@ -183,7 +185,7 @@ fn handshakes_still_late(path: &Path, rule: &SlowRule) -> EvidenceCheck {
     EvidenceCheck {
         check: format!("TCP handshakes with {} are still delayed at the end of the fault", path.to),
         read: path.handshakes(rule, LAST_HANDSHAKES_TAKE).into(),
-        shows: into_shows(move |before, now| {
+        shows: Arc::new(move |before, now| {
             compare_medians(before, now, |before, now| shown(now.saturating_sub(before) >= least))
         }),
         ..handshakes_late(path, rule, Duration::ZERO)
@@ -222,7 +224,7 @@ fn counter(node: &str, rule: &SlowRule, handshakes: bool, half: Duration) -> Opt
         within: TRAFFIC_LIMIT.min(half),
         is_outcome: false,
         compare: Compare::Since,
-        shows: into_shows(move |earlier, now| {
+        shows: Arc::new(move |earlier, now| {
             let before = earlier.map_or(0, |earlier| count(&counted, &earlier.report).0);
             let (number, delayed) = count(&counted, &now.report);
             shown(delayed && number > before)
@@ -355,7 +357,7 @@ mod tests {
         let late = |times, millis: u64| {
             let path = Path { from: "a".into(), to: "b".into(), times };
             let sign = handshakes_late(&path, &rule, Duration::ZERO);
-            (sign.shows)(Some(&reading(1)), &reading(1 + millis)).is_ok()
+            (sign.shows)(Some(&reading(1)), &reading(1 + millis)).is_met()
         };
         for (millis, good) in [(0, false), (60, false), (68, true), (100, true), (132, true), (140, false)] {
             assert_eq!(late(1, millis), good, "{millis} ms");

@@ -2,7 +2,7 @@
 
 use std::cmp::Reverse;
 
-use super::Plan;
+use super::{Plan, node_loss::takes_node_away};
 use crate::{
     cluster::{
         risk::Risk,
@@ -13,8 +13,6 @@ use crate::{
 
 /// The experiment that takes the workers with risks away in turn.
 pub const WORKER: &str = "failover/worker";
-/// The experiment that reboots a worker while a control plane node is off.
-pub const OVERLAP: &str = "failover/overlap";
 /// The maximum number of workers that [`WORKER`] takes away. Each takes two to three minutes.
 pub const MAX_WORKERS: usize = 3;
 
@@ -43,10 +41,11 @@ impl Plan {
         workers.filter_map(|(number, _)| self.turn(number)).collect()
     }
 
-    /// Whether the plan is [`OVERLAP`]. A user's experiment may have the same id, and then has no `afterStep`.
+    /// Whether the plan tests the cluster after one node has returned, while another is still away.
     pub fn is_overlap(&self) -> bool {
         let mut assertions = self.assertions.iter().filter_map(Assertion::availability);
-        self.id == OVERLAP && assertions.any(|settings| settings.after_step.is_some())
+        self.steps.iter().filter(|step| takes_node_away(step)).count() > 1
+            && assertions.any(|settings| settings.after_step.is_some())
     }
 
     /// Returns the reason if the plan needs the user's consent on a cluster that recoup did not create.
@@ -64,10 +63,18 @@ mod tests {
     use crate::{cluster::risk::RiskTrigger, plan::builtin::builtin};
 
     #[test]
-    fn only_the_built_in_overlap_needs_consent_and_not_a_users_experiment_with_its_id() {
-        let named = |id: &str| builtin().unwrap().into_iter().find(|plan| plan.id == id).unwrap();
-        assert!(named(OVERLAP).missing_failover_consent().unwrap().contains("--full-failover"));
-        assert_eq!(Plan { id: OVERLAP.into(), ..named(WORKER) }.missing_failover_consent(), None);
+    fn an_overlap_needs_consent_whatever_it_is_called() {
+        let renamed = |from: &str, to: &str| Plan {
+            id: to.into(),
+            ..builtin().unwrap().into_iter().find(|plan| plan.id == from).unwrap()
+        };
+        assert!(
+            renamed("failover/overlap", "mine/copy")
+                .missing_failover_consent()
+                .unwrap()
+                .contains("--full-failover")
+        );
+        assert_eq!(renamed(WORKER, "failover/overlap").missing_failover_consent(), None);
     }
 
     #[test]

@@ -141,8 +141,7 @@ pub struct StreamResult {
     /// All outages in order.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub outages: Vec<Outage>,
-    /// The response times before, during and after the fault. In `results.json`, only the streams in
-    /// `decisive` have this key. Every stream has the same data under `parts`.
+    /// The response times before, during and after the fault.
     #[serde(default, alias = "parts", skip_serializing_if = "Vec::is_empty")]
     pub windows: Vec<WindowResult>,
 }

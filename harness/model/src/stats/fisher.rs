@@ -1,13 +1,13 @@
 //! Fisher's exact test, for comparing how often two runs pass.
 
-use super::special::ln_choose;
+use super::special::ln_binomial;
 
 /// The two-sided p-value. `first` and `second` each count two outcomes, such as passes and fails. 1 if a total is zero.
 pub fn fisher(first: (u64, u64), second: (u64, u64)) -> f64 {
     let a = first.0 + first.1;
     let b = second.0 + second.1;
     let ones = first.0 + second.0;
-    let chance = |x: u64| ln_choose(a, x) + ln_choose(b, ones - x) - ln_choose(a + b, ones);
+    let chance = |x: u64| ln_binomial(a, x) + ln_binomial(b, ones - x) - ln_binomial(a + b, ones);
     let observed = chance(first.0);
     let tables = ones.saturating_sub(b)..=ones.min(a);
     // Equal probabilities may differ by rounding.

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     Value,
-    special::{ln_choose, two_sided},
+    special::{ln_binomial, two_sided},
 };
 
 /// The test that a p-value is from.
@@ -65,7 +65,7 @@ pub fn rank_sum(first: &[Value], second: &[Value]) -> Option<RankSum> {
     let n = pooled.len();
     let exact = pooled.iter().all(|value| value.exact());
     let decided = pooled.iter().map(|a| pooled.iter().filter(|b| a.beyond(**b) != 0).count()).sum::<usize>();
-    let ways = ln_choose(n as u64, second.len() as u64).exp();
+    let ways = ln_binomial(n as u64, second.len() as u64).exp();
     let (p, test) = if exact && decided == n * (n - 1) && first.len().max(second.len()) <= MAX_EXACT_SIZE {
         (counted(first.len(), second.len(), score), Test::MannWhitney)
     } else if ways <= ENUMERATED {

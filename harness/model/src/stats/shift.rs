@@ -61,7 +61,7 @@ fn rank(first: usize, second: usize, alpha: f64) -> Option<usize> {
 /// The smallest two-sided p-value that samples of these sizes can have, which occurs when they do not
 /// overlap.
 pub fn least_probability(first: usize, second: usize) -> f64 {
-    (2.0 * (-super::special::ln_choose((first + second) as u64, second as u64)).exp()).min(1.0)
+    (2.0 * (-super::special::ln_binomial((first + second) as u64, second as u64)).exp()).min(1.0)
 }
 
 /// How many values each of two equally large samples needs before any difference can be shown at `level`.

@@ -14,8 +14,6 @@ use crate::{humanize, limits};
 /// A field with a longer path uses its parent's path. This bounds memory use, because every node stores its
 /// path.
 const LONGEST_PATH: usize = 300;
-/// Tags that recoup accepts with one `!`. The YAML library needs two.
-const SHORT_TAGS: [&str; 6] = ["!str", "!int", "!float", "!bool", "!null", "!binary"];
 
 /// The size of a document after expanding its aliases.
 #[derive(Clone, Copy, Default)]
@@ -59,7 +57,7 @@ pub(super) enum ScanError {
 pub(super) struct Scan {
     /// All values, in the order of the text.
     pub nodes: Vec<Node>,
-    /// Keys, values and tags that the YAML library needs in another spelling, each with its replacement.
+    /// Keys and values that the YAML library needs in another spelling, each with its replacement.
     pub respelled: Vec<(Range<usize>, String)>,
 }
 
@@ -94,11 +92,6 @@ pub(super) fn scan(text: &str, weight: &mut ExpandedSize) -> Result<Scan, (Locat
             Event::Scalar { value, style, anchor_id: anchor, tag, .. } => {
                 let plain = matches!(style, ScalarStyle::Plain { .. });
                 let own = ExpandedSize { bytes: value.len() as u64, ..one };
-                if let Some(at) = span.tag_start.and_then(|start| start.byte_offset())
-                    && tag.as_ref().is_some_and(|tag| SHORT_TAGS.contains(&tag.original().as_str()))
-                {
-                    found.respelled.push((at..at, "!".to_owned()));
-                }
                 let source = text.get(bytes.clone()).filter(|_| plain);
                 let straight =
                     source.and_then(|source| straightened(source).or_else(|| quote_overflow(source)));

@@ -1,11 +1,11 @@
-//! Decodes a file and splits it into documents. Handles encodings, line endings and copy-and-paste artifacts.
+//! Decodes a file and splits it into documents. Handles line endings and copy-and-paste artifacts.
 
 use super::{Problem, SuiteError};
 use crate::{humanize, limits};
 
 const BYTE_ORDER_MARK: char = '\u{feff}';
 
-/// The text of a file in one of YAML's encodings: UTF-8, UTF-16 or UTF-32, with or without a byte-order mark.
+/// The text of a file in UTF-8, or in UTF-16 with a byte-order mark.
 ///
 /// # Errors
 /// Fails if the file exceeds [`limits::FILE_BYTES`] or has a different encoding.
@@ -15,37 +15,16 @@ pub fn decode(file: &str, bytes: &[u8]) -> Result<String, SuiteError> {
         let message = format!("the file is larger than the limit of {limit}: split it, or check the path");
         return Err(Problem::of_file(file, message).into());
     }
-    // Without a byte-order mark, the first character must be ASCII (YAML 1.2, section 5.2).
-    let text = match bytes {
-        [0, 0, 0xfe, 0xff, ..] | [0, 0, 0, _, ..] => utf32(bytes, u32::from_be_bytes),
-        [0xff, 0xfe, 0, 0, ..] | [_, 0, 0, 0, ..] => utf32(bytes, u32::from_le_bytes),
-        [0xfe, 0xff, ..] | [0, _, ..] => utf16(bytes, u16::from_be_bytes),
-        [0xff, 0xfe, ..] | [_, 0, ..] => utf16(bytes, u16::from_le_bytes),
-        _ => Some(str::from_utf8(bytes).map_err(|error| not_utf8(file, bytes, error.valid_up_to()))?.into()),
+    let (text, _, is_malformed) = encoding_rs::UTF_8.decode(bytes);
+    let Some((before, _)) =
+        text.split_once(|c| c == '\0' || is_malformed && c == char::REPLACEMENT_CHARACTER)
+    else {
+        return Ok(text.into_owned());
     };
-    match text.filter(|text| !text.contains('\0')) {
-        Some(text) => Ok(text.trim_start_matches(BYTE_ORDER_MARK).to_owned()),
-        None => Err(Problem::of_file(file, "this is not UTF-8 text, nor UTF-16: save it as UTF-8").into()),
-    }
-}
-
-fn utf16(bytes: &[u8], number: fn([u8; 2]) -> u16) -> Option<String> {
-    let (units, []) = bytes.as_chunks() else { return None };
-    char::decode_utf16(units.iter().copied().map(number)).map(Result::ok).collect()
-}
-
-fn utf32(bytes: &[u8], number: fn([u8; 4]) -> u32) -> Option<String> {
-    let (units, []) = bytes.as_chunks() else { return None };
-    units.iter().copied().map(number).map(char::from_u32).collect()
-}
-
-/// Reports the first invalid UTF-8 byte. It shows the byte's value, because the file's code page is unknown.
-fn not_utf8(file: &str, bytes: &[u8], valid: usize) -> Problem {
-    let before = String::from_utf8_lossy(&bytes[..valid]);
-    let message = format!("this is not UTF-8 text (byte 0x{:02X}): save the file as UTF-8", bytes[valid]);
-    let line = before.split('\n').count();
-    let column = before.chars().rev().take_while(|c| *c != '\n').count();
-    Problem { line, column: column + 1, ..Problem::of_file(file, message) }
+    let line: usize = before.split('\n').count();
+    let column: usize = before.chars().rev().take_while(|c| *c != '\n').count() + 1;
+    Err(Problem { line, column, ..Problem::of_file(file, "this is not UTF-8 text: save the file as UTF-8") }
+        .into())
 }
 
 /// The text of each document that is not empty, with the number of lines before it.

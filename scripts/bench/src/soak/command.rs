@@ -7,9 +7,9 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use clap::{Args, ValueEnum};
+use clap::Args;
 
-use super::{choose::Candidate, kill::Kill, kind, sim, table};
+use super::{choose::Candidate, kill::Kill, kind, table};
 
 /// Arguments of `soak`.
 #[derive(Args)]
@@ -17,9 +17,6 @@ pub struct Soak {
     /// Number of runs to kill.
     #[arg(long, default_value_t = 100)]
     pub kills: u64,
-    /// Type of cluster to run on.
-    #[arg(long, value_enum, default_value_t = On::Kind)]
-    pub cluster: On,
     /// Random seed for experiments, kill times and targets.
     #[arg(long, default_value_t = 1)]
     pub seed: u64,
@@ -37,7 +34,7 @@ pub struct Soak {
     /// heal` has only the cluster's state to work from. 0 disables this.
     #[arg(long, default_value_t = 3)]
     pub whole_tree: u64,
-    /// Output file, with one line of JSON per kill [default: target/soak-CLUSTER-SEED.jsonl].
+    /// Output file, with one line of JSON per kill [default: target/soak-SEED.jsonl].
     #[arg(long)]
     pub out: Option<PathBuf>,
     /// Resume with the same seed, and append the remaining kills to the output file.
@@ -48,25 +45,12 @@ pub struct Soak {
     pub only: String,
 }
 
-/// The type of cluster for the soak test.
-#[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
-pub enum On {
-    /// A real cluster.
-    Kind,
-    /// Simulated clusters, under virtual time.
-    Sim,
-}
-
 /// Runs the soak test and prints the table.
 ///
 /// # Errors
 /// If there is no usable cluster, or something was left behind.
 pub fn run(soak: &Soak) -> Result<()> {
-    let name = match soak.cluster {
-        On::Kind => "kind",
-        On::Sim => "sim",
-    };
-    let default = || PathBuf::from(format!("target/soak-{name}-{}.jsonl", soak.seed));
+    let default = || PathBuf::from(format!("target/soak-{}.jsonl", soak.seed));
     let path = soak.resume.clone().or_else(|| soak.out.clone()).unwrap_or_else(default);
     let mut kills = if soak.resume.is_some() { read(&path)? } else { Vec::new() };
     if soak.resume.is_none() && path.exists() {
@@ -85,11 +69,8 @@ pub fn run(soak: &Soak) -> Result<()> {
         kills.push(kill);
         Ok(())
     };
-    match soak.cluster {
-        On::Kind => kind::soak(soak, first..first + soak.kills.saturating_sub(done), &mut on_kill)?,
-        On::Sim => sim::soak(soak, first..first + soak.kills.saturating_sub(done), &mut on_kill)?,
-    }
-    print!("{}", table::table(name, &kills));
+    kind::soak(soak, first..first + soak.kills.saturating_sub(done), &mut on_kill)?;
+    print!("{}", table::table(&kills));
     eprintln!("kills: {}", path.display());
     let bad = kills.iter().filter(|kill| !kill.failures().is_empty()).count();
     if bad > 0 {

@@ -1,4 +1,4 @@
-//! Kills runs with SIGKILL at random moments and counts the leftovers, on a real or a simulated cluster. The reaper or
+//! Kills runs with SIGKILL at random moments and counts the leftovers, on a kind cluster. The reaper or
 //! the nodes' own deadlines must clean up.
 
 mod choose;
@@ -6,7 +6,6 @@ mod command;
 mod kill;
 mod kind;
 mod process;
-mod sim;
 mod snapshot;
 mod table;
 

@@ -8,15 +8,15 @@ use super::kill::Kill;
 
 /// The table, and a line for each kill whose cleanup failed.
 #[must_use]
-pub fn table(cluster: &str, kills: &[Kill]) -> String {
+pub fn table(kills: &[Kill]) -> String {
     let of = |alone: bool, whole_tree: bool| {
         let died = |kill: &&Kill| kill.happened() && (kill.alone, kill.whole_tree) == (alone, whole_tree);
         kills.iter().filter(died).collect::<Vec<_>>()
     };
     let columns = [of(false, false), of(true, false), of(false, true)];
-    let mut text = format!(
-        "| {cluster} | reaper at work | reaper killed too | all killed, run's directory removed |\n\
-         | --- | ---: | ---: | ---: |\n"
+    let mut text = String::from(
+        "| | reaper at work | reaper killed too | all killed, run's directory removed |\n\
+         | --- | ---: | ---: | ---: |\n",
     );
     let mut row = |what: &str, value: &dyn Fn(&[&Kill]) -> String| {
         let cells: Vec<String> = columns.iter().map(|kills| value(kills)).collect();
@@ -107,14 +107,14 @@ mod tests {
             ..Kill::default()
         };
         let left = Kill { kill: 7, leftovers: vec!["n: + paused".into()], left: 1, ..fine.clone() };
-        let text = table("kind", &[fine.clone(), left]);
+        let text = table(&[fine.clone(), left]);
         assert!(text.contains("| kills with leftovers | 1 | 0 | 0 |"), "{text}");
         assert!(text.contains("| reaper gone after the kill, p50 / max | 4.2 s / 4.2 s | – | – |"), "{text}");
         assert!(
             text.contains("kill 7") && text.contains("- n: + paused") && text.contains("- the reaper left 1"),
             "{text}"
         );
-        assert!(!table("kind", std::slice::from_ref(&fine)).contains("kill 0"));
+        assert!(!table(std::slice::from_ref(&fine)).contains("kill 0"));
         let late = Kill { reaper_ms: Some(15_001), ..fine.clone() };
         assert_eq!(late.failures().len(), 1);
         let none = Kill { reaper_ms: None, ..fine.clone() };

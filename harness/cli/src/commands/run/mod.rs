@@ -1,23 +1,17 @@
 //! `recoup run`: runs experiments, and writes their reports.
 
-mod preview;
 mod rerun;
 mod saved_options;
 
-use std::{
-    collections::BTreeSet,
-    io::{self, IsTerminal},
-    path::PathBuf,
-    sync::Arc,
-};
+use std::{collections::BTreeSet, path::PathBuf, sync::Arc};
 
 use anyhow::Result;
 use recoup_engine::{EngineError, Listener, signals::Signals};
 use recoup_model::{
-    cluster::topology::{Fingerprint, ProviderKind},
+    cluster::topology::Fingerprint,
     credentials::hide_in_urls,
     humanize::count,
-    plan::{Plan, failover::OVERLAP, selects},
+    plan::{Plan, selects},
     record::event::Event,
     result::{RunResult, Verdict},
 };
@@ -25,7 +19,6 @@ use recoup_runner::{Prepared, Run, Runner};
 
 pub use self::rerun::Rerun;
 use self::{
-    preview::preview,
     rerun::{needs_rerun, version_warning},
     saved_options::SavedOptions,
 };
@@ -114,7 +107,7 @@ pub fn choose(args: &args::Run, narrows: bool) -> Result<(Vec<Plan>, Option<Stri
     let mut plans = args.options.kind_config.apply(select(suites, *smoke)?);
     for plan in &mut plans {
         plan.is_named = is_named(suites, &plan.id);
-        plan.allows_full_failover = plan.id == OVERLAP && suites.iter().any(|name| name == OVERLAP);
+        plan.allows_full_failover = plan.is_overlap() && suites.contains(&plan.id);
     }
     let narrows = narrows && suites.is_empty();
     if narrows && args.options.upgrade_to.is_none() {
@@ -167,15 +160,6 @@ pub fn run_plans(
     on_start: impl FnOnce(&Run),
 ) -> Result<(PathBuf, RunResult)> {
     let ended = runner.block_on(say, async |signals| {
-        // The preview is only useful at a terminal, not in a log.
-        if runner.selected().kind == ProviderKind::Kind && io::stderr().is_terminal() {
-            let provider = runner.provider();
-            let plan = plans[0].clone();
-            let name = runner.options().settings.cluster_request(&plan.profile)?.name;
-            tokio::spawn(
-                async move { preview(&*provider, &name, plan).await.iter().for_each(|text| say(text)) },
-            );
-        }
         let mut run = runner.start(plans, listener, Some(&signals))?;
         on_start(&run);
         let ran = run.all(plans).await;
